@@ -30,6 +30,7 @@ use crate::answer::{Answer, PLAIN, document, json_error, method_not_allowed, suc
 use crate::body::{self, Body, BodyError, BodyMemory};
 use crate::cors::AllowedPages;
 use crate::endpoint::Endpoint;
+use crate::handler::Handler;
 use crate::limits::{BODY_BYTES_SMALL, Limits};
 use crate::{health, query};
 
@@ -138,23 +139,21 @@ impl Gateway {
     pub fn for_pages(self, allowed_pages: AllowedPages) -> Self {
         Self { allowed_pages, ..self }
     }
+}
 
-    pub(crate) fn limits(&self) -> &Limits {
+impl Handler for Gateway {
+    fn limits(&self) -> &Limits {
         &self.limits
     }
 
-    pub(crate) fn metrics(&self) -> &Metrics {
-        &self.metrics
+    fn metrics(&self) -> Option<&Metrics> {
+        Some(&self.metrics)
     }
 
     /// Handles one request. The `Date` of the response comes from the clock that is used to check
     /// signatures: AWS SDKs correct their own clock by it. hyper would use the clock of this
     /// machine, which may be wrong.
-    pub(crate) async fn answer(
-        &self,
-        connection: &Connection,
-        request: Request<Incoming>,
-    ) -> Answer {
+    async fn answer(&self, connection: &Connection, request: Request<Incoming>) -> Answer {
         let (parts, body) = request.into_parts();
         let mut answer = self.answer_undated(connection, &parts, body).await;
         let headers = answer.headers_mut();
@@ -164,7 +163,9 @@ impl Gateway {
         headers.insert(DATE, http_date(self.clock.now()));
         answer
     }
+}
 
+impl Gateway {
     async fn answer_undated(
         &self,
         connection: &Connection,

@@ -27,6 +27,7 @@ use tokio_util::task::TaskTracker;
 use crate::activity::{Activity, ActivityStream};
 use crate::addresses::{ConnectionCounts, CountedConnection};
 use crate::gateway::{Connection, Gateway};
+use crate::handler::{Handler, Protocol, ProtocolHandler};
 use crate::limits::Limits;
 use crate::threads::ConnectionThreads;
 use crate::tls;
@@ -71,7 +72,28 @@ impl Listener {
         gateway: Arc<Gateway>,
         shutdown: CancellationToken,
     ) {
-        let permits = Arc::new(Semaphore::new(gateway.limits().connections_max));
+        self.serve_handler(socket, gateway, shutdown).await;
+    }
+
+    /// Like [`Listener::serve`], for another protocol.
+    pub async fn serve_protocol(
+        &self,
+        socket: TcpListener,
+        protocol: impl Protocol,
+        limits: Limits,
+        shutdown: CancellationToken,
+    ) {
+        self.serve_handler(socket, Arc::new(ProtocolHandler::new(protocol, limits)), shutdown)
+            .await;
+    }
+
+    async fn serve_handler(
+        &self,
+        socket: TcpListener,
+        handler: Arc<impl Handler>,
+        shutdown: CancellationToken,
+    ) {
+        let permits = Arc::new(Semaphore::new(handler.limits().connections_max));
         let addresses = Arc::new(ConnectionCounts::default());
         let tasks = TaskTracker::new();
         let end = CancellationToken::new();
@@ -92,7 +114,7 @@ impl Listener {
                 }
             };
             let Ok(peer) = stream.peer_addr() else { continue }; // already closed
-            let Some(seat) = addresses.add(peer.ip(), gateway.limits().connections_per_address_max)
+            let Some(seat) = addresses.add(peer.ip(), handler.limits().connections_per_address_max)
             else {
                 if warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_INTERVAL) {
                     tracing::warn!(
@@ -112,7 +134,7 @@ impl Listener {
             };
             let task = ConnectionTask {
                 listener: self.clone(),
-                gateway: Arc::clone(&gateway),
+                handler: Arc::clone(&handler),
                 shutdown: shutdown.clone(),
                 end: end.clone(),
                 _permit: permit,
@@ -122,7 +144,7 @@ impl Listener {
         }
         drop(socket);
         tasks.close();
-        if timeout(gateway.limits().shutdown_time_max, tasks.wait()).await.is_err() {
+        if timeout(handler.limits().shutdown_time_max, tasks.wait()).await.is_err() {
             tracing::warn!(
                 connections = tasks.len(),
                 "closing connections whose requests did not finish in time"
@@ -162,16 +184,16 @@ fn http_builder(limits: &Limits) -> auto::Builder<TokioExecutor> {
 }
 
 /// One connection, from its handshake to its end.
-struct ConnectionTask {
+struct ConnectionTask<H> {
     listener: Listener,
-    gateway: Arc<Gateway>,
+    handler: Arc<H>,
     shutdown: CancellationToken,
     end: CancellationToken,
     _permit: OwnedSemaphorePermit,
     _counted: CountedConnection,
 }
 
-impl ConnectionTask {
+impl<H: Handler> ConnectionTask<H> {
     async fn run(self, stream: std::net::TcpStream) {
         // Fails only if the event loop of this thread cannot register the socket.
         let Ok(stream) = TcpStream::from_std(stream) else { return };
@@ -181,21 +203,26 @@ impl ConnectionTask {
         if stream.set_nodelay(true).is_err() {
             return;
         }
-        let connections = self.gateway.metrics().connections().clone();
+        let connections =
+            self.handler.metrics().map(|metrics| metrics.connections().clone()).unwrap_or_default();
         connections.inc();
         let activity = Activity::begin();
         match &self.listener.tls {
             None => self.serve(stream, Connection { peer, tls: None, activity }).await,
             Some(acceptor) => {
                 let handshake =
-                    timeout(self.gateway.limits().head_time_max, acceptor.accept(stream));
+                    timeout(self.handler.limits().head_time_max, acceptor.accept(stream));
                 let accepted = tokio::select! {
                     accepted = handshake => accepted,
                     () = self.shutdown.cancelled() => {
                         Ok(Err(io::ErrorKind::ConnectionAborted.into()))
                     }
                 };
-                if let Ok(Ok(stream)) = accepted {
+                if let Ok(Ok(stream)) = accepted
+                    && self
+                        .handler
+                        .admits(stream.get_ref().1.peer_certificates().and_then(<[_]>::first))
+                {
                     let tls = Some(tls::session(stream.get_ref().1));
                     self.serve(stream, Connection { peer, tls, activity }).await;
                 }
@@ -209,15 +236,15 @@ impl ConnectionTask {
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         connection: Connection,
     ) {
-        let limits = self.gateway.limits();
+        let limits = self.handler.limits();
         let activity = Arc::clone(&connection.activity);
         let io = TokioIo::new(ActivityStream::new(stream, Arc::clone(&activity)));
-        let gateway = Arc::clone(&self.gateway);
+        let handler = Arc::clone(&self.handler);
         let connection = Arc::new(connection);
         let service = service_fn(move |request: Request<Incoming>| {
-            let gateway = Arc::clone(&gateway);
+            let handler = Arc::clone(&handler);
             let connection = Arc::clone(&connection);
-            async move { Ok::<_, Infallible>(gateway.answer(&connection, request).await) }
+            async move { Ok::<_, Infallible>(handler.answer(&connection, request).await) }
         });
         let mut served = pin!(self.listener.http.serve_connection(io, service));
         let mut checks = interval((limits.head_time_max / 2).max(CHECK_INTERVAL_MIN));

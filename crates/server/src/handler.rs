@@ -1,0 +1,83 @@
+//! The interface between a listener and what it serves: a gateway, or another protocol with the
+//! same limits.
+
+use bytes::Bytes;
+use http::request::Parts;
+use http::{Request, Response, StatusCode};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use meridian_audit::Metrics;
+use rustls_pki_types::CertificateDer;
+
+use crate::answer::{Answer, PLAIN, document};
+use crate::body::{self, BodyError, BodyMemory};
+use crate::gateway::Connection;
+use crate::limits::Limits;
+
+/// Responds to the requests of a listener.
+pub(crate) trait Handler: Send + Sync + 'static {
+    fn limits(&self) -> &Limits;
+
+    /// Returns the metrics that count the connections, if there are any.
+    fn metrics(&self) -> Option<&Metrics>;
+
+    /// Returns whether a TLS client with this verified certificate is served.
+    fn admits(&self, _certificate: Option<&CertificateDer<'_>>) -> bool {
+        true
+    }
+
+    fn answer(
+        &self,
+        connection: &Connection,
+        request: Request<Incoming>,
+    ) -> impl Future<Output = Answer> + Send;
+}
+
+/// A protocol over HTTP besides those of KMS, IAM and STS.
+pub trait Protocol: Send + Sync + 'static {
+    /// Returns whether a TLS client with this verified certificate is served.
+    fn admits(&self, certificate: Option<&CertificateDer<'_>>) -> bool;
+
+    /// Returns the response to a complete request.
+    fn respond(&self, parts: &Parts, body: &[u8]) -> impl Future<Output = Response<Bytes>> + Send;
+}
+
+/// Reads the bodies for a protocol within limits.
+pub(crate) struct ProtocolHandler<P> {
+    protocol: P,
+    limits: Limits,
+    body_memory: BodyMemory,
+}
+
+impl<P> ProtocolHandler<P> {
+    pub(crate) fn new(protocol: P, limits: Limits) -> Self {
+        Self { protocol, body_memory: BodyMemory::new(&limits), limits }
+    }
+}
+
+impl<P: Protocol> Handler for ProtocolHandler<P> {
+    fn limits(&self) -> &Limits {
+        &self.limits
+    }
+
+    fn metrics(&self) -> Option<&Metrics> {
+        None
+    }
+
+    fn admits(&self, certificate: Option<&CertificateDer<'_>>) -> bool {
+        self.protocol.admits(certificate)
+    }
+
+    async fn answer(&self, connection: &Connection, request: Request<Incoming>) -> Answer {
+        let _under_way = connection.activity.start_request();
+        let (parts, body) = request.into_parts();
+        let status = match body::read(body, &self.limits, &self.body_memory).await {
+            Ok(body) => return self.protocol.respond(&parts, &body.bytes).await.map(Full::new),
+            Err(BodyError::TooLong) => StatusCode::PAYLOAD_TOO_LARGE,
+            Err(BodyError::NoMemory) => StatusCode::SERVICE_UNAVAILABLE,
+            Err(BodyError::TooSlow) => StatusCode::REQUEST_TIMEOUT,
+            Err(BodyError::Broken) => StatusCode::BAD_REQUEST,
+        };
+        document(status, PLAIN, format!("{status}\n"))
+    }
+}
