@@ -10,7 +10,7 @@ use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, Stream};
 
 /// An HTTP request of the client.
 pub type OutgoingRequest = Request<Full<Bytes>>;
@@ -28,7 +28,7 @@ pub enum TransportError {
     #[error("the connection failed")]
     Transport(#[source] hyper::Error),
     /// The response ended early, or is too long.
-    #[error("the response is incomplete or longer than {ANSWER_BYTES_MAX} bytes")]
+    #[error("the response is incomplete or too long")]
     Body(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
 
@@ -72,6 +72,7 @@ pub struct Connection {
     sender: SendRequest<Full<Bytes>>,
     /// `None` once the connection has ended.
     driver: Option<Pin<Box<dyn Future<Output = hyper::Result<()>> + Send>>>,
+    response_bytes_max: usize,
 }
 
 impl Connection {
@@ -81,9 +82,20 @@ impl Connection {
     /// If the server cannot be reached, or its certificate is not accepted.
     pub async fn open(endpoint: &Endpoint) -> Result<Self, TransportError> {
         let stream = endpoint.connect().await.map_err(TransportError::Connect)?;
+        Self::over(stream, ANSWER_BYTES_MAX).await
+    }
+
+    pub(crate) async fn over(
+        stream: Box<dyn Stream>,
+        response_bytes_max: usize,
+    ) -> Result<Self, TransportError> {
         let (sender, connection) =
             handshake(TokioIo::new(stream)).await.map_err(TransportError::Transport)?;
-        Ok(Self { sender, driver: Some(Box::pin(connection)) })
+        Ok(Self { sender, driver: Some(Box::pin(connection)), response_bytes_max })
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.driver.is_some()
     }
 
     /// Sends one request and reads the whole response. The connection cannot be used again after an
@@ -96,11 +108,12 @@ impl Connection {
         request: OutgoingRequest,
     ) -> Result<HttpResponse, TransportError> {
         let sender = &mut self.sender;
+        let bytes_max = self.response_bytes_max;
         let mut response = std::pin::pin!(async move {
             sender.ready().await.map_err(TransportError::Transport)?;
             let response = sender.send_request(request).await.map_err(TransportError::Transport)?;
             let status = response.status();
-            let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX)
+            let body = Limited::new(response.into_body(), bytes_max)
                 .collect()
                 .await
                 .map_err(TransportError::Body)?;
@@ -140,11 +153,10 @@ impl LastingConnection {
         &mut self,
         request: OutgoingRequest,
     ) -> Result<HttpResponse, TransportError> {
-        let mut connection =
-            match self.connection.take().filter(|connection| connection.driver.is_some()) {
-                Some(connection) => connection,
-                None => Connection::open(&self.endpoint).await?,
-            };
+        let mut connection = match self.connection.take().filter(Connection::is_open) {
+            Some(connection) => connection,
+            None => Connection::open(&self.endpoint).await?,
+        };
         let response = connection.exchange(request).await?;
         self.connection = Some(connection);
         Ok(response)

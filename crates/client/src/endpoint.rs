@@ -61,6 +61,23 @@ impl Endpoint {
         Ok(Self { authority, host, port, addresses: None, tls })
     }
 
+    /// Returns the server at `address` (`HOST:PORT`) that must prove over TLS that it is `name`.
+    ///
+    /// # Errors
+    /// If the address or the name is not valid.
+    pub fn named(name: &str, address: &str, config: Arc<ClientConfig>) -> Result<Self> {
+        let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
+        let has_port = port.is_some_and(|port| port > 0) && !address.contains('/');
+        ensure!(has_port, "the address '{address}' must be HOST:PORT");
+        let invalid = || format!("'{name}' is not a host name");
+        let server = ServerName::try_from(name.to_owned()).with_context(invalid)?;
+        Ok(Self {
+            authority: HeaderValue::from_str(name).with_context(invalid)?,
+            tls: Some((TlsConnector::from(config), server)),
+            ..Self::parse(&format!("http://{address}"), None)?
+        })
+    }
+
     /// Returns the value of the `Host` header.
     #[must_use]
     pub fn authority(&self) -> &HeaderValue {
@@ -90,6 +107,13 @@ impl Endpoint {
     /// # Errors
     /// If the server cannot be reached, or its certificate is not accepted.
     pub async fn connect(&self) -> Result<Box<dyn Stream>> {
+        Ok(self.connect_with_certificate().await?.0)
+    }
+
+    /// Opens a new connection. Also returns the certificate of a server with TLS.
+    pub(crate) async fn connect_with_certificate(
+        &self,
+    ) -> Result<(Box<dyn Stream>, Option<CertificateDer<'static>>)> {
         let to = || format!("connecting to {}:{}", self.host, self.port);
         let stream = match &self.addresses {
             Some(addresses) => TcpStream::connect(addresses.as_slice()).await,
@@ -98,10 +122,20 @@ impl Endpoint {
         let stream = stream.with_context(to)?;
         stream.set_nodelay(true).with_context(to)?;
         let Some((connector, name)) = &self.tls else {
-            return Ok(Box::new(stream));
+            return Ok((Box::new(stream), None));
         };
-        Ok(Box::new(connector.connect(name.clone(), stream).await.with_context(to)?))
+        let stream = connector.connect(name.clone(), stream).await.with_context(to)?;
+        let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
+        Ok((Box::new(stream), certificate))
     }
+}
+
+/// Returns the authorities in `ca_file`, or those of the system.
+///
+/// # Errors
+/// If there are none, or the file is not valid.
+pub fn authorities(ca_file: Option<&Path>) -> Result<RootCertStore> {
+    ca_file.map_or_else(authorities_of_the_system, authorities_of)
 }
 
 fn authorities_of(ca_file: &Path) -> Result<RootCertStore> {
@@ -126,7 +160,7 @@ fn authorities_of_the_system() -> Result<RootCertStore> {
 }
 
 fn connector(ca_file: Option<&Path>) -> Result<TlsConnector> {
-    let roots = ca_file.map_or_else(authorities_of_the_system, authorities_of)?;
+    let roots = authorities(ca_file)?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let versions =
         ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
