@@ -24,7 +24,9 @@ mod verify;
 pub use error::SignatureError;
 pub use sign::{SignError, sign};
 pub use signed_request::{SignedRequest, TARGET, requested_operation};
-pub use verify::{Accepted, SKEW_MAX, Verified, Verifier, claimed_service, is_presigned};
+pub use verify::{
+    Accepted, SKEW_MAX, Verified, Verifier, claimed_service, is_presigned, verify_for_service,
+};
 
 /// The name of the algorithm.
 pub(crate) const ALGORITHM: &str = "AWS4-HMAC-SHA256";

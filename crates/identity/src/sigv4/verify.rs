@@ -16,7 +16,7 @@ use subtle::ConstantTimeEq;
 
 use crate::caller::Caller;
 use crate::credentials::{
-    ACCESS_KEY_ID_LENGTH_MAX, AccessKey, ClaimedCredentials, CredentialStore,
+    ACCESS_KEY_ID_LENGTH_MAX, AccessKey, ClaimedCredentials, ClientCredentials, CredentialStore,
 };
 use crate::service_calls;
 use crate::sigv4::authorization::{Authorization, Credential};
@@ -163,6 +163,34 @@ impl<S: CredentialStore> Verifier<S> {
         }
         Ok(())
     }
+}
+
+/// Verifies the `Authorization` header of a request to another `service`, such as an XKS proxy,
+/// signed for any Region by one of the `accepted` credentials.
+///
+/// # Errors
+/// [`SignatureError`]. The request must not be executed then.
+pub fn verify_for_service<'a>(
+    parts: &Parts,
+    body: &[u8],
+    now: Timestamp,
+    service: &str,
+    accepted: impl IntoIterator<Item = &'a ClientCredentials>,
+) -> Result<(), SignatureError> {
+    let (authorization, date) = read_header_signature(parts, now)?;
+    check_signed_headers(parts, authorization.signed_headers)?;
+    let credential = Credential::parse(authorization.credential)?;
+    let body_hash = hex_sha256(body);
+    let request_hash = canonical::request_hash(parts, authorization.signed_headers, &body_hash)?;
+    let given = hex::decode(authorization.signature).map_err(|_| SignatureError::Mismatch)?;
+    // The key is derived for this service and the day of the request, so other scopes do not match.
+    let has_signed = |known: &ClientCredentials| {
+        let key = SigningKey::derive(&known.secret, date.day(), credential.region, service);
+        signature(&key, date, credential.scope, &request_hash)[..].ct_eq(&given).into()
+    };
+    let mut named =
+        accepted.into_iter().filter(|known| known.access_key_id == credential.access_key_id);
+    if named.any(has_signed) { Ok(()) } else { Err(SignatureError::Mismatch) }
 }
 
 /// The service in the credential scope of a request; `None` if there is none or it is unknown.
