@@ -46,6 +46,15 @@ impl JsonText {
     pub(crate) fn as_bytes(&self) -> &[u8] {
         &self.0
     }
+
+    /// Returns an object with the members of two objects, neither of which is empty.
+    #[must_use]
+    pub fn merged(mut self, other: &Self) -> Self {
+        self.0.pop();
+        self.0.push(b',');
+        self.0.extend(other.0.iter().skip(1));
+        self
+    }
 }
 
 impl fmt::Debug for JsonText {

@@ -1,9 +1,12 @@
 //! The command line.
 
+use std::ffi::OsString;
 use std::io::Write;
 use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -16,7 +19,8 @@ use meridian_node::cluster_files::ClusterInit;
 use meridian_node::config::{LogFormat, NodeConfig, OpenIdIssuerSection};
 use meridian_node::logging::{self, DEV_FILTER};
 use meridian_node::version::version;
-use meridian_node::{clock_control, node, seal};
+use meridian_node::{SystemClock, clock_control, node, seal};
+use meridian_xks_proxy::ProxyArguments;
 use rustls::pki_types::ServerName;
 
 use crate::administration::commands::{AdministrationCommand, print_stdout};
@@ -57,6 +61,13 @@ enum Command {
     Clock(ClockCommand),
     /// Check that a node is ready; fails if it is not.
     Health(HealthArguments),
+    XksProxy(Box<ProxyArguments>),
+    /// Run the agent for PKCS#11 modules; `hsm-agent tokens MODULE` lists the tokens of a module.
+    #[command(disable_help_flag = true)]
+    HsmAgent {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
 }
 
 /// Runs the node, or a command on a stopped node.
@@ -151,6 +162,10 @@ pub struct DevArguments {
     /// a JSON Web Key Set; may be given several times.
     #[arg(long = "openid-issuer", value_name = "URL=KEYS", value_parser = parse_openid_issuer)]
     pub openid_issuers: Vec<OpenIdIssuerSection>,
+    /// File with the XKS proxies and HSM clusters that custom key stores may use: the section
+    /// `key_stores` of config/region.toml.
+    #[arg(long, env = "MERIDIAN_DEV_KEY_STORES", value_name = "FILE")]
+    pub key_stores: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -326,8 +341,25 @@ fn execute(command: Command) -> Result<ExitCode> {
             verify_trail(&directory, start, head)
         }
         Command::Health(arguments) => health::check(&arguments),
+        Command::XksProxy(arguments) => xks_proxy(&arguments),
+        Command::HsmAgent { arguments } => hsm_agent(&arguments),
     };
     done.map(|()| ExitCode::SUCCESS)
+}
+
+fn xks_proxy(arguments: &ProxyArguments) -> Result<()> {
+    logging::start(LogFormat::Text, "info")?;
+    runtime()?.block_on(async {
+        let mut termination = node::Termination::listen()?;
+        meridian_xks_proxy::run(arguments, Arc::new(SystemClock), termination.requested()).await
+    })
+}
+
+/// Replaces this process by the agent, because a static binary cannot load modules.
+fn hsm_agent(arguments: &[OsString]) -> Result<()> {
+    let program = meridian_key_stores::hsm::find_program()?;
+    let error = std::process::Command::new(&program).args(arguments).exec();
+    Err(error).with_context(|| format!("starting {}", program.display()))
 }
 
 fn init(arguments: InitArguments) -> Result<()> {

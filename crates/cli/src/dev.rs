@@ -15,6 +15,7 @@ use meridian_identity::{CredentialStore, DevCredentials, FallbackStore, Verifier
 use meridian_model::clock::VirtualClock;
 use meridian_model::{Clock, Region};
 use meridian_node::admin_handlers::{LocalRegions, RegionChange};
+use meridian_node::config::load_key_stores;
 use meridian_node::endpoint::IdentityCredentials;
 use meridian_node::local_cluster::{LocalCluster, LocalClusterConfig};
 use meridian_node::local_tls::LocalTls;
@@ -182,6 +183,7 @@ async fn cluster_config(
 ) -> Result<LocalClusterConfig> {
     let attestation_roots = attestation::roots(&arguments.attestation_roots, &[])?;
     let issuer_keys = OpenIdIssuers::start(&arguments.openid_issuers).await?;
+    let backends = arguments.key_stores.as_deref().map(load_key_stores).transpose()?;
     Ok(LocalClusterConfig {
         regions: arguments.regions.clone(),
         nodes_per_region: arguments.nodes_per_region,
@@ -198,6 +200,7 @@ async fn cluster_config(
             attestation_roots: Arc::new(attestation_roots),
             credentials: Arc::new(DevCredentials::danger_well_known()),
             issuer_keys: Arc::new(issuer_keys),
+            key_store_backends: Arc::new(backends.unwrap_or_default()),
             signature_clock: Some(Arc::new(SystemClock)),
             ..ServiceConfig::default()
         },

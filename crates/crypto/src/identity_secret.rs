@@ -6,7 +6,7 @@
 //! Always true: a sealed secret can be opened only for the access key or session key it was sealed
 //! for.
 
-use meridian_model::{AccessKeyId, AccountId, Region, UniqueId};
+use meridian_model::{AccessKeyId, AccountId, KeyStoreId, Region, UniqueId};
 
 use crate::canonical::CanonicalEncoder;
 use crate::hierarchy::{DomainKey, UnsealError};
@@ -16,7 +16,7 @@ use crate::sealed::{DomainKeyId, SealedSecret};
 use crate::secret::SecretBytes;
 use crate::session_token::SessionKeyId;
 
-/// The access key or session key that a sealed secret belongs to. It is authenticated.
+/// The access key, session key or key store that a sealed secret belongs to. It is authenticated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SecretBinding {
     /// The secret of an access key.
@@ -30,6 +30,8 @@ pub enum SecretBinding {
     },
     /// A key that seals session tokens.
     SessionKey(SessionKeyId),
+    /// The password or the secret access key with which a key store is used.
+    KeyStore(KeyStoreId),
 }
 
 impl SecretBinding {
@@ -44,6 +46,7 @@ impl SecretBinding {
                 .field(user.as_ref().map_or("", UniqueId::as_str).as_bytes())
                 .field(id.as_str().as_bytes()),
             Self::SessionKey(id) => text.field(b"session key").field(&id.0),
+            Self::KeyStore(id) => text.field(b"key store").field(id.to_string().as_bytes()),
         }
     }
 
@@ -122,6 +125,17 @@ pub fn generate_secret_access_key() -> Result<SecretBytes, RandomError> {
     let mut secret = SecretBytes::random(SECRET_ACCESS_KEY_LEN)?;
     // 256 is a multiple of 64, so all characters are equally likely.
     secret.map_bytes(|byte| ALPHABET[usize::from(byte % 64)]);
+    Ok(secret)
+}
+
+/// Generates a password for an HSM: 32 letters and digits, which contain 160 random bits.
+///
+/// # Errors
+/// If the random number generator fails.
+pub fn generate_password() -> Result<SecretBytes, RandomError> {
+    const ALPHABET: &[u8; 32] = b"ABCDEFGHJKLMnpqrstuvwxyz23456789";
+    let mut secret = SecretBytes::random(32)?;
+    secret.map_bytes(|byte| ALPHABET[usize::from(byte % 32)]);
     Ok(secret)
 }
 

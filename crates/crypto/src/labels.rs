@@ -57,6 +57,10 @@ pub(crate) const SEALED_MATERIAL: &[u8] = b"meridian sealed key material v1";
 pub(crate) const IMPORT_TOKEN: &[u8] = b"meridian import token v1";
 /// Associated data: a secret of an identity sealed by a domain key.
 pub(crate) const SEALED_SECRET: &[u8] = b"meridian sealed identity secret v1";
+/// Associated data: the layer of a ciphertext that a key store adds.
+pub(crate) const KEY_STORE_LAYER: &[u8] = b"meridian key store layer v1";
+/// Key derivation with an HMAC key of the cluster: an AES key of the XKS proxy.
+pub const XKS_PROXY_KEY: &[u8] = b"meridian xks proxy key v1";
 /// Associated data: a session token.
 pub(crate) const SESSION_TOKEN: &[u8] = b"meridian session token v1";
 /// HPKE info and associated data: a secret of an identity that is sent to another Region.

@@ -21,6 +21,7 @@
 //! | [`key_errors`] | errors of creating, importing and using keys |
 //! | [`sealed`] | the forms in which keys may be stored |
 //! | [`ciphertext`] | the self-describing ciphertext blob of symmetric encryption keys |
+//! | [`store_ciphertext`] | the ciphertext blob of keys in custom key stores |
 //! | [`grant_token`] | authenticated tokens that name a grant |
 //! | [`identity_secret`], [`session_token`] | secrets of access keys; session tokens |
 //! | [`token_signature`] | signatures of JSON Web Tokens of other parties |
@@ -62,6 +63,7 @@ pub mod sealed;
 pub mod sealed_region_key;
 pub mod secret;
 pub mod session_token;
+pub mod store_ciphertext;
 pub mod token_signature;
 pub mod transport;
 pub mod transport_secret;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use meridian_crypto::attestation::AttestationRoots;
 use meridian_crypto::grant_token::GrantToken;
+use meridian_crypto::store_ciphertext::StoreCiphertext;
 use meridian_crypto::{CiphertextHeader, ImportToken, MaterialCipher, Secret, SessionToken};
 use meridian_model::{KeyId, KeyMaterialId, Timestamp};
 
@@ -27,6 +28,7 @@ pub fn ciphertexts(blob: &[u8]) {
     let header = CiphertextHeader::parse(blob);
     let opened = cipher.decrypt(blob, &context);
     assert!(opened.is_err() || header.is_ok_and(|header| header.key_id == key_id));
+    assert!(StoreCiphertext::parse(blob).is_none_or(|stored| stored.encode() == blob));
 }
 
 /// Parses a token of an import, a session or a grant.

@@ -11,6 +11,7 @@ pub mod entities;
 pub mod enums;
 pub mod error;
 pub mod ids;
+pub mod key_stores;
 pub mod operation;
 mod refusals;
 pub mod shapes;
@@ -26,6 +27,7 @@ pub use error::{ErrorCode, ServiceError};
 pub use ids::{
     AccountId, AliasName, GrantId, KeyArn, KeyId, KeyMaterialId, ParseIdError, Partition, Region,
 };
+pub use key_stores::KeyStoreId;
 pub use operation::Operation;
 pub use shapes::*;
 pub use time::Timestamp;

@@ -85,7 +85,6 @@ refusals! {
         "You must specify a KeyUsage value for all KMS keys except for symmetric encryption keys.";
     incompatible_key_usage(usage, spec) Validation
         "KeyUsage {usage} is not compatible with KeySpec {spec}";
-    not_supported_by_create_key(what) UnsupportedOperation "CreateKey does not support {what} yet.";
     not_rotatable() UnsupportedOperation "";
     wrong_key_usage(key, usage, operation) InvalidKeyUsage
         "{key} key usage is {usage} which is not valid for {operation}.";
@@ -160,8 +159,6 @@ refusals! {
         "You cannot generate a data key with an asymmetric CMK";
     invalid_data_key_length() Validation "Please specify either number of bytes or key spec.";
     missing_number_of_bytes() Validation "NumberOfBytes is required.";
-    random_from_key_store() UnsupportedOperation
-        "GenerateRandom does not support custom key stores yet.";
     dry_run_modifiers_without_dry_run() Validation
         "DryRunModifiers is valid only when DryRun is true.";
     member_required_for_ignored_ciphertext(member) Validation
@@ -233,6 +230,63 @@ refusals! {
     key_store_not_found(store) CustomKeyStoreNotFound "Custom key store {store} does not exist.";
     several_key_store_names() Validation
         "Specify either CustomKeyStoreId or CustomKeyStoreName, not both.";
+    key_stores_need_upgrade() KmsInternal
+        "Custom key stores are available after every node of the Region has been upgraded and \
+         has reported its version.";
+    key_store_member_required(member, case) Validation "{member} is required {case}.";
+    key_store_member_not_valid(member, case) Validation "{member} is not valid {case}.";
+    key_store_name_in_use(name) CustomKeyStoreNameInUse
+        "The account already has a custom key store with the name {name}.";
+    key_store_quota(quota) LimitExceeded
+        "The account has reached its quota of {quota} custom key stores in this Region.";
+    key_store_state(store, state, needed) CustomKeyStoreInvalidState
+        "Custom key store {store} is {state}. It must be {needed} for this request.";
+    key_store_changed(store) KmsInternal
+        "Another request has changed custom key store {store}. Try the request again.";
+    key_store_has_keys(store) CustomKeyStoreHasCmks
+        "Custom key store {store} contains KMS keys. Keys that are pending deletion count too.";
+    unsupported_key_in_store() UnsupportedOperation
+        "Custom key stores support only single-Region symmetric encryption keys.";
+    random_from_external_store() UnsupportedOperation
+        "GenerateRandom does not support external key stores.";
+    hsm_cluster_not_found(cluster) CloudHsmClusterNotFound
+        "The CloudHSM cluster {cluster} is not configured for this account.";
+    hsm_cluster_not_active(cluster) CloudHsmClusterNotActive
+        "The CloudHSM cluster {cluster} is not active.";
+    hsm_cluster_in_use(cluster) CloudHsmClusterInUse
+        "A custom key store already uses the CloudHSM cluster {cluster}, or a cluster with the \
+         same backup history.";
+    hsm_cluster_not_related(cluster) CloudHsmClusterNotRelated
+        "The CloudHSM cluster {cluster} does not share a backup history with the cluster of the \
+         custom key store.";
+    too_few_hsms(cluster) CloudHsmClusterInvalidConfiguration
+        "The CloudHSM cluster {cluster} must have at least two active HSMs in different \
+         Availability Zones. The log of the nodes says why an HSM is not active.";
+    incorrect_trust_anchor(cluster) IncorrectTrustAnchor
+        "TrustAnchorCertificate is not the trust anchor of the CloudHSM cluster {cluster} in PEM \
+         format.";
+    xks_uri_in_use() XksProxyUriInUse
+        "Another external key store uses this XksProxyUriEndpoint and XksProxyUriPath.";
+    xks_endpoint_in_use() XksProxyUriEndpointInUse
+        "Another external key store uses this XksProxyUriEndpoint. Only key stores with \
+         PUBLIC_ENDPOINT connectivity can share an endpoint.";
+    xks_service_in_use() XksProxyVpcEndpointServiceInUse
+        "Another external key store uses this VPC endpoint service.";
+    xks_key_in_use(key) XksKeyAlreadyInUse
+        "The external key {key} is already associated with a KMS key in this external key store.";
+    xks_key_spec(spec) XksKeyInvalidConfiguration
+        "The key spec of the external key must be AES_256. The key spec of specified external \
+         key is {spec}.";
+    xks_key_status(status) XksKeyInvalidConfiguration
+        "The status of the external key must be ENABLED. The status of specified external key is \
+         {status}.";
+    xks_key_usage(usage) XksKeyInvalidConfiguration
+        "The key usage of the external key must include ENCRYPT and DECRYPT. The key usage of \
+         specified external key is {usage}.";
+    corrupted_by_xks_proxy() KmsInvalidState
+        "The ciphertext that the external key store proxy submitted for decryption, or the \
+         encryption context, is corrupted, missing, or otherwise invalid.";
+    corrupted_by_hsm() KmsInvalidState "Your CloudHSM cluster returned invalid data.";
 
     // Multi-Region keys.
     not_a_primary_key(key) UnsupportedOperation "{key} is not a multi-region primary key.";

@@ -9,6 +9,7 @@ use std::time::Duration;
 use figment::Figment;
 use figment::providers::{Env, Format, Serialized, Toml};
 use figment::value::Value;
+use meridian_key_stores::config::KeyStoresSection;
 use meridian_model::{AccessKeyId, AccountId, EntityName, Partition, Region};
 use meridian_service::{KeyWorkersConfig, OnStale, Prefill};
 use serde::{Deserialize, Serialize};
@@ -17,10 +18,12 @@ use crate::logging::NODE_FILTER;
 
 mod audit;
 mod checks;
+mod key_stores;
 mod openid;
 
 pub use audit::AuditSection;
 pub(crate) use checks::is_host_and_port;
+pub use key_stores::load_key_stores;
 pub use openid::OpenIdIssuerSection;
 
 /// Configuration of a node: the file that `meridian node --config FILE` reads.
@@ -75,6 +78,9 @@ pub struct NodeConfig {
     /// Other identity providers.
     #[serde(default)]
     pub openid_issuers: Vec<OpenIdIssuerSection>,
+    /// Backends of custom key stores.
+    #[serde(default)]
+    pub key_stores: KeyStoresSection,
     /// First administrator, created unless the account has or had a user.
     pub administrator: Option<AdministratorSection>,
 }
@@ -474,7 +480,8 @@ impl NodeConfig {
             issuers.flat_map(|issuer| issuer.keys_file.iter_mut().chain(&mut issuer.ca));
         let policies =
             self.vpc_endpoints.iter_mut().filter_map(|endpoint| endpoint.policy_file.as_mut());
-        let lists = secrets.chain(roots).chain(policies).chain(issuer_files);
+        let lists =
+            secrets.chain(roots).chain(policies).chain(issuer_files).chain(self.key_stores.paths());
         for path in required.into_iter().chain(optional).chain(lists) {
             *path = folder.join(&*path); // an absolute path replaces the folder
         }

@@ -14,6 +14,7 @@ use futures::StreamExt;
 use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
 use meridian_audit::Metrics;
+use meridian_audit::metrics::Reader;
 use meridian_consensus::tls::{CertifiedPem, ClusterCa, PeerTls};
 use meridian_consensus::{FaultGate, NodeId, NodeName, PeerListener, Timing};
 use meridian_model::{Clock, Region};
@@ -24,7 +25,7 @@ use meridian_storage::vault::FileSeal;
 use crate::cluster_files::{RegionFiles, load_or_make_ca};
 use crate::config::AuditSection;
 use crate::endpoint::RegionEndpoint;
-use crate::node::{Node, NodeSetup, cluster_id, stop_key_workers};
+use crate::node::{Node, NodeSetup, cluster_id, node_registry, stop_key_workers};
 use crate::secrets_on_disk::{private_folder, read_or_make};
 
 /// Configuration of a local cluster.
@@ -127,6 +128,10 @@ impl LocalCluster {
     fn insert(&mut self, node: Node) {
         let name = node.name().clone();
         self.regions[&name.region].endpoint.add(name.clone(), node.service().clone());
+        // A local cluster has no port for monitoring.
+        self.config.metrics.register_for(Reader::Public, |registry| {
+            node.service().register_key_stores(node_registry(registry, &name));
+        });
         self.nodes.insert(name, node);
     }
 

@@ -19,6 +19,7 @@ use meridian_crypto::RootKey;
 use meridian_identity::{
     ClientCredentials, CredentialStore, FallbackStore, StaticCredentials, Verifier, VpcEndpoint,
 };
+use meridian_key_stores::Backends;
 use meridian_model::{Clock, Partition, Region};
 use meridian_replication::{
     Authority, LinkMetrics, LinkTiming, PeerAddress, RegionIdentity, Replicator, ReplicatorConfig,
@@ -606,6 +607,7 @@ async fn setup(
             require_approvals: config.admin.require_approvals,
             credentials,
             issuer_keys: Arc::new(issuer_keys),
+            key_store_backends: Arc::new(Backends::load(&config.key_stores)?),
             signature_clock: None,
         },
         key_workers,
@@ -658,7 +660,7 @@ fn watch_process(
 }
 
 /// Returns the part of `registry` for the metrics of one node.
-fn node_registry<'a>(registry: &'a mut Registry, name: &NodeName) -> &'a mut Registry {
+pub(crate) fn node_registry<'a>(registry: &'a mut Registry, name: &NodeName) -> &'a mut Registry {
     let region = ("region".into(), name.region.to_string().into());
     let node = ("node".into(), name.node.to_string().into());
     registry.sub_registry_with_labels([region, node].into_iter())
@@ -677,6 +679,9 @@ fn register(
         trail.register(registry);
         storage.register(registry);
         monitor.register(registry);
+    });
+    metrics.register_for(Reader::Operator, |registry| {
+        service.register_key_stores(node_registry(registry, name));
     });
     for reader in [Reader::Public, Reader::Operator] {
         metrics.register_for(reader, |registry| {

@@ -1,4 +1,5 @@
-//! Reloading the configuration of a running node: certificates, and the list of other Regions.
+//! Reloading the configuration of a running node: certificates, the backends of key stores, and the
+//! list of other Regions.
 //!
 //! All other settings, such as addresses and the members of its own Region, take effect at the next
 //! start.
@@ -9,6 +10,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use meridian_admin::tls::OperatorTls;
 use meridian_consensus::NodeId;
+use meridian_key_stores::Backends;
 use meridian_model::Region;
 use meridian_replication::{Certificates, PeersChanged};
 use meridian_state::records::identities::ClusterRegions;
@@ -100,6 +102,7 @@ impl Reloader<'_> {
                 .context("nothing was changed")?;
         let for_clients = self.api_certificate(&config).context("nothing was changed")?;
         let watched = certificates::read(&config).context("nothing was changed")?;
+        let backends = Backends::load(&config.key_stores).context("nothing was changed")?;
         node.replicator().reload(&certificates).await.context("nothing was changed")?;
         if let Some(tls) = operator_tls {
             tls.set(for_operators);
@@ -107,6 +110,7 @@ impl Reloader<'_> {
         if let (Some(current), Some(new)) = (self.api_certificate, for_clients) {
             current.set(&new);
         }
+        node.service().key_stores().reload(backends);
         self.certificates.set(watched);
         node.group()
             .change_facts(|facts| facts.certificate_expires_at = self.certificates.first_expiry());

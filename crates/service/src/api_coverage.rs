@@ -34,21 +34,17 @@ fn the_coverage_page_is_current() {
 }
 
 fn coverage() -> String {
-    let supported = Operation::ALL.iter().filter(|operation| is_supported(**operation)).count();
     let all = Operation::ALL.len();
     let mut text = format!(
-        "{supported} of {all} operations are supported. The others return\n\
-         `UnsupportedOperationException`, after the checks of parameters and permissions.\n\n\
-         | operation | supported | executed by |\n|---|---|---|\n"
+        "{all} of {all} operations are supported.\n\n| operation | executed by |\n|---|---|\n"
     );
     for operation in Operation::ALL {
-        let (supported, place) = match Route::of(*operation) {
-            Route::Cryptography => ("yes", "the node that receives the request"),
-            Route::Read => ("yes", "the node that receives the request, after a read barrier"),
-            Route::Change => ("yes", "the leader"),
-            Route::Unsupported => ("no", ""),
+        let place = match Route::of(*operation) {
+            Route::Cryptography => "the node that receives the request",
+            Route::Read => "the node that receives the request, after a read barrier",
+            Route::Change => "the leader",
         };
-        let _ = writeln!(text, "| {operation} | {supported} | {place} |");
+        let _ = writeln!(text, "| {operation} | {place} |");
     }
     text
 }
@@ -67,8 +63,4 @@ fn actions(title: &str, service: meridian_identity::Service) -> String {
         let _ = writeln!(text, "| {action} | {supported} |");
     }
     text
-}
-
-fn is_supported(operation: Operation) -> bool {
-    Route::of(operation) != Route::Unsupported
 }

@@ -77,7 +77,7 @@ impl Service {
             request_id: Some(&context.request_id),
             event_id: ids::unique_id(),
             read_only: operation.is_read_only(),
-            resources: Some(&resources),
+            resources: (!operation.is_about_key_stores()).then_some(&resources),
             event_type: EventType::AwsApiCall,
             recipient_account: context.caller.account,
             service_event_details: None,

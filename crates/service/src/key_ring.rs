@@ -260,7 +260,7 @@ impl KeyRing {
     /// Drops cached key material that is not in `state` any more, or whose key cannot be used.
     pub(crate) fn forget_unusable(&self, state: &RegionState) {
         let is_unusable = |(key_id, material_id): (KeyId, KeyMaterialId)| {
-            state.key(key_id).is_none_or(|key| !Requirement::Usable.allows(key.state))
+            state.key(key_id).is_none_or(|key| !Requirement::Usable.allows(state.key_state(key)))
                 || state.material(key_id, material_id).is_none()
         };
         self.ciphers.forget(is_unusable);

@@ -35,6 +35,7 @@ mod expiry_metrics;
 mod iam;
 mod issuer_keys;
 mod key_ring;
+mod key_store_metrics;
 mod key_workers;
 mod node;
 mod operations;

@@ -10,6 +10,7 @@ use meridian_audit::Trail;
 use meridian_consensus::Group;
 use meridian_crypto::{AttestationRoots, RootKey, SecretBytes, UnsealError};
 use meridian_identity::{CredentialStore, SecretAccessKey, StaticCredentials};
+use meridian_key_stores::{Backends, KeyStores};
 use meridian_model::{
     AccessKeyId, AccountId, Clock, EntityName, ErrorCode, ServiceError, Timestamp,
 };
@@ -77,6 +78,8 @@ pub struct ServiceConfig {
     pub credentials: Arc<dyn CredentialStore>,
     /// The keys of other identity providers.
     pub issuer_keys: Arc<dyn IssuerKeys>,
+    /// The proxies and HSM clusters that key stores may use, at the start of the node.
+    pub key_store_backends: Arc<Backends>,
     /// Clock for the age of signatures and tokens. The default is the clock of the Region.
     pub signature_clock: Option<Arc<dyn Clock>>,
 }
@@ -93,6 +96,7 @@ impl Default for ServiceConfig {
             require_approvals: false,
             credentials: Arc::new(StaticCredentials::new()),
             issuer_keys: Arc::new(NoIssuers),
+            key_store_backends: Arc::default(),
             signature_clock: None,
         }
     }
@@ -129,6 +133,7 @@ struct Inner {
     clock: Arc<dyn Clock>,
     trail: Arc<Trail>,
     key_workers: Arc<KeyWorkers>,
+    key_stores: KeyStores,
     replicator: OnceLock<Replicator>,
     pending_usage: PendingUsage,
     credentials: CredentialCache,
@@ -185,6 +190,11 @@ impl Service {
         trail: Arc<Trail>,
         key_workers: Arc<KeyWorkers>,
     ) -> Self {
+        let key_stores = KeyStores::new(
+            Arc::clone(&config.key_store_backends),
+            group.name().region.clone(),
+            Arc::clone(config.signature_clock.as_ref().unwrap_or(&clock)),
+        );
         Self(Arc::new(Inner {
             config,
             cluster_regions: RwLock::new(cluster_regions),
@@ -193,6 +203,7 @@ impl Service {
             clock,
             trail,
             key_workers,
+            key_stores,
             replicator: OnceLock::new(),
             pending_usage: PendingUsage::new(),
             credentials: CredentialCache::new(),
@@ -349,6 +360,12 @@ impl Service {
 
     pub(crate) fn attestation_roots(&self) -> &Arc<AttestationRoots> {
         &self.0.config.attestation_roots
+    }
+
+    /// Returns the key stores of this node.
+    #[must_use]
+    pub fn key_stores(&self) -> &KeyStores {
+        &self.0.key_stores
     }
 
     pub(crate) fn key_workers(&self) -> &KeyWorkers {

@@ -1,4 +1,4 @@
-//! Routes of the operations: the supported ones, and the node that runs each of them.
+//! Routes of the operations: the node that runs each of them.
 
 use meridian_model::{Operation, Request, ServiceError};
 
@@ -64,9 +64,7 @@ macro_rules! route {
             | $type::UpdatePrimaryRegion $(($any))?
             | $type::ImportKeyMaterial $(($any))?
             | $type::DeleteImportedKeyMaterial $(($any))?
-    };
-    (Unsupported: $type:ident $(($any:tt))?) => {
-        $type::ConnectCustomKeyStore $(($any))?
+            | $type::ConnectCustomKeyStore $(($any))?
             | $type::CreateCustomKeyStore $(($any))?
             | $type::DeleteCustomKeyStore $(($any))?
             | $type::DisconnectCustomKeyStore $(($any))?
@@ -84,8 +82,6 @@ pub(crate) enum Route {
     Read,
     /// The leader.
     Change,
-    /// None: the operation is not supported yet.
-    Unsupported,
 }
 
 impl Route {
@@ -96,12 +92,11 @@ impl Route {
             route!(Cryptography: Operation) => Self::Cryptography,
             route!(Read: Operation) => Self::Read,
             route!(Change: Operation) => Self::Change,
-            route!(Unsupported: Operation) => Self::Unsupported,
         }
     }
 }
 
-/// Returns the error for an operation that is not supported yet.
+/// Returns the error for a request that has reached the dispatch table of another route.
 pub(crate) fn unsupported(request: &Request) -> ServiceError {
     ServiceError::operation_not_supported(request.operation().name())
 }

@@ -6,8 +6,8 @@ use crate::records::command::{Command, Op};
 use crate::records::rows::{Change, Meta, Row, RowChange};
 use crate::rules::key_sets::{approvals, delivery, digests, failover, membership, primary, resync};
 use crate::rules::{
-    aliases, clock, deletion, domain_keys, grants, identities, import, keys, managed_keys,
-    policies, removal, rotation, schedule, tags, usage,
+    aliases, clock, deletion, domain_keys, grants, identities, import, key_stores, keys,
+    managed_keys, policies, removal, rotation, schedule, tags, usage,
 };
 use crate::tables::region_state::RegionState;
 
@@ -90,5 +90,6 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
         Op::KeepApprovals(given) => Ok(approvals::keep(draft, given)),
         Op::RequireApprovals(is_required) => Ok(approvals::require(draft, *is_required)),
         Op::CreateManagedKey(create) => managed_keys::create(draft, create),
+        Op::KeyStore(command) => key_stores::apply(draft, command),
     }
 }

@@ -4,6 +4,9 @@
 /// Customer managed keys per account and Region, in any state.
 pub const KEYS_PER_ACCOUNT: usize = 100_000;
 
+/// Custom key stores per account and Region, in any connection state.
+pub const KEY_STORES_PER_ACCOUNT: usize = 10;
+
 /// Aliases per key.
 pub const ALIASES_PER_KEY: usize = 50;
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail};
 pub(crate) use dynamic::{OUTPUT, compile};
 
-use crate::{command, image};
+use crate::{command, hsm_agent, image};
 
 /// The arguments of the program. `cargo chaos --help` lists them.
 #[derive(clap::Args)]
@@ -45,6 +45,10 @@ pub(crate) fn additional_binaries(
         match name {
             "dynamic" => {
                 further.push(("MERIDIAN_CHAOS_DYNAMIC", dynamic::built(binary, selection)?));
+            }
+            "hsm-agent" => {
+                let agent = hsm_agent::build_beside(binary, image::Profile::Dev)?;
+                further.push(("MERIDIAN_CHAOS_HSM_AGENT", agent));
             }
             "released" => further
                 .extend(released::built(selection)?.map(|path| ("MERIDIAN_CHAOS_RELEASED", path))),

@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::command;
 
 /// The order of the crates. Each crate may use the ones before it.
-const ORDER: [&str; 23] = [
+const ORDER: [&str; 26] = [
     "meridian-hostile",
     "meridian-protocol-model",
     "meridian-model",
@@ -27,10 +27,13 @@ const ORDER: [&str; 23] = [
     "meridian-identity",
     "meridian-client",
     "meridian-conformance",
+    "meridian-hsm-agent",
+    "meridian-key-stores",
     "meridian-fuzz",
     "meridian-audit",
     "meridian-service",
     "meridian-server",
+    "meridian-xks-proxy",
     "meridian-admin",
     "meridian-node",
     "meridian-bench",

@@ -9,7 +9,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::{command, workspace};
+use crate::{command, hsm_agent, workspace};
 
 /// The build profile of the binary, and the name of the image.
 #[derive(clap::Args)]
@@ -20,6 +20,9 @@ pub(crate) struct Options {
     /// Name and tag of the image.
     #[arg(long, default_value = "meridian:dev")]
     pub(crate) tag: String,
+    /// Also build the image TAG-hsm, with the HSM agent and this PKCS#11 module; may be repeated.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) hsm_module: Vec<PathBuf>,
 }
 
 /// A Cargo profile.
@@ -30,7 +33,7 @@ pub(crate) enum Profile {
 }
 
 impl Profile {
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Release => "release",
             Self::Dev => "dev",
@@ -47,16 +50,21 @@ pub(crate) fn build(options: &Options) -> Result<()> {
 /// Builds the image with an existing binary.
 pub(crate) fn package(binary: &Path, options: &Options) -> Result<()> {
     let context = stage(binary, options.profile)?;
+    docker_build(&context, &["--tag", &options.tag])?;
+    println!("image {} ({} profile)", options.tag, options.profile.name());
+    if options.hsm_module.is_empty() { Ok(()) } else { hsm_agent::package(binary, options) }
+}
+
+/// Runs `docker build` with these options.
+pub(crate) fn docker_build(context: &Path, options: &[&str]) -> Result<()> {
     let mut docker = command::command("docker");
-    docker.args(["build", "--quiet", "--tag", &options.tag]).arg(&context);
+    docker.args(["build", "--quiet"]).args(options).arg(context);
     if !command::succeeds_silently(command::command("docker").args(["buildx", "version"])) {
         // Without the plugin, use the classic builder of the engine, which is sufficient for this
         // Dockerfile.
         docker.env("DOCKER_BUILDKIT", "0");
     }
-    command::succeeds_quietly(&mut docker)?;
-    println!("image {} ({} profile)", options.tag, options.profile.name());
-    Ok(())
+    command::succeeds_quietly(&mut docker)
 }
 
 /// Returns whether a Docker engine can be reached. The installed client alone is not enough.
@@ -97,20 +105,27 @@ pub(crate) fn build_selection(what: &[&str]) -> Result<PathBuf> {
 
 /// Does the same as [`build_selection`], with a Cargo command that can have additional environment
 /// variables.
-pub(crate) fn build_with(mut cargo: Command, what: &[&str]) -> Result<PathBuf> {
+pub(crate) fn build_with(cargo: Command, what: &[&str]) -> Result<PathBuf> {
+    build_named(cargo, what, "meridian")
+}
+
+/// Builds the Cargo selection `what`, and returns the path of the binary `name`.
+pub(crate) fn build_named(mut cargo: Command, what: &[&str], name: &str) -> Result<PathBuf> {
     cargo
         .args(["build", "--locked", "--quiet", "--message-format=json-render-diagnostics"])
         .args(what);
     let messages = command::output_of(&mut cargo)?;
-    messages.lines().find_map(executable).context("Cargo built no binary `meridian`")
+    messages
+        .lines()
+        .find_map(|message| executable(message, name))
+        .with_context(|| format!("Cargo built no binary `{name}`"))
 }
 
-fn executable(message: &str) -> Option<PathBuf> {
+fn executable(message: &str, name: &str) -> Option<PathBuf> {
     let message: Value = serde_json::from_str(message).ok()?;
     let target = &message["target"];
-    let is_binary = target["name"] == "meridian"
-        && target["kind"][0] == "bin"
-        && message["profile"]["test"] == false;
+    let is_binary =
+        target["name"] == name && target["kind"][0] == "bin" && message["profile"]["test"] == false;
     is_binary.then(|| message["executable"].as_str().map(PathBuf::from)).flatten()
 }
 

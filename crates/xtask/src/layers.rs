@@ -20,7 +20,7 @@ const CRATES: [(&str, &[&[&str]]); 2] = [
     (
         "service",
         &[
-            &["replication_adapter", "expiry_metrics", "background", "admin"],
+            &["replication_adapter", "expiry_metrics", "key_store_metrics", "background", "admin"],
             &["dispatch"],
             &["iam"],
             &["operations"],

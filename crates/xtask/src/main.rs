@@ -11,6 +11,7 @@ mod clients;
 mod command;
 mod counts;
 mod dependency_order;
+mod hsm_agent;
 mod image;
 mod layers;
 mod python;
@@ -43,6 +44,8 @@ enum Task {
     Chaos(chaos::Options),
     /// Tests unmodified client programs against a local cluster.
     Clients(clients::Options),
+    /// Builds the agent for PKCS#11 modules, and puts it beside the binary of `cargo dev`.
+    HsmAgent,
 }
 
 fn run(task: Task) -> anyhow::Result<bool> {
@@ -52,6 +55,7 @@ fn run(task: Task) -> anyhow::Result<bool> {
         Task::Simulate(options) => simulate::run(&options),
         Task::Chaos(options) => chaos::run(&options),
         Task::Clients(options) => clients::run(&options),
+        Task::HsmAgent => hsm_agent::run().map(|()| true),
     }
 }
 

@@ -6,9 +6,10 @@
 //! decision.
 
 use std::cell::OnceCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_crypto::{AttestedRecipient, CiphertextHeader};
+use meridian_crypto::{AttestedRecipient, store_ciphertext};
 use meridian_identity::{CallContext, Caller};
 use meridian_model::ids::{KmsArn, split_kms_arn};
 use meridian_model::shapes::ReEncryptRequest;
@@ -126,6 +127,16 @@ impl<'a> Access<'a> {
         self.input.request
     }
 
+    /// The origin of the request.
+    pub(crate) fn context(&self) -> &'a CallContext {
+        self.input.context
+    }
+
+    /// The input of the global condition keys, for a caller with these tags.
+    pub(crate) fn global<'b>(&'b self, tags: Option<&'b BTreeMap<String, String>>) -> Global<'b> {
+        Global { context: self.context(), region: self.state.region(), now: self.input.now, tags }
+    }
+
     /// The account of the caller.
     pub(crate) fn account(&self) -> AccountId {
         self.caller.account
@@ -231,7 +242,7 @@ impl<'a> Access<'a> {
         requirement: Requirement,
     ) -> Result<(Arc<KeyRecord>, Allowed<A>), ServiceError> {
         let (key, allowed) = self.key::<A>(identifier, forms)?;
-        requirement.check(allowed.key(), key.state)?;
+        requirement.check(allowed.key(), self.state.key_state(&key))?;
         Ok((key, allowed))
     }
 
@@ -408,12 +419,7 @@ impl<'a> Access<'a> {
         decide: impl FnOnce(&Inquiry<'_>) -> T,
     ) -> T {
         let conditions = Conditions {
-            global: Global {
-                context: self.input.context,
-                region: self.state.region(),
-                now: self.input.now,
-                tags: of_caller.tags(),
-            },
+            global: self.global(of_caller.tags()),
             action,
             request: self.input.request,
             subject,
@@ -493,7 +499,7 @@ impl<'a> Access<'a> {
                 .map(|key| key.key_id);
         }
         let blob = request.ciphertext_blob.as_ref()?;
-        CiphertextHeader::parse(blob.as_slice()).ok().map(|header| header.key_id)
+        store_ciphertext::key_of(blob.as_slice())
     }
 
     fn record_key(&mut self, key: &KeyRecord) -> KeyArn {

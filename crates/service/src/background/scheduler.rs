@@ -40,7 +40,7 @@ const EVENTS_PER_ROUND: usize = 100;
 impl Service {
     /// Runs the scheduled work until the future is dropped.
     pub async fn run_schedule(&self) {
-        tokio::join!(self.run_due_work(), self.run_usage_flush());
+        tokio::join!(self.run_due_work(), self.run_usage_flush(), self.run_key_stores());
     }
 
     async fn run_due_work(&self) {
@@ -198,7 +198,7 @@ impl Service {
     async fn publish(&self, row: &OutboxRow) -> Result<(), ServiceError> {
         match &row.message {
             Message::KeyDeleted { account, key_id } => {
-                self.record_deletion(row.committed_at, *account, *key_id).await
+                self.record_deletion(row.committed_at, *account, *key_id, None).await
             }
             Message::KeyRotated(rotated) => self.record_rotation(row.committed_at, rotated).await,
             Message::KeySynchronized { account, key_id } => {

@@ -43,8 +43,9 @@ impl Service {
         at: Timestamp,
         account: AccountId,
         key_id: KeyId,
+        additional: Option<&JsonText>,
     ) -> Result<(), ServiceError> {
-        self.record_event(ServiceEvent {
+        let event = ServiceEvent {
             name: "DeleteKey",
             at,
             account,
@@ -52,8 +53,8 @@ impl Service {
             kind: EventType::AwsServiceEvent,
             details: None,
             elements: Elements::KeyId,
-        })
-        .await
+        };
+        self.record_event_with(event, additional).await
     }
 
     /// Records that the material of a key was rotated.
@@ -261,6 +262,14 @@ impl Service {
     }
 
     async fn record_event(&self, event: ServiceEvent<'_>) -> Result<(), ServiceError> {
+        self.record_event_with(event, None).await
+    }
+
+    async fn record_event_with(
+        &self,
+        event: ServiceEvent<'_>,
+        additional: Option<&JsonText>,
+    ) -> Result<(), ServiceError> {
         let state = self.state();
         let ServiceEvent { account, key_id, .. } = event;
         let arn = KeyArn {
@@ -287,6 +296,7 @@ impl Service {
             request_id: request_id.as_deref(),
             resources: Some(&[resource(&arn)]),
             event_type: event.kind,
+            additional_event_data: additional,
             service_event_details: event.details.as_ref(),
             ..own_record(&identity, state.region(), event.name, event.at, account)
         };

@@ -2,7 +2,7 @@
 //! the response from its result.
 
 use meridian_identity::CallContext;
-use meridian_model::{ErrorCode, Request, ServiceError};
+use meridian_model::{CreateKeyRequest, ErrorCode, Request, ServiceError};
 use meridian_state::CommandResult;
 
 use crate::audit_context::AuditContext;
@@ -11,7 +11,7 @@ use crate::authorization::grant_tokens::NamedGrants;
 use crate::changes::commit::Rejected;
 use crate::changes::plan::{CommittedChange, LeaderReply, Plan};
 use crate::node::{Service, read_deadline};
-use crate::operations::{aliases, grants, import, keys, policies, rotation, tags};
+use crate::operations::{aliases, grants, import, key_stores, keys, policies, rotation, tags};
 use crate::route::{Route, route, unsupported};
 
 impl Service {
@@ -39,6 +39,12 @@ impl Service {
                 self.update_primary_region(&mut access, context, request).await
             }
             Request::ImportKeyMaterial(request) => self.import_material(&mut access, request).await,
+            Request::CreateKey(
+                request @ CreateKeyRequest { custom_key_store_id: Some(id), .. },
+            ) => Box::pin(self.create_key_in_store(&mut access, request, id)).await,
+            Request::DisconnectCustomKeyStore(request) => {
+                self.disconnect_key_store(&mut access, &request.custom_key_store_id).await
+            }
             request if Route::of(request.operation()) == Route::Change => {
                 self.commit_plan(&mut access, request).await
             }
@@ -74,7 +80,8 @@ impl Service {
         access: &mut Access<'_>,
         request: &Request,
     ) -> Result<(Vec<u8>, u64), Rejected> {
-        let is_creation = matches!(request, Request::CreateKey(_));
+        let is_creation =
+            matches!(request, Request::CreateKey(_) | Request::CreateCustomKeyStore(_));
         if is_creation {
             self.ensure_domain_key().await?;
             access.renew(self.state())?;
@@ -129,13 +136,25 @@ impl Service {
             Request::RetireGrant(request) => grants::retire(access, self.ring()?, request),
             Request::RevokeGrant(request) => grants::revoke(access, request),
             Request::DeleteImportedKeyMaterial(request) => import::delete(access, request),
+            Request::CreateCustomKeyStore(request) => {
+                Box::pin(self.create_key_store(access, request)).await
+            }
+            Request::UpdateCustomKeyStore(request) => {
+                Box::pin(self.update_key_store(access, request)).await
+            }
+            Request::ConnectCustomKeyStore(request) => {
+                self.connect_key_store(access, &request.custom_key_store_id)
+            }
+            Request::DeleteCustomKeyStore(request) => {
+                key_stores::delete(access, &request.custom_key_store_id)
+            }
             // `change_keys_here` executes these changes.
             Request::ReplicateKey(_)
             | Request::UpdatePrimaryRegion(_)
             | Request::ImportKeyMaterial(_)
+            | Request::DisconnectCustomKeyStore(_)
             | route!(Cryptography: Request(_))
-            | route!(Read: Request(_))
-            | route!(Unsupported: Request(_)) => Err(unsupported(request)),
+            | route!(Read: Request(_)) => Err(unsupported(request)),
         }
     }
 }

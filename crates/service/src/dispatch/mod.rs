@@ -80,10 +80,21 @@ impl Service {
         let operation = request.operation();
         let parameters = meridian_audit::request_parameters(&request);
         let mut audit_context = AuditContext::default();
+        let of_store = |state: &RegionState| {
+            key_stores::records::of_store(state, context.caller.account, &request)
+        };
+        let before = operation.is_about_key_stores().then(|| of_store(&self.state())).flatten();
         let result = self.execute(context, &request, &mut audit_context).await;
         let of_recipient =
             audit_context.recipient.as_deref().map(recipients::additional_event_data);
-        let additional = of_recipient.or_else(|| grants::additional_event_data(&request));
+        let is_denied = result.as_ref().is_err_and(|error| error.code == ErrorCode::AccessDenied);
+        let of_key_store = {
+            let state = self.state();
+            let of_keys = key_stores::records::of_keys(&state, operation, &audit_context.keys);
+            of_keys.or_else(|| of_store(&state)).or(before).filter(|_| !is_denied)
+        };
+        let parts = [of_recipient, of_key_store, grants::additional_event_data(&request)];
+        let additional = parts.into_iter().flatten().reduce(|all, part| all.merged(&part));
         let details =
             RecordDetails { parameters: parameters.as_ref(), additional: additional.as_ref() };
         if !audit_context.is_unrecorded {
@@ -119,17 +130,6 @@ impl Service {
                 let response = Response::decode(request.operation(), &body)?;
                 return Ok(Executed { response, body: Some(body) });
             }
-            Route::Unsupported => {
-                let input = self.authorization_input(context, request);
-                let mut access = Access::open(
-                    self.fresh_state(request.operation()).await?,
-                    input,
-                    NamedGrants::default(),
-                )?;
-                let response = key_stores::refuse(&mut access, request);
-                *audit_context = access.audit_context;
-                response
-            }
         };
         response.map(|response| Executed { response, body: None })
     }
@@ -148,12 +148,11 @@ impl Service {
     ) -> Result<Response, ServiceError> {
         let recipient = self.verify_recipient(request).await?;
         let state = self.fresh_state(request.operation()).await?;
-        let (response, lacks_version) = self
+        let (response, is_provisional) = self
             .use_key_in(Arc::clone(&state), context, request, recipient.clone(), audit_context)
             .await;
-        match &response {
-            Err(refusal) if lacks_version || may_be_outdated(refusal) => {}
-            _ => return response,
+        if !is_provisional {
+            return response;
         }
         // If the leader does not respond, the refusal stands: the state was fresh enough.
         let is_current = self.group().read_barrier(read_deadline()).await.is_ok();
@@ -164,8 +163,7 @@ impl Service {
         response
     }
 
-    /// Returns the response from `state`, and whether `state` lacks the version of the key material
-    /// that the request names.
+    /// Returns the response from `state`, and whether it is a refusal that newer state could change.
     async fn use_key_in(
         &self,
         state: Arc<RegionState>,
@@ -174,21 +172,24 @@ impl Service {
         recipient: Option<Arc<AttestedRecipient>>,
         audit_context: &mut AuditContext,
     ) -> (Result<Response, ServiceError>, bool) {
+        let refused = |refusal: ServiceError, lacks_version: bool| {
+            let is_provisional = lacks_version || may_be_outdated(&refusal);
+            (Err(refusal), is_provisional)
+        };
         let named_grants = self.ring().map(|ring| NamedGrants::of(ring.grant_tokens(), request));
         let opened = named_grants.and_then(|grants| {
             Access::open(state, self.authorization_input(context, request), grants)
         });
         let mut access = match opened {
             Ok(access) => access.with_recipient(recipient),
-            Err(error) => return (Err(error), false),
+            Err(error) => return refused(error, false),
         };
         let work = self.authorize_use(&mut access, request);
         *audit_context = AuditContext { recipient: access.recipient, ..access.audit_context };
-        let response = match work {
-            Ok(work) => work.finish(self.key_workers()).await,
-            Err(refusal) => Err(refusal),
-        };
-        (response, access.lacks_version)
+        match work {
+            Ok(work) => (work.finish(self).await, false),
+            Err(refusal) => refused(refusal, access.lacks_version),
+        }
     }
 
     /// Returns the input of authorization decisions about `request`.
@@ -217,15 +218,12 @@ impl Service {
             Request::Decrypt(request) => cryptography::decrypt(access, ring, request),
             Request::ReEncrypt(request) => cryptography::re_encrypt(access, ring, request),
             Request::GenerateDataKey(request) => {
-                cryptography::generate_data_key(access, ring, request).map(Work::Done)
+                cryptography::generate_data_key(access, ring, request)
             }
             Request::GenerateDataKeyWithoutPlaintext(request) => {
                 cryptography::generate_data_key_without_plaintext(access, ring, request)
-                    .map(Work::Done)
             }
-            Request::GenerateRandom(request) => {
-                cryptography::generate_random(access, request).map(Work::Done)
-            }
+            Request::GenerateRandom(request) => cryptography::generate_random(access, request),
             Request::GenerateDataKeyPair(request) => {
                 data_key_pairs::generate(access, ring, request)
             }
@@ -240,9 +238,7 @@ impl Service {
             Request::DeriveSharedSecret(request) => shared_secrets::derive(access, ring, request),
             Request::Encapsulate(request) => shared_secrets::encapsulate(access, ring, request),
             Request::Decapsulate(request) => shared_secrets::decapsulate(access, ring, request),
-            route!(Read: Request(_))
-            | route!(Change: Request(_))
-            | route!(Unsupported: Request(_)) => Err(unsupported(request)),
+            route!(Read: Request(_)) | route!(Change: Request(_)) => Err(unsupported(request)),
         }
     }
 
@@ -270,7 +266,6 @@ impl Service {
 fn stale_error_code(operation: Operation) -> ErrorCode {
     match operation {
         Operation::GenerateMac | Operation::VerifyMac => ErrorCode::KmsInternal,
-        _ if Route::of(operation) == Route::Unsupported => ErrorCode::KmsInternal,
         _ => ErrorCode::DependencyTimeout,
     }
 }
@@ -287,5 +282,7 @@ fn may_be_outdated(refusal: &ServiceError) -> bool {
             | ErrorCode::KmsInvalidState
             | ErrorCode::KeyUnavailable
             | ErrorCode::IncorrectKey
+            | ErrorCode::CustomKeyStoreNotFound
+            | ErrorCode::CustomKeyStoreInvalidState
     )
 }

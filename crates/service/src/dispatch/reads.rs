@@ -70,7 +70,6 @@ fn read_from_state(access: &mut Access<'_>, request: &Request) -> Result<Respons
         Request::GetKeyLastUsage(_)
         | Request::GetParametersForImport(_)
         | route!(Cryptography: Request(_))
-        | route!(Change: Request(_))
-        | route!(Unsupported: Request(_)) => Err(unsupported(request)),
+        | route!(Change: Request(_)) => Err(unsupported(request)),
     }
 }

@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_crypto::algorithms::max_plaintext_len;
+use meridian_crypto::store_ciphertext::{StoreCiphertext, key_of};
 use meridian_crypto::{CiphertextHeader, MaterialCipher, SecretBytes};
+use meridian_model::key_stores::Encrypted;
 use meridian_model::shapes::{
     DecryptRequest, DecryptResponse, EncryptRequest, EncryptResponse, GenerateDataKeyRequest,
     GenerateDataKeyResponse, GenerateDataKeyWithoutPlaintextRequest,
@@ -17,8 +19,8 @@ use meridian_model::shapes::{
     ReEncryptRequest, ReEncryptResponse,
 };
 use meridian_model::{
-    Blob, DataKeySpec, DryRunModifierType, EncryptionAlgorithmSpec, KeyArn, KeyMaterialId, KeySpec,
-    KeyUsageType, Response, SecretBlob, ServiceError,
+    Blob, ConnectionStateType, DataKeySpec, DryRunModifierType, EncryptionAlgorithmSpec, KeyArn,
+    KeyId, KeyMaterialId, KeySpec, KeyUsageType, OriginType, SecretBlob, ServiceError,
 };
 use meridian_policy::action::UsesMaterial;
 use meridian_policy::{Allowed, action};
@@ -28,6 +30,8 @@ use meridian_state::rules::key_states::Requirement;
 use crate::authorization::access::{Access, IdentifierForms};
 use crate::authorization::conditions::Subject;
 use crate::key_ring::{KeyRing, log_internal};
+use crate::operations::key_stores;
+use crate::operations::key_stores::layer::{OuterLayer, StoreWork};
 use crate::operations::key_use::KeyInUse;
 use crate::operations::recipients::SecretForCaller;
 use crate::operations::work::{Work, check_dry_run};
@@ -50,6 +54,7 @@ pub(crate) fn encrypt(
         Sealer::find::<action::Encrypt>(access, ring, &request.key_id, algorithm, context)?;
     sealer.check_len(request.plaintext.len())?;
     check_dry_run(request.dry_run)?;
+    let layer = sealer.outer_layer(access, context);
     let context = context.clone();
     let plaintext = request.plaintext.duplicate();
     Work::run_or_defer(sealer.is_slow(), move || {
@@ -60,6 +65,7 @@ pub(crate) fn encrypt(
             encryption_algorithm: sealer.algorithm,
         })
     })
+    .map(|work| work.inside(layer))
 }
 
 /// `Decrypt`
@@ -83,17 +89,19 @@ pub(crate) fn decrypt(
     let opener = source.find_key::<action::Decrypt>(access, ring)?;
     let dry_run = request.dry_run;
     let recipient = access.recipient.clone();
-    Work::run_or_defer(opener.is_slow(), move || {
-        let plaintext = opener.open()?;
-        check_dry_run(dry_run)?;
-        let secret = SecretForCaller::to(recipient.as_deref(), &plaintext)?;
-        Ok(DecryptResponse {
-            // Omitted for requests with a recipient (AWS KMS API Reference, "Decrypt").
-            key_material_id: opener.material_id().filter(|_| recipient.is_none()),
-            key_id: opener.key.arn(),
-            plaintext: secret.plaintext,
-            encryption_algorithm: opener.algorithm,
-            ciphertext_for_recipient: secret.sealed,
+    opener.after_key_store(move |opener| {
+        Work::run_or_defer(opener.is_slow(), move || {
+            let plaintext = opener.open()?;
+            check_dry_run(dry_run)?;
+            let secret = SecretForCaller::to(recipient.as_deref(), &plaintext)?;
+            Ok(DecryptResponse {
+                // Omitted for requests with a recipient (AWS KMS API Reference, "Decrypt").
+                key_material_id: opener.material_id().filter(|_| recipient.is_none()),
+                key_id: opener.key.arn(),
+                plaintext: secret.plaintext,
+                encryption_algorithm: opener.algorithm,
+                ciphertext_for_recipient: secret.sealed,
+            })
         })
     })
 }
@@ -126,19 +134,23 @@ pub(crate) fn re_encrypt(
         Sealer::find::<action::ReEncryptTo>(access, ring, destination, algorithm, &context)?;
     let dry_run = request.dry_run;
     let Some(opener) = opener else { return Err(ServiceError::dry_run_succeeded()) };
-    Work::run_or_defer(opener.is_slow() || sealer.is_slow(), move || {
-        let plaintext = opener.open()?;
-        let ciphertext_blob = sealer.seal(&context, plaintext.expose())?;
-        check_dry_run(dry_run)?;
-        Ok(ReEncryptResponse {
-            ciphertext_blob,
-            source_key_id: opener.key.arn(),
-            source_key_material_id: opener.material_id(),
-            destination_key_material_id: sealer.material_id(),
-            key_id: sealer.key_arn(),
-            source_encryption_algorithm: opener.algorithm,
-            destination_encryption_algorithm: sealer.algorithm,
+    let layer = sealer.outer_layer(access, &context);
+    opener.after_key_store(move |opener| {
+        Work::run_or_defer(opener.is_slow() || sealer.is_slow(), move || {
+            let plaintext = opener.open()?;
+            let ciphertext_blob = sealer.seal(&context, plaintext.expose())?;
+            check_dry_run(dry_run)?;
+            Ok(ReEncryptResponse {
+                ciphertext_blob,
+                source_key_id: opener.key.arn(),
+                source_key_material_id: opener.material_id(),
+                destination_key_material_id: sealer.material_id(),
+                key_id: sealer.key_arn(),
+                source_encryption_algorithm: opener.algorithm,
+                destination_encryption_algorithm: sealer.algorithm,
+            })
         })
+        .map(|work| work.inside(layer))
     })
 }
 
@@ -147,7 +159,7 @@ pub(crate) fn generate_data_key(
     access: &mut Access<'_>,
     ring: &Arc<KeyRing>,
     request: &GenerateDataKeyRequest,
-) -> Result<Response, ServiceError> {
+) -> Result<Work, ServiceError> {
     let len = data_key_len(request.key_spec, request.number_of_bytes)?;
     let context = &request.encryption_context;
     let sealer =
@@ -155,14 +167,14 @@ pub(crate) fn generate_data_key(
     check_dry_run(request.dry_run)?;
     let data_key = SecretBytes::random(len).map_err(log_internal("generating a data key"))?;
     let secret = SecretForCaller::to(access.recipient.as_deref(), &data_key)?;
-    Ok(GenerateDataKeyResponse {
+    let response = GenerateDataKeyResponse {
         ciphertext_blob: sealer.seal(context, data_key.expose())?,
         plaintext: secret.plaintext,
         key_material_id: sealer.material_id(),
         key_id: sealer.key_arn(),
         ciphertext_for_recipient: secret.sealed,
-    }
-    .into())
+    };
+    Ok(Work::done(response).inside(sealer.outer_layer(access, context)))
 }
 
 /// `GenerateDataKeyWithoutPlaintext`
@@ -170,7 +182,7 @@ pub(crate) fn generate_data_key_without_plaintext(
     access: &mut Access<'_>,
     ring: &Arc<KeyRing>,
     request: &GenerateDataKeyWithoutPlaintextRequest,
-) -> Result<Response, ServiceError> {
+) -> Result<Work, ServiceError> {
     let len = data_key_len(request.key_spec, request.number_of_bytes)?;
     let sealer = Sealer::for_data_keys::<action::GenerateDataKeyWithoutPlaintext>(
         access,
@@ -180,32 +192,35 @@ pub(crate) fn generate_data_key_without_plaintext(
     )?;
     check_dry_run(request.dry_run)?;
     let data_key = SecretBytes::random(len).map_err(log_internal("generating a data key"))?;
-    Ok(GenerateDataKeyWithoutPlaintextResponse {
+    let response = GenerateDataKeyWithoutPlaintextResponse {
         ciphertext_blob: sealer.seal(&request.encryption_context, data_key.expose())?,
         key_material_id: sealer.material_id(),
         key_id: sealer.key_arn(),
-    }
-    .into())
+    };
+    Ok(Work::done(response).inside(sealer.outer_layer(access, &request.encryption_context)))
 }
 
 /// `GenerateRandom`
 pub(crate) fn generate_random(
     access: &mut Access<'_>,
     request: &GenerateRandomRequest,
-) -> Result<Response, ServiceError> {
-    if request.custom_key_store_id.is_some() {
-        return Err(ServiceError::random_from_key_store());
-    }
+) -> Result<Work, ServiceError> {
     let len = request.number_of_bytes.ok_or_else(ServiceError::missing_number_of_bytes)?;
     access.allow_in_account::<action::GenerateRandom>(Subject::Other)?;
-    let bytes =
-        SecretBytes::random(len as usize).map_err(log_internal("generating random bytes"))?;
-    let secret = SecretForCaller::to(access.recipient.as_deref(), &bytes)?;
-    Ok(GenerateRandomResponse {
-        plaintext: secret.plaintext,
-        ciphertext_for_recipient: secret.sealed,
-    }
-    .into())
+    let recipient = access.recipient.clone();
+    let respond = move |bytes: SecretBytes| {
+        let SecretForCaller { plaintext, sealed } =
+            SecretForCaller::to(recipient.as_deref(), &bytes)?;
+        Ok(Work::done(GenerateRandomResponse { plaintext, ciphertext_for_recipient: sealed }))
+    };
+    let Some(id) = &request.custom_key_store_id else {
+        let bytes = SecretBytes::random(len as usize);
+        return respond(bytes.map_err(log_internal("generating random bytes"))?);
+    };
+    let store = key_stores::find(access, id)?;
+    store.backend.cluster_id().ok_or_else(ServiceError::random_from_external_store)?;
+    store.require(ConnectionStateType::Connected)?;
+    Ok(Work::KeyStore(StoreWork::Random(store, len, Box::new(respond))))
 }
 
 /// A key that the caller may encrypt with. `cipher` is the current key material of a symmetric key.
@@ -233,9 +248,8 @@ impl Sealer<()> {
         Sealer::new(key, algorithm)
     }
 
-    /// Finds the key that encrypts data keys and data key pairs. It must be a symmetric encryption
-    /// key.
-    pub(crate) fn for_data_keys<A: UsesMaterial>(
+    /// Finds the key that encrypts data keys. It must be a symmetric encryption key.
+    fn for_data_keys<A: UsesMaterial>(
         access: &mut Access<'_>,
         ring: &Arc<KeyRing>,
         identifier: &str,
@@ -247,6 +261,23 @@ impl Sealer<()> {
             return Err(ServiceError::data_key_under_asymmetric_key());
         }
         Sealer::new(key, EncryptionAlgorithmSpec::SymmetricDefault)
+    }
+
+    /// Like [`Sealer::for_data_keys`], but refuses keys in custom key stores.
+    pub(crate) fn for_data_key_pairs<A: UsesMaterial>(
+        access: &mut Access<'_>,
+        ring: &Arc<KeyRing>,
+        identifier: &str,
+        context: &Context,
+    ) -> Result<Sealer<A>, ServiceError> {
+        let sealer = Self::for_data_keys(access, ring, identifier, context)?;
+        if sealer.key.is_in_store() {
+            return Err(ServiceError::key_origin(
+                sealer.key.allowed.key(),
+                sealer.key.record.origin,
+            ));
+        }
+        Ok(sealer)
     }
 }
 
@@ -263,13 +294,17 @@ impl<A: UsesMaterial> Sealer<A> {
         self.key.arn()
     }
 
-    /// Returns the ID of the key material that encrypts; `None` for asymmetric keys.
+    /// Returns the ID of the key material that encrypts; `None` if responses have none.
     pub(crate) fn material_id(&self) -> Option<String> {
-        self.cipher.as_ref().map(|cipher| cipher.material_id().to_string())
+        self.key.shown_material_id(self.cipher.as_deref())
     }
 
     fn is_slow(&self) -> bool {
         self.key.is_slow_with_public_key()
+    }
+
+    fn outer_layer(&self, access: &Access<'_>, context: &Context) -> Option<Box<OuterLayer>> {
+        OuterLayer::of(access, &self.key, context)
     }
 
     fn check_len(&self, len: usize) -> Result<(), ServiceError> {
@@ -331,8 +366,7 @@ impl CiphertextInput<'_> {
         let blob = required_ciphertext(self.blob)?;
         check_context(self.algorithm, self.context)?;
         let is_symmetric = self.algorithm == EncryptionAlgorithmSpec::SymmetricDefault;
-        let header = CiphertextHeader::parse(blob.as_slice())
-            .map_err(|_| ServiceError::invalid_ciphertext());
+        let named = key_of(blob.as_slice()).ok_or_else(ServiceError::invalid_ciphertext);
         let (record, allowed) = match self.identifier {
             Some(identifier) => access.key_in_state::<A>(
                 identifier,
@@ -342,15 +376,28 @@ impl CiphertextInput<'_> {
             None if !is_symmetric => {
                 return Err(ServiceError::missing_key_id());
             }
-            None => key_of_ciphertext::<A>(access, header.as_ref().map_err(Clone::clone)?)?,
+            None => key_of_ciphertext::<A>(access, named.clone()?)?,
         };
         let key = KeyInUse::of(access, ring, record, allowed, KeyUsageType::EncryptDecrypt)?;
         key.require(key.algorithms().encryption, self.algorithm)?;
-        let cipher = if is_symmetric { Some(cipher_of(access, &key, &header?)?) } else { None };
+        if is_symmetric && named? != key.record.key_id {
+            return Err(ServiceError::incorrect_key());
+        }
+        // The key decides the format, so that an inner ciphertext cannot bypass its key store.
+        let (cipher, outer) = match OuterLayer::of(access, &key, self.context) {
+            Some(layer) => {
+                let stored = StoreCiphertext::parse(blob.as_slice())
+                    .ok_or_else(ServiceError::invalid_ciphertext)?;
+                let cipher = key.ring.current_cipher(&key.allowed, &key.state, &key.record)?;
+                (Some(cipher), Some((layer, stored.encrypted)))
+            }
+            None => (is_symmetric.then(|| cipher_of(access, &key, blob)).transpose()?, None),
+        };
         Ok(Opener {
             key,
             algorithm: self.algorithm,
             cipher,
+            outer,
             blob: blob.clone(),
             context: self.context.clone(),
         })
@@ -362,13 +409,25 @@ struct Opener<A> {
     key: KeyInUse<A>,
     algorithm: EncryptionAlgorithmSpec,
     cipher: Option<Arc<MaterialCipher>>,
+    /// The layer that a key store must remove first. Its result replaces `blob`.
+    outer: Option<(Box<OuterLayer>, Encrypted)>,
     blob: Blob,
     context: Context,
 }
 
-impl<A: UsesMaterial> Opener<A> {
+impl<A: UsesMaterial + Send + 'static> Opener<A> {
+    /// Continues with `next`, after the key store has removed its layer if the key is in one.
+    fn after_key_store(
+        mut self,
+        next: impl FnOnce(Self) -> Result<Work, ServiceError> + Send + 'static,
+    ) -> Result<Work, ServiceError> {
+        let Some((layer, encrypted)) = self.outer.take() else { return next(self) };
+        let next = Box::new(move |blob| next(Self { blob, ..self }));
+        Ok(Work::KeyStore(StoreWork::Decrypt(layer, encrypted, next)))
+    }
+
     fn material_id(&self) -> Option<String> {
-        self.cipher.as_ref().map(|cipher| cipher.material_id().to_string())
+        self.key.shown_material_id(self.cipher.as_deref())
     }
 
     fn is_slow(&self) -> bool {
@@ -377,9 +436,13 @@ impl<A: UsesMaterial> Opener<A> {
 
     fn open(&self) -> Result<SecretBytes, ServiceError> {
         if let Some(cipher) = &self.cipher {
-            return cipher
-                .decrypt(self.blob.as_slice(), &self.context)
-                .map_err(|_| ServiceError::invalid_ciphertext());
+            return cipher.decrypt(self.blob.as_slice(), &self.context).map_err(|_| {
+                match self.key.record.origin {
+                    OriginType::ExternalKeyStore => ServiceError::corrupted_by_xks_proxy(),
+                    OriginType::AwsCloudhsm => ServiceError::corrupted_by_hsm(),
+                    _ => ServiceError::invalid_ciphertext(),
+                }
+            });
         }
         let opened = self.key.prepared()?.decrypt(self.algorithm, self.blob.as_slice());
         opened.map_err(|error| self.key.service_error(error))
@@ -390,11 +453,10 @@ impl<A: UsesMaterial> Opener<A> {
 fn cipher_of<A: UsesMaterial>(
     access: &mut Access<'_>,
     key: &KeyInUse<A>,
-    header: &CiphertextHeader,
+    blob: &Blob,
 ) -> Result<Arc<MaterialCipher>, ServiceError> {
-    if header.key_id != key.record.key_id {
-        return Err(ServiceError::incorrect_key());
-    }
+    let header =
+        CiphertextHeader::parse(blob.as_slice()).map_err(|_| ServiceError::invalid_ciphertext())?;
     if key.state.material(header.key_id, header.material_id).is_none() {
         access.lacks_version = true;
         return Err(missing_material(&key.record, key.allowed.key(), header.material_id));
@@ -405,13 +467,13 @@ fn cipher_of<A: UsesMaterial>(
 /// Returns the key that the header of a ciphertext names, for requests without a key ID.
 fn key_of_ciphertext<A: UsesMaterial>(
     access: &mut Access<'_>,
-    header: &CiphertextHeader,
+    key_id: KeyId,
 ) -> Result<(Arc<KeyRecord>, Allowed<A>), ServiceError> {
     let hidden = || ServiceError::key_of_ciphertext_not_found();
-    let key = access.state.key(header.key_id).cloned().ok_or_else(hidden)?;
+    let key = access.state.key(key_id).cloned().ok_or_else(hidden)?;
     let is_own = key.account == access.account();
     let allowed = access.allow::<A>(&key).map_err(|error| if is_own { error } else { hidden() })?;
-    Requirement::Usable.check(allowed.key(), key.state)?;
+    Requirement::Usable.check(allowed.key(), access.state.key_state(&key))?;
     Ok((key, allowed))
 }
 
@@ -486,7 +548,7 @@ pub(crate) fn to_blob(bytes: &SecretBytes) -> SecretBlob {
 mod tests {
     use std::collections::BTreeSet;
 
-    use meridian_model::{ErrorCode, KeyId, KeyState, OriginType, Timestamp};
+    use meridian_model::{ErrorCode, KeyState, Timestamp};
     use meridian_state::MultiRegion;
 
     use super::*;

@@ -26,7 +26,7 @@ pub(crate) fn generate(
     request: &GenerateDataKeyPairRequest,
 ) -> Result<Work, ServiceError> {
     check_spec(request.key_pair_spec, access.state.partition())?;
-    let sealer = Sealer::for_data_keys::<action::GenerateDataKeyPair>(
+    let sealer = Sealer::for_data_key_pairs::<action::GenerateDataKeyPair>(
         access,
         ring,
         &request.key_id,
@@ -62,7 +62,7 @@ pub(crate) fn generate_without_plaintext(
     request: &GenerateDataKeyPairWithoutPlaintextRequest,
 ) -> Result<Work, ServiceError> {
     check_spec(request.key_pair_spec, access.state.partition())?;
-    let sealer = Sealer::for_data_keys::<action::GenerateDataKeyPairWithoutPlaintext>(
+    let sealer = Sealer::for_data_key_pairs::<action::GenerateDataKeyPairWithoutPlaintext>(
         access,
         ring,
         &request.key_id,

@@ -55,7 +55,7 @@ pub(crate) fn create(
         decide,
     )?;
     let terms = with_unique_ids(&access.state, terms)?;
-    Requirement::Grantable.check(allowed.key(), key.state)?;
+    Requirement::Grantable.check(allowed.key(), access.state.key_state(&key))?;
     grant_creation::check_support(allowed.key(), key.spec, key.usage, &terms)?;
     if is_dry_run == Some(true) {
         grants::check_quota(&access.state, key.key_id)?;

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use meridian_crypto::algorithms::{Algorithms, algorithms_for};
-use meridian_crypto::{KeyUseError, PreparedKey};
+use meridian_crypto::{KeyUseError, MaterialCipher, PreparedKey};
 use meridian_model::{KeyUsageType, Response, ServiceError, WireEnum};
 use meridian_policy::Allowed;
 use meridian_policy::action::UsesMaterial;
@@ -57,6 +57,16 @@ impl<A: UsesMaterial> KeyInUse<A> {
     /// Returns the ARN of the key for responses.
     pub(crate) fn arn(&self) -> String {
         self.allowed.key().to_string()
+    }
+
+    /// Returns whether the key is in a custom key store.
+    pub(crate) fn is_in_store(&self) -> bool {
+        self.state.store_of(&self.record).is_some()
+    }
+
+    /// Returns the ID of key material for responses. Keys in custom key stores show none.
+    pub(crate) fn shown_material_id(&self, cipher: Option<&MaterialCipher>) -> Option<String> {
+        cipher.filter(|_| !self.is_in_store()).map(|cipher| cipher.material_id().to_string())
     }
 
     /// Returns the algorithms that the key supports.

@@ -11,6 +11,7 @@ use meridian_model::shapes::{
     EnableKeyRequest, EnableKeyResponse, KeyListEntry, KeyMetadata, ListKeysRequest,
     ListKeysResponse, MultiRegionConfiguration, MultiRegionKey, ScheduleKeyDeletionRequest,
     ScheduleKeyDeletionResponse, Tag, UpdateKeyDescriptionRequest, UpdateKeyDescriptionResponse,
+    XksKeyConfigurationType,
 };
 use meridian_model::{
     KeyId, KeyManagerType, KeySpec, KeyState, KeyUsageType, MultiRegionKeyType, OriginType,
@@ -19,6 +20,7 @@ use meridian_model::{
 use meridian_policy::{Policy, PolicyKind, action};
 use meridian_state::quotas::TAGS_PER_KEY;
 use meridian_state::records::command::CreateKey;
+use meridian_state::records::key_stores::BackingKey;
 use meridian_state::{CommandResult, KeyRecord, Op, RegionState};
 
 use crate::authorization::access::{Access, IdentifierForms};
@@ -88,8 +90,7 @@ pub(crate) fn allow_creation(
     access.check_lockout(Subject::NewKey(new_key), &access.arn_of_new(creation.key_id), &kept)
 }
 
-/// Plans a `CreateKey` request after its authorization. Key material is proposed only in sealed
-/// form.
+/// Plans a `CreateKey` request after its authorization.
 pub(crate) fn create(
     access: &Access<'_>,
     ring: &KeyRing,
@@ -97,11 +98,25 @@ pub(crate) fn create(
     creation: &Creation,
     material: Option<&KeyMaterial>,
 ) -> Result<Plan, ServiceError> {
+    let op = Op::CreateKey(new_key(access, ring, request, creation, material)?);
+    Ok(Plan::new(op, |state, key| CreateKeyResponse {
+        key_metadata: metadata(state, expect_key(key)),
+    }))
+}
+
+/// Returns the key to propose. Key material is proposed only in sealed form.
+pub(crate) fn new_key(
+    access: &Access<'_>,
+    ring: &KeyRing,
+    request: &CreateKeyRequest,
+    creation: &Creation,
+    material: Option<&KeyMaterial>,
+) -> Result<CreateKey, ServiceError> {
     let Creation { key_id, new_key, tags, .. } = creation;
     let new_material =
         |material| ring.new_material(&access.state, access.account(), *key_id, material);
     let material = material.map(new_material).transpose()?;
-    let op = Op::CreateKey(CreateKey {
+    Ok(CreateKey {
         key_id: *key_id,
         account: access.account(),
         spec: new_key.spec,
@@ -114,10 +129,7 @@ pub(crate) fn create(
             .map(|policy| principals::pin_principals(&access.state, policy)),
         tags: tags.clone(),
         material,
-    });
-    Ok(Plan::new(op, |state, key| CreateKeyResponse {
-        key_metadata: metadata(state, expect_key(key)),
-    }))
+    })
 }
 
 fn new_key_id(multi_region: bool) -> Result<KeyId, ServiceError> {
@@ -161,23 +173,32 @@ pub(crate) fn supports_sm2(partition: Partition) -> bool {
     partition == Partition::AwsCn
 }
 
-/// Refuses features that are not supported yet.
+/// Refuses members that do not fit the origin.
 fn check_supported(
     request: &CreateKeyRequest,
     spec: KeySpec,
     partition: Partition,
 ) -> Result<(), ServiceError> {
-    let unsupported = |what: String| Err(ServiceError::not_supported_by_create_key(&what));
-    match origin(request) {
-        OriginType::AwsKms => {}
-        OriginType::External if is_importable(partition, spec) => {}
-        OriginType::External => {
-            return Err(ServiceError::import_into_key_spec(spec));
-        }
-        origin => return unsupported(format!("the Origin {origin}")),
+    let origin = origin(request);
+    if origin == OriginType::External && !is_importable(partition, spec) {
+        return Err(ServiceError::import_into_key_spec(spec));
     }
-    if request.custom_key_store_id.is_some() || request.xks_key_id.is_some() {
-        return unsupported("custom key stores".to_owned());
+    let is_in_store = matches!(origin, OriginType::AwsCloudhsm | OriginType::ExternalKeyStore);
+    if is_in_store && (spec != KeySpec::SymmetricDefault || request.multi_region == Some(true)) {
+        return Err(ServiceError::unsupported_key_in_store());
+    }
+    let case = || format!("with the Origin {origin}");
+    for (member, value, is_needed) in [
+        ("CustomKeyStoreId", &request.custom_key_store_id, is_in_store),
+        ("XksKeyId", &request.xks_key_id, origin == OriginType::ExternalKeyStore),
+    ] {
+        match (value, is_needed) {
+            (None, true) => return Err(ServiceError::key_store_member_required(member, case())),
+            (Some(_), false) => {
+                return Err(ServiceError::key_store_member_not_valid(member, case()));
+            }
+            _ => {}
+        }
     }
     Ok(())
 }
@@ -316,22 +337,24 @@ pub(crate) fn tag_map(tags: &[Tag]) -> Result<BTreeMap<String, String>, ServiceE
 pub(crate) fn metadata(state: &RegionState, key: &KeyRecord) -> KeyMetadata {
     let deletion = key.deletion;
     let algorithms = algorithms_for(key.spec, key.usage);
-    let is_symmetric = key.spec == KeySpec::SymmetricDefault;
+    let (store, backing_key) = state.store_of(key).unzip();
+    let has_versions = key.spec == KeySpec::SymmetricDefault && store.is_none();
+    let key_state = state.key_state(key);
     let expiration = expiration(state, key);
     KeyMetadata {
         aws_account_id: key.account.to_string(),
         key_id: key.key_id.to_string(),
         arn: state.key_arn(key).to_string(),
         creation_date: key.created_at,
-        enabled: key.state == KeyState::Enabled,
+        enabled: key_state == KeyState::Enabled,
         description: key.description.clone(),
         key_usage: key.usage,
-        key_state: key.state,
+        key_state,
         deletion_date: deletion.and_then(|deletion| deletion.due),
         valid_to: expiration.and_then(|(_, valid_to)| valid_to),
         origin: key.origin,
-        custom_key_store_id: None,
-        cloud_hsm_cluster_id: None,
+        custom_key_store_id: store.map(|store| store.id.to_string()),
+        cloud_hsm_cluster_id: store.and_then(|store| store.backend.cluster_id()).map(str::to_owned),
         expiration_model: expiration.map(|(model, _)| model),
         key_manager: if state.is_managed_key(key.key_id) {
             KeyManagerType::Aws
@@ -350,11 +373,13 @@ pub(crate) fn metadata(state: &RegionState, key: &KeyRecord) -> KeyMetadata {
             .filter(|deletion| deletion.due.is_none())
             .map(|d| d.window_days),
         mac_algorithms: algorithms.mac.to_vec(),
-        xks_key_configuration: None,
-        // Only symmetric encryption keys have more than one version of key material.
+        xks_key_configuration: match backing_key {
+            Some(BackingKey::External(id)) => Some(XksKeyConfigurationType { id: id.clone() }),
+            _ => None,
+        },
         current_key_material_id: key
             .current_material
-            .filter(|_| is_symmetric)
+            .filter(|_| has_versions)
             .map(|id| id.to_string()),
     }
 }

@@ -73,7 +73,7 @@ pub(crate) fn status(
 ) -> Result<Response, ServiceError> {
     let (key, allowed) =
         access.key::<action::GetKeyRotationStatus>(&request.key_id, IdentifierForms::Key)?;
-    if key.origin != OriginType::AwsKms {
+    if key.origin == OriginType::External {
         return Err(ServiceError::key_origin(allowed.key(), key.origin));
     }
     let rotation = access.state.rotation(key.key_id);
@@ -99,7 +99,11 @@ pub(crate) fn list(
     access: &mut Access<'_>,
     request: &ListKeyRotationsRequest,
 ) -> Result<Response, ServiceError> {
-    let (key, _) = access.key::<action::ListKeyRotations>(&request.key_id, IdentifierForms::Key)?;
+    let (key, allowed) =
+        access.key::<action::ListKeyRotations>(&request.key_id, IdentifierForms::Key)?;
+    if access.state.store_of(&key).is_some() {
+        return Err(ServiceError::key_origin(allowed.key(), key.origin));
+    }
     if key.spec != KeySpec::SymmetricDefault {
         return Err(ServiceError::not_rotatable());
     }

@@ -4,7 +4,8 @@
 use meridian_crypto::KeyMaterial;
 use meridian_model::{KeySpec, Response, ServiceError};
 
-use crate::key_workers::KeyWorkers;
+use crate::node::Service;
+use crate::operations::key_stores::layer::{OuterLayer, StoreWork};
 
 /// Remaining work of an authorized request.
 #[allow(clippy::large_enum_variant)] // moved once, and the large variant is the common one
@@ -15,6 +16,8 @@ pub(crate) enum Work {
     Private(Box<dyn FnOnce() -> Result<Response, ServiceError> + Send>),
     /// The generation of a key, and the function that makes the response from it.
     NewKey(KeySpec, Box<dyn FnOnce(KeyMaterial) -> Result<Response, ServiceError> + Send>),
+    /// A request to a custom key store.
+    KeyStore(StoreWork),
 }
 
 impl Work {
@@ -23,7 +26,7 @@ impl Work {
         Self::Done(response.into())
     }
 
-    /// Runs `job` at once, or returns it as work for the [`KeyWorkers`] if it is slow.
+    /// Runs `job` at once, or returns it as work for the key workers if it is slow.
     pub(crate) fn run_or_defer<R: Into<Response>>(
         is_slow: bool,
         job: impl FnOnce() -> Result<R, ServiceError> + Send + 'static,
@@ -34,10 +37,20 @@ impl Work {
         job().map(|response| Self::Done(response.into()))
     }
 
+    /// Adds the layer of a key store to the ciphertext in the response, if there is such a layer.
+    pub(crate) fn inside(self, layer: Option<Box<OuterLayer>>) -> Self {
+        match layer {
+            Some(layer) => Self::KeyStore(StoreWork::Encrypt(layer, Box::new(self))),
+            None => self,
+        }
+    }
+
     /// Completes the work, and returns the response.
-    pub(crate) async fn finish(self, key_workers: &KeyWorkers) -> Result<Response, ServiceError> {
+    pub(crate) async fn finish(self, service: &Service) -> Result<Response, ServiceError> {
+        let key_workers = service.key_workers();
         match self {
             Self::Done(response) => Ok(response),
+            Self::KeyStore(work) => Box::pin(work.finish(service)).await,
             Self::Private(job) => key_workers.run(job).await?,
             Self::NewKey(spec, job) => {
                 let material = key_workers.generate(spec).await?;

@@ -12,12 +12,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::records::approvals::Approval;
 use crate::records::identity_changes::IdentityChange;
+use crate::records::key_stores::{KEY_STORE_FORMAT, KeyStoreCommand};
 use crate::records::messages::Delivered;
 use crate::records::usage::UsageRecord;
 
 /// The newest version of the encoding of commands. Each command is encoded in the oldest version
 /// that supports it, so that nodes of an earlier build can read every command that they know.
-pub const COMMAND_FORMAT: u8 = 7;
+pub const COMMAND_FORMAT: u8 = 8;
 
 /// Reason why bytes cannot be decoded as a command or a row.
 #[derive(Debug, thiserror::Error)]
@@ -228,6 +229,14 @@ pub enum Op {
     RequireApprovals(bool),
     /// Creates an AWS managed key and its alias. Returns the existing key if there is one.
     CreateManagedKey(CreateManagedKey),
+    /// Changes a custom key store, or creates a key in it.
+    KeyStore(Box<KeyStoreCommand>),
+}
+
+impl From<KeyStoreCommand> for Op {
+    fn from(command: KeyStoreCommand) -> Self {
+        Self::KeyStore(Box::new(command))
+    }
 }
 
 impl Op {
@@ -269,6 +278,7 @@ impl Op {
             Self::SetClock { .. } | Self::RaiseFormat(_) => 5,
             Self::KeepApprovals(_) | Self::RequireApprovals(_) => 6,
             Self::CreateManagedKey(_) => 7,
+            Self::KeyStore(_) => KEY_STORE_FORMAT,
         }
     }
 }

@@ -10,6 +10,7 @@ pub mod grants;
 pub mod identities;
 pub mod identity_changes;
 pub mod identity_messages;
+pub mod key_stores;
 pub mod keys;
 pub mod links;
 pub mod lost_changes;

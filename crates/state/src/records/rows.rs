@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use meridian_crypto::{DomainKeyId, SessionKeyId, WrappedDomainKey};
 use meridian_model::{
-    AccessKeyId, AccountId, AliasName, GrantId, KeyId, KeyMaterialId, Region, Timestamp, UniqueId,
+    AccessKeyId, AccountId, AliasName, GrantId, KeyId, KeyMaterialId, KeyStoreId, Region,
+    Timestamp, UniqueId,
 };
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +20,7 @@ use crate::records::identities::{
     InstanceProfileRecord, ManagedPolicyRecord, OidcProviderRecord, PolicyVersionRecord,
     RoleRecord, SessionKeyRecord, UserRecord,
 };
+use crate::records::key_stores::{DeletedHsmKey, KeyStoreRecord, StoreKeyRecord};
 use crate::records::keys::{
     AliasRecord, KeyRecord, MaterialRecord, PolicyRecord, RotationRecord, TagsRecord, VersionRecord,
 };
@@ -30,7 +32,7 @@ use crate::records::usage::UsageRecord;
 
 /// The newest version of the encoding of rows. Each row is written in the oldest version that has
 /// it.
-pub const ROW_FORMAT: u8 = 7;
+pub const ROW_FORMAT: u8 = 8;
 
 /// One changed row, for a storage engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -225,6 +227,7 @@ id_parts! {
     DomainKeyId: false, |id| &id.0;
     SessionKeyId: false, |id| &id.0;
     AccountId: false, |account| account.to_string().as_bytes(); // 12 digits
+    KeyStoreId: false, |id| id.to_string().as_bytes();
     u32: false, |number| &number.to_be_bytes();
     u64: false, |number| &number.to_be_bytes();
     Region: true, |region| region.as_str().as_bytes();

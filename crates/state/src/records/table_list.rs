@@ -140,6 +140,18 @@ macro_rules! region_tables {
             34 ManagedKey(KeyId), version |_| 7,
                 id (key_id: KeyId) = |key_id| *key_id,
                 in managed_keys: OrdSet<KeyId>;
+            /// A custom key store.
+            39 KeyStore(Arc<KeyStoreRecord>), version |_| 8,
+                id (account: AccountId, id: KeyStoreId) = |row| (row.account, row.id),
+                in key_stores: OrdMap<(AccountId, KeyStoreId), Arc<KeyStoreRecord>>;
+            /// Present for a key in a custom key store.
+            40 StoreKey(Arc<StoreKeyRecord>), version |_| 8,
+                id (key_id: KeyId) = |row| row.key_id,
+                in store_keys: StoreKeyTable;
+            /// A deleted key whose backing key is still in the HSMs.
+            41 DeletedHsmKey(Arc<DeletedHsmKey>), version |_| 8,
+                id (key_id: KeyId) = |row| row.key_id,
+                in deleted_hsm_keys: OrdMap<KeyId, Arc<DeletedHsmKey>>;
         }
     };
 }

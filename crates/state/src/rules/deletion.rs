@@ -10,6 +10,7 @@ use crate::records::messages::Message;
 use crate::records::rows::{Change, RowId};
 use crate::rules::key_sets::membership::FIRST_EPOCH;
 use crate::rules::key_states::Requirement;
+use crate::rules::key_stores;
 
 /// Starts the waiting period. A primary with replicas waits for their deletion first.
 pub(crate) fn schedule(draft: &mut Draft<'_>, key_id: KeyId, window_days: u32) -> Outcome {
@@ -78,5 +79,8 @@ pub(crate) fn delete(draft: &mut Draft<'_>, key_id: KeyId) {
         };
         draft.send(&primary, message);
     }
-    draft.send(&here, Message::KeyDeleted { account: key.account, key_id });
+    let is_recorded_later = key_stores::release_key(draft, key);
+    if !is_recorded_later {
+        draft.send(&here, Message::KeyDeleted { account: key.account, key_id });
+    }
 }

@@ -86,7 +86,7 @@ impl<'a> Draft<'a> {
         requirement: Requirement,
     ) -> Result<&'a Arc<KeyRecord>, ServiceError> {
         let key = self.key(key_id)?;
-        requirement.check(&self.state.key_arn(key), key.state)?;
+        requirement.check(&self.state.key_arn(key), self.state.key_state(key))?;
         Ok(key)
     }
 }

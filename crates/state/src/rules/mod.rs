@@ -11,6 +11,7 @@ pub mod identities;
 pub(crate) mod import;
 pub mod key_sets;
 pub mod key_states;
+pub(crate) mod key_stores;
 pub(crate) mod keys;
 pub mod managed_keys;
 pub(crate) mod policies;

@@ -7,6 +7,7 @@ mod grant_index;
 pub mod grants;
 pub mod identities;
 mod imported_material;
+mod key_stores;
 mod keys;
 pub(crate) mod promotion;
 pub mod region_state;

@@ -38,7 +38,7 @@ const FIRST_FORMAT: u8 = 4;
 pub struct RegionState {
     region: Region,
     partition: Partition,
-    tables: RegionTables,
+    pub(super) tables: RegionTables,
     // Indexes over several tables.
     schedule: OrdSet<(Timestamp, Due)>,
     sums: Sums,

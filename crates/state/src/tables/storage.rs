@@ -8,7 +8,8 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use meridian_crypto::{DomainKeyId, SessionKeyId, WrappedDomainKey};
 use meridian_model::{
-    AccessKeyId, AccountId, AliasName, GrantId, KeyId, KeyMaterialId, Region, Timestamp, UniqueId,
+    AccessKeyId, AccountId, AliasName, GrantId, KeyId, KeyMaterialId, KeyStoreId, Region,
+    Timestamp, UniqueId,
 };
 
 use crate::records::approvals::{Approvals, Role};
@@ -18,6 +19,7 @@ use crate::records::identities::{
     InstanceProfileRecord, ManagedPolicyRecord, OidcProviderRecord, PolicyVersionRecord,
     RoleRecord, SessionKeyRecord, UserRecord,
 };
+use crate::records::key_stores::{DeletedHsmKey, KeyStoreRecord, StoreKeyRecord};
 use crate::records::keys::{
     AliasRecord, KeyRecord, MaterialRecord, PolicyRecord, RotationRecord, TagsRecord, VersionRecord,
 };
@@ -29,6 +31,7 @@ use crate::records::table_list::{identity_tables, region_tables};
 use crate::records::usage::UsageRecord;
 use crate::tables::grants::GrantTable;
 use crate::tables::identities::IdentityTable;
+use crate::tables::key_stores::StoreKeyTable;
 use crate::tables::keys::{AliasTable, DomainKeyTable, KeyTable};
 
 /// Rows of one table, in the order of their ids.

@@ -21,6 +21,7 @@ mod identity_world;
 mod import;
 mod interleavings;
 mod key_states;
+mod key_stores;
 mod managed_keys;
 mod multi_region;
 mod primary_region;

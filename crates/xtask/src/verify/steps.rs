@@ -1,13 +1,15 @@
 //! The steps of `cargo verify`, in the order in which they run. Quick steps and those that fail
 //! often are first.
 
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Result, bail, ensure};
 
 use crate::counts::{Counts, Runner};
 use crate::{
-    alerts, chaos, clients as programs, command, dependency_order, image, layers, python, tools,
+    alerts, chaos, clients as programs, command, dependency_order, hsm_agent, image, layers,
+    python, tools,
 };
 
 /// The result of a step.
@@ -235,6 +237,7 @@ fn doctests(found: &mut TestResults) -> Result<StepResult> {
 
 fn clients(found: &mut TestResults) -> Result<StepResult> {
     let binary = image::tested_binary()?;
+    hsm_agent::build_beside(&binary, image::Profile::Dev)?;
     let mut pytest = python::pytest("tests/python")?;
     let result = run_tests(Runner::Pytest, pytest.env("MERIDIAN_BIN", &binary), found)?;
     let mut results = programs::test_quick(&binary)?;
@@ -255,9 +258,11 @@ fn compose(found: &mut TestResults) -> Result<StepResult> {
     // Uses the same binary as the tests, because a build with the release profile takes many
     // minutes.
     let tag = "meridian:verify";
+    let hsm_module =
+        Vec::from_iter(Some(PathBuf::from(hsm_agent::SOFTHSM)).filter(|module| module.exists()));
     image::package(
         &image::tested_binary()?,
-        &image::Options { profile: image::Profile::Dev, tag: tag.to_owned() },
+        &image::Options { profile: image::Profile::Dev, tag: tag.to_owned(), hsm_module },
     )?;
     let mut pytest = python::pytest("tests/compose")?;
     run_tests(

@@ -151,7 +151,7 @@ impl<'a> Global<'a> {
     }
 
     /// The ARN of the principal. For a session, that is the ARN of its role.
-    fn principal_arn(&self) -> Option<&'a str> {
+    pub(crate) fn principal_arn(&self) -> Option<&'a str> {
         match &self.caller().kind {
             CallerKind::AssumedRole { role_arn, .. } => Some(role_arn),
             CallerKind::Root | CallerKind::IamUser { .. } | CallerKind::FederatedUser { .. } => {

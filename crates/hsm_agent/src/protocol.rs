@@ -1,0 +1,160 @@
+//! Messages between a node and its agent. A frame is a length (4 bytes, big-endian), then the
+//! number of the call and a message in postcard. Replies come in any order.
+
+use std::fmt;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use zeroize::ZeroizeOnDrop;
+
+/// The command that starts an agent for this version of the protocol.
+pub const SERVE: &str = "serve-v1";
+
+/// Length of the tag at the end of a ciphertext.
+pub const TAG_LEN: usize = 16;
+
+/// Far longer than the longest message, a ciphertext of 4,300 bytes.
+const FRAME_BYTES_MAX: usize = 64 << 10;
+
+/// The PIN of the token's user. It is wiped when dropped.
+#[derive(Serialize, Deserialize, ZeroizeOnDrop)]
+pub struct Password(pub String);
+
+/// A request of the node.
+#[derive(Serialize, Deserialize)]
+pub enum Call {
+    /// Checks that the token is present, and that a login is still valid.
+    Check,
+    /// Logs in.
+    LogIn(Password),
+    /// Replaces the first password by the second one.
+    ChangePassword(Password, Password),
+    /// Returns a public key of the token, with which other tokens wrap keys for it.
+    WrappingKey,
+    /// Generates a key with this label, and wraps it for other tokens.
+    Generate(String, Vec<WrappingKey>),
+    /// Stores a key that another token has wrapped, with this label.
+    Unwrap(String, WrappedKey),
+    /// Destroys the key with this label, if it exists.
+    Destroy(String),
+    /// Encrypts.
+    Encrypt {
+        /// The input.
+        text: Text,
+        /// Whether the token must decrypt the result as a check.
+        verify: bool,
+    },
+    /// Decrypts.
+    Decrypt(Text),
+    /// Generates this number of random bytes.
+    Random(u32),
+}
+
+/// Input of AES-GCM.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Text {
+    /// Label of the key.
+    pub label: String,
+    /// The IV.
+    pub iv: [u8; 12],
+    /// The associated data.
+    pub associated_data: [u8; 32],
+    /// The plaintext, or the ciphertext and its tag.
+    pub data: Vec<u8>,
+}
+
+/// A public RSA key with the exponent 65537: its modulus.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct WrappingKey(pub Vec<u8>);
+
+/// A key that is wrapped with RSA-OAEP.
+#[derive(Serialize, Deserialize)]
+pub struct WrappedKey {
+    /// True if OAEP uses SHA-1, because the module does not offer SHA-256.
+    pub uses_sha1: bool,
+    /// The wrapped key.
+    pub bytes: Vec<u8>,
+}
+
+/// The result of a successful call.
+#[derive(Serialize, Deserialize)]
+pub enum Output {
+    /// No data.
+    Done,
+    /// The result of [`Call::WrappingKey`].
+    WrappingKey(WrappingKey),
+    /// The handle of a new key, and the key wrapped for each other token.
+    Generated(u64, Vec<WrappedKey>),
+    /// The IV, which some tokens choose themselves, and the ciphertext with its tag.
+    Encrypted([u8; 12], Vec<u8>),
+    /// Decrypted or random bytes.
+    Bytes(Vec<u8>),
+}
+
+/// Reasons why a call fails.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Fault {
+    /// The token, its module or the agent does not work. The agent must be replaced.
+    Unavailable(String),
+    /// The token works, but has refused this call.
+    Refused(String),
+    /// The result of the token is wrong.
+    InvalidData,
+    /// No session is free.
+    NoSession,
+    /// The password is wrong.
+    WrongPassword,
+    /// The user is locked out.
+    LockedOut,
+    /// The token has no user.
+    NoUser,
+    /// The user is logged in elsewhere, and the token allows only one login.
+    LoggedIn,
+    /// The token has no key with the label.
+    NoKey,
+    /// The ciphertext or its associated data is not authentic.
+    NotAuthentic,
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unavailable(cause) | Self::Refused(cause) => cause,
+            Self::InvalidData => "the module returned invalid data",
+            Self::NoSession => "no PKCS #11 session is free",
+            Self::WrongPassword => "the token refused the password",
+            Self::LockedOut => "the user of the token is locked out",
+            Self::NoUser => "the token has no user PIN",
+            Self::LoggedIn => "the user of the token is logged in elsewhere",
+            Self::NoKey => "the token does not have the key",
+            Self::NotAuthentic => "the ciphertext is not authentic",
+        })
+    }
+}
+
+/// The reply to a call.
+pub type Reply = Result<Output, Fault>;
+
+/// Returns the frame of a message.
+#[must_use]
+pub fn encode(number: u64, message: &impl Serialize) -> Vec<u8> {
+    let mut frame = Vec::with_capacity(512);
+    frame.extend_from_slice(&[0; 4]);
+    let mut frame =
+        postcard::to_extend(&(number, message), frame).expect("postcard encodes every message");
+    let len = u32::try_from(frame.len() - 4).unwrap_or(u32::MAX);
+    frame[..4].copy_from_slice(&len.to_be_bytes());
+    frame
+}
+
+/// Returns the length of the rest of a frame; `None` if it is too long.
+#[must_use]
+pub fn body_len(head: [u8; 4]) -> Option<usize> {
+    Some(u32::from_be_bytes(head) as usize).filter(|len| *len <= FRAME_BYTES_MAX)
+}
+
+/// Returns the number and the message in the rest of a frame; `None` if it is not valid.
+#[must_use]
+pub fn decode<T: DeserializeOwned>(body: &[u8]) -> Option<(u64, T)> {
+    postcard::from_bytes(body).ok()
+}

@@ -1,0 +1,137 @@
+//! One token of a PKCS#11 module: its sessions and its user.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use cryptoki::context::{CInitializeArgs, CInitializeFlags, Pkcs11};
+use cryptoki::error::{Error, RvError};
+use cryptoki::session::{Session, SessionState, UserType};
+use cryptoki::slot::Slot;
+use cryptoki::types::AuthPin;
+
+use crate::keys::Keys;
+use crate::protocol::{Call, Fault, Output, Password, Reply};
+
+pub(crate) struct Token {
+    module: Pkcs11,
+    slot: Slot,
+    /// Sessions stay open: the login and the wrapping key end with them.
+    idle: Mutex<Vec<Session>>,
+    is_logged_in: AtomicBool,
+    keys: Keys,
+}
+
+pub(crate) fn load(path: &Path) -> Result<Pkcs11, Fault> {
+    let failed = |error| Fault::Unavailable(format!("cannot load {}: {error}", path.display()));
+    let module = Pkcs11::new(path).map_err(failed)?;
+    module.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)).map_err(failed)?;
+    Ok(module)
+}
+
+/// Returns the initialized tokens of a module, with their labels.
+pub(crate) fn tokens(module: &Pkcs11) -> Result<Vec<(Slot, String)>, Fault> {
+    let labelled = |slot| {
+        let info = module.get_token_info(slot).ok()?;
+        info.token_initialized().then(|| (slot, info.label().to_owned()))
+    };
+    Ok(module.get_slots_with_token()?.into_iter().filter_map(labelled).collect())
+}
+
+impl Token {
+    pub(crate) fn open(path: &Path, label: &str) -> Result<Self, Fault> {
+        let module = load(path)?;
+        let mut found = tokens(&module)?;
+        found.retain(|(_, other)| other == label);
+        let [(slot, _)] = found[..] else {
+            let count = found.len();
+            return Err(Fault::Unavailable(format!("{count} tokens have the label {label:?}")));
+        };
+        let (idle, is_logged_in, keys) = Default::default();
+        Ok(Self { module, slot, idle, is_logged_in, keys })
+    }
+
+    /// Closes all sessions, which logs the user out.
+    pub(crate) fn close(self) {
+        drop(self.idle);
+        let _ = self.module.finalize(); // the process ends in any case
+    }
+
+    pub(crate) fn execute(&self, call: Call) -> Reply {
+        let idle = lock(&self.idle).pop();
+        let session = idle.map_or_else(|| self.module.open_rw_session(self.slot), Ok)?;
+        let reply = match self.execute_in(&session, call) {
+            // Modules report a lost token in many ways, also as an empty result of a search.
+            Err(fault @ (Fault::Refused(_) | Fault::NoKey)) => self.check(&session).and(Err(fault)),
+            reply => reply,
+        };
+        lock(&self.idle).push(session);
+        reply
+    }
+
+    fn execute_in(&self, session: &Session, call: Call) -> Reply {
+        match call {
+            Call::Check => self.check(session),
+            Call::LogIn(password) => self.log_in(session, &password),
+            Call::ChangePassword(old, new) => {
+                session.set_pin(&pin(&old), &pin(&new))?;
+                Ok(Output::Done)
+            }
+            Call::WrappingKey => Ok(Output::WrappingKey(self.keys.wrapping_pair(session)?.0)),
+            Call::Generate(label, others) => Keys::generate(session, &label, &others),
+            Call::Unwrap(label, wrapped) => self.keys.unwrap(session, &label, &wrapped),
+            Call::Destroy(label) => {
+                self.keys.destroy(session, &label).and_then(|()| self.check(session))
+            }
+            Call::Encrypt { text, verify } => self.keys.encrypt(session, &text, verify),
+            Call::Decrypt(text) => self.keys.decrypt(session, &text),
+            Call::Random(len) => Ok(Output::Bytes(session.generate_random_vec(len)?)),
+        }
+    }
+
+    fn check(&self, session: &Session) -> Reply {
+        let lost = |error| Fault::Unavailable(Fault::from(error).to_string());
+        if self.module.get_token_info(self.slot).map_err(lost)?.user_pin_locked() {
+            return Err(Fault::LockedOut);
+        }
+        let state = session.get_session_info().map_err(lost)?.session_state();
+        if self.is_logged_in.load(Ordering::Relaxed) && state != SessionState::RwUser {
+            return Err(Fault::Unavailable("the token has ended the login".to_owned()));
+        }
+        Ok(Output::Done)
+    }
+
+    fn log_in(&self, session: &Session, password: &Password) -> Reply {
+        self.check(session)?;
+        session.login(UserType::User, Some(&pin(password)))?;
+        self.is_logged_in.store(true, Ordering::Relaxed);
+        Ok(Output::Done)
+    }
+}
+
+fn pin(password: &Password) -> AuthPin {
+    password.0.as_str().into()
+}
+
+impl From<Error> for Fault {
+    fn from(error: Error) -> Self {
+        let Error::Pkcs11(code, function) = error else { return Self::Refused(error.to_string()) };
+        let cause = format!("C_{function:?} failed: {code:?}");
+        match code {
+            RvError::SessionCount => Self::NoSession,
+            RvError::PinIncorrect | RvError::PinExpired => Self::WrongPassword,
+            RvError::PinLocked => Self::LockedOut,
+            RvError::UserPinNotInitialized => Self::NoUser,
+            RvError::UserAlreadyLoggedIn | RvError::UserAnotherAlreadyLoggedIn => Self::LoggedIn,
+            RvError::DeviceError
+            | RvError::DeviceRemoved
+            | RvError::TokenNotPresent
+            | RvError::OperationActive => Self::Unavailable(cause),
+            _ => Self::Refused(cause),
+        }
+    }
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,122 @@
+//! Logins as `kmsuser`, which is the normal user of each token, and the rotation of its password.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use meridian_crypto::SecretBytes;
+use meridian_hsm_agent::protocol::{Call, Fault, Password};
+use meridian_model::{ConnectionErrorCodeType as Code, ServiceError};
+use meridian_state::records::key_stores::HsmBackend;
+
+use crate::Unseal;
+use crate::config::HsmSection;
+use crate::hsm::Cluster;
+use crate::hsm::agent::Agent;
+
+/// The passwords that the tokens of a cluster can have.
+pub struct Passwords {
+    current: SecretBytes,
+    /// During a rotation: the new password, and the tokens that are known to have it.
+    next: Option<(SecretBytes, BTreeSet<String>)>,
+}
+
+impl Passwords {
+    /// Opens the passwords of a key store.
+    ///
+    /// # Errors
+    /// Those of `unseal`.
+    pub fn open(backend: &HsmBackend, unseal: Unseal<'_>) -> Result<Self, ServiceError> {
+        let next = match &backend.rotation {
+            Some(rotation) => Some((unseal(&rotation.password)?, rotation.tokens.clone())),
+            None => None,
+        };
+        Ok(Self { current: unseal(&backend.password)?, next })
+    }
+
+    /// Starts an agent and logs in, with the more likely password first. Also returns whether the
+    /// token has the new password.
+    pub(super) async fn log_in(
+        &self,
+        cluster: &Cluster,
+        hsm: &HsmSection,
+    ) -> Result<(Agent, bool), Fault> {
+        let mut candidates = vec![(&self.current, false)];
+        if let Some((next, tokens)) = &self.next {
+            candidates.insert(usize::from(!tokens.contains(&hsm.token)), (next, true));
+        }
+        let agent = Agent::start(cluster, hsm)?;
+        for (secret, is_new) in candidates {
+            match agent.call(&Call::LogIn(password(secret))).await {
+                Err(Fault::WrongPassword) => {}
+                reply => return reply.map(|_| (agent, is_new)),
+            }
+        }
+        Err(Fault::WrongPassword)
+    }
+}
+
+fn password(secret: &SecretBytes) -> Password {
+    Password(String::from_utf8_lossy(secret.expose()).into_owned())
+}
+
+/// The logins of the leader while it connects a key store.
+pub struct Login<'a> {
+    cluster: &'a Cluster,
+    /// Each token that is present, its agent, and whether it has the new password.
+    tokens: Vec<(&'a HsmSection, Agent, bool)>,
+}
+
+impl<'a> Login<'a> {
+    /// Logs in to every token that is present.
+    ///
+    /// # Errors
+    /// If no token is present, or one refuses the login.
+    pub async fn begin(cluster: &'a Cluster, passwords: &Passwords) -> Result<Self, Code> {
+        let hsms = &cluster.section.hsms;
+        let logins = join_all(hsms.iter().map(|hsm| passwords.log_in(cluster, hsm))).await;
+        let mut tokens = Vec::new();
+        for (hsm, login) in hsms.iter().zip(logins) {
+            match login.inspect_err(|fault| cluster.log(hsm, fault)) {
+                Ok((agent, is_rotated)) => tokens.push((hsm, agent, is_rotated)),
+                Err(Fault::Unavailable(_)) => {}
+                Err(fault) => return Err(connection_code(&fault)),
+            }
+        }
+        if tokens.is_empty() {
+            Err(Code::InsufficientCloudhsmHsms)
+        } else {
+            Ok(Self { cluster, tokens })
+        }
+    }
+
+    /// Gives the tokens the new password, which the state must contain already. Returns their
+    /// labels if other tokens were absent, and `None` if the rotation is complete.
+    ///
+    /// # Errors
+    /// If a token fails. It may then have either password.
+    pub async fn rotate(self, passwords: &Passwords) -> Result<Option<BTreeSet<String>>, Code> {
+        let (next, _) = passwords.next.as_ref().ok_or(Code::InternalError)?;
+        let change = Call::ChangePassword(password(&passwords.current), password(next));
+        let mut rotated = BTreeSet::new();
+        for (hsm, agent, is_rotated) in &self.tokens {
+            if !is_rotated && let Err(fault) = agent.call(&change).await {
+                self.cluster.log(hsm, &fault);
+                return Err(connection_code(&fault));
+            }
+            rotated.insert(hsm.token.clone());
+        }
+        let is_complete = self.tokens.len() == self.cluster.section.hsms.len();
+        Ok((!is_complete).then_some(rotated))
+    }
+}
+
+fn connection_code(fault: &Fault) -> Code {
+    match fault {
+        Fault::WrongPassword => Code::InvalidCredentials,
+        Fault::LockedOut => Code::UserLockedOut,
+        Fault::NoUser => Code::UserNotFound,
+        Fault::LoggedIn => Code::UserLoggedIn,
+        Fault::Unavailable(_) => Code::NetworkErrors,
+        _ => Code::InternalError,
+    }
+}

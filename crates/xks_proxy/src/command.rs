@@ -1,0 +1,145 @@
+//! The command line, and the start of the proxy.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use clap::Args;
+use meridian_client::{Endpoint, Signer, authorities};
+use meridian_identity::ClientCredentials;
+use meridian_model::{Clock, Region};
+use meridian_server::{Limits, Listener};
+use rustls::ServerConfig;
+use rustls::pki_types::ServerName;
+use rustls::server::WebPkiClientVerifier;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+use crate::cluster::Cluster;
+use crate::credentials::Credential;
+use crate::serving::Proxy;
+
+/// Twice the longest request of the specification.
+const BODY_BYTES_MAX: usize = 64 << 10;
+
+/// Serve the XKS proxy API with the HMAC_256 keys of a cluster, for AWS KMS or another cluster.
+///
+/// The proxy calls the cluster with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. It offers the keys
+/// for which this principal has kms:DescribeKey and kms:GenerateMac, and needs kms:GenerateRandom
+/// for health checks.
+#[derive(Debug, Args)]
+pub struct ProxyArguments {
+    /// Address of the proxy. AWS KMS connects only to port 443.
+    #[arg(long, default_value = "127.0.0.1:7443")]
+    listen: SocketAddr,
+    /// Certificate chain of the proxy, PEM.
+    #[arg(long, value_name = "FILE")]
+    tls_certificate: PathBuf,
+    /// Its private key, PEM.
+    #[arg(long, value_name = "FILE")]
+    tls_key: PathBuf,
+    /// Proxy configuration file of AWS KMS, with a path and a credential; created if it does not
+    /// exist. Give two files while the credential is rotated.
+    #[arg(long, value_name = "FILE", required = true)]
+    credential: Vec<PathBuf>,
+    /// Require mutual TLS with a certificate of the authorities in this PEM file.
+    #[arg(long, value_name = "FILE", requires = "client_name")]
+    client_ca: Option<PathBuf>,
+    /// DNS name in that certificate, such as cks.kms.us-east-1.amazonaws.com.
+    #[arg(long, value_name = "NAME", requires = "client_ca")]
+    client_name: Option<String>,
+    /// URLs of nodes of one Region, separated by commas.
+    #[arg(
+        long,
+        env = "AWS_ENDPOINT_URL",
+        value_name = "URL",
+        value_delimiter = ',',
+        required = true
+    )]
+    endpoint: Vec<String>,
+    /// PEM file with the authorities of https endpoints; those of the system if it is left out.
+    #[arg(long, value_name = "FILE")]
+    ca: Option<PathBuf>,
+    /// The Region of these nodes.
+    #[arg(long, env = "AWS_DEFAULT_REGION")]
+    region: Region,
+    /// Milliseconds for which a derived key is used again. The cluster then neither authorizes nor
+    /// records every request, and disabling a key takes this much longer.
+    #[arg(long, value_name = "MS", default_value_t = 0)]
+    key_cache_ms: u16,
+}
+
+/// Runs the proxy until `stop` is ready.
+///
+/// # Errors
+/// If a file, the address or the credentials cannot be used.
+pub async fn run(
+    arguments: &ProxyArguments,
+    clock: Arc<dyn Clock>,
+    stop: impl Future<Output = ()>,
+) -> Result<()> {
+    let tls = tls(arguments)?;
+    let cluster = cluster(arguments, Arc::clone(&clock))?;
+    let client_name = arguments.client_name.clone().map(ServerName::try_from);
+    let client_name = client_name.transpose().context("--client-name")?;
+    let address = arguments.listen;
+    let socket = TcpListener::bind(address)
+        .await
+        .with_context(|| format!("listening on {address}; choose another with --listen"))?;
+    let credentials = arguments.credential.iter().map(|file| Credential::load_or_make(file));
+    let proxy =
+        Proxy { credentials: credentials.collect::<Result<_>>()?, client_name, cluster, clock };
+    let limits = Limits { body_bytes_max: BODY_BYTES_MAX, ..Limits::default() };
+    let listener =
+        Listener::new(&limits, Some(tls)).context("starting the threads for connections")?;
+    tracing::info!(address = %socket.local_addr()?, "the XKS proxy is serving");
+    let shutdown = CancellationToken::new();
+    let stopping = async {
+        stop.await;
+        shutdown.cancel();
+    };
+    tokio::join!(listener.serve_protocol(socket, proxy, limits, shutdown.clone()), stopping);
+    Ok(())
+}
+
+fn tls(arguments: &ProxyArguments) -> Result<Arc<ServerConfig>> {
+    let plain = meridian_server::tls::server_config_from_files(
+        &arguments.tls_certificate,
+        &arguments.tls_key,
+    )
+    .context("--tls-certificate and --tls-key")?;
+    let Some(file) = &arguments.client_ca else { return Ok(plain) };
+    let (roots, provider) =
+        (authorities(Some(file)).context("--client-ca")?, plain.crypto_provider());
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), Arc::clone(provider));
+    let mut mutual = ServerConfig::builder_with_provider(Arc::clone(provider))
+        .with_safe_default_protocol_versions()?
+        .with_client_cert_verifier(verifier.build()?)
+        .with_cert_resolver(Arc::clone(&plain.cert_resolver));
+    mutual.alpn_protocols.clone_from(&plain.alpn_protocols);
+    Ok(Arc::new(mutual))
+}
+
+fn cluster(arguments: &ProxyArguments, clock: Arc<dyn Clock>) -> Result<Cluster> {
+    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let required =
+        |name| variable(name).with_context(|| format!("no credentials: {name} is not set"));
+    let credentials = ClientCredentials::new(
+        &required("AWS_ACCESS_KEY_ID")?,
+        &required("AWS_SECRET_ACCESS_KEY")?,
+    );
+    let endpoints =
+        arguments.endpoint.iter().map(|url| Endpoint::parse(url, arguments.ca.as_deref()));
+    let endpoints: Vec<Endpoint> = endpoints.collect::<Result<_>>()?;
+    if !endpoints.iter().all(Endpoint::is_tls) {
+        tracing::warn!("derived keys come from the cluster over plain HTTP; use https endpoints");
+    }
+    let mut signer = Signer::new(credentials, arguments.region.clone(), &endpoints[0]);
+    if let Some(token) = variable("AWS_SESSION_TOKEN") {
+        signer = signer.with_session_token(&token)?;
+    }
+    let key_lifetime = Duration::from_millis(arguments.key_cache_ms.into());
+    Ok(Cluster::new(endpoints, signer, clock, key_lifetime))
+}
