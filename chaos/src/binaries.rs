@@ -4,13 +4,15 @@ use std::path::PathBuf;
 
 use clap::ValueEnum;
 
-/// An additional build of `meridian`.
+/// An additional binary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Binary {
     /// The same version, linked dynamically, so that `LD_PRELOAD` works.
     Dynamic,
     /// The released version.
     Released,
+    /// The agent for PKCS#11 modules.
+    HsmAgent,
 }
 
 impl Binary {
@@ -20,6 +22,7 @@ impl Binary {
         let variable = match self {
             Self::Dynamic => "MERIDIAN_CHAOS_DYNAMIC",
             Self::Released => "MERIDIAN_CHAOS_RELEASED",
+            Self::HsmAgent => "MERIDIAN_CHAOS_HSM_AGENT",
         };
         std::env::var_os(variable).map(PathBuf::from)
     }

@@ -168,6 +168,29 @@ impl Cluster {
         std::fs::write(&path, reachable).with_context(|| format!("writing {}", path.display()))
     }
 
+    /// Appends sections to the configuration of every node.
+    pub(crate) fn configure(&self, sections: &str) -> Result<()> {
+        for place in self.network.places() {
+            let path = self.configuration(*place);
+            std::fs::write(&path, std::fs::read_to_string(&path)? + sections)?;
+        }
+        Ok(())
+    }
+
+    /// Returns a `meridian` command that is a client of the first Region, as the administrator.
+    pub(crate) fn client_command(&self) -> Command {
+        let urls: Vec<_> =
+            places(1).map(|place| format!("http://{}", api_address(place))).collect();
+        let mut command = Command::new(&self.binary);
+        command
+            .env_clear()
+            .env("AWS_ENDPOINT_URL", urls.join(","))
+            .env("AWS_DEFAULT_REGION", REGIONS[0])
+            .env("AWS_ACCESS_KEY_ID", self.credentials.access_key_id())
+            .env("AWS_SECRET_ACCESS_KEY", self.credentials.secret_access_key());
+        command
+    }
+
     fn configuration(&self, place: Place) -> PathBuf {
         self.folder.join(format!(
             "deployment/{}/node-{}/meridian.toml",
@@ -474,7 +497,7 @@ fn client_config(place: Place, credentials: Credentials) -> aws_sdk_kms::config:
 }
 
 /// Runs a command to its end and returns its output.
-fn run(command: &mut Command) -> Result<String> {
+pub(crate) fn run(command: &mut Command) -> Result<String> {
     let output =
         command.stdin(Stdio::null()).output().with_context(|| format!("starting {command:?}"))?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr).trim_end());

@@ -9,7 +9,7 @@
 //! | [`network`] | relays between the nodes, which can hold messages back |
 //! | [`clients`] | clients that send requests during a run, and record the results |
 //! | [`binaries`] | additional binaries that some scenarios need |
-//! | `clocks`, `copies`, `disks`, `versions` | faults that need preparation |
+//! | `clocks`, `copies`, `disks`, `key_stores`, `versions` | faults that need preparation |
 //! | [`multi_region_keys`] | multi-Region keys whose primaries move while a Region is lost or cut off |
 //! | [`history`] | the requests of the clients and their results |
 //! | [`checks`] | the checks of the history |
@@ -25,6 +25,7 @@ pub mod cluster;
 mod copies;
 mod disks;
 pub mod history;
+mod key_stores;
 pub mod multi_region_keys;
 pub mod network;
 pub mod report;

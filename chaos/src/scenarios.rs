@@ -15,6 +15,7 @@ use crate::clocks::{self, Clocks};
 use crate::cluster::Cluster;
 use crate::disks::{self, Disks};
 use crate::history::History;
+use crate::key_stores::{self, KeyStores};
 use crate::multi_region_keys::MultiRegionKeys;
 use crate::report::Report;
 use crate::versions::Versions;
@@ -61,6 +62,9 @@ pub enum Scenario {
     /// A Region of the released version is upgraded node by node, while the leadership moves
     /// between the versions.
     MixedVersions,
+    /// An XKS proxy hangs and HSMs disappear, and both return. The leader is killed while it
+    /// connects the key stores.
+    KeyStoreFails,
 }
 
 /// Options of a run.
@@ -94,6 +98,7 @@ impl Scenario {
             Self::RestoredCopy => "restored-copy",
             Self::DiskFull => "disk-full",
             Self::MixedVersions => "mixed-versions",
+            Self::KeyStoreFails => "key-store-fails",
         }
     }
 
@@ -103,6 +108,7 @@ impl Scenario {
         match self {
             Self::ClockJumps if clocks::library().is_some() => Some(Binary::Dynamic),
             Self::MixedVersions => Some(Binary::Released),
+            Self::KeyStoreFails => Some(Binary::HsmAgent),
             _ => None,
         }
     }
@@ -124,6 +130,7 @@ impl Scenario {
                 "it needs the released version, which `cargo chaos mixed-versions` builds in a \
                  clone with its whole history"
             }
+            Self::KeyStoreFails => return Ok(key_stores::skip_reason().map(str::to_owned)),
             Self::DiskFull => return disks::skip_reason(),
             _ => return Ok(None),
         };
@@ -215,6 +222,7 @@ impl Scenario {
                     .context("there is no binary of the released version")?;
                 ScenarioState::Versions(Versions::install(cluster, folder, &released))
             }
+            Self::KeyStoreFails => ScenarioState::KeyStores(KeyStores::install(cluster, folder)?),
             _ => ScenarioState::Bare,
         })
     }
@@ -231,6 +239,7 @@ impl Scenario {
             (_, ScenarioState::Sets(sets)) => sets.move_through_cut(cluster, seed).await,
             (_, ScenarioState::Clocks(clocks)) => clocks.strike(cluster, seed).await,
             (_, ScenarioState::Disks(disks)) => disks.strike(cluster, clients).await,
+            (_, ScenarioState::KeyStores(stores)) => stores.strike(cluster, clients).await,
             (Self::AllKilled, _) => kill_all(cluster).await,
             (Self::Flapping, _) => flap(cluster, seed).await,
             (Self::Storm, _) => storm(cluster, seed).await,
@@ -267,6 +276,7 @@ enum ScenarioState {
     Clocks(Clocks),
     Disks(Disks),
     Versions(Versions),
+    KeyStores(KeyStores),
 }
 
 impl ScenarioState {
@@ -275,6 +285,7 @@ impl ScenarioState {
         match self {
             Self::Sets(sets) => *sets = MultiRegionKeys::make(cluster).await?,
             Self::Versions(versions) => versions.begin(cluster).await?,
+            Self::KeyStores(stores) => stores.begin(cluster).await?,
             Self::Bare | Self::Clocks(_) | Self::Disks(_) => {}
         }
         Ok(())
@@ -286,7 +297,7 @@ impl ScenarioState {
             Self::Sets(sets) => Ok(std::mem::take(&mut sets.violations)),
             Self::Clocks(clocks) => clocks.set_all_ahead(cluster).await,
             Self::Versions(versions) => versions.start_on_released_data(cluster).await,
-            Self::Bare | Self::Disks(_) => Ok(Vec::new()),
+            Self::Bare | Self::Disks(_) | Self::KeyStores(_) => Ok(Vec::new()),
         }
     }
 }

@@ -56,6 +56,7 @@ hold! {
     an_old_copy_of_a_data_folder: RestoredCopy;
     full_disks: DiskFull;
     a_region_of_two_versions: MixedVersions;
+    key_stores_that_fail: KeyStoreFails;
 }
 
 /// Nodes with `on_stale = "serve"` use disabled keys for too long. The checks must find that.
