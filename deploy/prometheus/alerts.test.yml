@@ -185,3 +185,46 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="MeridianReplicaPending",alertstate="firing"})', eval_time: 5m, exp_samples: []}
       - {expr: 'count(ALERTS{alertname="MeridianReplicaPending",alertstate="firing"})', eval_time: 30m, exp_samples: [{labels: '{}', value: 1}]}
+  - name: MeridianKeyStoreFailed
+    interval: 1m
+    input_series:
+      - {series: 'meridian_key_store_state{region="us-east-1",node="1",custom_key_store_id="cks-1",state="FAILED"}', values: '_x6 1x30'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="MeridianKeyStoreFailed",alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="MeridianKeyStoreFailed",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 1}]}
+  - name: MeridianXksCertificateExpires
+    interval: 1m
+    input_series:
+      - {series: 'meridian_xks_proxy_certificate_days_to_expire{region="us-east-1",node="1",custom_key_store_id="cks-1"}', values: '11x5 9x30'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="MeridianXksCertificateExpires",alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="MeridianXksCertificateExpires",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 1}]}
+  - name: MeridianXksProxySlow
+    interval: 1m
+    input_series:
+      - {series: 'meridian_xks_proxy_latency_seconds_sum{region="us-east-1",node="1",custom_key_store_id="cks-1"}', values: '0+10x5 72+22x30'}
+      - {series: 'meridian_xks_proxy_latency_seconds_count{region="us-east-1",node="1",custom_key_store_id="cks-1"}', values: '0+100x36'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="MeridianXksProxySlow",alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="MeridianXksProxySlow",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 1}]}
+  - name: MeridianXksProxyErrors
+    interval: 1m
+    input_series:
+      - {series: 'meridian_xks_proxy_errors_total{region="us-east-1",node="1",custom_key_store_id="cks-1",error_type="Retryable"}', values: '0x5 6+6x30'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="MeridianXksProxyErrors",alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="MeridianXksProxyErrors",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 1}]}
+  - name: MeridianXksKeyManagerUnhealthy
+    interval: 1m
+    input_series:
+      - {series: 'meridian_xks_external_key_manager_states{region="us-east-1",node="1",custom_key_store_id="cks-1",xks_external_key_manager_state="Degraded"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="MeridianXksKeyManagerUnhealthy",alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="MeridianXksKeyManagerUnhealthy",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 1}]}
+  - name: MeridianHsmInactive
+    interval: 1m
+    input_series:
+      - {series: 'meridian_hsm_active{region="us-east-1",node="1",custom_key_store_id="cks-1",token="a"}', values: '1x5 0x30'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="MeridianHsmInactive",alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="MeridianHsmInactive",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 1}]}

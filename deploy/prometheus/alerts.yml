@@ -180,3 +180,45 @@ groups:
         annotations:
           summary: "{{ $value }} replicas of keys in {{ $labels.region }} are not confirmed"
           action: Bring back the Region that `meridian cluster status` names.
+  - name: meridian-key-stores
+    rules:
+      - alert: MeridianKeyStoreFailed
+        expr: max by (region, custom_key_store_id) (meridian_key_store_state{state="FAILED"}) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.custom_key_store_id }} could not be connected"
+          action: Read ConnectionErrorCode, disconnect the key store, correct the cause, and connect it.
+      - alert: MeridianXksCertificateExpires
+        expr: min by (region, custom_key_store_id) (meridian_xks_proxy_certificate_days_to_expire) < 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of the proxy of {{ $labels.custom_key_store_id }} expires within 10 days"
+          action: Renew it. The keys of the key store cannot be used after it has expired.
+      - alert: MeridianXksProxySlow
+        expr: sum by (region, custom_key_store_id, kms_operation) (rate(meridian_xks_proxy_latency_seconds_sum[5m])) / sum by (region, custom_key_store_id, kms_operation) (rate(meridian_xks_proxy_latency_seconds_count[5m])) > 0.2
+        labels: {severity: warning}
+        annotations:
+          summary: "The proxy of {{ $labels.custom_key_store_id }} takes more than 200 ms"
+          action: Check the proxy and its network, or lower requests_per_second.
+      - alert: MeridianXksProxyErrors
+        expr: sum by (region, custom_key_store_id, error_type) (rate(meridian_xks_proxy_errors_total{error_type!="N/A"}[2m])) * 60 > 5
+        labels: {severity: warning}
+        annotations:
+          summary: "The proxy of {{ $labels.custom_key_store_id }} has more than 5 errors per minute ({{ $labels.error_type }})"
+          action: Read the log of the nodes. Retryable errors point to the network or the load, the others to settings.
+      - alert: MeridianXksKeyManagerUnhealthy
+        expr: max by (region, custom_key_store_id) (meridian_xks_external_key_manager_states{xks_external_key_manager_state!="Active"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An external key manager of {{ $labels.custom_key_store_id }} is degraded or unavailable"
+          action: Repair it before the others fail.
+      - alert: MeridianHsmInactive
+        expr: meridian_hsm_active == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.node }} of {{ $labels.region }} cannot use the token {{ $labels.token }}"
+          action: The log of the node has the cause. Keys that are created meanwhile are not copied to this token.
