@@ -15,8 +15,6 @@ COMMON = {
     "NotAuthorizedException", "RequestEntityTooLargeException", "SerializationException", "ThrottlingException",
     "UnrecognizedClientException", "ValidationException",
 }
-# Operations that are not there yet say so.
-MISSING = re.compile(r"CustomKeyStores?$")
 
 
 def surprising_codes(endpoint):
@@ -28,5 +26,4 @@ def surprising_codes(endpoint):
         (operation, code)
         for operation, code in answered - modelled
         if operation in OPERATIONS and code not in COMMON | {"OK"}
-        and not (MISSING.search(operation) and code == "UnsupportedOperationException")
     )

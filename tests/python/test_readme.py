@@ -13,7 +13,8 @@ import sys
 
 import pytest
 
-from local_cluster import ANSI, LocalCluster
+from local_cluster import ANSI, LocalCluster, free_ports
+from soft_hsms import IS_INSTALLED
 
 ROOT = pathlib.Path(__file__).parents[2]
 PAGES = (ROOT / "README.md", ROOT / "docs" / "tour.md")
@@ -23,6 +24,8 @@ LEFT_OUT = {
     "Two commands": "cargo: what they do is what runs this test",
     "Nine nodes in containers": "Docker: tests/compose has the same deployment",
 }
+if not IS_INSTALLED:
+    LEFT_OUT["Custom key stores"] = "SoftHSM is missing, which the tests of key stores report"
 COMMAND_RESULT = re.compile(r"^(?P<command>[^#].*?) {2,}# (?P<result>.+)$")
 ERROR_OF_CLI = re.compile(r"An error occurred \((\w+)\) when calling the \w+ operation: ")
 END_OF_STEP = "~~~ end of step ~~~"
@@ -99,8 +102,10 @@ def test_the_tours(local):
         if heading not in LEFT_OUT
         for block in re.findall(r"^```sh\n(.*?)^```$", text, re.DOTALL | re.MULTILINE)
     ]
+    port = free_ports(3)
     lines = [
         line.replace(GATEWAY, local.gateway).replace(TLS_GATEWAY, local.tls_gateway)
+        .replace(":7443", f":{port}").replace(":7650", f":{port + 1}")
         for block in blocks
         for line in block.splitlines()
     ]

@@ -151,22 +151,7 @@ def test_other_methods(wire):
         assert 400 <= status < 500
 
 
-# Operations that this version does not serve yet; each says so by name.
-LATER = {
-    "create_custom_key_store": {"CustomKeyStoreName": "store"},
-    "delete_custom_key_store": {"CustomKeyStoreId": "cks-1234567890abcdef0"},
-}
-
-
-@pytest.mark.parametrize("operation", LATER)
-def test_operations_of_later_versions(kms, operation):
-    name = "".join(word.capitalize() for word in operation.split("_"))
-    with refused("UnsupportedOperationException") as caught:
-        getattr(kms, operation)(**LATER[operation])
-    assert name in caught.value.response["Error"]["Message"]
-
-
-def test_there_are_no_key_stores(kms):
+def test_a_new_account_has_no_key_stores(kms):
     answer = kms.describe_custom_key_stores()
     assert (answer["CustomKeyStores"], answer["Truncated"]) == ([], False)
     for named in ({"CustomKeyStoreId": "cks-1234567890abcdef0"}, {"CustomKeyStoreName": "store"}):

@@ -1,0 +1,107 @@
+"""Tokens of SoftHSM, and what their officer does with OpenSC's `pkcs11-tool`."""
+
+import os
+import pathlib
+import shutil
+import subprocess
+
+import pytest
+from botocore.client import BaseClient
+
+from key_store_support import ACCOUNT, Json
+from tls_files import certificate
+
+MODULE = "/usr/lib/softhsm/libsofthsm2.so"
+CLUSTER = "cluster-softhsm2test"
+PASSWORD = "firstPassword7"
+IS_INSTALLED = bool(os.path.exists(MODULE) and shutil.which("pkcs11-tool"))
+needs_softhsm = pytest.mark.skipif(
+    not IS_INSTALLED, reason="install Debian's packages softhsm2 and opensc"
+)
+
+
+class SoftHsms:
+    """One token for each letter of `labels`, each in a zone of its own."""
+
+    def __init__(self, folder: pathlib.Path, labels: str = "ab") -> None:
+        self.folder = folder
+        self.tokens: dict[str, pathlib.Path] = {}
+        (folder / "tokens").mkdir(parents=True)
+        (folder / "softhsm2.conf").write_text(
+            f"directories.tokendir = {folder}/tokens\nlog.level = ERROR\n"
+        )
+        self.environment = {
+            "SOFTHSM2_CONF": str(folder / "softhsm2.conf"),
+            "FAULT_FILE": str(folder / "fault"),
+        }
+        self.anchor = certificate(folder / "customerCA.crt", "hsm.test")
+        for label in labels:
+            self.run(
+                "softhsm2-util",
+                "--init-token",
+                "--free",
+                f"--label={label}",
+                "--so-pin=officer",
+                f"--pin={PASSWORD}",
+            )
+            [self.tokens[label]] = set((folder / "tokens").iterdir()) - set(self.tokens.values())
+
+    def section(self, **changes: object) -> Json:
+        return {
+            "id": CLUSTER,
+            "account": ACCOUNT,
+            "module": MODULE,
+            "environment": self.environment,
+            "trust_anchor": self.anchor,
+            "hsms": [{"token": label, "zones": [label]} for label in self.tokens],
+        } | changes
+
+    def create_store(self, kms: BaseClient, **changes: str) -> str:
+        members = {
+            "CustomKeyStoreName": "hsm",
+            "CloudHsmClusterId": CLUSTER,
+            "KeyStorePassword": PASSWORD,
+            "TrustAnchorCertificate": self.anchor.read_text(),
+        }
+        return kms.create_custom_key_store(**members | changes)["CustomKeyStoreId"]
+
+    def run(self, *command: str) -> str:
+        return subprocess.run(
+            command, env=os.environ | self.environment, check=True, capture_output=True, text=True
+        ).stdout
+
+    def tool(self, label: str, *arguments: str) -> str:
+        return self.run(
+            "pkcs11-tool", f"--module={MODULE}", f"--token-label={label}", "--login", *arguments
+        )
+
+    def reset_password(self) -> None:
+        for label in self.tokens:
+            self.tool(
+                label, "--login-type=so", "--so-pin=officer", "--init-pin", f"--new-pin={PASSWORD}"
+            )
+
+    def objects(self, label: str) -> str:
+        return self.tool(label, f"--pin={PASSWORD}", "--list-objects")
+
+    def has_first_password(self, label: str) -> bool:
+        try:
+            self.objects(label)
+        except subprocess.CalledProcessError as error:
+            assert "CKR_PIN_INCORRECT" in error.stderr
+            return False
+        return True
+
+    def remove(self, label: str) -> None:
+        self.tokens[label].rename(self.folder / label)
+
+    def put_back(self, label: str) -> None:
+        (self.folder / label).rename(self.tokens[label])
+
+    def fail(self, fault: str) -> None:
+        """Sets the fault of `faulty_module.c`."""
+        (self.folder / "fault").write_text(fault)
+
+
+def hsm_key(kms: BaseClient, store: str) -> str:
+    return kms.create_key(Origin="AWS_CLOUDHSM", CustomKeyStoreId=store)["KeyMetadata"]["Arn"]
