@@ -81,15 +81,26 @@ impl<C: AeadInOut + AeadCore<NonceSize = U12, TagSize = U16>> AeadKey<C> {
         let (body, tag) = sealed.split_last_chunk::<TAG_LEN>().ok_or(NotAuthentic)?;
         SecretBytes::try_init(body.len(), |buffer| {
             buffer.copy_from_slice(body);
-            self.0
-                .decrypt_inout_detached(
-                    <&Nonce<_>>::from(nonce),
-                    associated_data,
-                    buffer.into(),
-                    <&Tag>::from(tag),
-                )
-                .map_err(|_| NotAuthentic)
+            self.open_in_place(nonce, associated_data, buffer, tag)
         })
+    }
+
+    /// Verifies the tag, and decrypts `buffer` in place.
+    pub(crate) fn open_in_place(
+        &self,
+        nonce: &[u8; NONCE_LEN],
+        associated_data: &[u8],
+        buffer: &mut [u8],
+        tag: &[u8; TAG_LEN],
+    ) -> Result<(), NotAuthentic> {
+        self.0
+            .decrypt_inout_detached(
+                <&Nonce<_>>::from(nonce),
+                associated_data,
+                buffer.into(),
+                <&Tag>::from(tag),
+            )
+            .map_err(|_| NotAuthentic)
     }
 
     /// Encrypts `buffer` in place and returns the tag.

@@ -84,6 +84,13 @@ impl RootKey {
         *kdf::derive(&MacKey::new(self.0.expose()), labels::ROOT_KEY_CHECK, &[])
     }
 
+    /// Returns the start of [`Self::check_value`] as text, for operators.
+    #[must_use]
+    pub fn fingerprint(&self) -> String {
+        let value = self.check_value();
+        format!("{:032x}", u128::from_be_bytes(std::array::from_fn(|index| value[index])))
+    }
+
     /// Returns the key that authenticates the grant tokens of `region`. It is the same on all
     /// nodes.
     #[must_use]

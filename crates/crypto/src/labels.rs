@@ -17,6 +17,9 @@ impl SignatureDomain {
     /// An operator's approval of a forced change.
     pub const APPROVAL: Self = Self("meridian signature: operator approval v1");
 
+    /// An operator's approval of an action that needs a quorum.
+    pub const ACTION: Self = Self("meridian signature: operator action v1");
+
     /// The text of the label.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
@@ -73,3 +76,10 @@ pub(crate) const TRANSPORT_SECRET: &[u8] = b"meridian transport secret v1";
 pub(crate) const TRANSPORT_ENVELOPE_KEY: &[u8] = b"meridian transport envelope key v1";
 /// Signed text: an envelope together with its binding.
 pub(crate) const SIGNED_ENVELOPE: &[u8] = b"meridian signed envelope v1";
+
+/// HPKE info and associated data: the keys of a backup, sealed to a recovery key.
+pub(crate) const BACKUP_KEYS: &[u8] = b"meridian backup keys v1";
+/// Key derivation: the key under which a root key authenticates backups.
+pub(crate) const BACKUP_AUTHENTICATION: &[u8] = b"meridian backup authentication v1";
+/// Associated data: a root key sealed by the key of a slot.
+pub(crate) const SEAL_SLOT: &[u8] = b"meridian seal slot v1";

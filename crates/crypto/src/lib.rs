@@ -12,6 +12,9 @@
 //! | [`aead`], [`mac`], [`kdf`] | AES-256-GCM and SM4-GCM, HMAC-SHA-256, key derivation of NIST SP 800-108 |
 //! | [`hierarchy`] | root key, domain keys |
 //! | [`passphrase`] | root keys sealed by a passphrase |
+//! | [`slot_key`], [`shamir`] | root keys sealed by a random key; shares of such a key |
+//! | [`backup`] | recovery keys, and the keys that encrypt and authenticate a backup |
+//! | [`export`] | key material of a backup, wrapped for an import elsewhere |
 //! | [`sealed_region_key`] | the private key of a Region's identity, sealed by the root key |
 //! | [`material`] | the key material of a KMS key of any spec: generation, import, encoding |
 //! | [`import`] | wrapping keys, import tokens, and unwrapping of imported material |
@@ -36,10 +39,12 @@ pub mod aead;
 pub mod algorithms;
 mod asymmetric;
 pub mod attestation;
+pub mod backup;
 mod ber;
 mod canonical;
 pub mod ciphertext;
 pub mod data_key_pair;
+pub mod export;
 pub mod grant_token;
 pub mod hierarchy;
 mod hmac_key;
@@ -63,6 +68,8 @@ pub mod sealed;
 pub mod sealed_region_key;
 pub mod secret;
 pub mod session_token;
+pub mod shamir;
+pub mod slot_key;
 pub mod store_ciphertext;
 pub mod token_signature;
 pub mod transport;

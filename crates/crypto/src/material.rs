@@ -162,8 +162,8 @@ impl KeyMaterial {
         der.map(Some).ok_or(MaterialError::Malformed(*spec))
     }
 
-    /// Returns the private key as PKCS#8 in DER. Only for data key pairs: material of KMS keys
-    /// never leaves the service.
+    /// Returns the private key as PKCS#8 in DER. Only for data key pairs and for exports from a
+    /// backup.
     pub(crate) fn private_key_pkcs8(&self) -> Option<SecretBytes> {
         let Self::Private(SpecMaterial { spec, bytes }) = self else { return None };
         let bytes = bytes.expose();
@@ -234,7 +234,7 @@ impl KeyMaterial {
     }
 }
 
-fn secret_of<const N: usize>(bytes: &[u8]) -> Option<Secret<N>> {
+pub(crate) fn secret_of<const N: usize>(bytes: &[u8]) -> Option<Secret<N>> {
     let bytes: &[u8; N] = bytes.try_into().ok()?;
     Some(Secret::init(|secret| secret.copy_from_slice(bytes)))
 }

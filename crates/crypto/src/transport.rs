@@ -98,10 +98,17 @@ impl TransportKeyPair {
     /// # Errors
     /// If the random number generator fails.
     pub fn generate() -> Result<Self, RandomError> {
-        let seed = Secret::random()?;
+        Secret::random().map(Self::from_seed)
+    }
+
+    pub(crate) const fn seed(&self) -> &Secret<SEED_LEN> {
+        &self.seed
+    }
+
+    pub(crate) fn from_seed(seed: Secret<SEED_LEN>) -> Self {
         let encoded =
             on_wiped_stack::<KEM_STACK, _>(|| XWing::sk_to_pk(&expand(&seed)).to_bytes().to_vec());
-        Ok(Self { seed, public: TransportPublicKey(encoded) })
+        Self { seed, public: TransportPublicKey(encoded) }
     }
 
     /// The public half, which the receiving Region publishes.
@@ -140,7 +147,7 @@ impl TransportKeyPair {
         expand(&self.seed)
     }
 
-    fn open_bound(
+    pub(crate) fn open_bound(
         &self,
         envelope: &SealedEnvelope,
         bound: &[u8],
@@ -213,7 +220,7 @@ impl TransportPublicKey {
         self.seal_bound(&binding.encode(), secret)
     }
 
-    fn seal_bound(
+    pub(crate) fn seal_bound(
         &self,
         bound: &[u8],
         secret: &SecretBytes,
