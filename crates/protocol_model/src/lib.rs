@@ -16,4 +16,4 @@
 pub mod protocol;
 pub mod set;
 
-pub use protocol::{Bounds, Cluster, Event, Protocol, Trust};
+pub use protocol::{Bounds, Cluster, Event, Protocol, Restores, Trust};

@@ -5,9 +5,11 @@ use std::collections::VecDeque;
 use crate::set::{Region, Set, Version};
 
 mod attacker;
+mod restore;
 mod search;
 mod trust;
 
+pub use restore::Restores;
 pub use trust::{Signed, Trust};
 
 /// The fencing number of the primary. Each regular change of the primary increments the number,

@@ -1,6 +1,6 @@
 //! Checks the properties of the model in all orders of events within given bounds.
 
-use meridian_protocol_model::{Bounds, Protocol, Trust};
+use meridian_protocol_model::{Bounds, Protocol, Restores, Trust};
 use stateright::{Checker, Model};
 
 /// Searches all states within `bounds`, and prints their number.
@@ -116,4 +116,26 @@ fn without_these_rules_an_attacker_succeeds() {
     );
     let with_replica = attacked(2, Trust::Members);
     assert_eq!(with_replica, ["the attacker does not take the role of the primary"]);
+}
+
+const RESTORE: Bounds =
+    Bounds { updates: 1, rotations: 1, promotions: 1, trust: Trust::Members, ..Bounds::NONE };
+
+#[test]
+fn a_restored_region_follows_the_others() {
+    let checker =
+        Restores { bounds: RESTORE, requires_promotion: true }.checker().spawn_bfs().join();
+    println!(
+        "{} states, {} of them different",
+        checker.state_count(),
+        checker.unique_state_count()
+    );
+    checker.assert_properties();
+}
+
+#[test]
+fn a_restored_region_that_stays_the_primary_lacks_material() {
+    let bounds = Bounds { updates: 0, promotions: 0, ..RESTORE };
+    let checker = Restores { bounds, requires_promotion: false }.checker().spawn_bfs().join();
+    checker.assert_any_discovery("the restored Region gets the versions in use");
 }

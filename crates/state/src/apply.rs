@@ -3,11 +3,12 @@
 
 use crate::draft::{Draft, Outcome};
 use crate::records::command::{Command, Op};
+use crate::records::recovery::RestorePlan;
 use crate::records::rows::{Change, Meta, Row, RowChange};
 use crate::rules::key_sets::{approvals, delivery, digests, failover, membership, primary, resync};
 use crate::rules::{
     aliases, clock, deletion, domain_keys, grants, identities, import, key_stores, keys,
-    managed_keys, policies, removal, rotation, schedule, tags, usage,
+    managed_keys, policies, quorum, recovery, removal, rotation, schedule, tags, usage,
 };
 use crate::tables::region_state::RegionState;
 
@@ -39,7 +40,18 @@ pub fn apply(state: &mut RegionState, command: &Command) -> Applied {
     Applied { outcome, changes: encoded }
 }
 
+/// Turns the state of a backup, or of a surviving node, into the first state of a new Raft group.
+pub fn restore(state: &mut RegionState, plan: RestorePlan) {
+    let mut draft = Draft::new(state, plan.now);
+    recovery::restore(&mut draft, plan);
+    for change in draft.changes {
+        state.commit(change);
+    }
+}
+
 fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
+    quorum::check(draft, op)?;
+    recovery::check(draft, op)?;
     match op {
         Op::CreateKey(create) => keys::create(draft, create),
         Op::UpdateKeyDescription { key_id, description } => {
@@ -91,5 +103,8 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
         Op::RequireApprovals(is_required) => Ok(approvals::require(draft, *is_required)),
         Op::CreateManagedKey(create) => managed_keys::create(draft, create),
         Op::KeyStore(command) => key_stores::apply(draft, command),
+        Op::RecordBackup(backup) => Ok(recovery::record_backup(draft, *backup)),
+        Op::AdmitRegion { region, incarnation } => recovery::admit(draft, region, *incarnation),
+        Op::Quorum(change) => quorum::apply(draft, change),
     }
 }

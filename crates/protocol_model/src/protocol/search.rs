@@ -11,7 +11,7 @@ use super::{
 use crate::set::{Region, Set};
 
 /// Runs an action of a Region, and appends the messages that it sends to its links.
-fn run_action(
+pub(super) fn run_action(
     cluster: &mut Cluster,
     trust: Trust,
     here: Region,
@@ -262,7 +262,7 @@ impl Cluster {
     /// Returns whether all usable keys can decrypt what other Regions encrypt with their current
     /// version. After a forced failover, this is guaranteed only for the members that the
     /// encrypting Region knows.
-    fn can_decrypt_everywhere(&self) -> bool {
+    pub(super) fn can_decrypt_everywhere(&self) -> bool {
         let usable = || self.keys().filter(|(_, key)| !key.creating && key.missing.is_empty());
         let is_meant = |from: &Key, to: Region| {
             self.counts.promotions == 0 || from.set.created.has(to) || from.set.primary == to
@@ -273,7 +273,7 @@ impl Cluster {
     }
 
     /// Returns each primary with the replicas of its set whose digests differ from it.
-    fn differing(&self) -> impl Iterator<Item = (Region, Region)> {
+    pub(super) fn differing(&self) -> impl Iterator<Item = (Region, Region)> {
         let primaries = self.keys().filter(|(here, key)| key.is_primary(*here));
         primaries.flat_map(|(here, primary)| {
             let replicas = self.keys().filter(move |(to, key)| {
@@ -289,11 +289,11 @@ impl Cluster {
     }
 
     /// Returns whether all messages are delivered.
-    fn all_delivered(&self) -> bool {
+    pub(super) fn all_delivered(&self) -> bool {
         self.links.iter().flatten().all(VecDeque::is_empty)
     }
 
-    fn agrees(&self, trust: Trust) -> bool {
+    pub(super) fn agrees(&self, trust: Trust) -> bool {
         // A replica that only a lost primary had requested, and that was created after the
         // failover, is not compared: it joins when users request it again.
         let newest = self.keys().map(|(_, key)| key.set).max_by_key(|set| (set.epoch, set.primary));

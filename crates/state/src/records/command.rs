@@ -14,11 +14,13 @@ use crate::records::approvals::Approval;
 use crate::records::identity_changes::IdentityChange;
 use crate::records::key_stores::{KEY_STORE_FORMAT, KeyStoreCommand};
 use crate::records::messages::Delivered;
+use crate::records::quorum::QuorumChange;
+use crate::records::recovery::{Incarnation, LastBackup, RECOVERY_FORMAT};
 use crate::records::usage::UsageRecord;
 
 /// The newest version of the encoding of commands. Each command is encoded in the oldest version
 /// that supports it, so that nodes of an earlier build can read every command that they know.
-pub const COMMAND_FORMAT: u8 = 8;
+pub const COMMAND_FORMAT: u8 = 9;
 
 /// Reason why bytes cannot be decoded as a command or a row.
 #[derive(Debug, thiserror::Error)]
@@ -231,6 +233,17 @@ pub enum Op {
     CreateManagedKey(CreateManagedKey),
     /// Changes a custom key store, or creates a key in it.
     KeyStore(Box<KeyStoreCommand>),
+    /// Records that a backup is complete.
+    RecordBackup(LastBackup),
+    /// Continues the links with a Region that was restored.
+    AdmitRegion {
+        /// The restored Region.
+        region: Region,
+        /// Its new incarnation.
+        incarnation: Incarnation,
+    },
+    /// Changes approvals, or the rules for them.
+    Quorum(QuorumChange),
 }
 
 impl From<KeyStoreCommand> for Op {
@@ -279,6 +292,7 @@ impl Op {
             Self::KeepApprovals(_) | Self::RequireApprovals(_) => 6,
             Self::CreateManagedKey(_) => 7,
             Self::KeyStore(_) => KEY_STORE_FORMAT,
+            Self::RecordBackup(_) | Self::AdmitRegion { .. } | Self::Quorum(_) => RECOVERY_FORMAT,
         }
     }
 }

@@ -230,6 +230,9 @@ impl Message {
     /// the sequence has no gap.
     pub const NOTHING: Self = Self::Resync { page: u32::MAX };
 
+    /// The page of [`Message::Resync`] that ends a resynchronization with a restored Region.
+    pub(crate) const LAST_PAGE: u32 = u32::MAX - 1;
+
     /// Returns the version of the encodings of commands, rows and envelopes that introduced this
     /// message.
     #[must_use]

@@ -16,6 +16,8 @@ pub mod links;
 pub mod lost_changes;
 pub mod messages;
 pub mod promotion;
+pub mod quorum;
+pub mod recovery;
 pub mod resync;
 pub mod rows;
 pub(crate) mod table_list;

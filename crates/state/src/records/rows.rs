@@ -26,13 +26,15 @@ use crate::records::keys::{
 };
 use crate::records::links::{LinkCursor, LinkHealth, OutboxRow};
 use crate::records::lost_changes::{LostChange, LostIdentityChange, PrimacyNote};
+use crate::records::quorum::ActionRequest;
+use crate::records::recovery::{LastBackup, Restore};
 use crate::records::resync::ResyncProgress;
 use crate::records::table_list::{identity_tables, region_tables};
 use crate::records::usage::UsageRecord;
 
 /// The newest version of the encoding of rows. Each row is written in the oldest version that has
 /// it.
-pub const ROW_FORMAT: u8 = 8;
+pub const ROW_FORMAT: u8 = 9;
 
 /// One changed row, for a storage engine.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -152,6 +152,20 @@ macro_rules! region_tables {
             41 DeletedHsmKey(Arc<DeletedHsmKey>), version |_| 8,
                 id (key_id: KeyId) = |row| row.key_id,
                 in deleted_hsm_keys: OrdMap<KeyId, Arc<DeletedHsmKey>>;
+            /// The newest restore of this Region.
+            42 Restore(Restore), version |_| 9, in restore: Option<Restore>;
+            /// The newest backup.
+            43 LastBackup(LastBackup), version |_| 9, in last_backup: Option<LastBackup>;
+            /// The number of operators who must approve irreversible actions.
+            44 Quorum(u8), version |_| 9, in quorum: Option<u8>;
+            /// An action, and the operators who have approved it.
+            45 ActionRequest(Arc<ActionRequest>), version |_| 9,
+                id (action: String) = |row| row.action.clone(),
+                in action_requests: OrdMap<String, Arc<ActionRequest>>;
+            /// Present for a key whose deletion operators must approve.
+            46 ProtectedKey(KeyId), version |_| 9,
+                id (key_id: KeyId) = |key_id| *key_id,
+                in protected_keys: OrdSet<KeyId>;
         }
     };
 }

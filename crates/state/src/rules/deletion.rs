@@ -59,6 +59,7 @@ pub(crate) fn delete(draft: &mut Draft<'_>, key_id: KeyId) {
     );
     rows.extend(draft.state.last_use(key_id).map(|_| RowId::Usage(key_id)));
     rows.extend(draft.state.is_managed_key(key_id).then_some(RowId::ManagedKey(key_id)));
+    rows.extend(draft.state.is_protected(key_id).then_some(RowId::ProtectedKey(key_id)));
     if draft.state.primacy_note(key_id) != PrimacyNote::empty(key_id) {
         rows.push(RowId::PrimacyNote(key_id));
     }

@@ -15,6 +15,8 @@ pub(crate) mod key_stores;
 pub(crate) mod keys;
 pub mod managed_keys;
 pub(crate) mod policies;
+pub(crate) mod quorum;
+pub(crate) mod recovery;
 pub(crate) mod removal;
 pub(crate) mod rotation;
 pub(crate) mod schedule;

@@ -14,6 +14,7 @@ use crate::records::identities::ClusterRegions;
 use crate::records::promotion::RemovedRegion;
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::rules::key_sets::membership::remove_replica;
+use crate::rules::key_sets::resync::stop_awaiting;
 
 /// Primaries that one command changes.
 const KEYS_PER_COMMAND: usize = 1_000;
@@ -46,6 +47,7 @@ pub(crate) fn remove(draft: &mut Draft<'_>, region: &Region) -> Outcome {
     }
     if !remaining {
         forget(draft, region, known);
+        stop_awaiting(draft, region);
     }
     let orphans =
         state.promotable(Some(region), None).map(|key| key.key_id).take(ORPHANS_LISTED).collect();

@@ -97,7 +97,7 @@ impl Table for DomainKeyTable {
 
     fn put(&mut self, id: DomainKeyId, row: Arc<WrappedDomainKey>) {
         let age = |key: &WrappedDomainKey| (key.created_at, key.id);
-        if self.newest.as_ref().is_none_or(|newest| age(newest) < age(&row)) {
+        if self.newest.as_ref().is_none_or(|newest| age(newest) <= age(&row)) {
             self.newest = Some(Arc::clone(&row));
         }
         self.rows.insert(id, row);

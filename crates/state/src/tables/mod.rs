@@ -10,6 +10,8 @@ mod imported_material;
 mod key_stores;
 mod keys;
 pub(crate) mod promotion;
+mod quorum;
+mod recovery;
 pub mod region_state;
 pub(crate) mod rotation;
 pub mod schedule;

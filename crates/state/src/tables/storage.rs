@@ -25,6 +25,8 @@ use crate::records::keys::{
 };
 use crate::records::links::{LinkCursor, LinkHealth, OutboxRow};
 use crate::records::lost_changes::{LostChange, LostIdentityChange, PrimacyNote};
+use crate::records::quorum::ActionRequest;
+use crate::records::recovery::{LastBackup, Restore};
 use crate::records::resync::ResyncProgress;
 use crate::records::rows::{IdentityRow, IdentityRowId, Meta, Row, RowId};
 use crate::records::table_list::{identity_tables, region_tables};

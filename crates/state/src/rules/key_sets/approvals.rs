@@ -67,6 +67,9 @@ pub(crate) fn is_accepted(
     let Some(set) = key.multi_region.as_ref().filter(|_| state.has_rules_of_format_6()) else {
         return true;
     };
+    if state.awaits(from) {
+        return true; // it may have joined the set, or become its primary, after the backup
+    }
     let generation = Epoch(announced.epoch).generation();
     let approved = || state.approved(Role::Primary(key.key_id), generation);
     let is_approved = || approved().any(|region| region == from);

@@ -105,7 +105,8 @@ fn step_down(
 /// Makes a note to compare the rotation settings of this Region in `set` with the next ones that
 /// the new primary sends.
 fn compare_next_rotation(draft: &mut Draft<'_>, key: &KeyRecord, set: &MultiRegion) {
-    if is_rotatable(key) {
+    // Settings of a restored Region differ because they are old, not because they were lost.
+    if is_rotatable(key) && !draft.state.may_be_outdated(key.key_id) {
         let note = draft.state.primacy_note(key.key_id);
         draft.put_note(PrimacyNote { fenced: Some(set.epoch), ..note });
     }

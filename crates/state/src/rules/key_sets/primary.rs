@@ -126,7 +126,12 @@ pub(crate) fn accept_role(draft: &mut Draft<'_>, from: &Region, hand_over: &Hand
             draft.put_note(PrimacyNote { refused: note.refused.max(offered.epoch), ..note });
         }
         let refusal = Message::HandOverRefused { key_id: offered.key_id, epoch: offered.epoch };
-        return draft.send(from, refusal);
+        draft.send(from, refusal);
+        if draft.state.lacks_versions_since_restore(offered.key_id) {
+            // The primary ignores requests for versions while it offers its role.
+            draft.send(from, Message::WhoLeads(offered.key_id));
+        }
+        return;
     };
     let set =
         MultiRegion { version: offered.version.saturating_add(1), ..MultiRegion::from(offered) };
@@ -182,6 +187,8 @@ fn can_accept_role(
         && is_accepted(state, key, from, offered)
         && !state.awaits_rotation_settings(key.key_id)
         && !was_refused
+        && !state.may_be_outdated(key.key_id)
+        && !state.lacks_versions_since_restore(key.key_id)
         && key.state == KeyState::Enabled
         && is_complete(state, key.key_id)
 }
@@ -250,7 +257,7 @@ pub(crate) fn follow_announcement(
     // Before the first forced failover, only the primary itself decides about the members of its
     // set, because no other Region can take over the role.
     let is_authority = &set.primary == draft.state.region() && Epoch(set.epoch).generation() == 0;
-    if is_authority && !set.replicas.contains_key(from) {
+    if is_authority && !set.replicas.contains_key(from) && !draft.state.awaits(from) {
         return;
     }
     let is_newer = announced.is_newer_than(set);

@@ -20,6 +20,7 @@ use crate::draft::{CommandResult, Draft};
 use crate::records::keys::{KeyRecord, MultiRegion, ReplicaStatus, created};
 use crate::records::links::LinkHealth;
 use crate::records::messages::{HandOver, Holdings, Message, SharedRotation, membership};
+use crate::records::recovery::{Incarnation, RECOVERY_FORMAT};
 use crate::records::resync::{IdentityPart, RemainingKeys, ResyncProgress};
 use crate::records::rows::{Change, Row, RowId};
 use crate::rules::identities::messages;
@@ -53,9 +54,19 @@ pub(crate) fn trim(draft: &mut Draft<'_>, to: &Region, through: u64) -> CommandR
     if !waits || to == draft.state.region() {
         return CommandResult::Nothing; // already done; events of this Region are never dropped
     }
+    restart(draft, to);
+    CommandResult::Nothing
+}
+
+pub(crate) fn drop_outbox(draft: &mut Draft<'_>, to: &Region) {
     let dropped: Vec<RowId> =
         draft.state.outbox_for(to).map(|row| RowId::Outbox(to.clone(), row.sequence)).collect();
     draft.changes.extend(dropped.into_iter().map(Change::Delete));
+}
+
+/// Drops all messages for `to`, and starts a resynchronization.
+pub(crate) fn restart(draft: &mut Draft<'_>, to: &Region) {
+    drop_outbox(draft, to);
     draft.send(to, Message::Resync { page: 0 });
     // The state does not contain these facts: the members that a former primary knew, and that the
     // home of identities was moved.
@@ -74,7 +85,6 @@ pub(crate) fn trim(draft: &mut Draft<'_>, to: &Region, through: u64) -> CommandR
     let trims = health.trims + 1;
     draft.put(Row::LinkHealth((to.clone(), LinkHealth { trims, ..health })));
     begin(draft, to, Scope::Everything);
-    CommandResult::Nothing
 }
 
 /// Starts a resynchronization with `to` and sends the first page. If one is in progress, the part
@@ -139,6 +149,10 @@ fn send_page(draft: &mut Draft<'_>, mut progress: ResyncProgress) {
     }
     let is_done = progress.identities.is_none() && progress.keys.is_none();
     if is_done {
+        let is_restored = Incarnation::of_sequence(draft.cursor(&to).last_applied).0 > 0;
+        if is_restored && draft.state.format() >= RECOVERY_FORMAT {
+            draft.send(&to, Message::Resync { page: Message::LAST_PAGE });
+        }
         if draft.state.resync(&to).is_some() {
             draft.changes.push(Change::Delete(RowId::Resync(to)));
         }
@@ -253,8 +267,20 @@ fn send_key_as_former_primary(
 
 /// Processes [`Message::Resync`]. Page 0 starts a resynchronization in the other direction.
 pub(crate) fn resync(draft: &mut Draft<'_>, from: &Region, page: u32) {
-    if page == 0 {
+    // A restored Region sends its own state only after it has received the newer one.
+    let start = if draft.state.awaits(from) { Message::LAST_PAGE } else { 0 };
+    if page == start {
+        stop_awaiting(draft, from);
         begin(draft, from, Scope::Everything);
+    }
+}
+
+/// Records that this Region, if it was restored, needs nothing more from `region`.
+pub(crate) fn stop_awaiting(draft: &mut Draft<'_>, region: &Region) {
+    if let Some(mut restore) = draft.state.last_restore().cloned()
+        && restore.awaited.remove(region)
+    {
+        draft.put(Row::Restore(restore));
     }
 }
 

@@ -1,0 +1,79 @@
+//! Approval of irreversible actions by a quorum of operators.
+
+use std::sync::Arc;
+
+use meridian_model::{ErrorCode, ServiceError, Timestamp};
+
+use crate::draft::{CommandResult, Draft, Outcome};
+use crate::records::command::Op;
+use crate::records::quorum::{Action, ActionRequest, QuorumChange};
+use crate::records::rows::{Change, Row, RowId};
+
+/// Maximum number of requests that have not expired.
+const REQUESTS_MAX: usize = 1_000;
+
+/// Refuses a command that lacks approvals. Promotions and removals take several commands, so their
+/// approvals last until they expire. All others are used once.
+pub(crate) fn check(draft: &mut Draft<'_>, op: &Op) -> Result<(), ServiceError> {
+    let action = match op {
+        Op::Promote(_) | Op::MoveIdentityHome { .. } => Action::Promote,
+        Op::RemoveRegion { region } => Action::RemoveRegion(region.clone()),
+        Op::ScheduleKeyDeletion { key_id, .. } if draft.state.is_protected(*key_id) => {
+            Action::DeleteKey(*key_id)
+        }
+        Op::Quorum(QuorumChange::Unprotect(key_id)) => Action::UnprotectKey(*key_id),
+        Op::Quorum(QuorumChange::SetSize(size)) => Action::SetQuorum(*size),
+        _ => return Ok(()),
+    };
+    draft.state.require_quorum(&action, draft.now)?;
+    if !matches!(action, Action::Promote | Action::RemoveRegion(_)) {
+        draft.changes.push(Change::Delete(RowId::ActionRequest(action.to_string())));
+    }
+    Ok(())
+}
+
+pub(crate) fn apply(draft: &mut Draft<'_>, change: &QuorumChange) -> Outcome {
+    match change {
+        QuorumChange::Approve { action, operator, until } => {
+            approve(draft, action, operator, *until)?;
+        }
+        QuorumChange::SetSize(size) => draft.put(Row::Quorum(*size)),
+        QuorumChange::Protect(key_id) => {
+            if draft.key(*key_id)?.deletion.is_some() {
+                let message = "The deletion of this key is scheduled already. Cancel it first.";
+                return Err(ServiceError::new(ErrorCode::KmsInvalidState, message));
+            }
+            draft.put(Row::ProtectedKey(*key_id));
+        }
+        QuorumChange::Unprotect(key_id) => {
+            draft.key(*key_id)?;
+            draft.changes.push(Change::Delete(RowId::ProtectedKey(*key_id)));
+        }
+    }
+    Ok(CommandResult::Nothing)
+}
+
+/// Stores an approval, and removes expired ones.
+fn approve(
+    draft: &mut Draft<'_>,
+    action: &str,
+    operator: &str,
+    until: Timestamp,
+) -> Result<(), ServiceError> {
+    let others = draft.state.action_requests().filter(|request| request.action != action);
+    let (open, expired): (Vec<_>, Vec<_>) =
+        others.partition(|request| request.operators(draft.now).next().is_some());
+    if open.len() >= REQUESTS_MAX {
+        let message = format!("At most {REQUESTS_MAX} actions can wait for approval.");
+        return Err(ServiceError::new(ErrorCode::LimitExceeded, message));
+    }
+    for request in expired {
+        draft.changes.push(Change::Delete(RowId::ActionRequest(request.action.clone())));
+    }
+    let known = draft.state.action_request(action);
+    let mut approvals = known.map(|request| request.approvals.clone()).unwrap_or_default();
+    approvals.retain(|_, until| *until > draft.now);
+    approvals.insert(operator.to_owned(), until);
+    draft.put(Row::ActionRequest(Arc::new(ActionRequest { action: action.to_owned(), approvals })));
+    Ok(())
+}

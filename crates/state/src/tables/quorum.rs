@@ -1,0 +1,67 @@
+//! Queries about the approval of irreversible actions.
+
+use std::sync::Arc;
+
+use meridian_model::{ErrorCode, KeyId, ServiceError, Timestamp};
+
+use crate::records::quorum::{Action, ActionRequest};
+use crate::tables::region_state::RegionState;
+
+impl RegionState {
+    /// Returns the number of operators who must approve irreversible actions.
+    #[must_use]
+    pub fn quorum(&self) -> u8 {
+        self.tables.quorum.unwrap_or(0)
+    }
+
+    /// Returns the number of operators who must approve `action`.
+    #[must_use]
+    pub fn quorum_for(&self, action: &Action) -> usize {
+        let least = match action {
+            // proves that so many operators exist
+            Action::SetQuorum(size) => *size,
+            Action::DeleteKey(_) | Action::UnprotectKey(_) | Action::ExportKey(..) => 1,
+            _ => 0,
+        };
+        self.quorum().max(least).into()
+    }
+
+    /// Returns all requests, including expired ones.
+    pub fn action_requests(&self) -> impl Iterator<Item = &Arc<ActionRequest>> {
+        self.tables.action_requests.values()
+    }
+
+    /// Returns the keys whose deletion needs approval.
+    #[must_use]
+    pub fn protected_keys(&self) -> impl ExactSizeIterator<Item = &KeyId> {
+        self.tables.protected_keys.iter()
+    }
+
+    pub(crate) fn is_protected(&self, key_id: KeyId) -> bool {
+        self.tables.protected_keys.contains(&key_id)
+    }
+
+    pub(crate) fn action_request(&self, action: &str) -> Option<&Arc<ActionRequest>> {
+        self.tables.action_requests.get(action)
+    }
+
+    /// Checks that enough operators have approved `action`.
+    pub(crate) fn require_quorum(
+        &self,
+        action: &Action,
+        now: Timestamp,
+    ) -> Result<(), ServiceError> {
+        let request = self.action_request(&action.to_string());
+        let given = request.map_or(0, |request| request.operators(now).count());
+        let needed = self.quorum_for(action);
+        if given >= needed {
+            return Ok(());
+        }
+        let message = format!(
+            "This action has {given} of {needed} approvals. Operators approve it with `meridian \
+             cluster approve {action} --region {} --operator FOLDER`.",
+            self.region()
+        );
+        Err(ServiceError::new(ErrorCode::AccessDenied, message))
+    }
+}

@@ -1,0 +1,195 @@
+//! A restored Region, and its admission by the others.
+
+use meridian_model::time::days;
+use meridian_model::{ErrorCode, KeyState, ServiceError, Timestamp};
+use meridian_state::records::approvals::Role;
+use meridian_state::records::recovery::{Incarnation, RestorePlan};
+use meridian_state::{Op, RegionState};
+use proptest::prelude::*;
+
+use crate::world::{EU, REGIONS, SOUTH, US, World, region};
+
+pub(crate) fn plan(name: &str, now: Timestamp) -> RestorePlan {
+    let peers = REGIONS.into_iter().filter(|peer| *peer != name).map(region).collect();
+    RestorePlan {
+        now,
+        complete_until: now,
+        peers,
+        deletions_held_until: now,
+        domain_keys: Vec::new(),
+    }
+}
+
+fn restore(world: &mut World, name: &str, mut backup: RegionState) {
+    meridian_state::restore(&mut backup, plan(name, world.now));
+    world.regions.insert(region(name), backup);
+    world.cut(name);
+}
+
+fn admit(world: &mut World, at: &str, restored: &str) -> Result<(), ServiceError> {
+    let incarnation = world.state(restored).incarnation();
+    world.run(at, Op::AdmitRegion { region: region(restored), incarnation })
+}
+
+/// Follows the advice of a refusal.
+fn promote_and_admit(world: &mut World, at: &str, restored: &str) {
+    if admit(world, at, restored).is_err() {
+        world.promote(at).expect("promoted");
+        admit(world, at, restored).expect("admitted");
+    }
+}
+
+fn admit_everywhere(world: &mut World, restored: &str) {
+    for at in REGIONS.into_iter().filter(|at| *at != restored) {
+        world.settle();
+        promote_and_admit(world, at, restored);
+        world.release(at, restored);
+    }
+    world.settle();
+}
+
+#[test]
+fn a_restored_primary_changes_nothing_until_it_follows_the_promoted_one() {
+    let mut world = World::with_set(&[US, EU]);
+    let backup = world.state(US).clone();
+    world.on_demand(US).unwrap();
+    world.settle();
+    restore(&mut world, US, backup);
+    for refused in [world.on_demand(US), world.change_primary(US, EU), world.replicate(US, SOUTH)] {
+        assert_eq!(refused.unwrap_err().code, ErrorCode::KmsInvalidState);
+    }
+    assert!(admit(&mut world, EU, US).unwrap_err().message.contains("--from us-east-1"));
+    admit_everywhere(&mut world, US);
+    world.assert_converged();
+    assert_eq!(
+        (world.primaries(), world.currents(), world.lost(US)),
+        (vec![EU], vec![2, 2], vec![])
+    );
+    world.change_primary(EU, US).unwrap();
+    world.settle();
+    admit(&mut world, EU, US).expect("a repeated admission has no effect");
+    world.on_demand(US).unwrap();
+    world.settle();
+    world.assert_converged();
+    let older = Op::AdmitRegion { region: region(US), incarnation: Incarnation(1) };
+    assert!(world.run(EU, older).unwrap_err().message.contains("later restore"));
+}
+
+#[test]
+fn a_restored_region_refuses_the_role_until_it_has_every_version() {
+    for delivered in 0..40 {
+        let mut world = World::with_set(&[US, EU]);
+        let backup = world.state(US).clone();
+        for _ in 0..2 {
+            world.on_demand(US).unwrap();
+            world.settle();
+        }
+        restore(&mut world, US, backup);
+        for at in &REGIONS[1..] {
+            promote_and_admit(&mut world, at, US);
+        }
+        world.heal();
+        for _ in 0..delivered {
+            let Some((from, to)) = world.ready().into_iter().next() else { break };
+            world.deliver_from(from.as_str(), to.as_str());
+        }
+        world.change_primary(EU, US).unwrap();
+        world.settle();
+        world.assert_converged();
+        assert_eq!(world.currents(), [3, 3], "after {delivered} messages");
+    }
+}
+
+#[test]
+fn the_home_of_identities_moves_before_its_region_is_admitted() {
+    let mut world = World::with_set(&[EU]);
+    world.set_regions();
+    world.settle();
+    let backup = world.state(US).clone();
+    restore(&mut world, US, backup);
+    assert!(admit(&mut world, EU, US).unwrap_err().message.contains("--identities"));
+    world.approve(EU, Role::IdentityHome, 1);
+    world.run(EU, Op::MoveIdentityHome { to: region(EU) }).unwrap();
+    admit_everywhere(&mut world, US);
+    assert!(world.state(US).identities().is_home(&region(EU)));
+}
+
+#[test]
+fn two_restored_regions_keep_the_material_of_the_newer_backup() {
+    for newer in [US, EU] {
+        let mut world = World::with_set(&[US, EU]);
+        let mut backups = world.regions.clone();
+        world.on_demand(US).unwrap();
+        world.settle();
+        backups.insert(region(newer), world.state(newer).clone());
+        for name in [US, EU] {
+            restore(&mut world, name, backups[&region(name)].clone());
+        }
+        promote_and_admit(&mut world, EU, US);
+        promote_and_admit(&mut world, US, EU);
+        world.release(US, EU);
+        world.settle();
+        world.assert_converged();
+        assert_eq!(world.versions(), [2, 2]);
+    }
+}
+
+#[test]
+fn a_key_that_was_deleted_after_the_backup_waits_again() {
+    let mut world = World::with_set(&[US]);
+    world.run(US, Op::ScheduleKeyDeletion { key_id: world.key_id, window_days: 7 }).unwrap();
+    let backup = world.state(US).clone();
+    world.pass_days(100);
+    assert!(world.find(US).is_none());
+    restore(&mut world, US, backup);
+    world.pass_days(29);
+    assert_eq!(world.key(US).state, KeyState::PendingDeletion);
+    assert_eq!(world.key(US).deletion.unwrap().due, Some(world.now.plus(days(1))));
+}
+
+#[test]
+fn a_ticket_fits_one_region_and_one_restore() {
+    let ticket = Incarnation(1_800_000_000).ticket(&region(US));
+    assert_eq!(Incarnation::from_ticket(&ticket, &region(US)), Some(Incarnation(1_800_000_000)));
+    assert_eq!(Incarnation::from_ticket(&ticket, &region(EU)), None);
+    assert_eq!(Incarnation::from_ticket(&ticket.replacen("18", "81", 1), &region(US)), None);
+}
+
+proptest! {
+    /// The backup is written while the messages of one change are on their way.
+    #[test]
+    fn regions_agree_after_any_changes_since_the_backup(
+        changes in prop::collection::vec((0..3_u8, 0..4_usize), 1..10),
+        (backup_at, delivered) in (any::<prop::sample::Index>(), 0..6_usize),
+        lost in prop::sample::select(vec![US, EU]),
+        is_strict: bool,
+    ) {
+        let mut world = World::with_set(&[US, EU]);
+        for name in REGIONS {
+            world.run(name, Op::RequireApprovals(is_strict)).unwrap();
+        }
+        let mut backup = None;
+        for (step, (kind, to)) in changes.iter().enumerate() {
+            let primary = world.primaries()[0];
+            let _refused = match kind {
+                0 => world.on_demand(primary),
+                1 => world.replicate(primary, REGIONS[*to]),
+                _ => world.change_primary(primary, REGIONS[*to]),
+            };
+            if step == backup_at.index(changes.len()) {
+                for _ in 0..delivered {
+                    let Some((from, to)) = world.ready().pop() else { break };
+                    world.deliver_from(from.as_str(), to.as_str());
+                }
+                backup = Some(world.state(lost).clone());
+            }
+            world.settle();
+        }
+        let before = (world.currents(), world.versions());
+        restore(&mut world, lost, backup.unwrap());
+        admit_everywhere(&mut world, lost);
+        world.assert_converged();
+        prop_assert_eq!((world.currents(), world.versions()), before);
+        prop_assert!(!world.state(lost).may_be_outdated(world.key_id));
+    }
+}
