@@ -82,7 +82,9 @@ impl NodeStorage {
     /// Opens the storage. On a full disk it frees the reserve and tries again, because a start
     /// needs little space.
     fn open_for(path: &Path, owner: Owner<'_>, partition: Partition) -> Result<Self, StorageError> {
-        let dir = Arc::new(Mutex::new(Some(DataDir::open(path)?)));
+        let dir = DataDir::open(path)?;
+        crate::new_group::complete(&dir)?;
+        let dir = Arc::new(Mutex::new(Some(dir)));
         match Self::open_in(path, &dir, owner, partition) {
             Err(error) if error.is_out_of_space() && Reserve::remove(path) => {
                 Self::open_in(path, &dir, owner, partition)
@@ -91,7 +93,7 @@ impl NodeStorage {
         }
     }
 
-    fn open_in(
+    pub(crate) fn open_in(
         path: &Path,
         dir: &Arc<Mutex<Option<DataDir>>>,
         owner: Owner<'_>,

@@ -31,11 +31,19 @@ const RAFT_DATA: [&str; 3] = ["raft", "snapshots", "state"];
 /// [`StorageError::InUse`] while the node runs, [`StorageError::NoNode`] if the folder contains no
 /// data of a node, and [`StorageError::Io`].
 pub fn reset(path: &Path) -> Result<PathBuf, StorageError> {
-    if !RAFT_DATA.iter().any(|name| path.join(name).is_dir()) {
+    if !has_raft_data(path) {
         return Err(StorageError::NoNode { path: path.to_owned() });
     }
-    let dir = DataDir::open(path)?;
-    let aside = new_folder(dir.path())?;
+    move_aside(&DataDir::open(path)?)
+}
+
+pub(crate) fn has_raft_data(path: &Path) -> bool {
+    RAFT_DATA.iter().any(|name| path.join(name).is_dir())
+}
+
+pub(crate) fn move_aside(dir: &DataDir) -> Result<PathBuf, StorageError> {
+    let path = dir.path();
+    let aside = new_folder(path)?;
     for name in RAFT_DATA {
         let from = path.join(name);
         if from.exists() {

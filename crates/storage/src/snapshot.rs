@@ -63,19 +63,7 @@ impl SnapshotFile {
         position: &Position,
     ) -> io::Result<Self> {
         let file = private_file().create(true).truncate(true).open(temporary.path())?;
-        let mut out = BufWriter::with_capacity(1024 * 1024, &file);
-        out.write_all(&header(state.region().as_str(), position))?;
-        let mut blocks = BlockWriter {
-            out,
-            block: Vec::with_capacity(BLOCK_SIZE * 2),
-            rows: 0,
-            bytes: 0,
-            sums: crc32fast::Hasher::new(),
-        };
-        for (key, value) in state.rows() {
-            blocks.write_row(&key, &value)?;
-        }
-        blocks.finish()?;
+        write_rows(BufWriter::with_capacity(1024 * 1024, &file), state, position)?;
         file.sync_all()?;
         Self::open_temporary(temporary)
     }
@@ -172,20 +160,50 @@ impl SnapshotFile {
         if self.region != region.as_str() {
             return Err(damaged(&format!("it belongs to {}, not to {region}", self.region)));
         }
-        let mut rows = RowReader::new(FileReader { file: &self.file, offset: 0 })?;
-        let mut failure = None;
-        let checked = std::iter::from_fn(|| {
-            rows.next_row().unwrap_or_else(|error| {
-                failure = Some(error);
-                None
-            })
-        });
-        let state =
-            read_ahead(checked, |rows| RegionState::from_rows(region.clone(), partition, rows));
-        match failure {
-            Some(error) => Err(error),
-            None => state.map_err(|error| damaged(&error.to_string())),
-        }
+        read_rows(FileReader { file: &self.file, offset: 0 }, region, partition)
+    }
+}
+
+/// Writes `state` in the format of a snapshot file.
+///
+/// # Errors
+/// Those of `out`.
+pub fn write_rows(mut out: impl Write, state: &RegionState, position: &Position) -> io::Result<()> {
+    out.write_all(&header(state.region().as_str(), position))?;
+    let mut blocks = BlockWriter {
+        out,
+        block: Vec::with_capacity(BLOCK_SIZE * 2),
+        rows: 0,
+        bytes: 0,
+        sums: crc32fast::Hasher::new(),
+    };
+    for (key, value) in state.rows() {
+        blocks.write_row(&key, &value)?;
+    }
+    blocks.finish()
+}
+
+/// Reads the result of [`write_rows`] up to the end of `input`, and builds the state.
+///
+/// # Errors
+/// Those of `input`, and `InvalidData` if it is damaged or incomplete.
+pub fn read_rows(
+    input: impl Read + Send,
+    region: &Region,
+    partition: Partition,
+) -> io::Result<RegionState> {
+    let mut rows = RowReader::new(input)?;
+    let mut failure = None;
+    let checked = std::iter::from_fn(|| {
+        rows.next_row().unwrap_or_else(|error| {
+            failure = Some(error);
+            None
+        })
+    });
+    let state = read_ahead(checked, |rows| RegionState::from_rows(region.clone(), partition, rows));
+    match failure {
+        Some(error) => Err(error),
+        None => state.map_err(|error| damaged(&error.to_string())),
     }
 }
 
