@@ -22,10 +22,10 @@ use crate::barrier::request_read_index;
 use crate::core::{Core, Engine};
 use crate::names::NodeId;
 use crate::peers::CallError;
-use crate::proto::{DescribeRequest, FormRequest};
+use crate::proto::FormRequest;
 use crate::wire;
 
-/// Timeout for the question to a member whether it is new.
+/// Timeout for the message that allows a member to vote.
 const ANSWER: Duration = Duration::from_secs(1);
 /// Pause before another attempt when members did not respond.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
@@ -113,13 +113,7 @@ fn others(core: &Core) -> impl Iterator<Item = NodeId> {
 }
 
 async fn is_new(core: &Core, node: NodeId) -> Option<bool> {
-    let peer = core.peer(node).ok()?;
-    let mut client = peer.control();
-    let reply = core.peers.call(&peer.name, ANSWER, client.describe(DescribeRequest {})).await;
-    reply
-        .inspect_err(|error| tracing::debug!(%node, %error, "a member does not respond yet"))
-        .ok()
-        .map(|it| it.is_new)
+    Some(core.describe(node).await?.is_new)
 }
 
 /// Allows all other members to vote. Returns whether all of them have confirmed it.
@@ -179,11 +173,12 @@ async fn has_caught_up(core: &Core) -> bool {
 async fn has_newest_entry(core: &Core, engine: &Engine) -> bool {
     let is_copy = core.storage.newcomer().reason() == Some(CatchUpReason::Copied);
     let Ok(Some(own)) = last_entry(engine).await else { return false };
-    if !is_copy && others(core).next().is_some() {
+    let others = core.known_peers();
+    if !is_copy && !others.is_empty() {
         return false; // a single node has no other source of data, so it continues with its own
     }
     let answers =
-        futures::future::join_all(others(core).map(|node| newest_entry(core, node))).await;
+        futures::future::join_all(others.into_iter().map(|node| newest_entry(core, node))).await;
     let Some(answers) = answers.into_iter().collect::<Option<Vec<LogId>>>() else { return false };
     let newest = answers.into_iter().fold(own, LogId::max);
     core.memory.set_newest(newest);
@@ -192,9 +187,5 @@ async fn has_newest_entry(core: &Core, engine: &Engine) -> bool {
 
 /// Returns the newest entry of another member, or `None` if it is unknown.
 async fn newest_entry(core: &Core, node: NodeId) -> Option<LogId> {
-    let peer = core.peer(node).ok()?;
-    let mut client = peer.control();
-    let reply =
-        core.peers.call(&peer.name, ANSWER, client.describe(DescribeRequest {})).await.ok()?;
-    reply.last.map(wire::log_id_in)
+    core.describe(node).await?.last.map(wire::log_id_in)
 }

@@ -14,6 +14,7 @@ use openraft::{Instant as _, Raft};
 use tokio::time::Instant;
 
 use crate::acknowledgements::AcknowledgedEntries;
+use crate::discovery::Discovery;
 use crate::divergence::Divergence;
 use crate::freshness::Freshness;
 use crate::names::{NodeId, NodeName};
@@ -37,6 +38,7 @@ pub(crate) struct Core {
     pub(crate) clock: RegionClock,
     pub(crate) reports: Reports,
     pub(crate) memory: AcknowledgedEntries,
+    pub(crate) discovery: Discovery,
     pub(crate) divergence: Divergence,
     pub(crate) suspensions: Suspensions,
     pub(crate) storage: StorageHandle,
@@ -174,19 +176,6 @@ impl Core {
                 .map(|member| member.address.clone())
         });
         self.peers.peer(node, stored_address.as_deref())
-    }
-
-    /// Returns whether `name` is a member of this group.
-    pub(crate) fn is_member(&self, name: &NodeName) -> bool {
-        if name.region != self.name.region {
-            return false;
-        }
-        let is_in_log = |engine: &Engine| {
-            let receiver = engine.metrics();
-            let metrics = receiver.borrow_watched();
-            metrics.membership_config.membership().get_node(&name.node.0).is_some()
-        };
-        self.members.contains_key(&name.node) || self.engine().is_some_and(is_in_log)
     }
 }
 

@@ -25,11 +25,13 @@ use tokio_util::sync::CancellationToken;
 use crate::acknowledgements::AcknowledgedEntries;
 use crate::barrier::{Barrier, Unavailable};
 use crate::core::{Core, Engine};
+use crate::discovery::{self, Discovery};
 use crate::divergence::Divergence;
 use crate::faults::FaultGate;
 use crate::forward::{ForwardError, ForwardHandler};
 use crate::forwarder::Forwarder;
 use crate::freshness::Freshness;
+use crate::incarnation::OwnIncarnation;
 use crate::names::{NodeId, NodeName};
 use crate::network::Network;
 use crate::peers::Peers;
@@ -237,7 +239,13 @@ impl Group {
         let core = Arc::new(Core {
             members: config.members.clone(),
             timing: config.timing,
-            peers: Peers::new(config.tls, config.faults, config.members),
+            peers: Peers::new(
+                config.tls,
+                config.faults,
+                config.members,
+                OwnIncarnation(Some(handle.reader().clone())),
+            ),
+            discovery: Discovery::default(),
             freshness: Freshness::new(new_run()),
             clock: RegionClock::new(config.clock),
             reports: Reports::new(config.facts),
@@ -265,6 +273,7 @@ impl Group {
         let (sender, leadership) = watch::channel(Leadership::default());
         let tasks = vec![
             tokio::spawn(watch_leadership(engine.clone(), sender)),
+            tokio::spawn(discovery::run(Arc::clone(&core))),
             tokio::spawn(bootstrap::run(Arc::clone(&core), engine.clone(), stop.clone())),
             tokio::spawn(check_quorum::run(Arc::clone(&core), engine.clone(), stop.clone())),
             tokio::spawn(write_due_snapshots(Arc::clone(&core), engine.clone())),

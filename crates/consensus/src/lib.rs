@@ -17,12 +17,14 @@ mod barrier;
 mod bootstrap;
 mod check_quorum;
 mod core;
+mod discovery;
 mod divergence;
 mod faults;
 mod forward;
 mod forwarder;
 pub mod freshness;
 mod group;
+mod incarnation;
 mod leader_tasks;
 mod listener;
 mod membership;
@@ -46,6 +48,7 @@ mod proto {
 }
 
 pub use barrier::Unavailable;
+pub use discovery::{PeerData, probe};
 pub use faults::{FaultGate, MessageDropped, NoFaults};
 pub use forward::{ForwardError, ForwardHandler};
 pub use group::{
@@ -53,7 +56,7 @@ pub use group::{
     ProposeError, StartError, TransferError,
 };
 pub use listener::{PeerListener, PeerServer};
-pub use membership::MembershipError;
+pub use membership::{Joining, MembershipError};
 pub use names::{NodeId, NodeName, operator_dns_name, operator_of_dns_name, region_dns_name};
 pub use peers::connect;
 pub use raft_service::RaftService;

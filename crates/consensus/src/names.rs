@@ -10,8 +10,7 @@ use serde::{Deserialize, Serialize};
 /// (2024), so no public authority issues certificates for it.
 pub(crate) const DOMAIN: &str = "meridian.internal";
 
-/// The number of a node, unique within its Region. It is never used again after the node was
-/// removed.
+/// The number of a node, unique within its Region.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct NodeId(pub u64);

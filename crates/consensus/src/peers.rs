@@ -6,25 +6,29 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 use tonic::Status;
+use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint, Uri};
 
 use crate::faults::FaultGate;
+use crate::incarnation::OwnIncarnation;
 use crate::names::{NodeId, NodeName};
-use crate::proto::Echo;
 use crate::proto::raft_client::RaftClient;
+use crate::proto::{DescribeReply, DescribeRequest, Echo};
 use crate::tls::PeerTls;
 
 /// Maximum length of a message of the peer protocol, in bytes. Much longer than a batch of entries
 /// (2 MiB and one command of maximum length) or a part of a snapshot.
 pub(crate) const MESSAGE_MAX: usize = 32 * 1024 * 1024;
 
+/// Timeout for the question to a peer about its log.
+const DESCRIBE: Duration = Duration::from_secs(1);
 /// Timeout for connecting, including the TLS handshake.
 const CONNECT: Duration = Duration::from_secs(2);
 /// Interval of keep-alive pings, and the time after which a connection without a response to one is
@@ -91,21 +95,23 @@ impl From<Status> for CallError {
     }
 }
 
+type PeerChannel = InterceptedService<Channel, OwnIncarnation>;
+
 /// A peer with two connections, so that a snapshot never delays a heartbeat.
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub(crate) name: NodeName,
-    control: Channel,
-    bulk: Channel,
+    control: PeerChannel,
+    bulk: PeerChannel,
     echo: Mutex<Option<Echo>>,
 }
 
 impl Peer {
-    pub(crate) fn control(&self) -> RaftClient<Channel> {
+    pub(crate) fn control(&self) -> RaftClient<PeerChannel> {
         limited(self.control.clone())
     }
 
-    pub(crate) fn bulk(&self) -> RaftClient<Channel> {
+    pub(crate) fn bulk(&self) -> RaftClient<PeerChannel> {
         limited(self.bulk.clone())
     }
 
@@ -124,7 +130,7 @@ impl Peer {
     }
 }
 
-fn limited(channel: Channel) -> RaftClient<Channel> {
+fn limited(channel: PeerChannel) -> RaftClient<PeerChannel> {
     RaftClient::new(channel)
         .max_decoding_message_size(MESSAGE_MAX)
         .max_encoding_message_size(MESSAGE_MAX)
@@ -135,7 +141,8 @@ pub(crate) struct Peers {
     tls: PeerTls,
     faults: Arc<dyn FaultGate>,
     /// Addresses from the configuration. They take precedence over those in the log.
-    configured: BTreeMap<NodeId, String>,
+    configured: Mutex<BTreeMap<NodeId, String>>,
+    pub(crate) incarnation: OwnIncarnation,
     known: Mutex<BTreeMap<NodeId, (String, Arc<Peer>)>>,
 }
 
@@ -144,8 +151,25 @@ impl Peers {
         tls: PeerTls,
         faults: Arc<dyn FaultGate>,
         configured: BTreeMap<NodeId, String>,
+        incarnation: OwnIncarnation,
     ) -> Self {
-        Self { tls, faults, configured, known: Mutex::default() }
+        Self {
+            tls,
+            faults,
+            configured: Mutex::new(configured),
+            incarnation,
+            known: Mutex::default(),
+        }
+    }
+
+    /// Returns the addresses from the configuration.
+    pub(crate) fn configured(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {
+        self.configured.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Asks a peer about its log.
+    pub(crate) async fn describe(&self, peer: &Peer) -> Result<DescribeReply, CallError> {
+        self.call(&peer.name, DESCRIBE, peer.control().describe(DescribeRequest {})).await
     }
 
     /// Returns the name of this node.
@@ -161,8 +185,8 @@ impl Peers {
         stored_address: Option<&str>,
     ) -> Result<Arc<Peer>, CallError> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let address = self
-            .configured
+        let configured = self.configured();
+        let address = configured
             .get(&node)
             .map(String::as_str)
             .or(stored_address)
@@ -176,6 +200,7 @@ impl Peers {
         let name = NodeName { region: self.tls.name().region.clone(), node };
         let channel = || {
             connect(&self.tls, &name, address.to_owned())
+                .map(|channel| InterceptedService::new(channel, self.incarnation.clone()))
                 .map_err(|error| CallError::Unreachable(error.to_string()))
         };
         let control = channel()?;

@@ -51,6 +51,7 @@ impl RaftService {
             .ok_or_else(|| Status::unauthenticated("the peer did not identify itself"))?
             .name
             .clone();
+        self.core.peers.incarnation.check(request)?;
         if self.core.is_member(&name) {
             Ok(name)
         } else {
@@ -272,6 +273,8 @@ impl Raft for RaftService {
         let last = crate::bootstrap::last_entry(self.engine()?).await.map_err(stopped)?;
         Ok(Response::new(proto::DescribeReply {
             is_new: last.is_none(),
+            members: self.core.stored_members(),
+            format: self.core.report().format.into(),
             last: last.as_ref().map(wire::log_id_out),
         }))
     }

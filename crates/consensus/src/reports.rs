@@ -124,6 +124,11 @@ impl Reports {
         self.others().insert(node, contact);
     }
 
+    /// Removes the report of a former node with this number.
+    pub(crate) fn forget(&self, node: NodeId) {
+        self.others().remove(&node);
+    }
+
     /// Returns the time since the last response of `node`, if there was one.
     pub(crate) fn last_contact(&self, node: NodeId) -> Option<Duration> {
         self.others().get(&node).map(|contact| contact.at.elapsed())

@@ -287,7 +287,13 @@ async fn members_are_added_and_removed() {
     cluster.propose(&[leader], &create_key(1)).await;
     let fourth = NodeId(4);
     let address = cluster.start_new_node(fourth).await;
-    cluster.group(leader).add_member(fourth, address).await.unwrap();
+    let until = deadline();
+    while cluster.group(leader).add_member(fourth, address.clone()).await
+        != Ok(meridian_consensus::Joining::Voter)
+    {
+        assert!(Instant::now() < until, "the new member does not vote");
+        cluster.group(leader).read_barrier(until).await.unwrap();
+    }
     let removed =
         cluster.ids().into_iter().find(|node| *node != leader && *node != fourth).unwrap();
     cluster.kill(removed).await;
