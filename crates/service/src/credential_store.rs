@@ -11,9 +11,18 @@ use crate::node::Service;
 impl CredentialStore for Service {
     fn lookup(&self, claimed: ClaimedCredentials<'_>) -> Result<AccessKey, CredentialFault> {
         let ring = self.ring().map_err(|_| CredentialFault::Sealed)?;
-        let state = self.state();
-        Lookup { state: &state, ring, cache: self.credentials(), now: self.now() }
-            .access_key(claimed)
+        let look_up = || {
+            Lookup { state: &self.state(), ring, cache: self.credentials(), now: self.now() }
+                .access_key(claimed)
+        };
+        match look_up() {
+            // A node that has not caught up yet may lack the access key. Clients must retry.
+            Err(CredentialFault::Unrecognized) if self.group().freshness().is_none() => {
+                Err(CredentialFault::Unavailable)
+            }
+            Err(CredentialFault::Unrecognized) => look_up(), // it may have just caught up
+            found => found,
+        }
     }
 
     fn principal_for_service(
