@@ -121,6 +121,13 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="MeridianDeletionsHeld",alertstate="firing"})', eval_time: 5m, exp_samples: []}
       - {expr: 'count(ALERTS{alertname="MeridianDeletionsHeld",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 1}]}
+  - name: MeridianBackupOld
+    interval: 1m
+    input_series:
+      - {series: 'meridian_backup_age_seconds{region="us-east-1",node="1"}', values: '93000+60x30'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="MeridianBackupOld",alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="MeridianBackupOld",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 1}]}
   - name: MeridianKeyMaterialExpiresSoon
     interval: 1m
     input_series:

@@ -117,6 +117,12 @@ groups:
         annotations:
           summary: "{{ $labels.region }} deletes no key for {{ $value | humanizeDuration }}, because a clock was wrong or the Region was off"
           action: Check the clocks. Cancel deletions (CancelKeyDeletion) whose waiting period has passed unnoticed.
+      - alert: MeridianBackupOld
+        expr: min by (region) (meridian_backup_age_seconds) > 26 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.region }} has had no backup for {{ $value | humanizeDuration }}"
+          action: Search the logs for "the scheduled backup has failed", or set up [backup].
       - alert: MeridianKeyMaterialExpiresSoon
         expr: meridian_seconds_until_key_material_expiration < 7 * 86400
         labels: {severity: warning}

@@ -16,7 +16,7 @@ use crate::authority::Authority;
 /// Signs approvals as an operator.
 #[derive(Debug)]
 pub struct Approver {
-    signer: RegionSigner,
+    pub(crate) signer: RegionSigner,
     certificate: Vec<u8>,
 }
 

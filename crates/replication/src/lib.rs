@@ -50,6 +50,7 @@ mod sender;
 mod sender_session;
 mod session_fencing;
 mod set_lag;
+mod signed_action;
 pub mod status;
 pub mod transport_keys;
 pub mod wire;
@@ -66,6 +67,7 @@ pub use metrics::LinkMetrics;
 pub use receiver::LinkServer;
 pub use replicator::{PeersChanged, Replicator, ReplicatorConfig};
 pub use set_lag::KeyLag;
+pub use signed_action::{ActionError, SignedAction};
 pub use status::{
     IncomingStatus, LagSummary, LinkProblem, LinkStatus, OutgoingStatus, VersionRange,
 };

@@ -176,6 +176,12 @@ impl Replicator {
         approvals::check(&self.site.credentials().authority, &self.site.cluster_id, approval)
     }
 
+    /// Returns the certificates of the cluster CA, PEM.
+    #[must_use]
+    pub fn authority_pem(&self) -> String {
+        self.site.credentials().authority.0.clone()
+    }
+
     /// Returns the status of the links with every other Region, ordered by name.
     #[must_use]
     pub fn status(&self) -> Vec<LinkStatus> {

@@ -588,7 +588,13 @@ fn check_welcome(
 /// Checks that this Region has sent all messages up to `applied`, the last one that the other
 /// Region has applied. Otherwise this Region has lost state.
 async fn check_cursor(site: &LinkContext, route: &Route, applied: u64) -> Result<(), LinkProblem> {
-    if site.local.state().cursor(&route.to).last_sent >= applied {
+    let state = site.local.state();
+    let last_sent = state.cursor(&route.to).last_sent;
+    let base = state.incarnation().sequence_base();
+    if applied < base && last_sent >= base {
+        return Err(LinkProblem::NotAdmitted);
+    }
+    if last_sent >= applied {
         return Ok(());
     }
     // A new leader may not have applied all commands of its predecessor yet.

@@ -181,6 +181,9 @@ pub enum LinkProblem {
         /// Sequence number of the newest message that this Region knows.
         sent: u64,
     },
+    /// This Region was restored, and no operator has admitted it in the other Region.
+    #[error("this Region was restored; run `meridian cluster admit-region` in the other Region")]
+    NotAdmitted,
     /// This node cannot sign or generate random bytes.
     #[error("the operating system's random number generator failed")]
     NoRandomness,
@@ -212,6 +215,7 @@ impl LinkProblem {
             | Self::CannotOpenMaterial
             | Self::PeerLostState { .. }
             | Self::LostState { .. }
+            | Self::NotAdmitted
             | Self::NoRandomness => true,
         }
     }

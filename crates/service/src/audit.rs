@@ -95,13 +95,7 @@ impl Service {
     }
 
     pub(crate) async fn write_record(&self, record: &AuditRecord<'_>) -> Result<(), ServiceError> {
-        self.trail().record(record).await.map_err(|error| {
-            tracing::error!(
-                error = &error as &dyn std::error::Error,
-                "an audit record could not be written"
-            );
-            ServiceError::request_not_recorded()
-        })
+        self.trail().record(record).await.map_err(|error| not_recorded(&error))
     }
 
     /// Refuses a request before it has any effect if the disk has no space for its record.
@@ -192,6 +186,15 @@ pub(crate) fn tls_details(context: &CallContext) -> Option<TlsDetails<'_>> {
 
 /// Event source of audit records that AWS does not have, such as those about requests of operators.
 pub const EVENT_SOURCE: &str = "meridian.internal";
+
+/// Logs the failure of the trail, and returns the error for the caller.
+pub(crate) fn not_recorded(error: &meridian_audit::TrailError) -> ServiceError {
+    tracing::error!(
+        error = error as &dyn std::error::Error,
+        "an audit record could not be written"
+    );
+    ServiceError::request_not_recorded()
+}
 
 /// Returns the account of audit records about operators. No client belongs to it.
 pub(crate) fn operators_account() -> AccountId {

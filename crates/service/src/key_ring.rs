@@ -60,6 +60,12 @@ impl KeyRing {
             .is_none_or(|wrapped| self.root_key.unwrap(wrapped, &self.region).is_ok())
     }
 
+    /// Returns the root key, which authenticates backups.
+    #[must_use]
+    pub const fn root_key_for_backup(&self) -> &RootKey {
+        &self.root_key
+    }
+
     pub(crate) fn open_region_key(&self, sealed: &[u8]) -> Result<SecretBytes, UnsealError> {
         self.root_key.open_region_key(&self.region, sealed)
     }

@@ -45,10 +45,11 @@ mod replication_adapter;
 mod route;
 
 pub use admin::{
-    Administration, CertificateStatus, Health, IdentityHome, IncomingLink, KeySetLag, KeySetStatus,
-    LISTED_MAX, Lag, Leader, Link, Listed, LostIdentity, LostKeyChange, Member, MemberReport,
-    Monitor, NodeStatus, Operator, OutgoingLink, PendingPrimary, PendingVersion, PolicyCheck,
-    PromotedKey, PromotedKeys, PromotedPage, REQUEST_BYTES_MAX, RefusedPolicy, RegionStatus,
+    ActionStatus, Administration, BackupSource, CertificateStatus, Health, IdentityHome,
+    IncomingLink, KeySetLag, KeySetStatus, LISTED_MAX, Lag, Leader, Link, Listed, LostIdentity,
+    LostKeyChange, Member, MemberReport, Monitor, NodeStatus, Operator, OperatorEvent,
+    OutgoingLink, PendingPrimary, PendingVersion, PolicyCheck, PromotedKey, PromotedKeys,
+    PromotedPage, QuorumStatus, REQUEST_BYTES_MAX, RecoveryStatus, RefusedPolicy, RegionStatus,
     Removal, RenewedSessionKeys, ReservedReplica, SIGNED_ROLES_MAX, SignedRole, SignedRoles,
     Signing,
 };

@@ -10,22 +10,32 @@
 
 mod approvals;
 mod failover;
+mod members;
 mod monitor;
 mod node_status;
+mod operator_event;
 mod policy_check;
+mod quorum;
+mod recovery;
 mod request;
+mod risks;
 mod session_keys;
 mod state_log;
 mod status;
 
 pub use approvals::Signing;
 pub use failover::{IdentityHome, LostIdentity, LostKeyChange, PromotedKey, PromotedPage, Removal};
-use meridian_audit::{AuditRecord, EventType, JsonText, SourceAddress, UserIdentity, ids};
+use meridian_audit::{JsonText, UserIdentity};
 use meridian_consensus::{NodeId, NodeName, TransferError};
 use meridian_model::{ErrorCode, ServiceError};
+use meridian_state::Op;
+use meridian_state::records::quorum::QuorumChange;
 pub use monitor::Monitor;
 pub use node_status::{CertificateStatus, NodeStatus};
+pub use operator_event::OperatorEvent;
 pub use policy_check::{PolicyCheck, RefusedPolicy};
+pub use quorum::{ActionStatus, QuorumStatus};
+pub use recovery::{BackupSource, RecoveryStatus};
 pub use request::{
     Administration, Leader, Operator, PromotedKeys, SIGNED_ROLES_MAX, SignedRole, SignedRoles,
 };
@@ -37,7 +47,7 @@ pub use status::{
 };
 use tokio::time::Instant;
 
-use crate::audit::{EVENT_SOURCE, operators_account};
+use crate::audit::not_recorded;
 use crate::audit_context::AuditContext;
 use crate::authorization::simulation::simulate;
 use crate::changes::commit::Rejected;
@@ -150,15 +160,33 @@ impl Service {
             Administration::MoveIdentityHome => self.move_identity_home().await,
             Administration::RemoveRegion { lost } => self.remove_region(lost).await,
             Administration::RenewSessionKeys => self.renew_session_keys().await,
+            Administration::AddNode { node, address } => self.add_node(*node, address).await,
+            Administration::RemoveNode { node } => self.remove_node(*node).await,
+            Administration::RecordBackup { at_ms, node } => self.record_backup(*at_ms, *node).await,
+            Administration::AdmitRegion { restored, ticket } => {
+                self.admit_region(restored, ticket).await
+            }
+            Administration::ApproveAction(signed) => self.approve_action(signed).await,
+            Administration::SetQuorum(size) => {
+                self.commit_for_operator(Op::Quorum(QuorumChange::SetSize(*size))).await
+            }
+            Administration::ProtectKey(key_id) => {
+                self.change_protection(key_id, QuorumChange::Protect).await
+            }
+            Administration::UnprotectKey(key_id) => {
+                self.change_protection(key_id, QuorumChange::Unprotect).await
+            }
             Administration::Status { .. }
             | Administration::Simulate(_)
             | Administration::CheckPolicies => self.read_status(request).map_err(Rejected::from),
         };
         match done {
             Ok(body) => {
-                // A read-only request changes nothing, so the forwarding node need not wait until
-                // it has applied this index.
-                let log_index = if request.is_read_only() { 0 } else { self.applied_index() };
+                // The forwarding node need not wait until it has applied this index if nothing has
+                // changed, and cannot if it is the removed node.
+                let is_removal = matches!(request, Administration::RemoveNode { .. });
+                let log_index =
+                    if request.is_read_only() || is_removal { 0 } else { self.applied_index() };
                 LeaderReply::Done(CommittedChange {
                     body,
                     audit_context: AuditContext::default(),
@@ -243,37 +271,11 @@ impl Service {
         parameters: Option<&JsonText>,
         error: Option<&ServiceError>,
     ) -> Result<(), ServiceError> {
-        let state = self.state();
-        let account = operators_account();
-        let record = AuditRecord {
-            identity: &UserIdentity {
-                principal_id: Some(&operator.name),
-                ..UserIdentity::default()
-            },
-            event_time: self.now(),
-            event_source: EVENT_SOURCE,
-            event_name,
-            region: state.region(),
-            source_address: operator
-                .source
-                .map_or(SourceAddress::Name("admin.sock"), SourceAddress::Ip),
-            user_agent: None,
-            error: error.map(Into::into),
-            request_parameters: parameters,
-            response_elements: None,
-            additional_event_data: None,
-            request_id: None,
-            event_id: ids::unique_id(),
-            read_only,
-            resources: None,
-            event_type: EventType::AwsApiCall,
-            recipient_account: account,
-            service_event_details: None,
-            tls: None,
-            shared_event_id: None,
-            vpc_endpoint_id: None,
-        };
-        self.write_record(&record).await
+        let event = OperatorEvent { operator, name: event_name, read_only, parameters, error };
+        event
+            .write(self.trail(), &self.group().name().region, self.now())
+            .await
+            .map_err(|error| not_recorded(&error))
     }
 }
 

@@ -224,6 +224,10 @@ fn encode_region(
         "Remaining time in which no key is deleted, after a wrong clock or an outage",
         &held,
     )?;
+    let backup = state.last_backup().map(|backup| backup.at);
+    let since = backup.or_else(|| state.usage_tracked_since()).unwrap_or(now);
+    let about = "Age of the last backup; without one, the age of the Region";
+    gauge(encoder, "backup_age_seconds", about, &now.since(since).as_secs_f64())?;
     let lost = state.lost_change_count() + state.lost_identities().len();
     for (name, help, value) in [
         ("keys", "Keys in the Region", state.total_keys()),

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use meridian_model::Region;
+use meridian_replication::SignedAction;
 use serde::{Deserialize, Serialize};
 
 use crate::authorization::simulation::Simulation;
@@ -62,6 +63,40 @@ pub enum Administration {
     },
     /// Ends all temporary credentials, because a key for session tokens may have been stolen.
     RenewSessionKeys,
+    /// Takes the next step to add a node to the Region, or changes the address of a member.
+    AddNode {
+        /// Its number.
+        node: u64,
+        /// Its peer address.
+        address: String,
+    },
+    /// Removes a node from the Region.
+    RemoveNode {
+        /// Its number.
+        node: u64,
+    },
+    /// Records that a backup is stored completely.
+    RecordBackup {
+        /// Its time, in milliseconds since 1970.
+        at_ms: u64,
+        /// The node that wrote it.
+        node: u64,
+    },
+    /// Continues the links with a Region that was restored.
+    AdmitRegion {
+        /// The restored Region.
+        restored: Region,
+        /// The ticket that the restore has printed.
+        ticket: String,
+    },
+    /// Stores an operator's approval of an irreversible action.
+    ApproveAction(SignedAction),
+    /// Sets the number of operators who must approve such actions.
+    SetQuorum(u8),
+    /// Makes the deletion of the key with this ID need approval.
+    ProtectKey(String),
+    /// Ends that.
+    UnprotectKey(String),
 }
 
 /// Roles that the Region may take over, signed by one operator.
@@ -120,11 +155,7 @@ impl Administration {
         match self {
             Self::Status { .. } | Self::Simulate(_) | Self::CheckPolicies => true,
             Self::Promote { dry_run, .. } => *dry_run,
-            Self::TransferLeader { .. }
-            | Self::Approve(_)
-            | Self::MoveIdentityHome
-            | Self::RemoveRegion { .. }
-            | Self::RenewSessionKeys => false,
+            _ => false,
         }
     }
 
@@ -141,6 +172,14 @@ impl Administration {
             Self::MoveIdentityHome => "MoveIdentityHome",
             Self::RemoveRegion { .. } => "RemoveRegion",
             Self::RenewSessionKeys => "RenewSessionKeys",
+            Self::AddNode { .. } => "AddNode",
+            Self::RemoveNode { .. } => "RemoveNode",
+            Self::RecordBackup { .. } => "RecordBackup",
+            Self::AdmitRegion { .. } => "AdmitRegion",
+            Self::ApproveAction(_) => "ApproveAction",
+            Self::SetQuorum(_) => "SetQuorum",
+            Self::ProtectKey(_) => "ProtectKey",
+            Self::UnprotectKey(_) => "UnprotectKey",
         }
     }
 }

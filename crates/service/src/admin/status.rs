@@ -13,9 +13,10 @@ use meridian_replication::{IncomingStatus, KeyLag, LinkStatus, OutgoingStatus};
 use meridian_state::{Epoch, KeyRecord, RegionState, ReplicaStatus};
 use serde::{Deserialize, Serialize};
 
-use crate::admin::LISTED_MAX;
 use crate::admin::failover::{LostIdentity, LostKeyChange};
 use crate::admin::node_status::NodeStatus;
+use crate::admin::risks::risks;
+use crate::admin::{LISTED_MAX, QuorumStatus, RecoveryStatus};
 use crate::node::Service;
 
 /// Status of a Region.
@@ -54,6 +55,18 @@ pub struct RegionStatus {
     pub lost_changes: Listed<LostKeyChange>,
     /// Changes of identities that were lost when their home was moved by force, the newest first.
     pub lost_identities: Listed<LostIdentity>,
+    /// The version of commands and rows that the Region uses.
+    #[serde(default)]
+    pub format: Option<u8>,
+    /// The newest backup and restore.
+    #[serde(default)]
+    pub recovery: RecoveryStatus,
+    /// Approvals of irreversible actions.
+    #[serde(default)]
+    pub quorum: QuorumStatus,
+    /// Conditions under which one more failure could stop the Region or lose its data.
+    #[serde(default)]
+    pub risks: Vec<String>,
     /// Status of the node that received the request. Another node may have made the report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked_node: Option<NodeStatus>,
@@ -364,8 +377,13 @@ impl Service {
                     .map(|lost| LostIdentity::from(lost.as_ref()))
                     .collect(),
             },
+            format: Some(state.format()),
+            recovery: RecoveryStatus::of(&state),
+            quorum: QuorumStatus::of(&state, self.now()),
+            risks: Vec::new(),
             asked_node: None,
         };
+        status.risks = risks(&status, &self.group().configured_members(), self.now());
         state.keys().for_each(|key| add_key(&mut status, &state, key));
         status
     }

@@ -93,7 +93,7 @@ impl Service {
     async fn rotate_due_keys(&self) -> Result<(), Rejected> {
         let state = self.state();
         let due = state.due(self.now()).filter_map(|due| match due {
-            Due::Rotation(key_id) => state.key(key_id),
+            Due::Rotation(key_id) if !state.may_be_outdated(key_id) => state.key(key_id),
             _ => None,
         });
         for key in due.take(ROTATIONS_PER_ROUND) {

@@ -1,0 +1,42 @@
+//! Requests to add and remove nodes.
+
+use meridian_consensus::{MembershipError, NodeId};
+use meridian_model::{ErrorCode, ServiceError};
+
+use crate::admin::{to_json, transfer_refused};
+use crate::changes::commit::Rejected;
+use crate::node::Service;
+
+impl Service {
+    pub(super) async fn add_node(&self, node: u64, address: &str) -> Result<Vec<u8>, Rejected> {
+        self.require_recovery_format().await?;
+        let joining = self.group().add_member(NodeId(node), address.to_owned()).await;
+        Ok(to_json(&joining.map_err(rejected)?))
+    }
+
+    pub(super) async fn remove_node(&self, node: u64) -> Result<Vec<u8>, Rejected> {
+        let node = NodeId(node);
+        if self.group().status().members.iter().all(|member| member.node != node) {
+            return Err(rejected(MembershipError::Refused(format!("there is no node {node}"))));
+        }
+        if node == self.group().name().node {
+            self.group().transfer_leadership(None).await.map_err(transfer_refused)?;
+            return Err(Rejected::NotLeader);
+        }
+        self.group().remove_member(node).await.map_err(rejected)?;
+        Ok(to_json(&()))
+    }
+}
+
+fn rejected(error: MembershipError) -> Rejected {
+    match error {
+        MembershipError::NotLeader { .. } => Rejected::NotLeader,
+        MembershipError::Refused(reason) => {
+            let message = format!("The members were not changed: {reason}.");
+            ServiceError::new(ErrorCode::Validation, message).into()
+        }
+        MembershipError::Unknown | MembershipError::Stopped => {
+            ServiceError::outcome_unknown().into()
+        }
+    }
+}
