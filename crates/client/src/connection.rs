@@ -37,6 +37,8 @@ pub enum TransportError {
 pub struct HttpResponse {
     /// The status.
     pub status: StatusCode,
+    /// The header `ETag`.
+    pub etag: Option<http::HeaderValue>,
     /// The whole body.
     pub body: Bytes,
 }
@@ -113,11 +115,12 @@ impl Connection {
             sender.ready().await.map_err(TransportError::Transport)?;
             let response = sender.send_request(request).await.map_err(TransportError::Transport)?;
             let status = response.status();
+            let etag = response.headers().get(http::header::ETAG).cloned();
             let body = Limited::new(response.into_body(), bytes_max)
                 .collect()
                 .await
                 .map_err(TransportError::Body)?;
-            Ok(HttpResponse { status, body: body.to_bytes() })
+            Ok(HttpResponse { status, etag, body: body.to_bytes() })
         });
         if let Some(driver) = &mut self.driver {
             tokio::select! {

@@ -6,6 +6,7 @@
 //! Always true: only a `pool` repeats requests, and responses have a maximum length.
 
 mod connection;
+mod credentials_file;
 mod endpoint;
 mod pool;
 mod signer;
@@ -13,6 +14,7 @@ mod signer;
 pub use connection::{
     Connection, HttpResponse, LastingConnection, OutgoingRequest, TransportError,
 };
+pub use credentials_file::CredentialsFile;
 pub use endpoint::{Endpoint, Stream, authorities};
 pub use pool::Pool;
 pub use signer::{Call, Signer};

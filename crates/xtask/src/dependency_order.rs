@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::command;
 
 /// The order of the crates. Each crate may use the ones before it.
-const ORDER: [&str; 26] = [
+const ORDER: [&str; 28] = [
     "meridian-hostile",
     "meridian-protocol-model",
     "meridian-model",
@@ -29,6 +29,8 @@ const ORDER: [&str; 26] = [
     "meridian-conformance",
     "meridian-hsm-agent",
     "meridian-key-stores",
+    "meridian-seals",
+    "meridian-backup",
     "meridian-fuzz",
     "meridian-audit",
     "meridian-service",

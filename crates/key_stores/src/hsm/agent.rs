@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -49,8 +49,25 @@ pub fn find_program() -> anyhow::Result<PathBuf> {
     })
 }
 
+/// The settings of one agent.
+#[derive(Clone, Copy, Debug)]
+pub struct AgentSetup<'a> {
+    /// The agent program.
+    pub program: &'a Path,
+    /// The PKCS#11 module.
+    pub module: &'a Path,
+    /// Environment variables of the module.
+    pub environment: &'a BTreeMap<String, String>,
+    /// The label of the token.
+    pub token: &'a str,
+    /// Maximum number of concurrent calls.
+    pub sessions: u8,
+    /// Time limit of a call.
+    pub timeout: Duration,
+}
+
 /// A running agent. Dropping it ends the process.
-pub(super) struct Agent {
+pub struct Agent {
     calls: mpsc::Sender<(u64, Vec<u8>, Waiting)>,
     sessions: Arc<Semaphore>,
     next_number: AtomicU64,
@@ -68,10 +85,25 @@ struct Waiting {
 
 impl Agent {
     pub(super) fn start(cluster: &Cluster, hsm: &HsmSection) -> Result<Self, Fault> {
-        let (socket, process) = spawn(cluster, hsm).map_err(|error| {
-            Fault::Unavailable(format!("cannot start {}: {error}", cluster.program.display()))
+        Self::start_with(AgentSetup {
+            program: &cluster.program,
+            module: &cluster.section.module,
+            environment: &cluster.section.environment,
+            token: &hsm.token,
+            sessions: cluster.sessions(),
+            timeout: cluster.timeout(),
+        })
+    }
+
+    /// Starts an agent.
+    ///
+    /// # Errors
+    /// If the program cannot be started.
+    pub fn start_with(setup: AgentSetup<'_>) -> Result<Self, Fault> {
+        let (socket, process) = spawn(setup).map_err(|error| {
+            Fault::Unavailable(format!("cannot start {}: {error}", setup.program.display()))
         })?;
-        let sessions = usize::from(cluster.sessions());
+        let sessions = usize::from(setup.sessions);
         let (calls, queue) = mpsc::channel(sessions); // never full: each call has a session
         let end = Arc::new(OnceLock::new());
         let mut driver = Driver { socket, queue, waiting: BTreeMap::new(), _process: process };
@@ -82,16 +114,14 @@ impl Agent {
             }
         });
         let sessions = Arc::new(Semaphore::new(sessions));
-        Ok(Self {
-            calls,
-            sessions,
-            next_number: AtomicU64::new(0),
-            timeout: cluster.timeout(),
-            end,
-        })
+        Ok(Self { calls, sessions, next_number: AtomicU64::new(0), timeout: setup.timeout, end })
     }
 
-    pub(super) async fn call(&self, call: &Call) -> Reply {
+    /// Makes a call.
+    ///
+    /// # Errors
+    /// The fault of the token or of the agent.
+    pub async fn call(&self, call: &Call) -> Reply {
         let Ok(Ok(session)) =
             timeout(self.timeout, Arc::clone(&self.sessions).acquire_owned()).await
         else {
@@ -125,16 +155,16 @@ fn crashed() -> Fault {
     Fault::Unavailable("the agent has ended".to_owned())
 }
 
-fn spawn(cluster: &Cluster, hsm: &HsmSection) -> io::Result<(UnixStream, Process)> {
+fn spawn(setup: AgentSetup<'_>) -> io::Result<(UnixStream, Process)> {
     let (own, theirs) = std::os::unix::net::UnixStream::pair()?;
     own.set_nonblocking(true)?;
     let own = UnixStream::from_std(own)?;
-    let child = Command::new(&cluster.program)
+    let child = Command::new(setup.program)
         .arg(protocol::SERVE)
-        .arg(std::path::absolute(&cluster.section.module)?)
-        .args([&hsm.token, &cluster.sessions().to_string()])
+        .arg(std::path::absolute(setup.module)?)
+        .args([setup.token, &setup.sessions.to_string()])
         .env_clear() // the environment of the node may contain secrets
-        .envs(&cluster.section.environment)
+        .envs(setup.environment)
         .stdin(OwnedFd::from(theirs))
         .stdout(Stdio::null())
         .process_group(0) // Ctrl-C must not interrupt a module that writes to its token

@@ -10,7 +10,7 @@ mod cluster;
 mod passwords;
 mod supervisor;
 
-pub use agent::find_program;
+pub use agent::{Agent, AgentSetup, find_program};
 pub use client::HsmClient;
 pub use cluster::Cluster;
 use meridian_hsm_agent::protocol::Fault;

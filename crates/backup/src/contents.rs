@@ -1,0 +1,70 @@
+//! The state in an authentic backup, and the keys that open its secrets.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result};
+use meridian_crypto::{
+    DomainKey, DomainKeyId, KeyMaterial, MaterialBinding, RootKey, WrappedDomainKey,
+};
+use meridian_state::{KeyRecord, MaterialRecord, RegionState};
+
+use crate::Summary;
+
+/// An opened backup.
+#[derive(Debug)]
+pub struct Contents {
+    /// Header and checksum.
+    pub summary: Summary,
+    /// The state of the Region.
+    pub state: RegionState,
+    /// The root key of the Region.
+    pub root_key: RootKey,
+    domain_keys: BTreeMap<DomainKeyId, DomainKey>,
+}
+
+impl Contents {
+    pub(crate) fn new(summary: Summary, state: RegionState, root_key: RootKey) -> Result<Self> {
+        let open = |wrapped: &WrappedDomainKey| {
+            let key = root_key.unwrap(wrapped, state.region());
+            Ok((wrapped.id, key.with_context(|| format!("opening the domain key {}", wrapped.id))?))
+        };
+        let domain_keys =
+            state.domain_keys().map(|wrapped| open(wrapped)).collect::<Result<_>>()?;
+        Ok(Self { summary, state, root_key, domain_keys })
+    }
+
+    /// Opens one version of the material of a key.
+    ///
+    /// # Errors
+    /// If it is damaged.
+    pub fn material(&self, key: &KeyRecord, row: &MaterialRecord) -> Result<KeyMaterial> {
+        let MaterialRecord { key_id, material_id, .. } = *row;
+        let binding = MaterialBinding { account: key.account, key_id, material_id };
+        let domain_key = self.domain_keys.get(&row.sealed.domain_key_id);
+        let opened = domain_key.and_then(|domain_key| domain_key.open(&row.sealed, &binding).ok());
+        opened.with_context(|| format!("the material {material_id} of {key_id} cannot be opened"))
+    }
+
+    /// Opens all versions of the material of all keys, and returns their number.
+    ///
+    /// # Errors
+    /// Names the first damaged one.
+    pub fn check_materials(&self) -> Result<usize> {
+        let rows = self
+            .state
+            .keys()
+            .flat_map(|key| self.state.materials_of(key.key_id).map(move |row| (key, row)));
+        rows.map(|(key, row)| self.material(key, row).map(|_| 1)).sum()
+    }
+
+    /// Returns all domain keys, wrapped by another root key.
+    ///
+    /// # Errors
+    /// If the random number generator fails.
+    pub fn domain_keys_under(&self, root_key: &RootKey) -> Result<Vec<WrappedDomainKey>> {
+        let region = self.state.region();
+        let rows = self.state.domain_keys();
+        rows.map(|row| Ok(root_key.wrap(&self.domain_keys[&row.id], region, row.created_at)?))
+            .collect()
+    }
+}

@@ -1,0 +1,66 @@
+//! The text of a recovery key and of its public half: a prefix, then the key and a checksum of four
+//! bytes in hexadecimal. Letter case, white space and the encoding of the file do not matter.
+
+use std::io::Read;
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use meridian_crypto::TransportPublicKey;
+use meridian_crypto::backup::RecoveryKey;
+use sha2::{Digest, Sha256};
+use zeroize::Zeroizing;
+
+const PRIVATE: &str = "meridian-recovery-key-1-";
+const PUBLIC: &str = "meridian-recovery-public-1-";
+const FILE_BYTES_MAX: u64 = 64 << 10;
+
+/// Returns a short text that identifies a recovery key.
+#[must_use]
+pub fn fingerprint(key: &TransportPublicKey) -> String {
+    hex::encode(&Sha256::digest(key.as_bytes())[..16])
+}
+
+/// Generates a recovery key. Returns the texts of the private and of the public half.
+///
+/// # Errors
+/// If the random number generator fails.
+pub fn generate() -> Result<(Zeroizing<String>, String)> {
+    let key = RecoveryKey::generate()?;
+    Ok((Zeroizing::new(encode(PRIVATE, key.expose())), encode(PUBLIC, key.public().as_bytes())))
+}
+
+/// Reads a recovery key.
+///
+/// # Errors
+/// Names the file.
+pub fn read_private(file: &Path) -> Result<RecoveryKey> {
+    read(file, PRIVATE, RecoveryKey::from_bytes)
+        .with_context(|| format!("the recovery key {}", file.display()))
+}
+
+/// Reads the public half of a recovery key.
+///
+/// # Errors
+/// Names the file.
+pub fn read_public(file: &Path) -> Result<TransportPublicKey> {
+    read(file, PUBLIC, |bytes| TransportPublicKey::from_bytes(bytes).ok())
+        .with_context(|| format!("the public recovery key {}", file.display()))
+}
+
+fn encode(prefix: &str, key: &[u8]) -> String {
+    format!("{prefix}{}{}\n", hex::encode(key), hex::encode(&Sha256::digest(key)[..4]))
+}
+
+fn read<T>(file: &Path, prefix: &str, parse: fn(&[u8]) -> Option<T>) -> Result<T> {
+    let mut text = Zeroizing::new(Vec::new());
+    std::fs::File::open(file)?.take(FILE_BYTES_MAX).read_to_end(&mut text)?;
+    text.retain(u8::is_ascii_graphic);
+    text.make_ascii_lowercase();
+    let digits = text
+        .strip_prefix(prefix.as_bytes())
+        .with_context(|| format!("it must begin with {prefix}"))?;
+    let bytes = Zeroizing::new(hex::decode(digits).unwrap_or_default());
+    let checked =
+        bytes.split_last_chunk::<4>().filter(|(key, sum)| Sha256::digest(key).starts_with(*sum));
+    checked.and_then(|(key, _)| parse(key)).context("it is incomplete or has a typing error")
+}
