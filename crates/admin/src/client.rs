@@ -73,6 +73,14 @@ impl AdminClient {
     /// # Errors
     /// [`ClientError`]. After `NoAnswer`, repeat the request only if it is idempotent.
     pub async fn send<T: DeserializeOwned>(&self, ask: &AdminRequest) -> Result<T, ClientError> {
+        self.begin(ask).await?.json().await
+    }
+
+    /// Sends a request, and returns the response before its body is read.
+    ///
+    /// # Errors
+    /// [`ClientError`]
+    pub async fn begin(&self, ask: &AdminRequest) -> Result<Answer, ClientError> {
         let body =
             serde_json::to_vec(ask).expect("requests contain only strings, numbers and lists");
         let answered = match &self.address {
@@ -83,11 +91,41 @@ impl AdminClient {
         };
         let (status, answer) = answered.map_err(ClientError::NoAnswer)?;
         if status == StatusCode::OK {
-            return serde_json::from_slice(&answer).map_err(ClientError::Unreadable);
+            return Ok(answer);
         }
-        let refusal: Refusal = serde_json::from_slice(&answer).map_err(ClientError::Unreadable)?;
-        Err(refusal.into())
+        Err(answer.json::<Refusal>().await?.into())
     }
+}
+
+/// The body of a response.
+#[derive(Debug)]
+pub struct Answer {
+    body: hyper::body::Incoming,
+    _connection: AbortOnDropHandle<hyper::Result<()>>,
+}
+
+impl Answer {
+    /// Returns the next bytes; `None` at the end.
+    ///
+    /// # Errors
+    /// If the node stops sending before the end.
+    pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
+        let frame = timeout(ANSWER_TIME_MAX, self.body.frame()).await.map_err(no_answer)?;
+        Ok(frame.transpose().map_err(no_answer)?.and_then(|frame| frame.into_data().ok()))
+    }
+
+    async fn json<T: DeserializeOwned>(mut self) -> Result<T, ClientError> {
+        let reading = Limited::new(&mut self.body, ANSWER_BYTES_MAX).collect();
+        let body = timeout(ANSWER_TIME_MAX, reading)
+            .await
+            .map_err(no_answer)?
+            .map_err(ClientError::NoAnswer)?;
+        serde_json::from_slice(&body.to_bytes()).map_err(ClientError::Unreadable)
+    }
+}
+
+fn no_answer(error: impl std::error::Error + Send + Sync + 'static) -> ClientError {
+    ClientError::NoAnswer(Box::new(error))
 }
 
 async fn socket(path: &Path) -> Result<UnixStream, ClientError> {
@@ -115,16 +153,15 @@ async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     host: &str,
     body: Vec<u8>,
-) -> Result<(StatusCode, Bytes), Box<dyn std::error::Error + Send + Sync>> {
+) -> Result<(StatusCode, Answer), Box<dyn std::error::Error + Send + Sync>> {
     let exchanged = async {
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
+        let connection = AbortOnDropHandle::new(tokio::spawn(connection));
         let request = HttpRequest::builder().method(Method::POST).uri(PATH).header(HOST, host);
         let response = sender.send_request(request.body(Full::new(Bytes::from(body)))?).await?;
         let status = response.status();
-        let answer = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await?;
-        Ok((status, answer.to_bytes()))
+        Ok((status, Answer { body: response.into_body(), _connection: connection }))
     };
     timeout(ANSWER_TIME_MAX * 2, exchanged).await?
 }

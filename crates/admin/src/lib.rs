@@ -2,7 +2,7 @@
 //! mutual TLS with operator certificates. Both use the same protocol. Clients cannot use them.
 //!
 //! One request per connection: `POST /v1/admin` with an [`AdminRequest`] as JSON. The response is JSON: the
-//! result with status 200, or a [`Refusal`]. See docs/adr/0019.
+//! result with status 200, or a [`Refusal`]. A backup is a stream of bytes. See docs/adr/0019.
 //!
 //! Not here: the operations on a Region (`service`) and on a whole process (`cli`). Both are called
 //! through [`Administrator`].
@@ -16,9 +16,9 @@ mod listener;
 mod request;
 pub mod tls;
 
-pub use client::{AdminClient, ClientError, NodeAddress};
+pub use client::{AdminClient, Answer, ClientError, NodeAddress};
 pub use listener::{AdminListener, SOCKET_FILE_NAME};
 pub use request::{
-    AdminRequest, Administrator, PASSPHRASE_CHARACTERS_MIN, Passphrase, PassphraseTooShort,
-    Refusal, Request,
+    AdminRequest, Administrator, Download, PASSPHRASE_CHARACTERS_MIN, Passphrase,
+    PassphraseTooShort, Refusal, Request,
 };

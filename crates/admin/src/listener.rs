@@ -7,13 +7,16 @@ use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::TryStreamExt;
 use http::header::CONTENT_TYPE;
 use http::{Method, Request as HttpRequest, Response, StatusCode};
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use hyper::body::Incoming;
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited, StreamBody};
+use hyper::body::{Frame, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -26,7 +29,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::request::{AdminRequest, Administrator, Refusal};
+use crate::request::{AdminRequest, Administrator, Refusal, Request};
 use crate::tls::{OperatorTls, operator_of};
 
 /// File name of the socket in the data folder of a node.
@@ -178,10 +181,15 @@ async fn serve_one(
     operator: Operator,
     administrator: Arc<dyn Administrator>,
 ) {
+    let is_download = &AtomicBool::new(false);
     let service = service_fn(move |request: HttpRequest<Incoming>| {
         let operator = operator.clone();
         let administrator = Arc::clone(&administrator);
-        async move { Ok::<_, Infallible>(respond(request, operator, administrator.as_ref()).await) }
+        async move {
+            Ok::<_, Infallible>(
+                respond(request, operator, administrator.as_ref(), is_download).await,
+            )
+        }
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -193,15 +201,30 @@ async fn serve_one(
         .serve_connection(TokioIo::new(stream), service);
     // An error means that the client disconnected or did not send valid HTTP. The time limit
     // includes the time in which the client reads the response.
-    let _ = timeout(ANSWER_TIME_MAX + BODY_TIME_MAX * 2, served).await;
+    let mut served = std::pin::pin!(served);
+    let is_late = timeout(ANSWER_TIME_MAX + BODY_TIME_MAX * 2, &mut served).await.is_err();
+    if is_late && is_download.load(Ordering::Relaxed) {
+        let _ = timeout(DOWNLOAD_TIME_MAX, served).await;
+    }
 }
 
 async fn respond(
     request: HttpRequest<Incoming>,
     operator: Operator,
     administrator: &dyn Administrator,
-) -> Response<Full<Bytes>> {
+    is_download: &AtomicBool,
+) -> Response<UnsyncBoxBody<Bytes, io::Error>> {
     let answered = match read(request).await {
+        Ok(ask) if matches!(ask.request, Request::Backup { .. }) => {
+            match administrator.download(operator, ask).await {
+                Ok(parts) => {
+                    is_download.store(true, Ordering::Relaxed);
+                    let frames = parts.map_ok(|part| Frame::data(Bytes::from(part)));
+                    return Response::new(StreamBody::new(frames).boxed_unsync());
+                }
+                Err(refusal) => Err(refusal),
+            }
+        }
         Ok(ask) => timeout(ANSWER_TIME_MAX, administrator.execute(operator, ask))
             .await
             .unwrap_or_else(|_| {
@@ -215,7 +238,8 @@ async fn respond(
             (StatusCode::BAD_REQUEST, serde_json::to_vec(&refusal).expect("it has only strings"))
         }
     };
-    let mut response = Response::new(Full::new(Bytes::from(body)));
+    let mut response =
+        Response::new(Full::new(Bytes::from(body)).map_err(io::Error::other).boxed_unsync());
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, http::HeaderValue::from_static("application/json"));
     response
@@ -253,6 +277,8 @@ const BODY_TIME_MAX: Duration = Duration::from_secs(5);
 /// Time limit for the execution of a request. It is longer than the time that a change waits for a
 /// leader.
 pub(crate) const ANSWER_TIME_MAX: Duration = Duration::from_mins(1);
+/// Time limit for the transfer of a backup.
+const DOWNLOAD_TIME_MAX: Duration = Duration::from_hours(1);
 /// Time that running requests have to finish when the node stops.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 /// Pause after a connection could not be accepted.

@@ -41,9 +41,21 @@ pub enum Request {
     StartRegion,
     /// Returns the part of the state of this node that other nodes do not know.
     Node,
+    /// Gives a sealed node one share of its root key.
+    UnsealShare(Passphrase),
+    /// Makes a sealed node try the slots that need no operator.
+    UnsealAutomatically,
+    /// Makes the node start again without its root key.
+    Seal,
+    /// Returns a backup of the Region; see [`Administrator::download`].
+    #[serde(rename_all = "camelCase")]
+    Backup {
+        /// True if the backup contains the root key.
+        with_root_key: bool,
+    },
 }
 
-/// The passphrase of a root key, as it is sent to a node.
+/// The passphrase or a share of a root key, as it is sent to a node.
 #[derive(Clone, Serialize, Deserialize, Zeroize, ZeroizeOnDrop)]
 #[serde(transparent)]
 pub struct Passphrase(String);
@@ -115,11 +127,19 @@ impl From<ServiceError> for Refusal {
     }
 }
 
+/// A long response, in parts.
+pub type Download = futures::stream::BoxStream<'static, std::io::Result<Vec<u8>>>;
+
 /// Executes the requests of operators.
 #[async_trait]
 pub trait Administrator: Send + Sync + 'static {
     /// Executes one request, and returns the result as JSON.
     async fn execute(&self, operator: Operator, ask: AdminRequest) -> Result<Vec<u8>, Refusal>;
+
+    /// Executes [`Request::Backup`].
+    async fn download(&self, operator: Operator, ask: AdminRequest) -> Result<Download, Refusal> {
+        Ok(Box::pin(futures::stream::iter([Ok(self.execute(operator, ask).await?)])))
+    }
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@
 //! operation.
 
 mod chain;
+pub mod changes;
 mod elements;
 mod files;
 pub mod ids;

@@ -26,8 +26,9 @@ use rustls::pki_types::ServerName;
 use crate::administration::commands::{AdministrationCommand, print_stdout};
 use crate::health::HealthArguments;
 use crate::policy_simulation::{self, PolicyCommand};
+use crate::recovery::{self, restore};
 use crate::renewal::RenewalArguments;
-use crate::{administration, dev, health, renewal};
+use crate::{administration, dev, health, renewal, seals};
 
 /// A key management service that you run yourself, compatible with AWS KMS.
 #[derive(Debug, Parser)]
@@ -46,6 +47,14 @@ enum Command {
     /// Prepare and administrate a cluster.
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// Inspect and verify backups, and export keys from them.
+    #[command(subcommand)]
+    Backup(recovery::backups::Command),
+    /// Practise a recovery, without any effect on the cluster.
+    #[command(subcommand)]
+    Drill(recovery::drill::Command),
+    /// Change the ways to open the root key of a Region.
+    Seal(seals::SealArguments),
     /// Measure a running cluster, or a new one with simulated links.
     #[command(subcommand)]
     Bench(BenchCommand),
@@ -83,6 +92,10 @@ struct NodeArguments {
 
 #[derive(Debug, Subcommand)]
 enum NodeCommand {
+    /// Start a lost Region again from a backup, with this stopped node as its only node.
+    Restore(Box<restore::RestoreArguments>),
+    /// Start a Region that has lost its majority again, with this stopped node as its only node.
+    Recover(restore::RecoverArguments),
     /// Move the Raft data of a stopped node aside, because it is damaged or outdated. The node
     /// copies everything from the other nodes of its Region when it starts. Reset one node at a
     /// time.
@@ -310,14 +323,21 @@ fn execute(command: Command) -> Result<ExitCode> {
             logging::start(LogFormat::Text, DEV_FILTER)?;
             runtime()?.block_on(dev::run(arguments))
         }
-        Command::Node(NodeArguments { command: Some(NodeCommand::Reset { config }), .. }) => {
-            reset(&config)
-        }
-        Command::Node(NodeArguments { config, .. }) => {
-            let file = config.context("--config is required")?;
-            let config = NodeConfig::load(&file)?;
-            logging::start(config.log.format, &config.log.filter)?;
-            runtime()?.block_on(node::run(config, file))
+        Command::Node(NodeArguments { command, config }) => match command {
+            Some(NodeCommand::Reset { config }) => reset(&config),
+            Some(NodeCommand::Restore(arguments)) => {
+                runtime()?.block_on(restore::restore(&arguments))
+            }
+            Some(NodeCommand::Recover(arguments)) => {
+                runtime()?.block_on(restore::recover(&arguments))
+            }
+            None => run_node(config.context("--config is required")?),
+        },
+        Command::Backup(command) => runtime()?.block_on(command.run()),
+        Command::Drill(command) => runtime()?.block_on(command.run()),
+        Command::Seal(arguments) => {
+            protect_memory();
+            print_stdout(&seals::run(&arguments)?)
         }
         Command::Cluster(ClusterCommand::Init(arguments)) => {
             protect_memory(); // `init` creates the CA's key and the root keys
@@ -335,7 +355,7 @@ fn execute(command: Command) -> Result<ExitCode> {
             println!("It is now {}.", meridian_audit::record::long_date(now));
             Ok(())
         }
-        Command::Policy(command) => runtime()?.block_on(policy_simulation::run(command)),
+        Command::Policy(command) => return runtime()?.block_on(policy_simulation::run(command)),
         Command::Bench(command) => runtime()?.block_on(meridian_bench::run(command)),
         Command::Audit(AuditCommand::Verify { directory, head, start }) => {
             verify_trail(&directory, start, head)
@@ -345,6 +365,19 @@ fn execute(command: Command) -> Result<ExitCode> {
         Command::HsmAgent { arguments } => hsm_agent(&arguments),
     };
     done.map(|()| ExitCode::SUCCESS)
+}
+
+fn run_node(file: PathBuf) -> Result<()> {
+    let config = NodeConfig::load(&file)?;
+    logging::start(config.log.format, &config.log.filter)?;
+    // read now, because an upgrade may replace the file while the node runs
+    let program = std::env::current_exe();
+    if runtime()?.block_on(node::run(config, file))? == node::Ending::Stopped {
+        return Ok(());
+    }
+    let mut again = std::process::Command::new(program.context("finding this program")?);
+    Err(again.args(std::env::args_os().skip(1)).env(seal::START_SEALED, "1").exec())
+        .context("starting the sealed node")
 }
 
 fn xks_proxy(arguments: &ProxyArguments) -> Result<()> {
@@ -379,6 +412,7 @@ fn init(arguments: InitArguments) -> Result<()> {
     println!("The deployment in {} is complete.", directory.display());
     println!("Administrator's access key: {}", directory.join("admin/credentials").display());
     println!("Operator's certificate: {}", directory.join("admin/operator.pem").display());
+    println!("Recovery key for backups: {}", directory.join("ca/recovery.key").display());
     println!(
         "Keep {} off the nodes: its key can certify new members of the cluster.",
         directory.join("ca").display()

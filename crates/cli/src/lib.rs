@@ -2,7 +2,11 @@
 
 pub mod administration;
 pub mod commands;
+mod deployment;
 pub mod dev;
 pub mod health;
 pub mod policy_simulation;
+mod recovery;
 pub mod renewal;
+mod seals;
+mod unlock;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::PathBuf;
+use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 use clap::{Args, Subcommand};
@@ -17,6 +18,9 @@ use meridian_storage::NodeStorage;
 
 use crate::administration::admin_target::AdminTarget;
 use crate::administration::commands::print_stdout;
+
+/// Exit status 1 means an error, 2 wrong arguments.
+const DENIED: u8 = 3;
 
 /// Commands of `meridian policy`.
 #[derive(Debug, Subcommand)]
@@ -78,6 +82,9 @@ pub struct SimulateArguments {
     /// the same key again adds another value.
     #[arg(long = "context", value_name = "KEY=VALUE", value_parser = parse_pair)]
     context: Vec<(String, String)>,
+    /// End with exit status 3 if the request is denied.
+    #[arg(long)]
+    fail_if_denied: bool,
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -94,10 +101,10 @@ fn parse_pair(text: &str) -> Result<(String, String), String> {
 ///
 /// # Errors
 /// Returns an error if the data cannot be read, or if it does not contain the key, alias or grant.
-pub async fn run(command: PolicyCommand) -> Result<()> {
+pub async fn run(command: PolicyCommand) -> Result<ExitCode> {
     match command {
         PolicyCommand::Simulate(arguments) => run_simulation(arguments).await,
-        PolicyCommand::Check(arguments) => check(arguments).await,
+        PolicyCommand::Check(arguments) => check(arguments).await.map(|()| ExitCode::SUCCESS),
     }
 }
 
@@ -124,15 +131,15 @@ async fn check(CheckArguments { way, region, json }: CheckArguments) -> Result<(
     print_stdout(&text)
 }
 
-async fn run_simulation(arguments: SimulateArguments) -> Result<()> {
-    let is_json = arguments.json;
+async fn run_simulation(arguments: SimulateArguments) -> Result<ExitCode> {
+    let (is_json, fails) = (arguments.json, arguments.fail_if_denied);
     let simulated = simulated(arguments).await?;
     if is_json {
         println!("{}", serde_json::to_string_pretty(&simulated).context("writing JSON")?);
     } else {
         print!("{}", text(&simulated));
     }
-    Ok(())
+    Ok(if fails && !simulated.allowed { DENIED.into() } else { ExitCode::SUCCESS })
 }
 
 async fn simulated(arguments: SimulateArguments) -> Result<Simulated> {

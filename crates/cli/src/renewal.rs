@@ -14,19 +14,18 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use figment::Figment;
-use figment::providers::{Format, Toml};
 use meridian_consensus::tls::{CertifiedPem, ClusterCa};
-use meridian_consensus::{NodeId, NodeName};
 use meridian_crypto::RootKey;
-use meridian_crypto::passphrase::is_sealed_by_passphrase;
 use meridian_crypto::sealed_region_key::is_sealed_region_key;
 use meridian_model::{Clock, Region, Timestamp};
 use meridian_node::certificates::{AUTHORITY_LEFT_MIN, date, expiries};
 use meridian_node::cluster_files::{OPERATOR, SEALED_REGION_KEY, host_ips, host_names};
 use meridian_node::secrets_on_disk::replace_keeping_old;
-use meridian_node::{SystemClock, region_identity, seal};
-use serde::Deserialize;
+use meridian_node::{SystemClock, region_identity};
+use meridian_seals::SealFile;
+
+use crate::deployment::{Deployment, NodeFolder, read};
+use crate::unlock::UnlockArguments;
 
 /// `meridian cluster renew-certificates`
 #[derive(Debug, Args)]
@@ -37,10 +36,8 @@ pub struct RenewalArguments {
     /// Also replace the cluster CA, in three steps: run the command again after each step.
     #[arg(long)]
     replace_ca: bool,
-    /// File with the passphrase of the root keys; if left out, the command asks for it when
-    /// needed.
-    #[arg(long, value_name = "FILE")]
-    passphrase_file: Option<PathBuf>,
+    #[command(flatten)]
+    unlock: UnlockArguments,
 }
 
 /// Step of a run.
@@ -61,115 +58,39 @@ enum Step {
 /// # Errors
 /// Names a file that is missing or cannot be written.
 pub fn run(arguments: &RenewalArguments) -> Result<String> {
-    let mut files = DeploymentFiles::open(&arguments.directory)?;
+    let files = Deployment::open(&arguments.directory)?;
     let step = files.next_step(arguments.replace_ca, SystemClock.now())?;
-    if matches!(step, Step::Renew | Step::UseNewCa) {
-        files.open_root_keys(arguments.passphrase_file.as_deref())?;
-    }
     match step {
-        Step::Renew => files.certify(&files.authority("ca")?)?,
+        Step::Renew => files.certify(&files.authority("ca")?, &arguments.unlock)?,
         Step::TrustNewCa => files.trust_new_ca()?,
-        Step::UseNewCa => files.use_new_ca()?,
+        Step::UseNewCa => files.use_new_ca(&arguments.unlock)?,
         Step::DropFormerCa => files.drop_former_ca()?,
     }
     files.instructions(step)
 }
 
-/// Folder of one node.
-struct NodeFolder {
-    folder: PathBuf,
-    name: NodeName,
-    address: String,
-}
+/// Root keys of the Regions whose private keys are sealed.
+type RootKeys = BTreeMap<Region, RootKey>;
 
-/// The settings that are read from a node's configuration.
-#[derive(Deserialize)]
-struct Deployed {
-    node: DeployedNode,
-    peer: DeployedPeer,
-    tls: DeployedTls,
-}
-
-#[derive(Deserialize)]
-struct DeployedNode {
-    id: u64,
-    region: Region,
-}
-
-#[derive(Deserialize)]
-struct DeployedPeer {
-    advertise: String,
-}
-
-#[derive(Deserialize)]
-struct DeployedTls {
-    cluster_id: Option<String>,
-}
-
-/// Files of a deployment.
-struct DeploymentFiles {
-    directory: PathBuf,
-    nodes: Vec<NodeFolder>,
-    names_cluster: bool,
-    /// Root keys of the Regions whose private keys are sealed.
-    root_keys: BTreeMap<Region, RootKey>,
-}
-
-impl DeploymentFiles {
-    fn open(directory: &Path) -> Result<Self> {
-        let authority = directory.join("ca").join("ca.pem");
-        let is_deployment = authority.is_file();
-        ensure!(
-            is_deployment,
-            "{} is missing; --directory must be a folder of `meridian cluster init`",
-            authority.display()
-        );
-        let mut nodes = Vec::new();
-        let mut names_cluster = true;
-        for region in folders(directory)? {
-            for folder in folders(&region)? {
-                let configuration = folder.join("meridian.toml");
-                if !configuration.is_file() {
-                    continue;
-                }
-                let deployed: Deployed = Figment::from(Toml::file_exact(&configuration))
-                    .extract()
-                    .with_context(|| format!("reading {}", configuration.display()))?;
-                let name =
-                    NodeName { region: deployed.node.region, node: NodeId(deployed.node.id) };
-                names_cluster &= deployed.tls.cluster_id.is_some();
-                nodes.push(NodeFolder { folder, name, address: deployed.peer.advertise });
-            }
-        }
-        ensure!(!nodes.is_empty(), "{} contains no configuration of a node", directory.display());
-        Ok(Self {
-            directory: directory.to_owned(),
-            nodes,
-            names_cluster,
-            root_keys: BTreeMap::new(),
-        })
-    }
-
-    /// Opens the root keys that are sealed by a passphrase, if the command line has the passphrase
-    /// or if a Region's private key is sealed.
-    fn open_root_keys(&mut self, passphrase_file: Option<&Path>) -> Result<()> {
+impl Deployment {
+    /// Opens the protected root keys, if the command line has the means or if a Region's private
+    /// key is sealed.
+    fn open_root_keys(&self, unlock: &UnlockArguments) -> Result<RootKeys> {
         let regions: BTreeSet<&Region> = self.nodes.iter().map(|node| &node.name.region).collect();
-        let mut passphrase = passphrase_file.map(seal::read_passphrase).transpose()?;
+        let mut root_keys = RootKeys::new();
         for region in regions {
-            let folder = self.directory.join("ca").join(region.as_str());
-            let root_key = folder.join("root.key");
-            let is_sealed =
-                std::fs::read(&root_key).is_ok_and(|content| is_sealed_by_passphrase(&content));
-            if !is_sealed || passphrase.is_none() && !folder.join(SEALED_REGION_KEY).exists() {
+            let folder = self.authority_file(region.as_str());
+            if !unlock.is_given() && !folder.join(SEALED_REGION_KEY).exists() {
                 continue;
             }
-            let passphrase = match &passphrase {
-                Some(passphrase) => passphrase,
-                None => passphrase.insert(seal::ask_passphrase()?),
-            };
-            self.root_keys.insert(region.clone(), seal::open(&root_key, passphrase)?);
+            let file = SealFile::read(&folder.join("root.key"))?;
+            if !file.is_clear() || folder.join(SEALED_REGION_KEY).exists() {
+                let opened =
+                    unlock.open(&file).with_context(|| format!("the root key of {region}"))?;
+                root_keys.insert(region.clone(), opened);
+            }
         }
-        Ok(())
+        Ok(root_keys)
     }
 
     fn next_step(&self, replace_ca: bool, now: Timestamp) -> Result<Step> {
@@ -201,9 +122,9 @@ impl DeploymentFiles {
         replace_keeping_old(&self.authority_file("next-ca.pem"), next.pem().cert_pem.as_bytes())
     }
 
-    fn use_new_ca(&self) -> Result<()> {
+    fn use_new_ca(&self, unlock: &UnlockArguments) -> Result<()> {
         let next = self.authority("next-ca")?;
-        self.certify(&next)?;
+        self.certify(&next, unlock)?;
         let former = self.authority_file("former-ca.pem");
         if !former.exists() {
             replace_keeping_old(&former, read(&self.authority_file("ca.pem"))?.as_bytes())?;
@@ -232,14 +153,15 @@ impl DeploymentFiles {
     }
 
     /// Issues all certificates again, except the CA's.
-    fn certify(&self, authority: &ClusterCa) -> Result<()> {
+    fn certify(&self, authority: &ClusterCa, unlock: &UnlockArguments) -> Result<()> {
+        let root_keys = self.open_root_keys(unlock)?;
         let mut regions: Vec<&Region> = self.nodes.iter().map(|node| &node.name.region).collect();
         regions.dedup();
         for region in regions {
             let identity = authority.issue_region(region)?;
             let authority_folder = self.directory.join("ca").join(region.as_str());
             replace_pair(&authority_folder, "region", &identity)?;
-            let key = match self.root_keys.get(region) {
+            let key = match root_keys.get(region) {
                 Some(root_key) => {
                     let sealed = region_identity::sealed_key(root_key, region, &identity)?;
                     replace_keeping_old(&authority_folder.join(SEALED_REGION_KEY), &sealed)?;
@@ -252,7 +174,7 @@ impl DeploymentFiles {
                 let old = node.folder.join("region.key.old");
                 let is_clear =
                     || std::fs::read(&old).is_ok_and(|content| !is_sealed_region_key(&content));
-                if self.root_keys.contains_key(region) && is_clear() {
+                if root_keys.contains_key(region) && is_clear() {
                     remove(&old)?; // in clear, and valid until its certificate expires
                 }
                 replace_keeping_old(&node.folder.join("region.pem"), identity.cert_pem.as_bytes())?;
@@ -269,17 +191,6 @@ impl DeploymentFiles {
             replace_pair(&operator, "operator", &authority.issue_operator(OPERATOR)?)?;
         }
         Ok(())
-    }
-
-    fn authority_file(&self, name: &str) -> PathBuf {
-        self.directory.join("ca").join(name)
-    }
-
-    fn authority(&self, name: &str) -> Result<ClusterCa> {
-        let file = |ending: &str| self.authority_file(&format!("{name}.{ending}"));
-        let pem = CertifiedPem { cert_pem: read(&file("pem"))?, key_pem: read(&file("key"))? };
-        ClusterCa::from_pem(pem)
-            .with_context(|| format!("the authority in {}", file("pem").display()))
     }
 
     fn instructions(&self, step: Step) -> Result<String> {
@@ -330,25 +241,6 @@ const CERTIFICATES: &str = "node.pem, node.key, region.pem and region.key";
 fn replace_pair(folder: &Path, name: &str, pair: &CertifiedPem) -> Result<()> {
     replace_keeping_old(&folder.join(format!("{name}.key")), pair.key_pem.as_bytes())?;
     replace_keeping_old(&folder.join(format!("{name}.pem")), pair.cert_pem.as_bytes())
-}
-
-/// Returns the folders in `folder`, sorted by name.
-fn folders(folder: &Path) -> Result<Vec<PathBuf>> {
-    let entries =
-        std::fs::read_dir(folder).with_context(|| format!("reading {}", folder.display()))?;
-    let mut found = Vec::new();
-    for entry in entries {
-        let path = entry.with_context(|| format!("reading {}", folder.display()))?.path();
-        if path.is_dir() {
-            found.push(path);
-        }
-    }
-    found.sort();
-    Ok(found)
-}
-
-fn read(file: &Path) -> Result<String> {
-    std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))
 }
 
 fn remove(file: &Path) -> Result<()> {

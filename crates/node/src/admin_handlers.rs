@@ -5,20 +5,22 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use async_trait::async_trait;
-use meridian_admin::{AdminRequest, Administrator, Passphrase, Refusal, Request};
+use meridian_admin::{AdminRequest, Administrator, Download, Refusal, Request};
+use meridian_backup::Parts;
 use meridian_consensus::{Group, NodeId};
 use meridian_identity::VpcEndpoint;
 use meridian_model::{ErrorCode, Region, ServiceError};
-use meridian_replication::{RegionIdentity, Replicator};
+use meridian_replication::Replicator;
+use meridian_seals::{Share, Unlock};
 use meridian_service::{CertificateStatus, NodeStatus, Operator, Service};
 use serde_json::json;
 use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
 
 use crate::certificates::{CertificateFile, CertificateWatch};
-use crate::config::{SealSection, TlsSection};
+use crate::config::{BackupSection, SealSection, TlsSection};
 use crate::endpoint::RegionEndpoint;
 use crate::version::version;
-use crate::{region_identity, seal};
 
 /// Handles the requests of operators for one node.
 pub(crate) struct NodeAdministrator {
@@ -29,6 +31,12 @@ pub(crate) struct NodeAdministrator {
     pub(crate) replicator: Replicator,
     /// Location of the node's root key.
     pub(crate) seal: SealSection,
+    /// The shares that operators have entered so far.
+    pub(crate) shares: tokio::sync::Mutex<Vec<Share>>,
+    /// Cancelled when an operator seals the node.
+    pub(crate) sealing: CancellationToken,
+    /// Settings of backups.
+    pub(crate) backup: BackupSection,
     /// Files of the Region's identity, whose private key may be sealed by the root key.
     pub(crate) tls_files: TlsSection,
     /// Certificates of the node.
@@ -41,13 +49,22 @@ pub(crate) struct NodeAdministrator {
 
 #[async_trait]
 impl Administrator for NodeAdministrator {
+    async fn download(&self, operator: Operator, ask: AdminRequest) -> Result<Download, Refusal> {
+        self.check_region(&ask)?;
+        let with_root_key = matches!(ask.request, Request::Backup { with_root_key: true });
+        let name = if with_root_key { "CreateBackupWithRootKey" } else { "CreateBackup" };
+        let (_, parts) =
+            self.record(&operator, name, self.start_backup(with_root_key).await).await?;
+        let next =
+            |mut parts: Parts| async move { Ok(parts.next().await?.map(|part| (part, parts))) };
+        Ok(Box::pin(futures::stream::try_unfold(parts, next)))
+    }
+
     async fn execute(&self, operator: Operator, ask: AdminRequest) -> Result<Vec<u8>, Refusal> {
-        if let Some(region) = ask.region.filter(|region| *region != self.region) {
-            return Err(Refusal::invalid(format!(
-                "This node belongs to {}, not to {region}.",
-                self.region
-            )));
-        }
+        self.check_region(&ask)?;
+        let unsealed = async |result: Result<String>| {
+            Ok(text(&self.record(&operator, "Unseal", result).await?))
+        };
         match ask.request {
             Request::Regions => Ok(text(&[&self.region])),
             Request::Region(request) => Ok(self.service.administer(operator, request).await?),
@@ -58,12 +75,17 @@ impl Administrator for NodeAdministrator {
                 Ok(text(&self.vpc_endpoints))
             }
             Request::Unseal(passphrase) => {
-                let unsealed = self.unseal(passphrase).await;
-                let outcome = unsealed.as_ref().map_or_else(Err, |()| Ok(()));
-                self.service.record_process_event(&operator, "Unseal", false, outcome).await?;
-                unsealed?;
-                Ok(text("The node is unsealed."))
+                unsealed(self.unseal(Unlock::Passphrase(passphrase.to_secret())).await).await
             }
+            Request::UnsealShare(share) => unsealed(self.add_share(&share).await).await,
+            Request::UnsealAutomatically => unsealed(self.unseal(Unlock::Automatic).await).await,
+            Request::Seal => {
+                // In an emergency, a failed audit trail must not keep the node unsealed.
+                let _ = self.record(&operator, "Seal", Ok(())).await;
+                self.sealing.cancel();
+                Ok(text("The node starts again without its root key."))
+            }
+            Request::Backup { .. } => Err(ServiceError::internal().into()), // see `download`
             Request::Reload => {
                 let reloaded = send_to_owner(&self.reload, |reply| reply).await;
                 let refusal = reloaded.as_ref().err();
@@ -102,38 +124,31 @@ impl NodeAdministrator {
         }
     }
 
-    async fn unseal(&self, passphrase: Passphrase) -> Result<(), ServiceError> {
-        let invalid = |message: String| ServiceError::new(ErrorCode::Validation, message);
-        let SealSection::Passphrase { path, .. } = self.seal.clone() else {
-            return Err(invalid("This node needs no passphrase: its [seal] is a file.".to_owned()));
-        };
-        let opened = tokio::task::spawn_blocking(move || seal::open(&path, &passphrase)).await;
-        let root_key = opened.map_err(|_| ServiceError::internal())?;
-        self.service.unseal(root_key.map_err(|error| invalid(format!("{error:#}")))?)?;
-        self.group.change_facts(|facts| facts.is_sealed = false);
-        self.load_region_identity().await.map_err(|error| {
-            invalid(format!(
-                "The node is unsealed, but has no links until `meridian cluster reload` succeeds: \
-                 {error:#}"
-            ))
-        })?;
-        tracing::info!("the node is unsealed: its root key is loaded");
-        Ok(())
+    fn check_region(&self, ask: &AdminRequest) -> Result<(), Refusal> {
+        match ask.region.as_ref().filter(|region| **region != self.region) {
+            Some(other) => Err(Refusal::invalid(format!(
+                "This node belongs to {}, not to {other}.",
+                self.region
+            ))),
+            None => Ok(()),
+        }
     }
 
-    /// Loads the identity of the Region for the links; its private key may be sealed by the root
-    /// key.
-    async fn load_region_identity(&self) -> Result<()> {
-        let authority_pem = crate::node::read(&self.tls_files.ca, "ca")?;
-        let open = |sealed: &[u8]| self.service.open_region_key(sealed);
-        if let Some(pair) =
-            region_identity::read(&self.tls_files, &authority_pem, &self.region, &open)?
-        {
-            self.replicator
-                .set_identity(RegionIdentity::from_pem(&pair.cert_pem, &pair.key_pem)?)
-                .await;
-        }
-        Ok(())
+    /// Records a request and its result in the audit trail.
+    async fn record<T>(
+        &self,
+        operator: &Operator,
+        name: &'static str,
+        result: Result<T>,
+    ) -> Result<T, Refusal> {
+        let invalid =
+            |error: anyhow::Error| ServiceError::new(ErrorCode::Validation, format!("{error:#}"));
+        let result = result.map_err(|error| error.downcast().unwrap_or_else(invalid));
+        let failure = result.as_ref().err().cloned();
+        self.service
+            .record_process_event(operator, name, false, failure.as_ref().map_or(Ok(()), Err))
+            .await?;
+        Ok(result?)
     }
 }
 
@@ -178,7 +193,13 @@ impl Administrator for LocalRegions {
                 Ok(service.administer(operator, request).await?)
             }
             Request::VpcEndpoints => Ok(text(&[(); 0])), // a local cluster has none
-            Request::Unseal(_) => Err(Refusal::invalid("A local cluster is never sealed.")),
+            Request::Backup { .. } => Err(Refusal::invalid(
+                "A local cluster has no recovery key. Stop it, and copy its data folder.",
+            )),
+            Request::Unseal(_)
+            | Request::UnsealShare(_)
+            | Request::UnsealAutomatically
+            | Request::Seal => Err(Refusal::invalid("A local cluster is never sealed.")),
             Request::Node => Err(Refusal::invalid("A local cluster is one process for all nodes.")),
             Request::Reload => {
                 Err(Refusal::invalid("A local cluster has no configuration to reload."))

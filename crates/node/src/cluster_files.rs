@@ -22,7 +22,7 @@ use meridian_storage::vault::FileSeal;
 use crate::config::is_host_and_port;
 use crate::node::cluster_id;
 use crate::region_identity;
-use crate::secrets_on_disk::{private_folder, read_or_make, write_new};
+use crate::secrets_on_disk::{private_folder, read_or_make, replace, write_new};
 
 /// Arguments of `meridian cluster init`.
 #[derive(Clone, Debug)]
@@ -158,10 +158,10 @@ impl ClusterInit {
         let folder = self.directory.join(name.region.as_str()).join(format!("node-{}", name.node));
         private_folder(&folder)?;
         let configuration = folder.join("meridian.toml");
-        if configuration.exists() {
-            return Ok(());
-        }
         let address = self.address_of(name);
+        if configuration.exists() {
+            return self.complete_node(authority, name, &folder);
+        }
         let own = authority.issue_node(name, &host_names(&address), &host_ips(&address))?;
         // in a separate file, because the CA may be replaced later
         let make = || Ok(cluster_id(&authority.pem().cert_pem));
@@ -182,7 +182,35 @@ impl ClusterInit {
             &configuration,
             self.configuration(name, &address, &cluster_id, admin, region).as_bytes(),
         )?;
+        self.complete_node(authority, name, &folder)?;
         self.change_owner(&folder)
+    }
+
+    /// Issues the files that the folder of a node lacks, and reports those that must be copied.
+    fn complete_node(&self, authority: &ClusterCa, name: &NodeName, folder: &Path) -> Result<()> {
+        let recovery_key = load_or_make_recovery_key(&self.directory.join("ca"))?;
+        let is_missing = |file: &str| !folder.join(file).exists();
+        for file in ["ca.pem", "region.pem", "region.key", "root.key"]
+            .into_iter()
+            .filter(|file| is_missing(file))
+        {
+            eprintln!(
+                "{} is missing; copy it from another node of the Region.",
+                folder.join(file).display()
+            );
+        }
+        let mut files =
+            Vec::from_iter(is_missing("recovery.pub").then_some(("recovery.pub", recovery_key)));
+        if is_missing("node.pem") || is_missing("node.key") {
+            let address = self.address_of(name);
+            let own = authority.issue_node(name, &host_names(&address), &host_ips(&address))?;
+            files.push(("node.key", own.key_pem.clone().into_bytes()));
+            files.push(("node.pem", own.cert_pem.clone().into_bytes()));
+        }
+        for (file, content) in &files {
+            replace(&folder.join(file), content)?;
+        }
+        if files.is_empty() { Ok(()) } else { self.change_owner(folder) }
     }
 
     fn address_of(&self, name: &NodeName) -> String {
@@ -306,8 +334,11 @@ impl RegionFiles {
         let identity = load_or_make_pem(&folder, "region", || Ok(authority.issue_region(region)?))?;
         let root_key_file = folder.join("root.key");
         let sealed_key_file = folder.join(SEALED_REGION_KEY);
-        let needs_passphrase =
-            || std::fs::read(&root_key_file).is_ok_and(|kept| is_sealed_by_passphrase(&kept));
+        let needs_passphrase = || {
+            std::fs::read(&root_key_file).is_ok_and(|kept| {
+                is_sealed_by_passphrase(&kept) || meridian_seals::has_slots(&kept)
+            })
+        };
         match passphrase {
             Some(passphrase) if !root_key_file.exists() => {
                 let root_key = RootKey::generate()?;
@@ -320,8 +351,8 @@ impl RegionFiles {
             }
             _ if needs_passphrase() => {}
             Some(_) => bail!(
-                "--passphrase-file: {} exists already and is not sealed by a passphrase; only a \
-                 new deployment can have one",
+                "--passphrase-file: {} exists already and is not sealed by a passphrase; add one \
+                 with `meridian seal add`",
                 root_key_file.display()
             ),
             None => drop(
@@ -343,6 +374,29 @@ impl RegionFiles {
     fn seal_kind(&self) -> &'static str {
         if is_sealed_by_passphrase(&self.root_key) { "passphrase" } else { "file" }
     }
+}
+
+/// Returns the public half of the recovery key. Operators move the private half elsewhere.
+fn load_or_make_recovery_key(folder: &Path) -> Result<Vec<u8>> {
+    let public = folder.join("recovery.pub");
+    if !public.exists() {
+        create_recovery_key(&folder.join("recovery.key"))?;
+    }
+    std::fs::read(&public).with_context(|| format!("reading {}", public.display()))
+}
+
+/// Writes a new recovery key to `file`, and its public half beside it. Returns the second file.
+///
+/// # Errors
+/// If one of the files exists.
+pub fn create_recovery_key(file: &Path) -> Result<PathBuf> {
+    let beside = file.with_extension("pub");
+    ensure!(beside != file, "the file of the private half must not end in .pub");
+    ensure!(!beside.exists(), "{} exists already", beside.display());
+    let (private, public) = meridian_backup::key_files::generate()?;
+    write_new(file, private.as_bytes())?;
+    write_new(&beside, public.as_bytes())?;
+    Ok(beside)
 }
 
 /// Loads the CA of a cluster from `folder`, or creates one.
@@ -371,14 +425,6 @@ pub(crate) fn load_or_make_pem(
         std::fs::read_to_string(file).with_context(|| format!("reading {}", file.display()))
     };
     Ok(CertifiedPem { cert_pem: read(&certificate)?, key_pem: read(&key)? })
-}
-
-/// Writes a file, and replaces one that an interrupted run has left.
-fn replace(file: &Path, content: &[u8]) -> Result<()> {
-    if file.exists() {
-        std::fs::remove_file(file).with_context(|| format!("removing {}", file.display()))?;
-    }
-    write_new(file, content)
 }
 
 /// Returns the DNS name in `address`, for a certificate.

@@ -17,12 +17,15 @@ use serde::{Deserialize, Serialize};
 use crate::logging::NODE_FILTER;
 
 mod audit;
+mod backup;
 mod checks;
+mod files;
 mod key_stores;
 mod openid;
 
 pub use audit::AuditSection;
-pub(crate) use checks::is_host_and_port;
+pub use backup::BackupSection;
+pub use checks::is_host_and_port;
 pub use key_stores::load_key_stores;
 pub use openid::OpenIdIssuerSection;
 
@@ -61,6 +64,9 @@ pub struct NodeConfig {
     /// Location and retention of the audit trail.
     #[serde(default)]
     pub audit: AuditSection,
+    /// The recovery key, and scheduled backups.
+    #[serde(default)]
+    pub backup: BackupSection,
     /// Format and filter of the log.
     #[serde(default)]
     pub log: LogSection,
@@ -184,6 +190,24 @@ pub enum SealSection {
         #[serde(default)]
         passphrase_file: Option<PathBuf>,
     },
+}
+
+impl SealSection {
+    /// Returns the file of the root key.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        let (Self::File { path } | Self::Passphrase { path, .. }) = self;
+        path
+    }
+
+    /// Returns the file with the passphrase, if there is one.
+    #[must_use]
+    pub fn passphrase_file(&self) -> Option<&Path> {
+        match self {
+            Self::File { .. } => None,
+            Self::Passphrase { passphrase_file, .. } => passphrase_file.as_deref(),
+        }
+    }
 }
 
 /// `[raft]`
@@ -432,7 +456,7 @@ impl NodeConfig {
                 .collect(),
         })?;
         config.resolve_paths(file.parent().unwrap_or(Path::new(".")));
-        let mistakes = config.mistakes();
+        let mistakes = [config.mistakes(), config.misspelled_variables()].concat();
         if mistakes.is_empty() {
             Ok(config)
         } else {
@@ -482,7 +506,7 @@ impl NodeConfig {
             self.vpc_endpoints.iter_mut().filter_map(|endpoint| endpoint.policy_file.as_mut());
         let lists =
             secrets.chain(roots).chain(policies).chain(issuer_files).chain(self.key_stores.paths());
-        for path in required.into_iter().chain(optional).chain(lists) {
+        for path in required.into_iter().chain(optional).chain(lists).chain(self.backup.paths()) {
             *path = folder.join(&*path); // an absolute path replaces the folder
         }
     }
@@ -499,14 +523,9 @@ fn describe_error(figment: &Figment, error: &figment::Error) -> String {
         _ => None, // the error text contains it, or it is a table
     });
     let place = if path.is_empty() { String::new() } else { format!("{path}: ") };
-    // If a table has several sources, figment only knows the last one. A single setting has one
-    // source.
-    let is_variable =
-        error.metadata.as_ref().is_some_and(|metadata| metadata.name.contains("environment"));
-    let from = match found {
-        Some(_) if is_variable => format!(", from the environment variable {}", variable(&path)),
-        _ => String::new(),
-    };
+    let name = variable(&path);
+    let from = std::env::var_os(&name).map(|_| format!(", from the environment variable {name}"));
+    let from = from.unwrap_or_default();
     format!("{place}{}{}{from}", error.kind, found.unwrap_or_default())
 }
 

@@ -3,10 +3,12 @@
 pub mod admin_handlers;
 mod api_tls;
 pub mod attestation;
+mod backups;
 pub mod certificates;
 pub mod clock_control;
 pub mod cluster_files;
 pub mod config;
+pub mod drill;
 pub mod endpoint;
 mod first_administrator;
 pub mod local_cluster;
@@ -22,6 +24,7 @@ pub mod secrets_on_disk;
 pub mod simulated_links;
 mod system_clock;
 pub mod temporary_folder;
+mod unsealing;
 pub mod version;
 
 pub use system_clock::SystemClock;

@@ -260,11 +260,22 @@ pub fn cluster_id(authority_pem: &str) -> String {
 
 const CERTIFICATE_END: &str = "-----END CERTIFICATE-----";
 
+/// The reason why a node has stopped cleanly.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// A signal.
+    Stopped,
+    /// An operator has sealed it. The caller starts the program again, with
+    /// [`seal::START_SEALED`], so that no secret remains in memory.
+    Sealed,
+}
+
 /// Runs the node with the configuration from `file` until a signal stops it.
 ///
 /// # Errors
 /// Returns an error if the node cannot be started, or if it stops by itself.
-pub async fn run(config: NodeConfig, file: PathBuf) -> Result<()> {
+pub async fn run(config: NodeConfig, file: PathBuf) -> Result<Ending> {
+    crate::backups::check(&config.backup).context("[backup]")?;
     let mut termination = Termination::listen()?;
     let mut hangups = signal(SignalKind::hangup()).context("listening for SIGHUP")?;
     let metrics = Metrics::new();
@@ -277,13 +288,8 @@ pub async fn run(config: NodeConfig, file: PathBuf) -> Result<()> {
     let home = config.identity_home();
     let limits = limits(&config);
     let key_workers = start_key_workers(&config)?;
-    let seal = config.seal.clone();
-    let tls_files = config.tls.clone();
-    let administrator_section = config.administrator.clone();
-    let node = Node::start(
-        setup(config, &metrics, Arc::clone(&key_workers), Arc::clone(&configured)).await?,
-    )
-    .await?;
+    let setup = setup(config.clone(), &metrics, Arc::clone(&key_workers), Arc::clone(&configured));
+    let node = Node::start(setup.await?).await?;
     let endpoint = Arc::new(RegionEndpoint::new(node.name().region.clone()));
     endpoint.add(node.name().clone(), node.service().clone());
     let verifier = verifier(configured, &endpoint);
@@ -308,8 +314,11 @@ pub async fn run(config: NodeConfig, file: PathBuf) -> Result<()> {
         service: node.service().clone(),
         group: node.group().clone(),
         replicator: node.replicator().clone(),
-        seal,
-        tls_files,
+        seal: config.seal,
+        shares: tokio::sync::Mutex::default(),
+        sealing: CancellationToken::new(),
+        backup: config.backup,
+        tls_files: config.tls,
         certificates: certificates.clone(),
         vpc_endpoints,
         reload,
@@ -326,12 +335,14 @@ pub async fn run(config: NodeConfig, file: PathBuf) -> Result<()> {
         tracing::error!(error = format!("{error:#}"), "the admin socket is not available");
     }
     // background tasks, aborted when this function returns
-    let _reports = watch_process(&metrics, &node, &certificates, administrator_section);
+    let _reports = watch_process(&metrics, &node, &administrator, config.administrator);
     tracing::info!(node = %node.name(), "serving");
-    let failure = reloader.run_until_stopped(&mut termination, &mut hangups, &mut reloads).await;
+    let running = reloader.run_until_stopped(&mut termination, &mut hangups, &mut reloads);
+    let stopped = administrator.sealing.run_until_cancelled(running).await;
     stop.cancel();
     shut_down(serving, node, key_workers).await;
-    failure.map_or(Ok(()), |failure| Err(anyhow!("the node stopped by itself: {failure}")))
+    let Some(failure) = stopped else { return Ok(Ending::Sealed) };
+    failure.map_or(Ok(Ending::Stopped), |why| Err(anyhow!("the node stopped by itself: {why}")))
 }
 
 /// Part of the error about a Region that a node does not serve.
@@ -554,8 +565,7 @@ async fn setup(
     credentials: Arc<dyn CredentialStore>,
 ) -> Result<NodeSetup> {
     let authority_pem = read(&config.tls.ca, "ca")?;
-    let own = certified(&config.tls.certificate, &config.tls.key)?;
-    let tls = PeerTls::new(&authority_pem, &own).context("the certificates in [tls]")?;
+    let tls = config.peer_tls()?;
     let configured = NodeName { region: config.node.region.clone(), node: NodeId(config.node.id) };
     if tls.name() != &configured {
         bail!("[node] configures {configured}, but the certificate in [tls] is for {}", tls.name());
@@ -575,6 +585,7 @@ async fn setup(
     let issuer_keys = OpenIdIssuers::start(&config.openid_issuers).await?;
     let identity_home = config.identity_home();
     let timing = timing(&config);
+    let (members, cluster_id) = (config.member_addresses(), config.cluster_id()?);
     let first_administrator =
         config.administrator.as_ref().map(first_administrator::load).transpose()?.flatten();
     Ok(NodeSetup {
@@ -582,18 +593,14 @@ async fn setup(
         partition: config.node.partition,
         data_dir: config.node.data_dir,
         audit: config.audit,
-        members: config
-            .members
-            .iter()
-            .map(|member| (NodeId(member.id), member.address.clone()))
-            .collect(),
+        members,
         peers: config
             .peer_regions
             .into_iter()
             .map(|peer| (peer.region, peer_addresses(&peer.members)))
             .collect(),
         tls,
-        cluster_id: config.tls.cluster_id.clone().unwrap_or_else(|| cluster_id(&authority_pem)),
+        cluster_id,
         authority_pem,
         region_identity,
         root_key,
@@ -637,13 +644,14 @@ pub(crate) fn peer_addresses(members: &[crate::config::MemberSection]) -> Vec<Pe
 }
 
 /// Starts the background tasks of the process: reports about certificates and memory for secrets,
-/// and the deletion of the first administrator's secret.
+/// scheduled backups, and the deletion of the first administrator's secret.
 fn watch_process(
     metrics: &Metrics,
     node: &Node,
-    certificates: &CertificateWatch,
+    process: &Arc<NodeAdministrator>,
     administrator: Option<AdministratorSection>,
 ) -> JoinSet<()> {
+    let certificates = &process.certificates;
     metrics.register(|registry| {
         let registry = node_registry(registry, node.name());
         registry.register_collector(Box::new(certificates.clone()));
@@ -653,6 +661,11 @@ fn watch_process(
     let mut reports = JoinSet::new();
     reports.spawn(certificates.clone().report_daily());
     reports.spawn(process_gauges::report_unlocked_memory());
+    let process = Arc::clone(process);
+    reports.spawn(async move {
+        process.await_kms().await;
+        process.run_backups().await;
+    });
     if let Some(section) = administrator {
         reports.spawn(first_administrator::delete_secret(node.group().clone(), section));
     }

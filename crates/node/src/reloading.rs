@@ -1,8 +1,7 @@
 //! Reloading the configuration of a running node: certificates, the backends of key stores, and the
-//! list of other Regions.
+//! addresses of other nodes and Regions.
 //!
-//! All other settings, such as addresses and the members of its own Region, take effect at the next
-//! start.
+//! All other settings take effect at the next start.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -112,6 +111,7 @@ impl Reloader<'_> {
         }
         node.service().key_stores().reload(backends);
         self.certificates.set(watched);
+        node.group().set_addresses(config.member_addresses());
         node.group()
             .change_facts(|facts| facts.certificate_expires_at = self.certificates.first_expiry());
         let peers = config

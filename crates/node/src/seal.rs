@@ -2,13 +2,16 @@
 
 use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use meridian_admin::Passphrase;
 use meridian_crypto::RootKey;
-use meridian_storage::vault::FileSeal;
+use meridian_seals::{SealFile, Unlock};
 
 use crate::config::SealSection;
 use crate::secrets_on_disk::read_secret;
+
+/// With this environment variable, a node opens no slot by itself.
+pub const START_SEALED: &str = "MERIDIAN_START_SEALED";
 
 /// Opens the root key; logs the reason and returns `None` if the node must start sealed.
 ///
@@ -16,7 +19,7 @@ use crate::secrets_on_disk::read_secret;
 /// Returns an error if the file is damaged or does not match the configuration, or if the
 /// configured passphrase is wrong.
 pub(crate) fn open_at_start(seal: &SealSection) -> Result<Option<RootKey>> {
-    let (SealSection::File { path } | SealSection::Passphrase { path, .. }) = seal;
+    let path = seal.path();
     if !path.exists() {
         tracing::error!(
             file = %path.display(),
@@ -24,30 +27,29 @@ pub(crate) fn open_at_start(seal: &SealSection) -> Result<Option<RootKey>> {
         );
         return Ok(None);
     }
-    match seal {
-        SealSection::File { path } => {
-            FileSeal::at(path).open().context("opening the seal").map(Some)
-        }
-        SealSection::Passphrase { path, passphrase_file: Some(file) } => {
-            open(path, &read_passphrase(file)?).context("opening the seal").map(Some)
-        }
-        SealSection::Passphrase { passphrase_file: None, .. } => {
-            tracing::warn!(
-                "the node starts sealed and refuses all requests until `meridian cluster unseal`"
-            );
-            Ok(None)
-        }
+    if std::env::var_os(START_SEALED).is_some() {
+        tracing::warn!(
+            "an operator has sealed this node: it refuses all requests until `meridian cluster unseal`"
+        );
+        return Ok(None);
     }
-}
-
-/// Opens a root key that is sealed by a passphrase.
-///
-/// # Errors
-/// Names the file.
-pub fn open(file: &Path, passphrase: &Passphrase) -> Result<RootKey> {
-    let sealed = std::fs::read(file).with_context(|| format!("reading {}", file.display()))?;
-    RootKey::open_by_passphrase(&sealed, &passphrase.to_secret())
-        .with_context(|| file.display().to_string())
+    let file = SealFile::read(path).context("opening the seal")?;
+    ensure!(
+        matches!(seal, SealSection::File { .. }) || !file.is_clear() || file.has_passphrase(),
+        "opening the seal: {} is not a root key sealed by a passphrase",
+        path.display()
+    );
+    if let Some(passphrase_file) = seal.passphrase_file().filter(|_| file.has_passphrase()) {
+        let opened = file.open(&Unlock::Passphrase(read_passphrase(passphrase_file)?.to_secret()));
+        return opened.with_context(|| format!("opening the seal: {}", path.display())).map(Some);
+    }
+    let opened = file.open(&Unlock::Automatic).inspect_err(|error| {
+        tracing::warn!(
+            reason = format!("{error:#}"),
+            "the node starts sealed and refuses all requests until `meridian cluster unseal`"
+        );
+    });
+    Ok(opened.ok())
 }
 
 /// Reads the passphrase in a file.

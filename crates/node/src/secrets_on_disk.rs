@@ -16,7 +16,7 @@ const PRIVATE_FOLDER: u32 = 0o700;
 ///
 /// # Errors
 /// Names the folder.
-pub(crate) fn private_folder(folder: &Path) -> Result<()> {
+pub fn private_folder(folder: &Path) -> Result<()> {
     if folder.is_dir() {
         return Ok(());
     }
@@ -48,7 +48,7 @@ pub(crate) fn read_secret(file: &Path) -> io::Result<String> {
 ///
 /// # Errors
 /// Names the file; returns an error if it exists.
-pub(crate) fn write_new(file: &Path, content: &[u8]) -> Result<()> {
+pub fn write_new(file: &Path, content: &[u8]) -> Result<()> {
     let write = || -> io::Result<()> {
         let mut handle =
             OpenOptions::new().write(true).create_new(true).mode(PRIVATE).open(file)?;
@@ -86,6 +86,15 @@ pub fn replace_keeping_old(file: &Path, content: &[u8]) -> Result<()> {
         fs::File::open(file.parent().unwrap_or(Path::new(".")))?.sync_all()
     };
     replace().with_context(|| format!("replacing {}", file.display()))
+}
+
+/// Like [`replace_keeping_old`], but leaves no former content.
+///
+/// # Errors
+/// Names the file.
+pub fn replace(file: &Path, content: &[u8]) -> Result<()> {
+    replace_keeping_old(file, content)?;
+    remove_if_exists(&file.with_added_extension("old"))
 }
 
 fn remove_if_exists(file: &Path) -> Result<()> {

@@ -1,14 +1,12 @@
 //! Commands of operators for a running cluster.
 
 use std::io::Write as _;
-use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
 use meridian_admin::{AdminClient, AdminRequest, ClientError, Request};
 use meridian_identity::VpcEndpoint;
 use meridian_model::Region;
-use meridian_node::seal;
 use meridian_service::{Administration, KeySetStatus, Leader, RegionStatus, RenewedSessionKeys};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -16,6 +14,7 @@ use serde::de::DeserializeOwned;
 use super::admin_target::AdminTarget;
 use super::failover::{self, PromoteArguments, RemoveArguments};
 use super::report;
+use super::unsealing::{self, UnsealArguments};
 
 /// Commands for a running cluster.
 #[derive(Debug, Subcommand)]
@@ -30,11 +29,22 @@ pub enum AdministrationCommand {
     RenewSessionKeys(RegionArguments),
     /// Transfer the leadership of a Region to another node.
     TransferLeader(TransferArguments),
-    /// Enter the passphrase of a sealed node's root key. Every node needs it after each start.
+    /// Enter the passphrase or a share of a sealed node's root key.
     Unseal(UnsealArguments),
+    /// Remove the root key and all other secrets from the memory of a node.
+    Seal(RegionArguments),
+    /// Backups, and restored Regions.
+    #[command(flatten)]
+    Backups(super::backups::Command),
+    /// Changes of the nodes.
+    #[command(flatten)]
+    Members(super::members::Command),
+    /// Approvals.
+    #[command(flatten)]
+    Quorum(super::quorum::Command),
     /// Show the private endpoints of a node and their policies, as JSON.
     VpcEndpoints(RegionArguments),
-    /// Make a node read its certificates and the list of Regions again, like SIGHUP.
+    /// Make a node read its certificates and the addresses of other nodes again, like SIGHUP.
     Reload(RegionArguments),
     /// Stop all nodes of a Region of `meridian dev`, to simulate the loss of the Region.
     StopRegion(RegionArguments),
@@ -47,9 +57,9 @@ pub enum AdministrationCommand {
 pub struct RegionArguments {
     /// The Region; may be left out if the node knows only one.
     #[arg(long)]
-    region: Option<Region>,
+    pub(super) region: Option<Region>,
     #[command(flatten)]
-    way: AdminTarget,
+    pub(super) way: AdminTarget,
 }
 
 /// `meridian cluster status`
@@ -75,16 +85,6 @@ pub struct TransferArguments {
     to: Option<u64>,
 }
 
-/// `meridian cluster unseal`
-#[derive(Debug, Args)]
-pub struct UnsealArguments {
-    #[command(flatten)]
-    place: RegionArguments,
-    /// File with the passphrase; if left out, the command asks for it.
-    #[arg(long)]
-    passphrase_file: Option<PathBuf>,
-}
-
 /// Runs the command.
 ///
 /// # Errors
@@ -108,12 +108,11 @@ pub async fn run(command: AdministrationCommand) -> Result<()> {
                  are refused.\n"
             ))
         }
-        AdministrationCommand::Unseal(UnsealArguments { place, passphrase_file }) => {
-            let passphrase = passphrase_file
-                .as_deref()
-                .map_or_else(seal::ask_passphrase, seal::read_passphrase)?;
-            place.request_and_print(Request::Unseal(passphrase)).await
-        }
+        AdministrationCommand::Unseal(arguments) => unsealing::unseal(arguments).await,
+        AdministrationCommand::Seal(place) => place.request_and_print(Request::Seal).await,
+        AdministrationCommand::Backups(command) => command.run().await,
+        AdministrationCommand::Members(command) => command.run().await,
+        AdministrationCommand::Quorum(command) => command.run().await,
         AdministrationCommand::VpcEndpoints(place) => {
             let endpoints: Vec<VpcEndpoint> = place.request(Request::VpcEndpoints).await?;
             print_stdout(&format!(
@@ -137,7 +136,18 @@ impl RegionArguments {
         Ok(self.way.client()?.send(&AdminRequest { region: self.region.clone(), request }).await?)
     }
 
-    async fn request_and_print(&self, request: Request) -> Result<()> {
+    pub(super) async fn administer<T: DeserializeOwned>(
+        &self,
+        request: Administration,
+    ) -> Result<T> {
+        self.request(Request::Region(request)).await
+    }
+
+    pub(super) async fn status(&self) -> Result<RegionStatus> {
+        self.administer(Administration::Status { key_set: None }).await
+    }
+
+    pub(super) async fn request_and_print(&self, request: Request) -> Result<()> {
         let done: String = self.request(request).await?;
         print_stdout(&format!("{done}\n"))
     }

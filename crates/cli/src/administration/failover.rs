@@ -66,6 +66,9 @@ pub struct RemoveArguments {
     /// only one.
     #[arg(long)]
     region: Option<Region>,
+    /// Show what would happen, without changing anything.
+    #[arg(long)]
+    dry_run: bool,
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
@@ -94,6 +97,8 @@ struct Outcome {
     refused: BTreeMap<String, usize>,
     seconds: f64,
     identity_home: Option<Region>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    identities_would_leave: Option<Region>,
     keys: Vec<PromotedKey>,
 }
 
@@ -130,6 +135,10 @@ pub(super) async fn promote(arguments: PromoteArguments) -> Result<()> {
         }
         let moved: IdentityHome = place.request(Administration::MoveIdentityHome).await?;
         outcome.identity_home = Some(moved.home);
+    }
+    if arguments.identities && arguments.dry_run {
+        let status: RegionStatus = place.request(Administration::Status { key_set: None }).await?;
+        outcome.identities_would_leave = status.identity_home;
     }
     if let Some(keys) = keys {
         promote_all(&place, keys, &arguments, approver.as_ref(), &mut outcome).await?;
@@ -223,6 +232,10 @@ fn summary(outcome: &Outcome, arguments: &PromoteArguments) -> Result<()> {
     if let Some(home) = &outcome.identity_home {
         let _ = writeln!(text, "Identities are changed in {home} now.");
     }
+    if let Some(home) = &outcome.identities_would_leave {
+        let _ =
+            writeln!(text, "The home of identities is {home}, and would be {}.", arguments.region);
+    }
     let verb = if arguments.dry_run { "would be promoted" } else { "promoted" };
     let _ = write!(
         text,
@@ -257,7 +270,7 @@ async fn confirm(place: &RegionClient, keys: Option<&PromotedKeys>, region: &Reg
     ))
 }
 
-fn ask_confirmation(question: &str) -> Result<()> {
+pub(crate) fn ask_confirmation(question: &str) -> Result<()> {
     if !std::io::stdin().is_terminal() {
         bail!("{question} Add --yes to confirm.");
     }
@@ -273,8 +286,12 @@ fn ask_confirmation(question: &str) -> Result<()> {
 /// # Errors
 /// Returns an error if the node refuses.
 pub(super) async fn remove_region(arguments: RemoveArguments) -> Result<()> {
-    let RemoveArguments { lost, region, yes, way } = arguments;
+    let RemoveArguments { lost, region, dry_run, yes, way } = arguments;
     let place = RegionClient { client: way.client()?, region };
+    if dry_run {
+        let status: RegionStatus = place.request(Administration::Status { key_set: None }).await?;
+        return print_stdout(&report::removal(&status, &lost));
+    }
     if !yes {
         ask_confirmation(&format!(
             "This removes {lost} from the records of the Region, with all messages that wait for \

@@ -2,6 +2,10 @@
 
 pub mod admin_target;
 mod approvals;
+mod backups;
 pub mod commands;
-mod failover;
+pub(crate) mod failover;
+mod members;
+mod quorum;
 mod report;
+mod unsealing;

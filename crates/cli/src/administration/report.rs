@@ -73,6 +73,49 @@ fn region(text: &mut String, status: &RegionStatus) {
     for (primary, count) in &status.replicas_of {
         let _ = writeln!(text, "  {count} replicas of primaries in {primary}");
     }
+    safety(text, status);
+}
+
+/// Adds formats, backups, approvals and risks.
+fn safety(text: &mut String, status: &RegionStatus) {
+    let RegionStatus { recovery, quorum, .. } = status;
+    let time = |at: u64| date_and_time(Timestamp::from_millis(at));
+    if let Some(format) = status.format {
+        let _ = writeln!(text, "  data format {format}");
+    }
+    if let Some((at, node)) = recovery.last_backup_at_ms.zip(recovery.last_backup_by) {
+        let _ = writeln!(text, "  last backup {}, by node {node}", time(at));
+    }
+    if let Some((until, ticket)) = recovery.restored_until_ms.zip(recovery.ticket.as_ref()) {
+        let _ = writeln!(text, "  restored to the state of {}, ticket {ticket}", time(until));
+    }
+    if quorum.size > 0 {
+        let _ = writeln!(text, "  approvals for an irreversible action: {}", quorum.size);
+    }
+    listed(text, "approved actions", &quorum.requests, |request| {
+        format!("{} by {}", request.action, request.approved_by.join(", "))
+    });
+    listed(text, "protected keys", &quorum.protected_keys, String::clone);
+    for risk in &status.risks {
+        let _ = writeln!(text, "  risk: {risk}");
+    }
+}
+
+/// Returns what the removal of a Region would do.
+pub(super) fn removal(status: &RegionStatus, lost: &meridian_model::Region) -> String {
+    let orphans = status.replicas_of.get(lost).copied().unwrap_or_default();
+    let mut text = format!(
+        "{} would forget its replicas in {lost}, and the messages for it. {orphans} replicas have \
+         their primary in {lost}, and would need a promotion.\n",
+        status.region
+    );
+    if status.links.iter().any(|link| link.peer == *lost) {
+        let _ = writeln!(text, "First take {lost} out of [[peer_regions]], and reload the nodes.");
+    }
+    if status.identity_home.as_ref() == Some(lost) {
+        text.push_str("First make another Region the home of identities.\n");
+    }
+    text
 }
 
 /// Returns the state of a node, problems first.
@@ -113,6 +156,7 @@ fn member(node: &Member) -> Vec<String> {
         notes.push(format!("{} of {} GiB free", free >> 30, total >> 30));
     }
     notes.push(format!("version {}", report.version));
+    notes.push(format!("reads format {}", report.format));
     notes.extend(
         report
             .certificate_expires_at_ms

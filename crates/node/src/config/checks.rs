@@ -1,6 +1,7 @@
 //! Checks of settings that are well-formed, but that no node can run with.
 
 use meridian_identity::credentials::is_service_principal;
+use serde_json::Value;
 
 use super::{MemberSection, NodeConfig};
 
@@ -27,6 +28,7 @@ impl NodeConfig {
             );
         }
         self.audit.check(&mut check);
+        self.backup.check(&mut check);
         self.check_endpoints(&mut check);
         super::openid::check_all(&self.openid_issuers, &mut check);
         for credential in &self.credentials {
@@ -52,6 +54,26 @@ impl NodeConfig {
             );
         }
         mistakes
+    }
+
+    /// Returns a mistake for each variable that names a setting with one underscore instead of two.
+    pub(super) fn misspelled_variables(&self) -> Vec<String> {
+        let Ok(Value::Object(sections)) = serde_json::to_value(self) else { return Vec::new() };
+        let paths = sections.iter().flat_map(|(section, settings)| {
+            settings
+                .as_object()
+                .into_iter()
+                .flatten()
+                .map(move |(name, _)| format!("{section}.{name}"))
+        });
+        let mistake = |path: String| {
+            let right = super::variable(&path);
+            let wrong = right.replace("__", "_");
+            std::env::var_os(&wrong)
+                .map(|_| format!("- the environment variable {wrong} must be {right}"))
+        };
+        // `MERIDIAN_ADMIN_SOCKET` is for the commands of operators.
+        paths.filter(|path| path != "admin.socket").filter_map(mistake).collect()
     }
 
     fn check_numbers(&self, check: &mut impl FnMut(bool, String)) {
@@ -201,7 +223,8 @@ fn check_distinct(members: &[MemberSection], place: &str, check: &mut impl FnMut
 }
 
 /// Returns whether `address` is a host name or IP address with a port above 0.
-pub(crate) fn is_host_and_port(address: &str) -> bool {
+#[must_use]
+pub fn is_host_and_port(address: &str) -> bool {
     let parts = address.rsplit_once(':').map(|(host, port)| (host, port.parse::<u16>()));
     parts.is_some_and(|(host, port)| !host.is_empty() && port.is_ok_and(|port| port > 0))
 }

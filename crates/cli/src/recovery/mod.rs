@@ -1,0 +1,78 @@
+//! Commands for backups and stopped nodes. They need no running Region.
+
+pub(crate) mod backups;
+pub(crate) mod drill;
+mod export;
+mod losses;
+mod oversight;
+pub(crate) mod restore;
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail};
+use meridian_backup::{Backup, Contents, Header, Summary, key_files};
+use meridian_model::Timestamp;
+use meridian_node::certificates::date_and_time;
+use meridian_node::config::SealSection;
+use meridian_node::node::Termination;
+use meridian_seals::SealFile;
+
+use crate::unlock::UnlockArguments;
+
+/// The keys that open a backup.
+#[derive(Debug, clap::Args)]
+pub(crate) struct KeyArguments {
+    /// File with the private half of the recovery key.
+    #[arg(long, value_name = "FILE")]
+    recovery_key: PathBuf,
+    /// The root.key of the Region, unless the backup or the node of --config has it.
+    #[arg(long, value_name = "FILE")]
+    root_key: Option<PathBuf>,
+    #[command(flatten)]
+    unlock: UnlockArguments,
+}
+
+impl KeyArguments {
+    fn open(&self, file: &Path, seal: Option<&SealSection>) -> Result<Contents> {
+        let recovery_key = key_files::read_private(&self.recovery_key)?;
+        let root_key = || match (&self.root_key, seal) {
+            (Some(path), _) => self.unlock.open(&SealFile::read(path)?),
+            (None, Some(seal)) => self.unlock.open_seal(seal),
+            (None, None) => bail!("it does not contain the root key; give --root-key"),
+        };
+        read(file, |backup| backup.open(&recovery_key, root_key))
+    }
+}
+
+fn read<T>(file: &Path, rest: impl FnOnce(Backup<File>) -> Result<T>) -> Result<T> {
+    let read = || rest(Backup::begin(File::open(file)?)?);
+    read().with_context(|| format!("reading {}", file.display()))
+}
+
+/// Returns the description of a backup. Its texts are not authenticated yet, so they are escaped.
+pub(crate) fn describe(Summary { header, checksum }: &Summary) -> String {
+    let Header { region, node, keys, log_index, row_format, .. } = header;
+    let texts = [&header.cluster_id, &header.version, &header.root_key, &header.recovery_key];
+    let [cluster, version, root_key, recovery_key] = texts.map(|text| text.escape_debug());
+    let time = date_and_time(Timestamp::from_millis(header.at_ms));
+    let included = if header.has_root_key { "included" } else { "not included" };
+    format!(
+        "Region:        {region} of cluster {cluster}\n\
+         Time:          {time}, log entry {log_index}\n\
+         Keys:          {keys}\n\
+         Written by:    node {node}, version {version}, format {row_format}\n\
+         Root key:      {root_key}, {included}\n\
+         Recovery key:  {recovery_key}\n\
+         Checksum:      {checksum}\n"
+    )
+}
+
+/// Drops `work` after SIGINT or SIGTERM, so that its temporary files are removed.
+pub(crate) async fn until_signal(work: impl Future<Output = Result<()>>) -> Result<()> {
+    let mut termination = Termination::listen()?;
+    tokio::select! {
+        done = work => done,
+        () = termination.requested() => bail!("interrupted"),
+    }
+}

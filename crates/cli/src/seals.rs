@@ -1,0 +1,216 @@
+//! `meridian seal`: the slots of a root key in a folder of `meridian cluster init`.
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf, absolute};
+
+use anyhow::{Context, Result, ensure};
+use clap::{Args, Subcommand};
+use meridian_crypto::{RootKey, SecretBytes};
+use meridian_model::Region;
+use meridian_node::cluster_files::SEALED_REGION_KEY;
+use meridian_node::seal::read_passphrase;
+use meridian_node::secrets_on_disk::{private_folder, replace, write_new};
+use meridian_seals::{KmsKey, NewSlot, SealFile, Token};
+
+use crate::deployment::{Deployment, read};
+use crate::unlock::UnlockArguments;
+
+#[derive(Debug, Args)]
+pub(crate) struct SealArguments {
+    /// Folder made by `meridian cluster init`.
+    #[arg(long)]
+    directory: PathBuf,
+    /// The Region.
+    #[arg(long)]
+    region: Region,
+    #[command(flatten)]
+    unlock: UnlockArguments,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// List the slots.
+    List,
+    /// Add a slot, or replace the one with the same name.
+    Add {
+        /// The name of the slot; its kind if left out.
+        #[arg(long, global = true)]
+        name: Option<String>,
+        #[command(subcommand)]
+        kind: Kind,
+    },
+    /// Remove a slot. One of the others must open the root key.
+    Remove {
+        /// The name of the slot.
+        name: String,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+enum Kind {
+    /// Only the permissions of the file protect the root key.
+    File,
+    /// A passphrase opens the root key.
+    Passphrase {
+        /// File with the new passphrase.
+        #[arg(long, value_name = "FILE")]
+        new_passphrase_file: PathBuf,
+    },
+    /// Some of several shares open the root key.
+    Shamir {
+        /// The number of shares that open it.
+        #[arg(long)]
+        threshold: u8,
+        /// The number of all shares.
+        #[arg(long)]
+        shares: u8,
+        /// Folder for the files of the shares.
+        #[arg(long)]
+        out: PathBuf,
+    },
+    /// A new key in an HSM opens the root key. The paths must be the same on the nodes.
+    Pkcs11 {
+        /// The PKCS#11 module.
+        #[arg(long)]
+        module: PathBuf,
+        /// The label of the token.
+        #[arg(long)]
+        token: String,
+        /// File with the PIN of its user.
+        #[arg(long)]
+        pin_file: PathBuf,
+        /// Environment variable of the module; may be given several times.
+        #[arg(long, value_name = "NAME=VALUE", value_parser = parse_variable)]
+        env: Vec<(String, String)>,
+    },
+    /// A key of AWS KMS or of another cluster opens the root key. The paths must be the same on the
+    /// nodes.
+    Kms {
+        /// The URL of the KMS.
+        #[arg(long)]
+        endpoint: String,
+        /// The ARN of a symmetric encryption key.
+        #[arg(long)]
+        key_arn: String,
+        /// File with the access key, in the format of ~/.aws/credentials.
+        #[arg(long)]
+        credentials_file: PathBuf,
+        /// Authorities for https; those of the system if left out.
+        #[arg(long)]
+        ca: Option<PathBuf>,
+    },
+}
+
+fn parse_variable(text: &str) -> Result<(String, String), &'static str> {
+    text.split_once('=')
+        .map(|(name, value)| (name.into(), value.into()))
+        .ok_or("must be NAME=VALUE")
+}
+
+impl Kind {
+    fn slot(&self) -> Result<(&'static str, NewSlot)> {
+        Ok(match self {
+            Self::File => ("file", NewSlot::File),
+            Self::Passphrase { new_passphrase_file: file } => {
+                ("passphrase", NewSlot::Passphrase(read_passphrase(file)?.to_secret()))
+            }
+            &Self::Shamir { threshold, shares, .. } => {
+                ("shamir", NewSlot::Shamir { threshold, shares })
+            }
+            Self::Pkcs11 { module, token, pin_file, env } => {
+                let token = Token {
+                    module: absolute(module)?,
+                    label: token.clone(),
+                    pin_file: absolute(pin_file)?,
+                    environment: env.iter().cloned().collect(),
+                };
+                ("pkcs11", NewSlot::Pkcs11(token))
+            }
+            Self::Kms { endpoint, key_arn, credentials_file, ca } => {
+                let key = KmsKey {
+                    endpoint: endpoint.clone(),
+                    key_arn: key_arn.clone(),
+                    credentials_file: absolute(credentials_file)?,
+                    ca: ca.as_ref().map(absolute).transpose()?,
+                };
+                ("kms", NewSlot::Kms(key))
+            }
+        })
+    }
+}
+
+/// Runs the command, and returns the text for the operator.
+pub(crate) fn run(arguments: &SealArguments) -> Result<String> {
+    let SealArguments { directory, region, unlock, command } = arguments;
+    let deployment = Deployment::open(directory)?;
+    let folder = deployment.authority_file(region.as_str());
+    let lock =
+        std::fs::File::open(&folder).with_context(|| format!("reading {}", folder.display()))?;
+    lock.try_lock().ok().context("another command is changing this root key")?;
+    let mut file = SealFile::read(&folder.join("root.key"))?;
+    let (file, root_key) = match command {
+        Command::List => return Ok(list(&file)),
+        Command::Remove { name } => file.without(name, |rest| unlock.open(rest))?,
+        Command::Add { name, kind } => {
+            let (default_name, slot) = kind.slot()?;
+            let root_key = unlock.open(&file)?;
+            let shares = file.set(name.as_deref().unwrap_or(default_name), &root_key, slot)?;
+            if let Kind::Shamir { out, .. } = kind {
+                private_folder(out)?;
+                for (share, number) in shares.iter().zip(1_u16..) {
+                    write_new(&out.join(format!("share-{number}")), share.text().as_bytes())?;
+                }
+                std::fs::File::open(out)?.sync_all()?;
+            }
+            (file, root_key)
+        }
+    };
+    let nodes: Vec<&Path> = deployment.nodes_of(region).map(|node| node.folder.as_path()).collect();
+    check_same_key(&folder, &nodes, &root_key)?;
+    if !file.is_clear() {
+        seal_region_key(&folder, &nodes, region, &root_key)?;
+    }
+    // The original is last, so that an interrupted command can be repeated.
+    for target in nodes.iter().chain([&folder.as_path()]) {
+        replace(&target.join("root.key"), &file.content()?)?;
+    }
+    let from = directory.join(region.as_str());
+    Ok(format!(
+        "{}Copy root.key and region.key from {} to each node. No restart is needed.\n",
+        list(&file),
+        from.display()
+    ))
+}
+
+/// Prevents that the last copy of another root key is overwritten.
+fn check_same_key(folder: &Path, nodes: &[&Path], root_key: &RootKey) -> Result<()> {
+    let original = std::fs::read(folder.join("root.key"))?;
+    for copy in nodes.iter().map(|node| node.join("root.key")).filter(|copy| copy.exists()) {
+        let is_same = std::fs::read(&copy)? == original || SealFile::read(&copy)?.is_for(root_key);
+        ensure!(is_same, "{} is not the root key in {}", copy.display(), folder.display());
+    }
+    Ok(())
+}
+
+fn list(file: &SealFile) -> String {
+    let mut text = String::new();
+    for (name, slot) in file.slots() {
+        let _ = writeln!(text, "{name}: {slot}");
+    }
+    text
+}
+
+/// Without this, the disk of a node would still be enough to act as the Region.
+fn seal_region_key(
+    folder: &Path,
+    nodes: &[&Path],
+    region: &Region,
+    root_key: &RootKey,
+) -> Result<()> {
+    let pem = SecretBytes::take(read(&folder.join("region.key"))?.into_bytes());
+    let sealed = root_key.seal_region_key(region, &pem)?;
+    replace(&folder.join(SEALED_REGION_KEY), &sealed)?;
+    nodes.iter().try_for_each(|node| replace(&node.join("region.key"), &sealed))
+}

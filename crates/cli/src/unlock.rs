@@ -1,0 +1,64 @@
+//! The means with which a command opens a root key.
+
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use anyhow::{Context, Result};
+use meridian_admin::Passphrase;
+use meridian_crypto::RootKey;
+use meridian_node::config::SealSection;
+use meridian_node::seal;
+use meridian_seals::{SealFile, Share, Unlock};
+
+/// Without any of these, a command uses a slot that needs no operator, or asks for the passphrase.
+#[derive(Debug, clap::Args)]
+pub(crate) struct UnlockArguments {
+    /// File with the passphrase of the root key; if left out, the command asks for it when needed.
+    #[arg(long, value_name = "FILE")]
+    passphrase_file: Option<PathBuf>,
+    /// File with a share of the root key; give it once for each share.
+    #[arg(long, value_name = "FILE")]
+    share_file: Vec<PathBuf>,
+    #[arg(skip)]
+    typed: OnceLock<Passphrase>,
+}
+
+impl UnlockArguments {
+    pub(crate) fn is_given(&self) -> bool {
+        self.passphrase_file.is_some() || !self.share_file.is_empty()
+    }
+
+    pub(crate) fn open(&self, file: &SealFile) -> Result<RootKey> {
+        self.open_with(file, self.passphrase_file.as_deref())
+    }
+
+    /// Opens the root key of a node.
+    pub(crate) fn open_seal(&self, seal: &SealSection) -> Result<RootKey> {
+        let passphrase_file = self.passphrase_file.as_deref().or(seal.passphrase_file());
+        let opened = self.open_with(&SealFile::read(seal.path())?, passphrase_file);
+        opened.with_context(|| format!("opening {}", seal.path().display()))
+    }
+
+    fn open_with(&self, file: &SealFile, passphrase_file: Option<&Path>) -> Result<RootKey> {
+        let shares =
+            Unlock::Shares(self.share_file.iter().map(|it| read_share(it)).collect::<Result<_>>()?);
+        if file.accepts(&shares) {
+            return file.open(&shares);
+        }
+        let passphrase = match passphrase_file.filter(|_| file.has_passphrase()) {
+            Some(path) => seal::read_passphrase(path)?,
+            None if file.accepts(&Unlock::Automatic) => return file.open(&Unlock::Automatic),
+            None if file.has_passphrase() => {
+                let typed = self.typed.get().cloned().map_or_else(seal::ask_passphrase, Ok)?;
+                self.typed.get_or_init(|| typed).clone()
+            }
+            None => anyhow::bail!("give shares of this root key with --share-file"),
+        };
+        file.open(&Unlock::Passphrase(passphrase.to_secret()))
+    }
+}
+
+pub(crate) fn read_share(file: &Path) -> Result<Share> {
+    let read = || Share::parse(&String::from_utf8_lossy(&std::fs::read(file)?));
+    read().with_context(|| format!("reading {}", file.display()))
+}

@@ -1,0 +1,97 @@
+//! Backups of a running node, on demand and by schedule.
+//!
+//! Every node writes a backup when the newest one in its store is too old. Followers wait a little
+//! longer than the leader. So a shared store gets one backup per interval, and so does the own
+//! folder of each node.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use meridian_backup::names::Name;
+use meridian_backup::{Header, Parts, Store, Writer, key_files};
+use meridian_model::Clock;
+use meridian_service::{Administration, Operator};
+
+use crate::admin_handlers::NodeAdministrator;
+use crate::config::BackupSection;
+use crate::version::version;
+
+/// Longest time between two looks at the store, and between two attempts.
+const CHECK_INTERVAL_MAX: Duration = Duration::from_mins(1);
+
+/// Checks the files that scheduled backups need.
+pub(crate) fn check(section: &BackupSection) -> Result<()> {
+    match section.store() {
+        None => return Ok(()),
+        Some(Store::Bucket(bucket)) => bucket.check()?,
+        Some(Store::Folder(folder)) => {
+            ensure!(folder.is_dir(), "there is no folder {}", folder.display());
+        }
+    }
+    key_files::read_public(&section.recovery_key).map(drop)
+}
+
+impl NodeAdministrator {
+    /// Starts a backup. Only the configuration names its recipient, so an operator who lacks the
+    /// recovery key cannot read it.
+    pub(crate) async fn start_backup(&self, with_root_key: bool) -> Result<(Header, Parts)> {
+        let recipient = key_files::read_public(&self.backup.recovery_key)
+            .context("[backup] recovery_key, which `meridian backup create-key` creates")?;
+        let source = self.service.backup_source().await?;
+        let root_key = source.ring.root_key_for_backup();
+        let header = Header {
+            cluster_id: self.replicator.cluster_id().to_owned(),
+            region: self.region.clone(),
+            partition: source.state.partition(),
+            node: self.node.0,
+            version: version().to_owned(),
+            at_ms: source.at.as_millis(),
+            log_index: source.log_index,
+            row_format: source.state.format(),
+            keys: source.state.total_keys(),
+            root_key: root_key.fingerprint(),
+            recovery_key: key_files::fingerprint(&recipient),
+            has_root_key: with_root_key,
+        };
+        let parts = Writer::start(&header, source.state, root_key, &recipient)?;
+        Ok((header, parts))
+    }
+
+    /// Writes the scheduled backups, until the future is dropped.
+    pub(crate) async fn run_backups(&self) {
+        let Some((store, interval)) = self.backup.store().zip(self.backup.interval()) else {
+            return;
+        };
+        let pause = CHECK_INTERVAL_MAX.min(interval / 4);
+        loop {
+            tokio::time::sleep(pause).await;
+            let delay = if self.group.is_established_leader() { Duration::ZERO } else { pause * 3 };
+            if self.service.readiness().is_ready()
+                && let Err(error) = self.back_up_if_due(&store, interval + delay).await
+            {
+                tracing::error!(error = format!("{error:#}"), "the scheduled backup has failed");
+            }
+        }
+    }
+
+    async fn back_up_if_due(&self, store: &Store, interval: Duration) -> Result<()> {
+        let stored = store.list(&self.region).await?;
+        let name = Name::new(&self.group.state(), self.group.clock().now(), self.node.0);
+        let Some(name) = name.filter(|name| name.is_due(&stored, interval)) else { return Ok(()) };
+        let (Header { at_ms, node, .. }, parts) =
+            self.start_backup(self.backup.with_root_key).await?;
+        store.put(&name, parts).await?;
+        tracing::info!(name = name.text, "a backup was written");
+        let schedule = Operator { name: "schedule".to_owned(), source: None };
+        if let Err(error) =
+            self.service.administer(schedule, Administration::RecordBackup { at_ms, node }).await
+        {
+            tracing::warn!(%error, "the backup is complete, but the status does not show it");
+        }
+        let expired: Vec<&Name> = name.replaces(&stored, self.backup.keep).collect();
+        for old in expired {
+            store.remove(old).await.context("removing an old backup")?;
+        }
+        Ok(())
+    }
+}

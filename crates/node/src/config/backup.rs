@@ -1,0 +1,68 @@
+//! `[backup]`
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use meridian_backup::{BucketSection, Store};
+use serde::{Deserialize, Serialize};
+
+use crate::clock_control::parse_step;
+
+/// `[backup]`
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct BackupSection {
+    /// The public half of the recovery key.
+    pub recovery_key: PathBuf,
+    /// The folder for scheduled backups.
+    pub directory: Option<PathBuf>,
+    /// The bucket for scheduled backups.
+    pub s3: Option<BucketSection>,
+    /// The time between scheduled backups, such as `1h`.
+    pub interval: String,
+    /// The number of scheduled backups to keep; 0 for all.
+    pub keep: usize,
+    /// True if scheduled backups contain the root key.
+    pub with_root_key: bool,
+}
+
+impl Default for BackupSection {
+    fn default() -> Self {
+        Self {
+            recovery_key: "recovery.pub".into(),
+            directory: None,
+            s3: None,
+            interval: "1h".to_owned(),
+            keep: 168,
+            with_root_key: false,
+        }
+    }
+}
+
+impl BackupSection {
+    /// Returns the place for scheduled backups, if there are any.
+    #[must_use]
+    pub fn store(&self) -> Option<Store> {
+        let bucket = || self.s3.clone().map(Box::new).map(Store::Bucket);
+        self.directory.clone().map(Store::Folder).or_else(bucket)
+    }
+
+    pub(crate) fn interval(&self) -> Option<Duration> {
+        parse_step(&self.interval).ok().filter(|interval| !interval.is_zero())
+    }
+
+    pub(super) fn check(&self, check: &mut impl FnMut(bool, String)) {
+        let text = "backup.interval: must be a number above 0 and a unit, such as 15m, 1h or 1d";
+        check(self.interval().is_some(), text.to_owned());
+        check(
+            self.directory.is_none() || self.s3.is_none(),
+            "backup: give directory or s3, not both".to_owned(),
+        );
+    }
+
+    pub(super) fn paths(&mut self) -> impl Iterator<Item = &mut PathBuf> {
+        let of_bucket =
+            self.s3.iter_mut().flat_map(|s3| s3.ca.iter_mut().chain([&mut s3.credentials_file]));
+        of_bucket.chain(&mut self.directory).chain([&mut self.recovery_key])
+    }
+}

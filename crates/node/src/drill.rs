@@ -1,0 +1,148 @@
+//! A temporary node on restored data, which shows that a backup works.
+//!
+//! Always true: the node has a CA of its own, no links, no key stores and no listener for clients,
+//! and its root key is only in memory.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use meridian_audit::Metrics;
+use meridian_consensus::tls::{ClusterCa, PeerTls};
+use meridian_consensus::{NoFaults, NodeId, NodeName, PeerListener, Timing};
+use meridian_crypto::RootKey;
+use meridian_identity::{CallContext, Caller, CallerSource};
+use meridian_model::{AccountId, ErrorCode, Operation, Partition, Region, Request, ServiceError};
+use meridian_replication::LinkTiming;
+use meridian_service::{KeyWorkers, KeyWorkersConfig, ServiceConfig};
+use serde_json::{Value, json};
+
+use crate::SystemClock;
+use crate::config::AuditSection;
+use crate::node::{Node, NodeSetup, register_links, stop_key_workers};
+
+const START_TIME_MAX: Duration = Duration::from_mins(5);
+
+/// A message that was encrypted with the material in the backup. Bytes are base64.
+#[derive(Debug)]
+pub struct Sample {
+    /// The owner of the key.
+    pub account: AccountId,
+    /// The message.
+    pub plaintext: String,
+    /// Its ciphertext.
+    pub ciphertext: String,
+}
+
+/// The result of a drill.
+#[derive(Debug)]
+pub struct Decrypted {
+    /// The time at which the node served requests.
+    pub ready_at: Instant,
+    /// The number of decrypted samples. The policies of the others exclude the account's root user.
+    pub samples: usize,
+}
+
+/// Starts node 1 on the data in `folder`, decrypts the samples, and stops it.
+///
+/// # Errors
+/// If the node does not start, or a sample is not decrypted correctly.
+pub async fn run(
+    folder: &Path,
+    region: Region,
+    partition: Partition,
+    root_key: RootKey,
+    samples: &[Sample],
+) -> Result<Decrypted> {
+    let setup = setup(folder, region, partition, root_key).await?;
+    let key_workers = Arc::clone(&setup.key_workers);
+    let node = Node::start(setup).await?;
+    let decrypted = decrypt_all(&node, partition, samples).await;
+    node.halt().await;
+    stop_key_workers(key_workers).await;
+    decrypted
+}
+
+async fn decrypt_all(node: &Node, partition: Partition, samples: &[Sample]) -> Result<Decrypted> {
+    let deadline = tokio::time::Instant::now() + START_TIME_MAX;
+    node.group().read_barrier(deadline).await.context("the restored node does not start")?;
+    let mut decrypted = Decrypted { ready_at: Instant::now(), samples: 0 };
+    for sample in samples {
+        match decrypt(node, partition, sample).await {
+            Err(error) if error.code == ErrorCode::AccessDenied => {}
+            response => {
+                let response: Value = serde_json::from_slice(&response.context("Decrypt")?)?;
+                ensure!(
+                    response["Plaintext"] == sample.plaintext,
+                    "Decrypt returned another message"
+                );
+                decrypted.samples += 1;
+            }
+        }
+    }
+    Ok(decrypted)
+}
+
+async fn decrypt(
+    node: &Node,
+    partition: Partition,
+    sample: &Sample,
+) -> Result<Vec<u8>, ServiceError> {
+    let context = CallContext {
+        request_id: "drill".to_owned(),
+        caller: Arc::new(Caller {
+            source: CallerSource::Configuration,
+            ..Caller::root(partition, sample.account, "drill")
+        }),
+        source_ip: Ipv4Addr::LOCALHOST.into(),
+        user_agent: None,
+        referer: None,
+        host_header: None,
+        is_secure: true,
+        tls: None,
+        endpoint: None,
+        signed: None,
+    };
+    let body = json!({"CiphertextBlob": sample.ciphertext}).to_string();
+    node.service().call(context, Request::decode(Operation::Decrypt, body.as_bytes())?).await
+}
+
+async fn setup(
+    folder: &Path,
+    region: Region,
+    partition: Partition,
+    root_key: RootKey,
+) -> Result<NodeSetup> {
+    let authority = ClusterCa::generate()?;
+    let authority_pem = authority.pem().cert_pem.clone();
+    let name = NodeName { region, node: NodeId(1) };
+    let tls = PeerTls::new(&authority_pem, &authority.issue_node(&name, &[], &[])?)?;
+    let listener = PeerListener::bind((Ipv4Addr::LOCALHOST, 0).into(), tls.clone()).await?;
+    let metrics = Metrics::new();
+    let workers = KeyWorkersConfig { rsa_keys_ahead: 0, ..KeyWorkersConfig::default() };
+    Ok(NodeSetup {
+        partition,
+        data_dir: folder.to_owned(),
+        audit: AuditSection::default(),
+        members: [(name.node, listener.local_addr()?.to_string())].into(),
+        peers: BTreeMap::new(),
+        tls,
+        authority_pem,
+        cluster_id: "drill".to_owned(),
+        region_identity: None,
+        root_key: Some(root_key),
+        timing: Timing::default(),
+        link_timing: LinkTiming::default(),
+        service: ServiceConfig::default(),
+        identity_home: name.region,
+        key_workers: Arc::new(KeyWorkers::start(workers)?),
+        clock: Arc::new(SystemClock),
+        gate: Arc::new(NoFaults),
+        link_metrics: register_links(&metrics),
+        metrics,
+        listener,
+    })
+}
