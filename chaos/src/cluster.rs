@@ -205,6 +205,18 @@ impl Cluster {
         self.folder.join(format!("data/{place}"))
     }
 
+    /// Returns the path of a file in the folder of the cluster.
+    pub(crate) fn path(&self, name: &str) -> Result<String> {
+        text(&self.folder.join(name))
+    }
+
+    /// Runs `meridian node` with these arguments for a stopped node, and returns its output.
+    pub(crate) fn run_node_command(&self, place: Place, arguments: &[&str]) -> Result<String> {
+        let mut command = Command::new(&self.binary);
+        command.arg("node").args(arguments).arg("--config").arg(self.configuration(place));
+        run(command.env("MERIDIAN_NODE__DATA_DIR", self.data(place)))
+    }
+
     fn log(&self, place: Place) -> PathBuf {
         self.folder.join(format!("{}-{}.log", place.region_name(), place.node))
     }

@@ -9,7 +9,7 @@
 //! | [`network`] | relays between the nodes, which can hold messages back |
 //! | [`clients`] | clients that send requests during a run, and record the results |
 //! | [`binaries`] | additional binaries that some scenarios need |
-//! | `clocks`, `copies`, `disks`, `key_stores`, `versions` | faults that need preparation |
+//! | `clocks`, `copies`, `disasters`, `disks`, `key_stores`, `versions` | faults that need preparation |
 //! | [`multi_region_keys`] | multi-Region keys whose primaries move while a Region is lost or cut off |
 //! | [`history`] | the requests of the clients and their results |
 //! | [`checks`] | the checks of the history |
@@ -23,6 +23,7 @@ pub mod clients;
 mod clocks;
 pub mod cluster;
 mod copies;
+mod disasters;
 mod disks;
 pub mod history;
 mod key_stores;

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::clients::{check_decryption, retry_until_known, send_request};
 use crate::cluster::{Cluster, Place, REGIONS};
+use crate::disasters::Backup;
 use crate::history::Span;
 use crate::waiting::until;
 
@@ -94,6 +95,43 @@ impl MultiRegionKeys {
         self.check_primaries(cluster, lost, false).await?;
         self.encrypt(cluster).await?;
         self.decrypt_all_messages(cluster, lost, "after its return").await
+    }
+
+    /// Restores the Region of the primaries from a backup that lacks a rotation, and fails back.
+    pub(crate) async fn restore_region(&mut self, cluster: &mut Cluster) -> Result<()> {
+        let backup = Backup::write(cluster).await?;
+        let (key_id, primary) = (self.key_ids[0].clone(), client(cluster, 1));
+        let material = async || describe(&primary, &key_id).await?.current_key_material_id;
+        let former = until("the key is described", material).await?;
+        primary.rotate_key_on_demand().key_id(&key_id).send().await.context("rotating a key")?;
+        until("the rotation ends", async || material().await.filter(|it| *it != former)).await?;
+        self.encrypt(cluster).await?;
+
+        let ticket = backup.restore(cluster).await?;
+        self.violations.extend(backup.violations(cluster).await?);
+        self.check_primaries(cluster, 1, false).await?;
+        let other = Place { region: 2, node: 1 };
+        let admit = ["admit-region", name(1), "--ticket", &ticket];
+        ensure!(
+            cluster.run_cluster_command(other, &admit).is_err(),
+            "outdated primaries were admitted"
+        );
+        cluster.run_cluster_command(
+            other,
+            &["promote", "--region", name(2), "--all", "--identities", "--yes"],
+        )?;
+        cluster.run_cluster_command(other, &admit)?;
+        for key_id in &self.key_ids {
+            until("the restored key is a replica", async || {
+                let set = describe(&primary, key_id).await?.multi_region_configuration?;
+                (set.multi_region_key_type? == MultiRegionKeyType::Replica).then_some(())
+            })
+            .await?;
+            finish_move(cluster, key_id, 2, 1).await?;
+        }
+        self.await_home(cluster).await?;
+        self.check_primaries(cluster, 1, true).await?;
+        self.decrypt_all_messages(cluster, 1, "after its restore").await
     }
 
     /// Moves the primaries while the links between the Regions are cut.

@@ -19,7 +19,7 @@ use crate::key_stores::{self, KeyStores};
 use crate::multi_region_keys::MultiRegionKeys;
 use crate::report::Report;
 use crate::versions::Versions;
-use crate::{checks, copies};
+use crate::{checks, copies, disasters};
 
 /// Minimum time for which a fault lasts. Long enough to notice a node that still uses a disabled
 /// key.
@@ -60,11 +60,19 @@ pub enum Scenario {
     /// The disk of the leader is full, then the disks of all nodes.
     DiskFull,
     /// A Region of the released version is upgraded node by node, while the leadership moves
-    /// between the versions.
+    /// between the versions. Also named `rolling-upgrade`.
+    #[value(alias = "rolling-upgrade")]
     MixedVersions,
     /// An XKS proxy hangs and HSMs disappear, and both return. The leader is killed while it
     /// connects the key stores.
     KeyStoreFails,
+    /// The leader loses its disk, is removed, and joins as a new node.
+    NodeReplaced,
+    /// Two nodes lose their disks, and the Region is recovered from the third one.
+    MajorityLost,
+    /// The Region of the primaries loses all disks, is restored from a backup, and gets its
+    /// primaries back.
+    RestoredRegion,
 }
 
 /// Options of a run.
@@ -99,6 +107,9 @@ impl Scenario {
             Self::DiskFull => "disk-full",
             Self::MixedVersions => "mixed-versions",
             Self::KeyStoreFails => "key-store-fails",
+            Self::NodeReplaced => "node-replaced",
+            Self::MajorityLost => "majority-lost",
+            Self::RestoredRegion => "restored-region",
         }
     }
 
@@ -139,7 +150,7 @@ impl Scenario {
 
     /// Returns the number of Regions that the scenario needs.
     fn regions(self) -> u8 {
-        if matches!(self, Self::RegionLost | Self::LinksCut) { 2 } else { 1 }
+        if matches!(self, Self::RegionLost | Self::LinksCut | Self::RestoredRegion) { 2 } else { 1 }
     }
 
     /// Runs the scenario on a new cluster.
@@ -208,7 +219,9 @@ impl Scenario {
     /// Prepares the cluster before the first start of the nodes.
     fn prepare(self, cluster: &mut Cluster, folder: &Path) -> Result<ScenarioState> {
         Ok(match self {
-            Self::RegionLost | Self::LinksCut => ScenarioState::Sets(MultiRegionKeys::default()),
+            Self::RegionLost | Self::LinksCut | Self::RestoredRegion => {
+                ScenarioState::Sets(MultiRegionKeys::default())
+            }
             Self::ClockJumps => {
                 let library = clocks::library().context("libfaketime is not installed")?;
                 let binary =
@@ -236,10 +249,13 @@ impl Scenario {
     ) -> Result<()> {
         match (self, stage) {
             (Self::RegionLost, ScenarioState::Sets(sets)) => sets.lose_region(cluster).await,
+            (Self::RestoredRegion, ScenarioState::Sets(sets)) => sets.restore_region(cluster).await,
             (_, ScenarioState::Sets(sets)) => sets.move_through_cut(cluster, seed).await,
             (_, ScenarioState::Clocks(clocks)) => clocks.strike(cluster, seed).await,
             (_, ScenarioState::Disks(disks)) => disks.strike(cluster, clients).await,
             (_, ScenarioState::KeyStores(stores)) => stores.strike(cluster, clients).await,
+            (Self::NodeReplaced, _) => disasters::replace_node(cluster).await,
+            (Self::MajorityLost, _) => disasters::lose_majority(cluster).await,
             (Self::AllKilled, _) => kill_all(cluster).await,
             (Self::Flapping, _) => flap(cluster, seed).await,
             (Self::Storm, _) => storm(cluster, seed).await,

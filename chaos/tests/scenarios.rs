@@ -57,6 +57,9 @@ hold! {
     full_disks: DiskFull;
     a_region_of_two_versions: MixedVersions;
     key_stores_that_fail: KeyStoreFails;
+    a_replaced_node: NodeReplaced;
+    a_lost_majority: MajorityLost;
+    a_restored_region: RestoredRegion;
 }
 
 /// Nodes with `on_stale = "serve"` use disabled keys for too long. The checks must find that.
