@@ -2,10 +2,11 @@
 # build context (the binary and an empty folder) and builds the image. Nothing is pulled.
 FROM scratch
 
-# Creates two folders by copying an empty one, because the image has no mkdir. A new named volume that is mounted on one
+# Creates folders by copying an empty one, because the image has no mkdir. A new named volume that is mounted on one
 # of them gets the owner of the folder.
 COPY --chown=65532:65532 empty /var/lib/meridian
 COPY --chown=65532:65532 empty /etc/meridian
+COPY --chown=65532:65532 empty /backups
 
 COPY meridian /meridian
 

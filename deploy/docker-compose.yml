@@ -85,55 +85,55 @@ services:
     <<: *node
     networks: [us-east-1, between]
     ports: ["127.0.0.1:${MERIDIAN_PORT_US_EAST_1_1:-7611}:7600"]
-    volumes: ["us-east-1-node-1-config:/etc/meridian:ro", "us-east-1-node-1-data:/var/lib/meridian"]
+    volumes: ["us-east-1-node-1-config:/etc/meridian:ro", "us-east-1-node-1-data:/var/lib/meridian", "backups:/backups"]
 
   us-east-1-node-2:
     <<: *node
     networks: [us-east-1, between]
     ports: ["127.0.0.1:${MERIDIAN_PORT_US_EAST_1_2:-7612}:7600"]
-    volumes: ["us-east-1-node-2-config:/etc/meridian:ro", "us-east-1-node-2-data:/var/lib/meridian"]
+    volumes: ["us-east-1-node-2-config:/etc/meridian:ro", "us-east-1-node-2-data:/var/lib/meridian", "backups:/backups"]
 
   us-east-1-node-3:
     <<: *node
     networks: [us-east-1, between]
     ports: ["127.0.0.1:${MERIDIAN_PORT_US_EAST_1_3:-7613}:7600"]
-    volumes: ["us-east-1-node-3-config:/etc/meridian:ro", "us-east-1-node-3-data:/var/lib/meridian"]
+    volumes: ["us-east-1-node-3-config:/etc/meridian:ro", "us-east-1-node-3-data:/var/lib/meridian", "backups:/backups"]
 
   us-west-2-node-1:
     <<: *node
     networks: [us-west-2, between]
     ports: ["127.0.0.1:${MERIDIAN_PORT_US_WEST_2_1:-7621}:7600"]
-    volumes: ["us-west-2-node-1-config:/etc/meridian:ro", "us-west-2-node-1-data:/var/lib/meridian"]
+    volumes: ["us-west-2-node-1-config:/etc/meridian:ro", "us-west-2-node-1-data:/var/lib/meridian", "backups:/backups"]
 
   us-west-2-node-2:
     <<: *node
     networks: [us-west-2, between]
     ports: ["127.0.0.1:${MERIDIAN_PORT_US_WEST_2_2:-7622}:7600"]
-    volumes: ["us-west-2-node-2-config:/etc/meridian:ro", "us-west-2-node-2-data:/var/lib/meridian"]
+    volumes: ["us-west-2-node-2-config:/etc/meridian:ro", "us-west-2-node-2-data:/var/lib/meridian", "backups:/backups"]
 
   us-west-2-node-3:
     <<: *node
     networks: [us-west-2, between]
     ports: ["127.0.0.1:${MERIDIAN_PORT_US_WEST_2_3:-7623}:7600"]
-    volumes: ["us-west-2-node-3-config:/etc/meridian:ro", "us-west-2-node-3-data:/var/lib/meridian"]
+    volumes: ["us-west-2-node-3-config:/etc/meridian:ro", "us-west-2-node-3-data:/var/lib/meridian", "backups:/backups"]
 
   eu-west-1-node-1:
     <<: *node
     networks: [eu-west-1, between]
     ports: ["127.0.0.1:${MERIDIAN_PORT_EU_WEST_1_1:-7631}:7600"]
-    volumes: ["eu-west-1-node-1-config:/etc/meridian:ro", "eu-west-1-node-1-data:/var/lib/meridian"]
+    volumes: ["eu-west-1-node-1-config:/etc/meridian:ro", "eu-west-1-node-1-data:/var/lib/meridian", "backups:/backups"]
 
   eu-west-1-node-2:
     <<: *node
     networks: [eu-west-1, between]
     ports: ["127.0.0.1:${MERIDIAN_PORT_EU_WEST_1_2:-7632}:7600"]
-    volumes: ["eu-west-1-node-2-config:/etc/meridian:ro", "eu-west-1-node-2-data:/var/lib/meridian"]
+    volumes: ["eu-west-1-node-2-config:/etc/meridian:ro", "eu-west-1-node-2-data:/var/lib/meridian", "backups:/backups"]
 
   eu-west-1-node-3:
     <<: *node
     networks: [eu-west-1, between]
     ports: ["127.0.0.1:${MERIDIAN_PORT_EU_WEST_1_3:-7633}:7600"]
-    volumes: ["eu-west-1-node-3-config:/etc/meridian:ro", "eu-west-1-node-3-data:/var/lib/meridian"]
+    volumes: ["eu-west-1-node-3-config:/etc/meridian:ro", "eu-west-1-node-3-data:/var/lib/meridian", "backups:/backups"]
 
 networks:
   # One network per Region, and one for the links between Regions.
@@ -143,6 +143,7 @@ networks:
   between:
 
 volumes:
+  backups:
   ca:
   admin:
   us-east-1-node-1-config:
