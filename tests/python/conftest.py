@@ -19,6 +19,14 @@ from raw_wire import Wire
 _ACCOUNTS = itertools.count(200_000_000_001)
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """One process runs all tests of the shared cluster, in their order. Other files run beside them."""
+    for item in items:
+        group = "shared" if "cluster" in item.fixturenames else item.path.stem
+        item.add_marker(pytest.mark.xdist_group(group))
+
+
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory):
     """The cluster; at the end of the run it must have stopped cleanly and logged nothing alarming."""

@@ -14,6 +14,8 @@ use crate::{command, workspace};
 pub(crate) fn pytest(folder: &str) -> Result<Command> {
     let mut pytest = tool("python")?;
     pytest.args(["-m", "pytest", folder, "-ra", "--color=no", "-p", "no:cacheprovider"]);
+    // Most tests wait for servers. The files `conftest.py` group those that share one.
+    pytest.args(["--numprocesses=2", "--dist=loadgroup"]);
     // Byte code goes to the target folder, so that tests leave no files in the repository.
     pytest
         .env("PYTHONPYCACHEPREFIX", workspace::target().join("pycache"))

@@ -48,6 +48,8 @@ pub(super) fn built(selection: &[&str]) -> Result<Option<PathBuf>> {
     // crates of the released version do not replace those of this version, and both versions share
     // their dependencies.
     cargo.env("CARGO_PROFILE_DEV_DEBUG", "0").env("CARGO_TARGET_DIR", workspace::target());
+    // CI builds this version without debug information too, but not incrementally.
+    cargo.env("CARGO_INCREMENTAL", "1");
     // A test is selected as well, so that Cargo selects the same features of shared dependencies as
     // for the tests of this version.
     let selected = ["--workspace", "--bin", "meridian", "--test", "decoding"];
