@@ -29,7 +29,8 @@ pub(crate) fn open_at_start(seal: &SealSection) -> Result<Option<RootKey>> {
     }
     if std::env::var_os(START_SEALED).is_some() {
         tracing::warn!(
-            "an operator has sealed this node: it refuses all requests until `meridian cluster unseal`"
+            "an operator has sealed this node: it refuses all requests until `meridian cluster \
+             unseal`"
         );
         return Ok(None);
     }

@@ -47,7 +47,8 @@ impl KmsKey {
             "a KMS on another machine needs https"
         );
         let context = json!({"meridian": "seal"});
-        let body = json!({"KeyId": self.key_arn, "EncryptionContext": context, input: STANDARD.encode(bytes)});
+        let text = STANDARD.encode(bytes);
+        let body = json!({"KeyId": self.key_arn, "EncryptionContext": context, input: text});
         let call = Call::new(&format!("TrentService.{operation}"), body.to_string())?;
         let now = Timestamp::from_millis(UNIX_EPOCH.elapsed()?.as_millis().try_into()?);
         let response =

@@ -60,7 +60,8 @@ impl Deployment {
         {
             files.push((file, std::fs::read(model.folder.join(file))?));
         }
-        files.push((CONFIGURATION, configuration.to_string().into_bytes())); // last: it marks a node
+        // last: if the configuration exists, the other files do too
+        files.push((CONFIGURATION, configuration.to_string().into_bytes()));
         write_like(&model.folder, &folder, &files)?;
         Ok(folder)
     }

@@ -72,7 +72,8 @@ pub(crate) async fn restore(arguments: &RestoreArguments) -> Result<()> {
     let node = lock(&config)?;
     ensure!(
         arguments.replace_data || !node.has_data(),
-        "this node has data, which may be newer than the backup; use `meridian node recover`, or add --replace-data"
+        "this node has data, which may be newer than the backup; use `meridian node recover`, or \
+         add --replace-data"
     );
     let running = probe(config.peer_tls()?, config.member_addresses()).await;
     if let Some((other, _)) = running.iter().find(|(_, data)| **data != PeerData::Empty) {
@@ -98,7 +99,8 @@ fn check_origin(header: &Header, config: &NodeConfig, is_new_cluster: bool) -> R
     let is_same = (region, partition) == (&config.node.region, &config.node.partition);
     ensure!(
         is_same,
-        "it is a backup of {region} in the partition {partition}; ARNs and policies contain both names"
+        "it is a backup of {region} in the partition {partition}; ARNs and policies contain both \
+         names"
     );
     ensure!(
         is_new_cluster || header.cluster_id == config.cluster_id()?,
