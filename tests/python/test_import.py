@@ -376,7 +376,6 @@ def test_material_that_expires(kms, key):
         {**FOR_EVER, "KeyMaterialId": "0" * 63},
         {**FOR_EVER, "KeyMaterialDescription": "not, this"},
     ],
-    ids=str,
 )
 def test_requests_that_contradict_themselves(kms, key, request_):
     given = parameters(kms, key["KeyId"])
