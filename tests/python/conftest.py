@@ -21,9 +21,10 @@ _ACCOUNTS = itertools.count(200_000_000_001)
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """One process runs all tests of the shared cluster, in their order. Other files run beside them."""
+    """One process runs all files that use the shared cluster, in their order. Other files run beside them."""
+    shared = {item.path for item in items if "cluster" in item.fixturenames}
     for item in items:
-        group = "shared" if "cluster" in item.fixturenames else item.path.stem
+        group = "shared" if item.path in shared else item.path.stem
         item.add_marker(pytest.mark.xdist_group(group))
 
 
