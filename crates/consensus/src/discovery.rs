@@ -95,7 +95,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     }
 }
 
-/// What a running node reports to a command for a stopped node.
+/// The data of a running node, as it reports them to a command for a stopped node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerData {
     /// It has no log.
