@@ -30,6 +30,8 @@ impl Space {
     }
 }
 
+/// Bytes that may be written between two measurements: some hundred records.
+pub(crate) const UNMEASURED_BYTES_MAX: u64 = 256 << 10;
 /// The default reserve. The Raft log needs less than this until an operator has freed space.
 const RESERVE_BYTES: u64 = 512 << 20;
 /// On smaller disks, the default reserve is the size of the disk divided by this number.

@@ -25,6 +25,7 @@ use crate::chain::{Head, write_line};
 use crate::files::list_files;
 use crate::maintenance::Maintenance;
 use crate::recovery::{self, OpenFile, begin_file};
+use crate::space::UNMEASURED_BYTES_MAX;
 use crate::trail::{OpenError, Shared, TrailConfig, TrailError};
 
 /// A record in the queue.
@@ -182,6 +183,8 @@ pub(crate) struct Writer {
     current: OpenFile,
     /// True if a failed write may have left a part of a line after `current.bytes`.
     must_truncate: bool,
+    /// Bytes written since this writer last measured the free space.
+    unmeasured_bytes: u64,
     lines: Vec<u8>,
     shared: Arc<Shared>,
     room: Arc<Semaphore>,
@@ -203,6 +206,7 @@ impl Writer {
             head,
             current,
             must_truncate: false,
+            unmeasured_bytes: 0,
             lines: Vec::new(),
             shared,
             room,
@@ -231,11 +235,22 @@ impl Writer {
                 counts.records.inc_by(texts.len() as u64);
                 counts.bytes.inc_by(*bytes);
                 counts.writes.inc();
+                self.watch_space(*bytes);
             }
             Err(_) => drop(counts.failures.inc_by(texts.len() as u64)),
         }
         self.log_health_change(result.as_ref().err());
         result.map(|_| ())
+    }
+
+    /// Measures the free space after a number of bytes. The periodic measurement alone is not
+    /// enough: a burst of records can use the whole reserve within one interval.
+    fn watch_space(&mut self, written: u64) {
+        self.unmeasured_bytes += written;
+        if self.unmeasured_bytes >= UNMEASURED_BYTES_MAX {
+            self.unmeasured_bytes = 0;
+            self.shared.check_space(&self.config);
+        }
     }
 
     fn try_write(&mut self, texts: &[&[u8]]) -> Result<u64, TrailError> {

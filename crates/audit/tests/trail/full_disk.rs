@@ -114,6 +114,26 @@ async fn the_last_bytes_of_a_disk_are_left_to_others_and_to_operators() {
 }
 
 #[tokio::test]
+async fn a_burst_between_two_periodic_measurements_leaves_the_reserve() {
+    let Some(disk) = SmallDisk::mount(4) else { return };
+    let trail = Trail::open(TrailConfig {
+        free_bytes_min: Some(1 << 20),
+        sync_interval: Duration::from_hours(1),
+        ..config(&disk.path().join("trail"))
+    })
+    .unwrap();
+    let refusal = loop {
+        if let Err(refusal) = record(&trail, &"x".repeat(100_000)).await {
+            break refusal;
+        }
+    };
+    assert!(
+        matches!(refusal, TrailError::DiskNearlyFull { free_bytes } if free_bytes > 512 << 10),
+        "{refusal}"
+    );
+}
+
+#[tokio::test]
 async fn retention_frees_a_disk_that_is_nearly_full() {
     let Some(disk) = SmallDisk::mount(4) else { return };
     let directory = disk.path().join("trail");
