@@ -166,6 +166,10 @@ macro_rules! region_tables {
             46 ProtectedKey(KeyId), version |_| 9,
                 id (key_id: KeyId) = |key_id| *key_id,
                 in protected_keys: OrdSet<KeyId>;
+            /// Approvals that an action has used. They are kept at least until they expire.
+            47 UsedApprovals(Arc<ActionRequest>), version |_| 10,
+                id (action: String) = |row| row.action.clone(),
+                in used_approvals: OrdMap<String, Arc<ActionRequest>>;
         }
     };
 }

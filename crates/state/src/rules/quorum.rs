@@ -11,6 +11,8 @@ use crate::records::rows::{Change, Row, RowId};
 
 /// Maximum number of requests that have not expired.
 const REQUESTS_MAX: usize = 1_000;
+/// First format that keeps used approvals.
+const USED_APPROVALS_FORMAT: u8 = 10;
 
 /// Refuses a command that lacks approvals. Promotions and removals take several commands, so their
 /// approvals last until they expire. All others are used once.
@@ -27,9 +29,27 @@ pub(crate) fn check(draft: &mut Draft<'_>, op: &Op) -> Result<(), ServiceError> 
     };
     draft.state.require_quorum(&action, draft.now)?;
     if !matches!(action, Action::Promote | Action::RemoveRegion(_)) {
-        draft.changes.push(Change::Delete(RowId::ActionRequest(action.to_string())));
+        use_approvals(draft, &action.to_string());
     }
     Ok(())
+}
+
+/// Moves the approvals of `action` to the used ones, and removes used ones that have expired.
+fn use_approvals(draft: &mut Draft<'_>, action: &str) {
+    let Some(request) = draft.state.action_request(action) else { return };
+    draft.changes.push(Change::Delete(RowId::ActionRequest(action.to_owned())));
+    if draft.state.format() < USED_APPROVALS_FORMAT {
+        return;
+    }
+    let used = draft.state.used_approvals();
+    for other in used.values().filter(|other| other.action != action) {
+        if other.operators(draft.now).next().is_none() {
+            draft.changes.push(Change::Delete(RowId::UsedApprovals(other.action.clone())));
+        }
+    }
+    let mut all = ActionRequest::clone(used.get(action).unwrap_or(request));
+    all.approvals.extend(request.approvals.clone());
+    draft.put(Row::UsedApprovals(Arc::new(all)));
 }
 
 pub(crate) fn apply(draft: &mut Draft<'_>, change: &QuorumChange) -> Outcome {
@@ -60,6 +80,13 @@ fn approve(
     operator: &str,
     until: Timestamp,
 ) -> Result<(), ServiceError> {
+    // Signatures are in the audit trail, so that others could send them again.
+    let used = draft.state.used_approvals().get(action);
+    if used.and_then(|used| used.approvals.get(operator)).is_some_and(|used| until <= *used) {
+        let message = "This approval, or one that expires later, was used already. Approve again, \
+                       with a longer --valid-for.";
+        return Err(ServiceError::new(ErrorCode::AccessDenied, message));
+    }
     let others = draft.state.action_requests().filter(|request| request.action != action);
     let (open, expired): (Vec<_>, Vec<_>) =
         others.partition(|request| request.operators(draft.now).next().is_some());
@@ -73,7 +100,8 @@ fn approve(
     let known = draft.state.action_request(action);
     let mut approvals = known.map(|request| request.approvals.clone()).unwrap_or_default();
     approvals.retain(|_, until| *until > draft.now);
-    approvals.insert(operator.to_owned(), until);
+    let latest = approvals.entry(operator.to_owned()).or_insert(until);
+    *latest = until.max(*latest);
     draft.put(Row::ActionRequest(Arc::new(ActionRequest { action: action.to_owned(), approvals })));
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use imbl::OrdMap;
 use meridian_model::{ErrorCode, KeyId, ServiceError, Timestamp};
 
 use crate::records::quorum::{Action, ActionRequest};
@@ -43,6 +44,10 @@ impl RegionState {
 
     pub(crate) fn action_request(&self, action: &str) -> Option<&Arc<ActionRequest>> {
         self.tables.action_requests.get(action)
+    }
+
+    pub(crate) fn used_approvals(&self) -> &OrdMap<String, Arc<ActionRequest>> {
+        &self.tables.used_approvals
     }
 
     /// Checks that enough operators have approved `action`.

@@ -65,3 +65,37 @@ fn commands_and_rows_of_version_9_are_read_and_written() {
     assert_commands(&commands, include_str!("../golden/recovery-commands-v9.hex"));
     assert_rows(&state, include_str!("../golden/recovery-rows-v9.hex"));
 }
+
+#[test]
+fn used_approvals_cannot_be_sent_again() {
+    let mut world = World::with_set(&[EU, US]);
+    let key_id = world.create_single(US);
+    let action = format!("delete-key:{key_id}");
+    world.run(US, Op::RaiseFormat(10)).unwrap();
+    let deletion = Op::ScheduleKeyDeletion { key_id, window_days: 30 };
+    let later = approval(&action, "ann", world.now.plus(std::time::Duration::from_secs(1)));
+    let sent = [later, approval(&action, "ann", world.now)];
+    world.run(US, Op::Quorum(QuorumChange::Protect(key_id))).unwrap();
+    for op in sent.iter().chain([&deletion, &Op::CancelKeyDeletion(key_id)]) {
+        world.run(US, op.clone()).unwrap();
+    }
+    for op in sent {
+        assert!(world.run(US, op).unwrap_err().message.contains("was used already"));
+    }
+    assert_eq!(world.run(US, deletion.clone()).unwrap_err().code, ErrorCode::AccessDenied);
+    world.pass_days(1);
+    world.run(US, approval(&action, "ann", world.now)).unwrap();
+    world.run(US, deletion).unwrap();
+}
+
+#[test]
+fn rows_of_version_10_are_read_and_written() {
+    let at = Timestamp::from_millis(1_700_000_000_000);
+    let ops = [
+        Op::RaiseFormat(10),
+        approval("set-quorum:1", "ann", at),
+        Op::Quorum(QuorumChange::SetSize(1)),
+    ];
+    let state = state_after(&ops.map(|op| Command { at, op }));
+    assert_rows(&state, include_str!("../golden/used-approval-rows-v10.hex"));
+}
