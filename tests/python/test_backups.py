@@ -141,6 +141,15 @@ def test_only_the_right_keys_open_a_backup(stopped: OwnDeployment, tmp_path: pat
     assert "All 1 versions" in meridian(*verify, f"--recovery-key={tmp_path}/saved", root_key)
 
 
+def test_a_root_key_in_a_backup_must_be_the_given_one(
+    stopped: OwnDeployment, tmp_path: pathlib.Path
+) -> None:
+    with deployed(tmp_path) as other:
+        verify = ["backup", "verify", other.backup("own", "--with-root-key"), other.recovery_key]
+    meridian(*verify, f"--root-key={other.file('root.key')}")
+    meridian(*verify, f"--root-key={stopped.file('root.key')}", fails="contains another root key")
+
+
 def test_a_restore_needs_consent_and_the_lock(stopped: OwnDeployment) -> None:
     good = stopped.folder / "good"
     stopped.restore(good, fails="this node has data")

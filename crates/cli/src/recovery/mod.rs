@@ -10,8 +10,9 @@ pub(crate) mod restore;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use meridian_backup::{Backup, Contents, Header, Summary, key_files};
+use meridian_crypto::RootKey;
 use meridian_model::Timestamp;
 use meridian_node::certificates::date_and_time;
 use meridian_node::config::SealSection;
@@ -34,13 +35,37 @@ pub(crate) struct KeyArguments {
 }
 
 impl KeyArguments {
+    /// Opens a backup. A root key in it must be that of `--root-key` or `seal`, if there is one:
+    /// a forged backup can contain the key that authenticates it.
     fn open(&self, file: &Path, seal: Option<&SealSection>) -> Result<Contents> {
+        let contents = self.open_trusting_its_root_key(file, seal)?;
+        if contents.summary.header.has_root_key
+            && let Some(known) = self.known_root_key(seal)
+        {
+            ensure!(
+                known?.check_value() == contents.root_key.check_value(),
+                "{} contains another root key than the given one",
+                file.display()
+            );
+        }
+        Ok(contents)
+    }
+
+    fn known_root_key(&self, seal: Option<&SealSection>) -> Option<Result<RootKey>> {
+        match &self.root_key {
+            Some(path) => Some(SealFile::read(path).and_then(|file| self.unlock.open(&file))),
+            None => seal.map(|seal| self.unlock.open_seal(seal)),
+        }
+    }
+
+    fn open_trusting_its_root_key(
+        &self,
+        file: &Path,
+        seal: Option<&SealSection>,
+    ) -> Result<Contents> {
         let recovery_key = key_files::read_private(&self.recovery_key)?;
-        let root_key = || match (&self.root_key, seal) {
-            (Some(path), _) => self.unlock.open(&SealFile::read(path)?),
-            (None, Some(seal)) => self.unlock.open_seal(seal),
-            (None, None) => bail!("it does not contain the root key; give --root-key"),
-        };
+        let missing = "it does not contain the root key; give --root-key";
+        let root_key = || self.known_root_key(seal).context(missing)?;
         read(file, |backup| backup.open(&recovery_key, root_key))
     }
 }

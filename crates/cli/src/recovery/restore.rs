@@ -79,7 +79,8 @@ pub(crate) async fn restore(arguments: &RestoreArguments) -> Result<()> {
     if let Some((other, _)) = running.iter().find(|(_, data)| **data != PeerData::Empty) {
         bail!("node {other} of this Region runs and has data; stop all nodes of the Region first");
     }
-    let contents = arguments.keys.open(&arguments.file, Some(&config.seal))?;
+    let contents =
+        arguments.keys.open_trusting_its_root_key(&arguments.file, Some(&config.seal))?;
     let domain_keys = domain_keys(arguments, &config, &contents)?;
     let Contents { summary, state, .. } = contents;
     print_stdout(&describe(&summary))?;
