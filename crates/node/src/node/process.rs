@@ -1,0 +1,240 @@
+//! The process of a node: its start, its listeners and background tasks, and its end.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail};
+use meridian_admin::AdminListener;
+use meridian_admin::tls::OperatorTls;
+use meridian_audit::metrics::Reader;
+use meridian_audit::{Metrics, Trail};
+use meridian_consensus::tls::{CertifiedPem, PeerTls};
+use meridian_consensus::{
+    FaultGate, Group, GroupConfig, NoFaults, NodeFacts, NodeId, NodeName, PeerListener, PeerServer,
+    Timing,
+};
+use meridian_crypto::RootKey;
+use meridian_identity::{
+    ClientCredentials, CredentialStore, FallbackStore, StaticCredentials, Verifier, VpcEndpoint,
+};
+use meridian_key_stores::Backends;
+use meridian_model::{Clock, Partition, Region};
+use meridian_replication::{
+    Authority, LinkMetrics, LinkTiming, PeerAddress, RegionIdentity, Replicator, ReplicatorConfig,
+};
+use meridian_server::{Endpoint, Gateway, Limits, Listener, SharedVerifier};
+use meridian_service::{
+    Forwarding, KeyRing, KeyWorkers, KeyWorkersConfig, Monitor, Service, ServiceConfig,
+};
+use meridian_state::records::identities::ClusterRegions;
+use meridian_storage::{NodeStorage, StorageHandle};
+use prometheus_client::registry::Registry;
+use rustls::ServerConfig;
+use sha2::{Digest, Sha256};
+use tokio::net::TcpListener;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::mpsc;
+use tokio::task::{JoinHandle, JoinSet};
+use tokio_util::sync::CancellationToken;
+
+use crate::admin_handlers::NodeAdministrator;
+use crate::api_tls::ApiCertificate;
+use crate::certificates::{self, CertificateWatch};
+use crate::config::{AdministratorSection, AuditSection, LimitsSection, NodeConfig};
+use crate::endpoint::{IdentityCredentials, RegionEndpoint};
+use crate::openid_issuers::OpenIdIssuers;
+use crate::process_gauges::{self, ProcessGauges};
+use crate::reloading::Reloader;
+use crate::secrets_on_disk::read_secret;
+use crate::version::version;
+use crate::{SystemClock, attestation, first_administrator, region_identity, seal};
+
+use super::setup::{credentials, limits, setup};
+use super::sockets::{AdminSockets, ClientSockets};
+use super::{Node, node_registry, stop_key_workers};
+
+/// The reason why a node has stopped cleanly.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// A signal.
+    Stopped,
+    /// An operator has sealed it. The caller starts the program again, with
+    /// [`seal::START_SEALED`], so that no secret remains in memory.
+    Sealed,
+}
+
+/// Runs the node with the configuration from `file` until a signal stops it.
+///
+/// # Errors
+/// Returns an error if the node cannot be started, or if it stops by itself.
+pub async fn run(config: NodeConfig, file: PathBuf) -> Result<Ending> {
+    crate::backups::check(&config.backup).context("[backup]")?;
+    let mut termination = Termination::listen()?;
+    let mut hangups = signal(SignalKind::hangup()).context("listening for SIGHUP")?;
+    let metrics = Metrics::new();
+    let certificates = CertificateWatch::new(certificates::read(&config)?);
+    let (tls, api_certificate) = tls_for_clients(&config)?.unzip();
+    let sockets = ClientSockets::bind(&config).await?;
+    let vpc_endpoints = sockets.private.iter().map(|(_, endpoint)| endpoint.clone()).collect();
+    let admin = AdminSockets::bind(&config).await?;
+    let configured: Arc<dyn CredentialStore> = Arc::new(credentials(&config)?);
+    let home = config.identity_home();
+    let limits = limits(&config);
+    let key_workers = start_key_workers(&config)?;
+    let setup = setup(config.clone(), &metrics, Arc::clone(&key_workers), Arc::clone(&configured));
+    let node = Node::start(setup.await?).await?;
+    let endpoint = Arc::new(RegionEndpoint::new(node.name().region.clone()));
+    endpoint.add(node.name().clone(), node.service().clone());
+    let verifier = verifier(configured, &endpoint);
+    let stop = CancellationToken::new();
+    let listener = Listener::new(&limits, tls).context("starting the threads for connections")?;
+    let gateway = |endpoint: Arc<dyn Endpoint>| {
+        let clock = Arc::new(node.group().clock());
+        let verifier = Arc::clone(&verifier);
+        Gateway::new(vec![endpoint], &home, verifier, clock, metrics.clone(), limits.clone())
+            .with_other_regions(OTHER_REGIONS.to_owned())
+    };
+    let mut serving = JoinSet::new();
+    let listeners = sockets.into_listeners(&endpoint, &listener, &limits, gateway)?;
+    for (socket, listener, gateway) in listeners {
+        let stopped = stop.clone();
+        serving.spawn(async move { listener.serve(socket, Arc::new(gateway), stopped).await });
+    }
+    let (reload, mut reloads) = mpsc::channel(RELOADS_WAITING_MAX);
+    let administrator = Arc::new(NodeAdministrator {
+        region: node.name().region.clone(),
+        node: node.name().node,
+        service: node.service().clone(),
+        group: node.group().clone(),
+        replicator: node.replicator().clone(),
+        seal: config.seal,
+        shares: tokio::sync::Mutex::default(),
+        sealing: CancellationToken::new(),
+        backup: config.backup,
+        tls_files: config.tls,
+        certificates: certificates.clone(),
+        vpc_endpoints,
+        reload,
+    });
+    let operator_tls = admin.network.as_ref().map(|(_, tls)| tls.clone());
+    let reloader = Reloader {
+        file: &file,
+        node: &node,
+        operator_tls: operator_tls.as_ref(),
+        api_certificate: api_certificate.as_ref(),
+        certificates: &certificates,
+    };
+    if let Err(error) = admin.serve(&administrator, &stop, &mut serving) {
+        tracing::error!(error = format!("{error:#}"), "the admin socket is not available");
+    }
+    // background tasks, aborted when this function returns
+    let _reports = watch_process(&metrics, &node, &administrator, config.administrator);
+    tracing::info!(node = %node.name(), "serving");
+    let running = reloader.run_until_stopped(&mut termination, &mut hangups, &mut reloads);
+    let stopped = administrator.sealing.run_until_cancelled(running).await;
+    stop.cancel();
+    shut_down(serving, node, key_workers).await;
+    let Some(failure) = stopped else { return Ok(Ending::Sealed) };
+    failure.map_or(Ok(Ending::Stopped), |why| Err(anyhow!("the node stopped by itself: {why}")))
+}
+
+/// Part of the error about a Region that a node does not serve.
+const OTHER_REGIONS: &str =
+    "A node serves the Region in its configuration; other Regions have nodes of their own.";
+
+/// Returns the verifier of signatures by configured access keys and by those of identities.
+fn verifier(
+    configured: Arc<dyn CredentialStore>,
+    endpoint: &Arc<RegionEndpoint>,
+) -> SharedVerifier {
+    let identities = IdentityCredentials::new(vec![Arc::clone(endpoint)]);
+    let store: Arc<dyn CredentialStore> = Arc::new(FallbackStore(configured, identities));
+    Arc::new(Verifier::new(store))
+}
+
+/// Waits for the listeners, which were told to stop, then stops the node and its threads.
+async fn shut_down(mut serving: JoinSet<()>, node: Node, key_workers: Arc<KeyWorkers>) {
+    // a panic of a listener was logged already, and the node stops anyway
+    while serving.join_next().await.is_some() {}
+    node.shutdown().await;
+    stop_key_workers(key_workers).await;
+}
+
+/// Returns the TLS settings and certificate of the API listener; `None` for plain HTTP.
+fn tls_for_clients(config: &NodeConfig) -> Result<Option<(Arc<ServerConfig>, ApiCertificate)>> {
+    if let (Some(certificate), Some(key)) = (&config.api.tls_certificate, &config.api.tls_key) {
+        return ApiCertificate::load(certificate, key).map(Some);
+    }
+    tracing::warn!("the API listener speaks plain HTTP; see [api] tls_certificate");
+    Ok(None)
+}
+
+fn start_key_workers(config: &NodeConfig) -> Result<Arc<KeyWorkers>> {
+    let rsa_keys_ahead = config.limits.rsa_keys_ahead;
+    let filling = config.limits.rsa_keys_filling;
+    let key_workers = KeyWorkers::start(KeyWorkersConfig { rsa_keys_ahead, filling });
+    Ok(Arc::new(key_workers.context("starting the threads for keys")?))
+}
+
+/// Queue of requests to reload; there are few operators.
+const RELOADS_WAITING_MAX: usize = 4;
+
+/// Receiver of the signals that stop the process: SIGINT and SIGTERM.
+#[derive(Debug)]
+pub struct Termination {
+    interrupt: Signal,
+    terminate: Signal,
+}
+
+impl Termination {
+    /// Starts to receive signals; earlier ones end the process.
+    ///
+    /// # Errors
+    /// Returns an error if the system does not allow it.
+    pub fn listen() -> Result<Self> {
+        let listen = |kind| signal(kind).context("listening for SIGINT and SIGTERM");
+        Ok(Self {
+            interrupt: listen(SignalKind::interrupt())?,
+            terminate: listen(SignalKind::terminate())?,
+        })
+    }
+
+    /// Waits for a signal.
+    pub async fn requested(&mut self) {
+        tokio::select! {
+            _ = self.interrupt.recv() => {}
+            _ = self.terminate.recv() => {}
+        }
+    }
+}
+
+/// Starts the background tasks of the process: reports about certificates and memory for secrets,
+/// scheduled backups, and the deletion of the first administrator's secret.
+fn watch_process(
+    metrics: &Metrics,
+    node: &Node,
+    process: &Arc<NodeAdministrator>,
+    administrator: Option<AdministratorSection>,
+) -> JoinSet<()> {
+    let certificates = &process.certificates;
+    metrics.register(|registry| {
+        let registry = node_registry(registry, node.name());
+        registry.register_collector(Box::new(certificates.clone()));
+        registry.register_collector(Box::new(ProcessGauges));
+    });
+    node.group().change_facts(|facts| facts.certificate_expires_at = certificates.first_expiry());
+    let mut reports = JoinSet::new();
+    reports.spawn(certificates.clone().report_daily());
+    reports.spawn(process_gauges::report_unlocked_memory());
+    let process = Arc::clone(process);
+    reports.spawn(async move {
+        process.await_kms().await;
+        process.run_backups().await;
+    });
+    if let Some(section) = administrator {
+        reports.spawn(first_administrator::delete_secret(node.group().clone(), section));
+    }
+    reports
+}

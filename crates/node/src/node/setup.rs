@@ -1,0 +1,192 @@
+//! Turns the configuration of a node into the settings and resources of its parts.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail};
+use meridian_admin::AdminListener;
+use meridian_admin::tls::OperatorTls;
+use meridian_audit::metrics::Reader;
+use meridian_audit::{Metrics, Trail};
+use meridian_consensus::tls::{CertifiedPem, PeerTls};
+use meridian_consensus::{
+    FaultGate, Group, GroupConfig, NoFaults, NodeFacts, NodeId, NodeName, PeerListener, PeerServer,
+    Timing,
+};
+use meridian_crypto::RootKey;
+use meridian_identity::{
+    ClientCredentials, CredentialStore, FallbackStore, StaticCredentials, Verifier, VpcEndpoint,
+};
+use meridian_key_stores::Backends;
+use meridian_model::{Clock, Partition, Region};
+use meridian_replication::{
+    Authority, LinkMetrics, LinkTiming, PeerAddress, RegionIdentity, Replicator, ReplicatorConfig,
+};
+use meridian_server::{Endpoint, Gateway, Limits, Listener, SharedVerifier};
+use meridian_service::{
+    Forwarding, KeyRing, KeyWorkers, KeyWorkersConfig, Monitor, Service, ServiceConfig,
+};
+use meridian_state::records::identities::ClusterRegions;
+use meridian_storage::{NodeStorage, StorageHandle};
+use prometheus_client::registry::Registry;
+use rustls::ServerConfig;
+use sha2::{Digest, Sha256};
+use tokio::net::TcpListener;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::mpsc;
+use tokio::task::{JoinHandle, JoinSet};
+use tokio_util::sync::CancellationToken;
+
+use crate::admin_handlers::NodeAdministrator;
+use crate::api_tls::ApiCertificate;
+use crate::certificates::{self, CertificateWatch};
+use crate::config::{AdministratorSection, AuditSection, LimitsSection, NodeConfig};
+use crate::endpoint::{IdentityCredentials, RegionEndpoint};
+use crate::openid_issuers::OpenIdIssuers;
+use crate::process_gauges::{self, ProcessGauges};
+use crate::reloading::Reloader;
+use crate::secrets_on_disk::read_secret;
+use crate::version::version;
+use crate::{SystemClock, attestation, first_administrator, region_identity, seal};
+
+use super::{NodeSetup, register_links};
+
+fn timing(config: &NodeConfig) -> Timing {
+    Timing {
+        heartbeat: Duration::from_millis(config.raft.heartbeat_ms),
+        election_min: Duration::from_millis(config.raft.election_timeout_ms_min),
+        election_max: Duration::from_millis(config.raft.election_timeout_ms_max),
+        deletion_grace: Duration::from_hours(config.consistency.deletion_grace_hours),
+        ..Timing::default()
+    }
+}
+
+pub(super) async fn setup(
+    config: NodeConfig,
+    metrics: &Metrics,
+    key_workers: Arc<KeyWorkers>,
+    credentials: Arc<dyn CredentialStore>,
+) -> Result<NodeSetup> {
+    let authority_pem = read(&config.tls.ca, "ca")?;
+    let tls = config.peer_tls()?;
+    let configured = NodeName { region: config.node.region.clone(), node: NodeId(config.node.id) };
+    if tls.name() != &configured {
+        bail!("[node] configures {configured}, but the certificate in [tls] is for {}", tls.name());
+    }
+    let root_key = seal::open_at_start(&config.seal)?;
+    let listener = PeerListener::bind(config.peer.listen, tls.clone())
+        .await
+        .with_context(|| format!("listening on {} ([peer] listen)", config.peer.listen))?;
+    let open = |sealed: &[u8]| {
+        root_key.as_ref().map(|root_key| root_key.open_region_key(&config.node.region, sealed))
+    };
+    let region_identity =
+        region_identity::read(&config.tls, &authority_pem, &config.node.region, &open)?;
+    let attestation_roots =
+        attestation::roots(&config.attestation.roots, &config.attestation.root_fingerprints)
+            .context("[attestation]")?;
+    let issuer_keys = OpenIdIssuers::start(&config.openid_issuers).await?;
+    let identity_home = config.identity_home();
+    let timing = timing(&config);
+    let (members, cluster_id) = (config.member_addresses(), config.cluster_id()?);
+    let first_administrator =
+        config.administrator.as_ref().map(first_administrator::load).transpose()?.flatten();
+    Ok(NodeSetup {
+        identity_home,
+        partition: config.node.partition,
+        data_dir: config.node.data_dir,
+        audit: config.audit,
+        members,
+        peers: config
+            .peer_regions
+            .into_iter()
+            .map(|peer| (peer.region, peer_addresses(&peer.members)))
+            .collect(),
+        tls,
+        cluster_id,
+        authority_pem,
+        region_identity,
+        root_key,
+        timing,
+        link_timing: LinkTiming::default(),
+        service: ServiceConfig {
+            max_staleness: config.consistency.max_staleness(),
+            on_stale: config.consistency.on_stale,
+            attestation_roots: Arc::new(attestation_roots),
+            first_administrator,
+            require_approvals: config.admin.require_approvals,
+            credentials,
+            issuer_keys: Arc::new(issuer_keys),
+            key_store_backends: Arc::new(Backends::load(&config.key_stores)?),
+            signature_clock: None,
+        },
+        key_workers,
+        clock: Arc::new(SystemClock),
+        gate: Arc::new(NoFaults),
+        link_metrics: register_links(metrics),
+        metrics: metrics.clone(),
+        listener,
+    })
+}
+
+pub(crate) fn certified(certificate: &Path, key: &Path) -> Result<CertifiedPem> {
+    Ok(CertifiedPem { cert_pem: read(certificate, "certificate")?, key_pem: read(key, "key")? })
+}
+
+pub(crate) fn read(path: &Path, setting: &str) -> Result<String> {
+    std::fs::read_to_string(path)
+        .with_context(|| format!("reading {} ([tls] {setting})", path.display()))
+}
+
+pub(crate) fn peer_addresses(members: &[crate::config::MemberSection]) -> Vec<PeerAddress> {
+    let address = |member: &crate::config::MemberSection| PeerAddress {
+        node: NodeId(member.id),
+        address: member.address.clone(),
+    };
+    members.iter().map(address).collect()
+}
+
+pub(super) fn credentials(config: &NodeConfig) -> Result<StaticCredentials> {
+    let mut credentials = StaticCredentials::new();
+    for credential in &config.credentials {
+        let id = &credential.access_key_id;
+        let secret = match (&credential.secret_access_key, &credential.secret_access_key_file) {
+            (Some(secret), _) => secret.clone(),
+            (None, Some(file)) => read_secret(file)
+                .with_context(|| format!("reading the secret of {id} from {}", file.display()))?,
+            (None, None) => bail!("the access key {id} has no secret"),
+        };
+        let client = ClientCredentials::new(id, secret.trim());
+        let account = credential.account;
+        let user = credential.user.as_deref();
+        let inserted = match &credential.service {
+            Some(service) => {
+                let acts_for = credential.acts_for_accounts.clone();
+                if acts_for.is_none() {
+                    tracing::warn!(
+                        access_key = %id, %service,
+                        "this service may call on behalf of every account; set acts_for_accounts"
+                    );
+                }
+                credentials.danger_insert_service(account, service, acts_for, client)
+            }
+            None => credentials.insert(config.node.partition, account, user, client),
+        };
+        inserted.with_context(|| format!("the access key {id} in [[credentials]]"))?;
+    }
+    Ok(credentials)
+}
+
+pub(super) fn limits(config: &NodeConfig) -> Limits {
+    let LimitsSection { connections_max, connections_per_address_max: per_address_max, .. } =
+        config.limits;
+    Limits {
+        body_bytes_max: config.limits.body_bytes_max,
+        body_time_max: Duration::from_millis(config.limits.request_timeout_ms),
+        connections_max,
+        connections_per_address_max: per_address_max.unwrap_or(connections_max.div_ceil(2)),
+        ..Limits::default()
+    }
+}

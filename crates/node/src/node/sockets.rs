@@ -1,0 +1,180 @@
+//! The sockets of a node for clients, operators and monitoring.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail};
+use meridian_admin::AdminListener;
+use meridian_admin::tls::OperatorTls;
+use meridian_audit::metrics::Reader;
+use meridian_audit::{Metrics, Trail};
+use meridian_consensus::tls::{CertifiedPem, PeerTls};
+use meridian_consensus::{
+    FaultGate, Group, GroupConfig, NoFaults, NodeFacts, NodeId, NodeName, PeerListener, PeerServer,
+    Timing,
+};
+use meridian_crypto::RootKey;
+use meridian_identity::{
+    ClientCredentials, CredentialStore, FallbackStore, StaticCredentials, Verifier, VpcEndpoint,
+};
+use meridian_key_stores::Backends;
+use meridian_model::{Clock, Partition, Region};
+use meridian_replication::{
+    Authority, LinkMetrics, LinkTiming, PeerAddress, RegionIdentity, Replicator, ReplicatorConfig,
+};
+use meridian_server::{Endpoint, Gateway, Limits, Listener, SharedVerifier};
+use meridian_service::{
+    Forwarding, KeyRing, KeyWorkers, KeyWorkersConfig, Monitor, Service, ServiceConfig,
+};
+use meridian_state::records::identities::ClusterRegions;
+use meridian_storage::{NodeStorage, StorageHandle};
+use prometheus_client::registry::Registry;
+use rustls::ServerConfig;
+use sha2::{Digest, Sha256};
+use tokio::net::TcpListener;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::mpsc;
+use tokio::task::{JoinHandle, JoinSet};
+use tokio_util::sync::CancellationToken;
+
+use crate::admin_handlers::NodeAdministrator;
+use crate::api_tls::ApiCertificate;
+use crate::certificates::{self, CertificateWatch};
+use crate::config::{AdministratorSection, AuditSection, LimitsSection, NodeConfig};
+use crate::endpoint::{IdentityCredentials, RegionEndpoint};
+use crate::openid_issuers::OpenIdIssuers;
+use crate::process_gauges::{self, ProcessGauges};
+use crate::reloading::Reloader;
+use crate::secrets_on_disk::read_secret;
+use crate::version::version;
+use crate::{SystemClock, attestation, first_administrator, region_identity, seal};
+
+use super::{certified, read};
+
+/// The listeners for operators, bound before the node starts.
+pub(super) struct AdminSockets {
+    socket: PathBuf,
+    pub(super) network: Option<(TcpListener, OperatorTls)>,
+}
+
+impl AdminSockets {
+    pub(super) async fn bind(config: &NodeConfig) -> Result<Self> {
+        let socket = config
+            .admin
+            .socket
+            .clone()
+            .unwrap_or_else(|| config.node.data_dir.join(meridian_admin::SOCKET_FILE_NAME));
+        let network = match config.admin.listen {
+            Some(address) => {
+                let own = certified(&config.tls.certificate, &config.tls.key)?;
+                let tls = meridian_admin::tls::server_config(&read(&config.tls.ca, "ca")?, &own)
+                    .context("the certificates in [tls], for [admin] listen")?;
+                let bound = TcpListener::bind(address)
+                    .await
+                    .with_context(|| format!("listening on {address} ([admin] listen)"))?;
+                Some((bound, OperatorTls::new(tls)))
+            }
+            None => None,
+        };
+        Ok(Self { socket, network })
+    }
+
+    /// Starts to serve operators. The node must hold the lock of its data folder, because this
+    /// replaces an existing socket. If that fails, operators can still use the network listener.
+    pub(super) fn serve(
+        self,
+        administrator: &Arc<NodeAdministrator>,
+        stop: &CancellationToken,
+        serving: &mut JoinSet<()>,
+    ) -> Result<()> {
+        let socket = AdminListener::unix(&self.socket)
+            .with_context(|| format!("listening at {} ([admin] socket)", self.socket.display()));
+        let (socket, failure) = match socket {
+            Ok(listener) => (Some(listener), Ok(())),
+            Err(error) => (None, Err(error)),
+        };
+        let network = self.network.map(|(bound, tls)| AdminListener::tls(bound, tls));
+        for listener in socket.into_iter().chain(network) {
+            let administrator = Arc::clone(administrator);
+            let stop = stop.clone();
+            serving.spawn(async move { listener.serve(administrator, stop).await });
+        }
+        failure
+    }
+}
+
+/// The sockets for clients and for monitoring, bound before the node starts.
+pub(super) struct ClientSockets {
+    api: TcpListener,
+    pub(super) private: Vec<(TcpListener, VpcEndpoint)>,
+    monitoring: Option<TcpListener>,
+}
+
+impl ClientSockets {
+    pub(super) async fn bind(config: &NodeConfig) -> Result<Self> {
+        let address = config.api.listen;
+        let api = TcpListener::bind(address)
+            .await
+            .with_context(|| format!("listening on {address} ([api] listen)"))?;
+        Ok(Self {
+            api,
+            private: bind_vpc_endpoints(config).await?,
+            monitoring: bind_monitoring(config).await?,
+        })
+    }
+
+    /// Returns each socket with its listener and gateway. Monitoring uses plain HTTP, even if
+    /// `listener` has TLS.
+    pub(super) fn into_listeners(
+        self,
+        endpoint: &Arc<RegionEndpoint>,
+        listener: &Listener,
+        limits: &Limits,
+        gateway: impl Fn(Arc<dyn Endpoint>) -> Gateway,
+    ) -> Result<Vec<(TcpListener, Listener, Gateway)>> {
+        let public = || Arc::clone(endpoint) as Arc<dyn Endpoint>;
+        let mut served = vec![(self.api, listener.clone(), gateway(public()))];
+        let private = |(socket, vpc)| {
+            (socket, listener.clone(), gateway(Arc::new(endpoint.with_vpc_endpoint(vpc))))
+        };
+        served.extend(self.private.into_iter().map(private));
+        if let Some(socket) = self.monitoring {
+            let listener =
+                Listener::new(limits, None).context("starting the threads for monitoring")?;
+            served.push((socket, listener, gateway(public()).for_monitoring()));
+        }
+        Ok(served)
+    }
+}
+
+/// Binds the sockets of the private endpoints; returns each one with its name and policy.
+async fn bind_vpc_endpoints(config: &NodeConfig) -> Result<Vec<(TcpListener, VpcEndpoint)>> {
+    let mut bound = Vec::new();
+    for section in &config.vpc_endpoints {
+        let id = &section.vpc_endpoint_id;
+        let policy = match &section.policy_file {
+            Some(file) => {
+                let text = std::fs::read_to_string(file);
+                Some(text.with_context(|| {
+                    format!("reading {} ([[vpc_endpoints]] {id})", file.display())
+                })?)
+            }
+            None => None,
+        };
+        let endpoint = VpcEndpoint::new(id.clone(), section.vpc_id.clone(), policy)
+            .with_context(|| format!("the policy_file of {id} in [[vpc_endpoints]]"))?;
+        let socket = TcpListener::bind(section.listen)
+            .await
+            .with_context(|| format!("listening on {} ([[vpc_endpoints]] {id})", section.listen))?;
+        bound.push((socket, endpoint));
+    }
+    Ok(bound)
+}
+
+async fn bind_monitoring(config: &NodeConfig) -> Result<Option<TcpListener>> {
+    let Some(address) = config.monitoring.listen else { return Ok(None) };
+    let bound = TcpListener::bind(address).await;
+    bound.map(Some).with_context(|| format!("listening on {address} ([monitoring] listen)"))
+}
