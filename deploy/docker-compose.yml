@@ -59,6 +59,7 @@ services:
       - --nodes-per-region=3
       - --address={region}-node-{node}:7700
       - --owner=65532:65532
+      - --plain-http
     # Root with two capabilities: it makes the user of the nodes the owner of their files, and replaces the files when
     # certificates are renewed (docs/operations.md, "Certificates").
     user: "0:0"

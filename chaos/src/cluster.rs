@@ -87,6 +87,7 @@ impl Cluster {
         let init = [
             "cluster",
             "init",
+            "--plain-http",
             "--directory",
             &directory,
             "--regions",

@@ -35,7 +35,7 @@ class NodeCluster:
         """Makes certificates, root keys and configurations, as an operator does; then gives each node its address."""
         subprocess.run(
             [
-                os.environ["MERIDIAN_BIN"], "cluster", "init", f"--directory={self.files}", f"--regions={','.join(REGIONS)}",
+                os.environ["MERIDIAN_BIN"], "cluster", "init", "--plain-http", f"--directory={self.files}", f"--regions={','.join(REGIONS)}",
                 f"--nodes-per-region={len(self.nodes)}", "--address={region}-node-{node}:7700",
             ],
             stdin=subprocess.DEVNULL, capture_output=True, check=True, timeout=60,

@@ -55,7 +55,9 @@ def eventually(call: Callable[[], Json]) -> Json:
 class OwnDeployment:
     """One Region. Node n has the address 127.0.9.n."""
 
-    def __init__(self, folder: pathlib.Path, nodes: int = 1, region: str = REGION) -> None:
+    def __init__(
+        self, folder: pathlib.Path, nodes: int = 1, region: str = REGION, api: str = "--plain-http"
+    ) -> None:
         self.folder, self.files, self.region = folder, folder / "deployment", region
         self.port = free_ports(2)
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
@@ -68,6 +70,7 @@ class OwnDeployment:
             f"--nodes-per-region={nodes}",
             f"--address={self.address('{node}')}",
             "--data-dir=data",
+            api,
         ]
         meridian(*self.init)
         self.access_key = [

@@ -28,7 +28,7 @@ use crate::health::HealthArguments;
 use crate::policy_simulation::{self, PolicyCommand};
 use crate::recovery::{self, restore};
 use crate::renewal::RenewalArguments;
-use crate::{administration, dev, health, renewal, seals};
+use crate::{administration, dev, health, init, renewal, seals};
 
 /// A key management service that you run yourself, compatible with AWS KMS.
 #[derive(Debug, Parser)]
@@ -226,44 +226,11 @@ pub enum ClockKind {
 enum ClusterCommand {
     /// Create the CA, certificates, root keys, an administrator's access key and the configuration
     /// of each node.
-    Init(InitArguments),
+    Init(init::InitArguments),
     /// Renew the certificates in a folder made by `cluster init`, before they expire.
     RenewCertificates(RenewalArguments),
     #[command(flatten)]
     Running(AdministrationCommand),
-}
-
-#[derive(Debug, Args)]
-struct InitArguments {
-    /// Folder of the deployment; existing files are kept.
-    #[arg(long)]
-    directory: PathBuf,
-    /// The Regions, separated by commas.
-    #[arg(long, value_delimiter = ',', required = true)]
-    regions: Vec<Region>,
-    /// Nodes in each Region.
-    #[arg(long, default_value_t = 3)]
-    nodes_per_region: u64,
-    /// Peer address of a node, with the placeholders {region} and {node}.
-    #[arg(long, default_value = "node-{node}.{region}:7700")]
-    address: String,
-    /// Data folder on the nodes.
-    #[arg(long, default_value = "/var/lib/meridian")]
-    data_dir: PathBuf,
-    /// Account of the administrator.
-    #[arg(long, default_value = "000000000000")]
-    account: AccountId,
-    /// Numeric user and group that own the files of the nodes: 65532:65532
-    #[arg(long, value_parser = parse_owner)]
-    owner: Option<(u32, u32)>,
-    /// File with a passphrase that seals the root keys; each node then needs `meridian cluster
-    /// unseal` after every start.
-    #[arg(long)]
-    passphrase_file: Option<PathBuf>,
-    /// Require the signature of an operator (`cluster promote --operator`) before a Region takes
-    /// over keys or identities of another Region by force.
-    #[arg(long)]
-    require_approvals: bool,
 }
 
 fn parse_host(text: &str) -> Result<ServerName<'static>, String> {
@@ -281,13 +248,6 @@ fn parse_openid_issuer(text: &str) -> Result<OpenIdIssuerSection, String> {
         }
     });
     if mistakes.is_empty() { Ok(section) } else { Err(mistakes.join("; ")) }
-}
-
-fn parse_owner(text: &str) -> Result<(u32, u32), String> {
-    let parsed = text
-        .split_once(':')
-        .and_then(|(user, group)| Some((user.parse().ok()?, group.parse().ok()?)));
-    parsed.ok_or_else(|| "must be two numbers, USER:GROUP".to_owned())
 }
 
 /// Exit code of `conformance` after an error; 1 means that responses differ.
@@ -341,7 +301,7 @@ fn execute(command: Command) -> Result<ExitCode> {
         }
         Command::Cluster(ClusterCommand::Init(arguments)) => {
             protect_memory(); // `init` creates the CA's key and the root keys
-            init(arguments)
+            init::run(arguments)
         }
         Command::Cluster(ClusterCommand::RenewCertificates(arguments)) => {
             protect_memory();
@@ -393,31 +353,6 @@ fn hsm_agent(arguments: &[OsString]) -> Result<()> {
     let program = meridian_key_stores::hsm::find_program()?;
     let error = std::process::Command::new(&program).args(arguments).exec();
     Err(error).with_context(|| format!("starting {}", program.display()))
-}
-
-fn init(arguments: InitArguments) -> Result<()> {
-    let directory = arguments.directory.clone();
-    let cluster = ClusterInit {
-        directory: arguments.directory,
-        regions: arguments.regions,
-        nodes_per_region: arguments.nodes_per_region,
-        address: arguments.address,
-        data_dir: arguments.data_dir,
-        account: arguments.account,
-        owner: arguments.owner,
-        passphrase: arguments.passphrase_file.as_deref().map(seal::read_passphrase).transpose()?,
-        require_approvals: arguments.require_approvals,
-    };
-    cluster.run()?;
-    println!("The deployment in {} is complete.", directory.display());
-    println!("Administrator's access key: {}", directory.join("admin/credentials").display());
-    println!("Operator's certificate: {}", directory.join("admin/operator.pem").display());
-    println!("Recovery key for backups: {}", directory.join("ca/recovery.key").display());
-    println!(
-        "Keep {} off the nodes: its key can certify new members of the cluster.",
-        directory.join("ca").display()
-    );
-    Ok(())
 }
 
 fn protect_memory() {

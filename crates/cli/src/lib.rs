@@ -5,6 +5,7 @@ pub mod commands;
 mod deployment;
 pub mod dev;
 pub mod health;
+mod init;
 pub mod policy_simulation;
 mod recovery;
 pub mod renewal;

@@ -18,6 +18,7 @@ use meridian_consensus::tls::{CertifiedPem, ClusterCa};
 use meridian_crypto::RootKey;
 use meridian_crypto::sealed_region_key::is_sealed_region_key;
 use meridian_model::{Clock, Region, Timestamp};
+use meridian_node::api_authority::{self, ApiAuthority};
 use meridian_node::certificates::{AUTHORITY_LEFT_MIN, date, expiries};
 use meridian_node::cluster_files::{OPERATOR, SEALED_REGION_KEY, host_ips, host_names};
 use meridian_node::secrets_on_disk::replace_keeping_old;
@@ -36,6 +37,10 @@ pub struct RenewalArguments {
     /// Also replace the cluster CA, in three steps: run the command again after each step.
     #[arg(long)]
     replace_ca: bool,
+    /// Additional host for the API certificates; may be given several times, and replaces the
+    /// earlier ones.
+    #[arg(long = "api-name", value_name = "HOST")]
+    api_names: Vec<String>,
     #[command(flatten)]
     unlock: UnlockArguments,
 }
@@ -60,11 +65,15 @@ enum Step {
 pub fn run(arguments: &RenewalArguments) -> Result<String> {
     let files = Deployment::open(&arguments.directory)?;
     let step = files.next_step(arguments.replace_ca, SystemClock.now())?;
+    api_authority::hosts(&files.nodes[0].name, "localhost", &arguments.api_names)?;
     match step {
         Step::Renew => files.certify(&files.authority("ca")?, &arguments.unlock)?,
         Step::TrustNewCa => files.trust_new_ca()?,
         Step::UseNewCa => files.use_new_ca(&arguments.unlock)?,
         Step::DropFormerCa => files.drop_former_ca()?,
+    }
+    if matches!(step, Step::Renew | Step::UseNewCa) {
+        files.certify_apis(&arguments.api_names)?;
     }
     files.instructions(step)
 }
@@ -193,6 +202,15 @@ impl Deployment {
         Ok(())
     }
 
+    /// Issues the API certificates again, except those of other authorities.
+    fn certify_apis(&self, names: &[String]) -> Result<()> {
+        for node in self.nodes.iter().filter(|node| api_authority::has_certified(&node.folder)) {
+            let authority = ApiAuthority::load_or_make(&self.directory, names)?;
+            replace_pair(&node.folder, "api", &authority.issue(&node.name, &node.address)?)?;
+        }
+        Ok(())
+    }
+
     fn instructions(&self, step: Step) -> Result<String> {
         let (done, files) = match step {
             Step::Renew => {
@@ -234,7 +252,8 @@ impl Deployment {
 }
 
 /// Files of a node that are issued again.
-const CERTIFICATES: &str = "node.pem, node.key, region.pem and region.key";
+const CERTIFICATES: &str =
+    "node.pem, node.key, region.pem and region.key (and any api.pem and api.key)";
 
 /// Replaces the key first. An interrupted run may leave a certificate without its key, until the
 /// run is repeated.

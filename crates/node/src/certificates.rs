@@ -69,7 +69,10 @@ impl CertificateKind {
         match self {
             Self::Ca => "renew it with `meridian cluster renew-certificates --replace-ca`",
             Self::Node | Self::Region => "renew it with `meridian cluster renew-certificates`",
-            Self::Api => "replace the file, then run `meridian cluster reload`",
+            Self::Api => {
+                "renew it with `meridian cluster renew-certificates` or your own authority, then \
+                 run `meridian cluster reload`"
+            }
         }
     }
 }

@@ -19,6 +19,7 @@ use meridian_crypto::{RootKey, random};
 use meridian_model::{AccountId, Region};
 use meridian_storage::vault::FileSeal;
 
+use crate::api_authority::{self, ApiAuthority};
 use crate::config::is_host_and_port;
 use crate::node::cluster_id;
 use crate::region_identity;
@@ -46,6 +47,10 @@ pub struct ClusterInit {
     pub passphrase: Option<Passphrase>,
     /// True if forced changes need the signature of an operator.
     pub require_approvals: bool,
+    /// True if new nodes serve plain HTTP, to clients on their own machine.
+    pub plain_http: bool,
+    /// More hosts for the API certificates; `{region}` and `{node}` are replaced.
+    pub api_names: Vec<String>,
 }
 
 /// File name of a Region's private key that is sealed by the root key.
@@ -107,6 +112,9 @@ impl ClusterInit {
                 is_host_and_port(&address),
                 "--address gives {name} the address {address:?}; it must be HOST:PORT"
             );
+            if !self.plain_http {
+                api_authority::hosts(&name, &address, &self.api_names)?;
+            }
             let is_new = addresses.insert(address.clone());
             ensure!(
                 is_new,
@@ -176,6 +184,12 @@ impl ClusterInit {
         for (file, content) in files.into_iter().chain(secret) {
             replace(&folder.join(file), content.as_bytes())?;
         }
+        if !self.plain_http {
+            let api = ApiAuthority::load_or_make(&self.directory, &self.api_names)?
+                .issue(name, &address)?;
+            replace(&folder.join("api.key"), api.key_pem.as_bytes())?;
+            replace(&folder.join("api.pem"), api.cert_pem.as_bytes())?;
+        }
         replace(&folder.join("region.key"), &region.key_for_nodes)?;
         replace(&folder.join("root.key"), &region.root_key)?;
         write_new(
@@ -214,9 +228,7 @@ impl ClusterInit {
     }
 
     fn address_of(&self, name: &NodeName) -> String {
-        self.address
-            .replace("{region}", name.region.as_str())
-            .replace("{node}", &name.node.to_string())
+        expand(&self.address, name)
     }
 
     fn configuration(
@@ -229,13 +241,12 @@ impl ClusterInit {
     ) -> String {
         let port = address.rsplit_once(':').map_or("7700", |(_, port)| port);
         let NodeName { region, node } = name;
+        let api = if self.plain_http { PLAIN_API } else { TLS_API };
         let mut text = format!(
             "# Made by `meridian cluster init`. Every setting is explained in config/region.toml.\n\
              [node]\nid = {node}\nregion = \"{region}\"\ndata_dir = \"{}\"\n\
              identity_home_region = \"{}\"\n\n\
-             # Plain HTTP, for clients on this machine only. For others, set tls_certificate and \
-             tls_key, and listen at 0.0.0.0.\n\
-             [api]\nlisten = \"127.0.0.1:7600\"\n\n\
+             {api}\n\n\
              [peer]\nlisten = \"0.0.0.0:{port}\"\nadvertise = \"{address}\"\n\n\
              [tls]\ncluster_id = \"{cluster_id}\"\nca = \"ca.pem\"\n\
              certificate = \"node.pem\"\nkey = \"node.key\"\n\
@@ -302,6 +313,17 @@ impl ClusterInit {
         }
         change_owner(folder)
     }
+}
+
+const TLS_API: &str =
+    "[api]\nlisten = \"0.0.0.0:7600\"\ntls_certificate = \"api.pem\"\ntls_key = \"api.key\"";
+const PLAIN_API: &str = "# Plain HTTP, for clients on this machine only. For others, set \
+                         tls_certificate and tls_key, and listen at 0.0.0.0.\n\
+                         [api]\nlisten = \"127.0.0.1:7600\"";
+
+/// Replaces `{region}` and `{node}` in `template`.
+pub(crate) fn expand(template: &str, name: &NodeName) -> String {
+    template.replace("{region}", name.region.as_str()).replace("{node}", &name.node.to_string())
 }
 
 /// Files that all nodes of a Region share.

@@ -1,6 +1,7 @@
 //! Nodes: configuration, start and end, and local clusters of several nodes in one process.
 
 pub mod admin_handlers;
+pub mod api_authority;
 mod api_tls;
 pub mod attestation;
 mod backups;

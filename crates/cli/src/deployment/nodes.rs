@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use meridian_consensus::{NodeId, NodeName};
 use meridian_model::Region;
+use meridian_node::api_authority::{self, ApiAuthority};
 use meridian_node::cluster_files::{host_ips, host_names};
 use meridian_node::secrets_on_disk::{private_folder, replace_keeping_old};
 use toml_edit::{ArrayOfTables, DocumentMut, Item, Table, value};
@@ -47,6 +48,12 @@ impl Deployment {
             )?;
             files.push(("node.key", own.key_pem.clone().into_bytes()));
             files.push(("node.pem", own.cert_pem.clone().into_bytes()));
+            if api_authority::has_certified(&model.folder) {
+                let api =
+                    ApiAuthority::load_or_make(&self.directory, &[])?.issue(&name, address)?;
+                files.push(("api.key", api.key_pem.clone().into_bytes()));
+                files.push(("api.pem", api.cert_pem.clone().into_bytes()));
+            }
             let port = address.rsplit(':').next().unwrap_or_default();
             let any = if address.starts_with('[') { "[::]" } else { "0.0.0.0" };
             configuration["node"]["id"] = value(i64::try_from(node)?);

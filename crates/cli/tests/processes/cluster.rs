@@ -142,6 +142,7 @@ impl Deployment {
         let arguments = [
             "cluster",
             "init",
+            "--plain-http",
             "--directory",
             &folder,
             "--regions",

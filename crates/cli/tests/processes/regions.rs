@@ -34,6 +34,7 @@ impl TwoRegions {
         let init = [
             "cluster",
             "init",
+            "--plain-http",
             "--directory",
             &directory,
             "--regions",

@@ -1,0 +1,92 @@
+//! `meridian cluster init`
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use clap::Args;
+use meridian_model::{AccountId, Region};
+use meridian_node::cluster_files::ClusterInit;
+use meridian_node::{api_authority, seal};
+
+#[derive(Debug, Args)]
+pub(crate) struct InitArguments {
+    /// Folder of the deployment; existing files are kept.
+    #[arg(long)]
+    directory: PathBuf,
+    /// The Regions, separated by commas.
+    #[arg(long, value_delimiter = ',', required = true)]
+    regions: Vec<Region>,
+    /// Nodes in each Region.
+    #[arg(long, default_value_t = 3)]
+    nodes_per_region: u64,
+    /// Peer address of a node, with the placeholders {region} and {node}.
+    #[arg(long, default_value = "node-{node}.{region}:7700")]
+    address: String,
+    /// Data folder on the nodes.
+    #[arg(long, default_value = "/var/lib/meridian")]
+    data_dir: PathBuf,
+    /// Account of the administrator.
+    #[arg(long, default_value = "000000000000")]
+    account: AccountId,
+    /// Numeric user and group that own the files of the nodes: 65532:65532
+    #[arg(long, value_parser = parse_owner)]
+    owner: Option<(u32, u32)>,
+    /// File with a passphrase that seals the root keys; each node then needs `meridian cluster
+    /// unseal` after every start.
+    #[arg(long)]
+    passphrase_file: Option<PathBuf>,
+    /// Require the signature of an operator (`cluster promote --operator`) before a Region takes
+    /// over keys or identities of another Region by force.
+    #[arg(long)]
+    require_approvals: bool,
+    /// Additional host for the API certificates, such as that of a load balancer, with the
+    /// placeholders {region} and {node}; may be given several times.
+    #[arg(long = "api-name", value_name = "HOST")]
+    api_names: Vec<String>,
+    /// Serve plain HTTP instead of HTTPS, and only to clients on the machine of the node.
+    #[arg(long, conflicts_with = "api_names")]
+    plain_http: bool,
+}
+
+fn parse_owner(text: &str) -> Result<(u32, u32), String> {
+    let parsed = text
+        .split_once(':')
+        .and_then(|(user, group)| Some((user.parse().ok()?, group.parse().ok()?)));
+    parsed.ok_or_else(|| "must be two numbers, USER:GROUP".to_owned())
+}
+
+pub(crate) fn run(arguments: InitArguments) -> Result<()> {
+    let directory = arguments.directory.clone();
+    let cluster = ClusterInit {
+        directory: arguments.directory,
+        regions: arguments.regions,
+        nodes_per_region: arguments.nodes_per_region,
+        address: arguments.address,
+        data_dir: arguments.data_dir,
+        account: arguments.account,
+        owner: arguments.owner,
+        passphrase: arguments.passphrase_file.as_deref().map(seal::read_passphrase).transpose()?,
+        require_approvals: arguments.require_approvals,
+        plain_http: arguments.plain_http,
+        api_names: arguments.api_names,
+    };
+    cluster.run()?;
+    println!("The deployment in {} is complete.", directory.display());
+    println!("Administrator's access key: {}", directory.join("admin/credentials").display());
+    println!("Operator's certificate: {}", directory.join("admin/operator.pem").display());
+    println!("Recovery key for backups: {}", directory.join("ca/recovery.key").display());
+    println!(
+        "Keep {} off the nodes: its key can certify new members of the cluster.",
+        directory.join("ca").display()
+    );
+    print_trust(&directory)
+}
+
+fn print_trust(directory: &Path) -> Result<()> {
+    let file = std::path::absolute(api_authority::trusted_file(directory))?;
+    if file.exists() {
+        let variables = api_authority::trust_commands(&file);
+        print!("\nNodes serve HTTPS on port 7600. Clients must trust this file:\n\n{variables}");
+    }
+    Ok(())
+}
