@@ -11,6 +11,7 @@ use http::{Request, StatusCode, Uri};
 use meridian_client::{Connection, CredentialsFile, Endpoint, HttpResponse};
 use rusty_s3::actions::{CompleteMultipartUploadResponse, CreateMultipartUpload, ListObjectsV2};
 use rusty_s3::{Credentials, S3Action, UrlStyle};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{NewFile, Parts};
@@ -23,7 +24,7 @@ const SIGNATURE_LIFETIME: Duration = Duration::from_mins(15);
 const PAGES_MAX: usize = 1_000;
 
 /// `[backup.s3]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BucketSection {
     /// The URL of the service, without the bucket.

@@ -28,7 +28,7 @@ use crate::health::HealthArguments;
 use crate::policy_simulation::{self, PolicyCommand};
 use crate::recovery::{self, restore};
 use crate::renewal::RenewalArguments;
-use crate::{administration, dev, health, init, renewal, seals};
+use crate::{administration, configuration, dev, health, init, renewal, seals};
 
 /// A key management service that you run yourself, compatible with AWS KMS.
 #[derive(Debug, Parser)]
@@ -47,6 +47,9 @@ enum Command {
     /// Prepare and administrate a cluster.
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// Check and explain the configuration of a node.
+    #[command(subcommand)]
+    Config(configuration::Command),
     /// Inspect and verify backups, and export keys from them.
     #[command(subcommand)]
     Backup(recovery::backups::Command),
@@ -293,6 +296,7 @@ fn execute(command: Command) -> Result<ExitCode> {
             }
             None => run_node(config.context("--config is required")?),
         },
+        Command::Config(command) => runtime()?.block_on(command.run()),
         Command::Backup(command) => runtime()?.block_on(command.run()),
         Command::Drill(command) => runtime()?.block_on(command.run()),
         Command::Seal(arguments) => {

@@ -2,6 +2,7 @@
 
 pub mod administration;
 pub mod commands;
+mod configuration;
 mod deployment;
 pub mod dev;
 pub mod health;

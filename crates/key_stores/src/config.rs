@@ -5,10 +5,11 @@ use std::num::{NonZeroU8, NonZeroU16, NonZeroU32};
 use std::path::PathBuf;
 
 use meridian_model::AccountId;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// `[key_stores]`
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct KeyStoresSection {
     /// The program `meridian-hsm-agent`; if left out, it is beside this program or in `PATH`.
@@ -33,7 +34,7 @@ impl KeyStoresSection {
 }
 
 /// `[[key_stores.xks_proxies]]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ProxySection {
     /// The host name in `XksProxyUriEndpoint` and in the certificate of the proxy.
@@ -48,10 +49,12 @@ pub struct ProxySection {
     /// Its private key, PEM.
     pub client_key: Option<PathBuf>,
     /// Accounts that may use the proxy; all if left out.
+    #[schemars(with = "Option<BTreeSet<String>>")]
     pub accounts: Option<BTreeSet<AccountId>>,
     /// The name under which the proxy is a VPC endpoint service instead of a public endpoint.
     pub vpc_endpoint_service: Option<String>,
     /// The owner of that service; any account if left out.
+    #[schemars(with = "Option<String>")]
     pub vpc_endpoint_service_owner: Option<AccountId>,
     /// Time for one attempt; 250 if left out.
     pub timeout_ms: Option<NonZeroU16>,
@@ -60,12 +63,13 @@ pub struct ProxySection {
 }
 
 /// `[[key_stores.hsm_clusters]]`
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterSection {
     /// The `CloudHsmClusterId`.
     pub id: String,
     /// The account that may use the cluster.
+    #[schemars(with = "String")]
     pub account: AccountId,
     /// The PKCS#11 module.
     pub module: PathBuf,
@@ -91,7 +95,7 @@ pub struct ClusterSection {
 }
 
 /// One token of a cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HsmSection {
     /// The label of the token.

@@ -12,6 +12,7 @@ use figment::value::Value;
 use meridian_key_stores::config::KeyStoresSection;
 use meridian_model::{AccessKeyId, AccountId, EntityName, Partition, Region};
 use meridian_service::{KeyWorkersConfig, OnStale, Prefill};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::logging::NODE_FILTER;
@@ -22,15 +23,20 @@ mod checks;
 mod files;
 mod key_stores;
 mod openid;
+mod sources;
 
 pub use audit::AuditSection;
 pub use backup::BackupSection;
 pub use checks::is_host_and_port;
 pub use key_stores::load_key_stores;
 pub use openid::OpenIdIssuerSection;
+pub use sources::{Setting, effective_settings};
+
+/// The usual place of the configuration, in packages and containers.
+pub const USUAL_FILE: &str = "/etc/meridian/meridian.toml";
 
 /// Configuration of a node: the file that `meridian node --config FILE` reads.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NodeConfig {
     /// Identity of this node.
@@ -92,24 +98,27 @@ pub struct NodeConfig {
 }
 
 /// `[node]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NodeSection {
     /// Number of the node, 1 or more.
     pub id: u64,
     /// Region of the node.
+    #[schemars(with = "String")]
     pub region: Region,
     /// Folder of the node's data.
     pub data_dir: PathBuf,
     /// Partition of the Region.
     #[serde(default)]
+    #[schemars(with = "String", extend("enum" = [Partition::Aws, Partition::AwsCn, Partition::AwsUsGov]))]
     pub partition: Partition,
     /// Region where identities are changed; may be left out in a cluster of one Region.
+    #[schemars(with = "Option<String>")]
     pub identity_home_region: Option<Region>,
 }
 
 /// `[admin]`
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AdminSection {
     /// The Unix socket; `admin.sock` in the data folder if left out.
@@ -122,7 +131,7 @@ pub struct AdminSection {
 }
 
 /// `[monitoring]`
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MonitoringSection {
     /// Address for health checks and Prometheus; if left out, only the listeners of `[api]` and of
@@ -131,7 +140,7 @@ pub struct MonitoringSection {
 }
 
 /// `[api]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ApiSection {
     /// Address and port of the listener.
@@ -143,7 +152,7 @@ pub struct ApiSection {
 }
 
 /// `[peer]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PeerSection {
     /// Address and port of the listener.
@@ -153,7 +162,7 @@ pub struct PeerSection {
 }
 
 /// `[tls]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TlsSection {
     /// Name of the cluster, the same on every node of every Region, never changed; if left out,
@@ -173,7 +182,7 @@ pub struct TlsSection {
 }
 
 /// `[seal]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "lowercase", deny_unknown_fields)]
 pub enum SealSection {
     /// The root key in a file.
@@ -211,7 +220,7 @@ impl SealSection {
 }
 
 /// `[raft]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RaftSection {
     /// Interval of the leader's heartbeats.
@@ -229,7 +238,7 @@ impl Default for RaftSection {
 }
 
 /// `[consistency]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ConsistencySection {
     /// Longest time until a revocation is effective on every node.
@@ -255,7 +264,7 @@ impl ConsistencySection {
 }
 
 /// `[limits]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitsSection {
     /// Connections served at a time.
@@ -288,7 +297,7 @@ impl Default for LimitsSection {
 }
 
 /// `[attestation]`
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AttestationSection {
     /// Certificates of authorities, PEM.
@@ -298,7 +307,7 @@ pub struct AttestationSection {
 }
 
 /// `[log]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LogSection {
     /// Format of log lines.
@@ -314,7 +323,7 @@ impl Default for LogSection {
 }
 
 /// Format of log lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum LogFormat {
     /// Text for people.
@@ -324,7 +333,7 @@ pub enum LogFormat {
 }
 
 /// `[[members]]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberSection {
     /// Number of the node.
@@ -334,17 +343,18 @@ pub struct MemberSection {
 }
 
 /// `[[peer_regions]]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PeerRegionSection {
     /// The other Region.
+    #[schemars(with = "String")]
     pub region: Region,
     /// Its nodes.
     pub members: Vec<MemberSection>,
 }
 
 /// `[[vpc_endpoints]]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct VpcEndpointSection {
     /// Id of the endpoint, which policies see as `aws:SourceVpce`.
@@ -358,7 +368,7 @@ pub struct VpcEndpointSection {
 }
 
 /// `[[credentials]]`
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CredentialSection {
     /// Access key id.
@@ -368,12 +378,14 @@ pub struct CredentialSection {
     /// File with the secret, mode 0600.
     pub secret_access_key_file: Option<PathBuf>,
     /// Account that the key acts in.
+    #[schemars(with = "String")]
     pub account: AccountId,
     /// IAM user of the key; if left out, the root user of the account.
     pub user: Option<String>,
     /// Service principal of the key, which may call on behalf of users and roles.
     pub service: Option<String>,
     /// Accounts whose users and roles the service may act for; if left out, all accounts.
+    #[schemars(with = "Option<BTreeSet<String>>")]
     pub acts_for_accounts: Option<BTreeSet<AccountId>>,
 }
 
@@ -390,14 +402,17 @@ impl std::fmt::Debug for CredentialSection {
 }
 
 /// `[administrator]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AdministratorSection {
     /// Account of the user.
+    #[schemars(with = "String")]
     pub account: AccountId,
     /// Name of the user.
+    #[schemars(with = "String")]
     pub user: EntityName,
     /// Access key id of the user.
+    #[schemars(with = "String")]
     pub access_key_id: AccessKeyId,
     /// File with the secret, mode 0600. Needed until the user exists.
     pub secret_access_key_file: PathBuf,
@@ -442,12 +457,8 @@ impl NodeConfig {
         if !file.is_file() {
             return Err(ConfigError::NoFile { file: file.to_owned() });
         }
-        // Other variables are ignored: Kubernetes sets MERIDIAN_PORT in each pod if there is a
-        // service named `meridian`.
-        let environment =
-            Env::prefixed("MERIDIAN_").filter(|key| key.as_str().contains("__")).split("__");
         let defaults = Serialized::default("raft", RaftSection::default());
-        let figment = Figment::from(defaults).merge(Toml::file_exact(file)).merge(environment);
+        let figment = Figment::from(defaults).merge(Toml::file_exact(file)).merge(environment());
         let mut config: Self = figment.extract().map_err(|error| ConfigError::Load {
             file: file.to_owned(),
             mistakes: error
@@ -462,6 +473,13 @@ impl NodeConfig {
         } else {
             Err(ConfigError::Impossible { file: file.to_owned(), mistakes })
         }
+    }
+
+    /// Returns the JSON schema of the file.
+    #[must_use]
+    pub fn schema() -> serde_json::Value {
+        let generator = schemars::generate::SchemaSettings::draft07().into_generator();
+        generator.into_root_schema_for::<Self>().to_value()
     }
 
     /// The Region where identities are changed.
@@ -512,6 +530,12 @@ impl NodeConfig {
     }
 }
 
+/// The settings in environment variables. Other variables are ignored: Kubernetes sets
+/// `MERIDIAN_PORT` in each pod if there is a service named `meridian`.
+fn environment() -> Env {
+    Env::prefixed("MERIDIAN_").filter(|key| key.as_str().contains("__")).split("__")
+}
+
 /// Describes one error of `error`: the setting, its value, the mistake, and the source of the
 /// value.
 fn describe_error(figment: &Figment, error: &figment::Error) -> String {
@@ -526,7 +550,18 @@ fn describe_error(figment: &Figment, error: &figment::Error) -> String {
     let name = variable(&path);
     let from = std::env::var_os(&name).map(|_| format!(", from the environment variable {name}"));
     let from = from.unwrap_or_default();
-    format!("{place}{}{}{from}", error.kind, found.unwrap_or_default())
+    // Syntax errors quote their line, which may contain a secret.
+    let mistake = error.kind.to_string();
+    let mut lines: Vec<&str> =
+        mistake.lines().filter(|line| !line.is_empty() && !is_quoted_line(line)).collect();
+    // The parser gives no reason for these.
+    let has_return = mistake.lines().any(|line| line.contains('\r'));
+    lines.extend(has_return.then_some("lines must end with LF or CRLF"));
+    format!("{place}{}{}{from}", lines.join(": "), found.unwrap_or_default())
+}
+
+fn is_quoted_line(line: &str) -> bool {
+    line.trim_start_matches(|sign: char| sign == ' ' || sign.is_ascii_digit()).starts_with('|')
 }
 
 /// The environment variable of the setting `path`.
@@ -535,139 +570,4 @@ fn variable(path: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use meridian_consensus::{NodeId, NodeName};
-
-    use super::*;
-
-    fn load(text: &str) -> Result<NodeConfig, ConfigError> {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let file = folder.path().join("node.toml");
-        std::fs::write(&file, text).expect("writable");
-        NodeConfig::load(&file)
-    }
-
-    const SAMPLE: &str = include_str!("../../../config/region.toml");
-
-    #[test]
-    fn the_annotated_sample_loads() {
-        let config = load(SAMPLE).expect("the sample is valid");
-        assert_eq!(config.members.len(), 3);
-        assert!(config.tls.ca.is_absolute());
-    }
-
-    #[test]
-    fn every_optional_setting_of_the_sample_has_the_default_that_it_names() {
-        let uncommented: String = SAMPLE
-            .lines()
-            .map(|line| match line.strip_prefix("# ") {
-                Some(setting)
-                    if setting.contains(" = ")
-                        && !setting.contains("tls_")
-                        && !setting.contains('`') =>
-                {
-                    setting
-                }
-                _ => line,
-            })
-            .fold(String::new(), |text, line| text + line + "\n");
-        let given = load(&uncommented).expect("the sample is valid with every default in it");
-        let silent = load(SAMPLE).expect("the sample is valid");
-        let sections = |config: &NodeConfig| {
-            // The defaults of these three depend on the node, its disk and another setting.
-            let audit =
-                AuditSection { directory: None, free_bytes_min: None, ..config.audit.clone() };
-            let limits =
-                LimitsSection { connections_per_address_max: None, ..config.limits.clone() };
-            format!("{:?}{:?}{limits:?}{:?}{audit:?}", config.raft, config.consistency, config.log)
-        };
-        assert_eq!(sections(&given), sections(&silent));
-        assert!(uncommented.contains("\nheartbeat_ms = "), "nothing was uncommented");
-    }
-
-    #[test]
-    fn unknown_settings_and_missing_tables_are_named() {
-        let unknown = load(&SAMPLE.replace("id = 1\n# AWS", "id = 1\ncolour = 3\n# AWS"))
-            .expect_err("unknown");
-        assert!(unknown.to_string().contains("colour"), "{unknown}");
-        for table in ["node", "api", "peer", "tls", "seal"] {
-            let (before, rest) = SAMPLE.split_once(&format!("\n[{table}]")).expect("in the sample");
-            let after = &rest[rest.find("\n[").expect("not the last one")..];
-            let missing = load(&(before.to_owned() + after)).expect_err("missing").to_string();
-            assert!(
-                missing.contains("node.toml") && missing.contains(&format!("`{table}`")),
-                "{missing}"
-            );
-        }
-    }
-
-    #[test]
-    fn the_audit_trail_may_lie_on_another_disk_and_be_limited() {
-        let section = "\n[audit]\ndirectory = \"trail\"\nretention_days = 2\n\
-                       retention_bytes_max = 1000000000\n";
-        let config = load(&SAMPLE.replace("\n[audit]\n", section)).expect("valid");
-        let name = NodeName { region: config.node.region.clone(), node: NodeId(config.node.id) };
-        let trail = config.audit.trail(&name, &config.node.data_dir);
-        assert!(trail.directory.is_absolute() && trail.directory.ends_with("trail"), "{trail:?}");
-        assert_eq!(
-            (trail.node.as_str(), trail.retention_bytes_max),
-            ("us-east-1/1", Some(1_000_000_000))
-        );
-        assert_eq!(trail.retention_age, Some(Duration::from_hours(48)));
-
-        let silent = load(SAMPLE).expect("valid").audit.trail(&name, Path::new("/data"));
-        assert_eq!(silent.directory, Path::new("/data/audit"));
-        assert_eq!(
-            (silent.retention_age, silent.retention_bytes_max, silent.compress),
-            (None, None, false)
-        );
-
-        let impossible = section.replace("1000000000", "1000");
-        let error =
-            load(&SAMPLE.replace("\n[audit]\n", &impossible)).expect_err("impossible").to_string();
-        assert!(
-            error.contains("audit.retention_bytes_max: must be 0 or more than file_bytes_max"),
-            "{error}"
-        );
-    }
-
-    #[test]
-    fn a_cluster_of_several_regions_has_a_home_of_identities() {
-        let config = load(SAMPLE).expect("the sample is valid");
-        assert_eq!(config.identity_home().as_str(), "us-east-1");
-        let silent =
-            load(&SAMPLE.replace("identity_home_region = \"us-east-1\"", "")).expect_err("no home");
-        assert!(
-            silent.to_string().contains("node.identity_home_region: must be given"),
-            "{silent}"
-        );
-    }
-
-    #[test]
-    fn invalid_settings_are_all_reported_at_once() {
-        let text = SAMPLE
-            .replace("# heartbeat_ms = 100", "heartbeat_ms = 5000")
-            .replace("# cluster_id = \"...\"", "cluster_id = \"\"")
-            .replace("# tls_certificate", "tls_certificate")
-            .replace("region = \"us-west-2\"", "region = \"us-east-1\"")
-            .replace("identity_home_region = \"us-east-1\"", "identity_home_region = \"sa-east-1\"")
-            .replace("user = \"platform\"", "user = \"platform\"\nservice = \"S3\"")
-            + "\n[[credentials]]\naccess_key_id = \"AKIAPERSON\"\nsecret_access_key = \"...\"\n\
-               account = \"111122223333\"\n\
-               acts_for_accounts = [\"111122223333\"]\n";
-        let error = load(&text).expect_err("impossible").to_string();
-        for part in [
-            "raft:",
-            "tls.cluster_id: must have 1 to 64",
-            "api.tls_certificate",
-            "us-east-1 is the node's own Region",
-            "node.identity_home_region: sa-east-1 is not a Region of this cluster",
-            "administrator: is allowed only on the nodes of node.identity_home_region",
-            "give user or service, not both",
-            "service must be like s3.amazonaws.com",
-            "credentials AKIAPERSON: acts_for_accounts is for services only",
-        ] {
-            assert!(error.contains(part), "{part} is missing in: {error}");
-        }
-    }
-}
+mod tests;

@@ -3,58 +3,35 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail};
-use meridian_admin::AdminListener;
-use meridian_admin::tls::OperatorTls;
+use anyhow::{Context, Result};
 use meridian_audit::metrics::Reader;
 use meridian_audit::{Metrics, Trail};
 use meridian_consensus::tls::{CertifiedPem, PeerTls};
 use meridian_consensus::{
-    FaultGate, Group, GroupConfig, NoFaults, NodeFacts, NodeId, NodeName, PeerListener, PeerServer,
-    Timing,
+    FaultGate, Group, GroupConfig, NodeFacts, NodeId, NodeName, PeerListener, PeerServer, Timing,
 };
 use meridian_crypto::RootKey;
-use meridian_identity::{
-    ClientCredentials, CredentialStore, FallbackStore, StaticCredentials, Verifier, VpcEndpoint,
-};
-use meridian_key_stores::Backends;
 use meridian_model::{Clock, Partition, Region};
 use meridian_replication::{
     Authority, LinkMetrics, LinkTiming, PeerAddress, RegionIdentity, Replicator, ReplicatorConfig,
 };
-use meridian_server::{Endpoint, Gateway, Limits, Listener, SharedVerifier};
-use meridian_service::{
-    Forwarding, KeyRing, KeyWorkers, KeyWorkersConfig, Monitor, Service, ServiceConfig,
-};
+use meridian_service::{Forwarding, KeyRing, KeyWorkers, Monitor, Service, ServiceConfig};
 use meridian_state::records::identities::ClusterRegions;
 use meridian_storage::{NodeStorage, StorageHandle};
 use prometheus_client::registry::Registry;
-use rustls::ServerConfig;
 use sha2::{Digest, Sha256};
-use tokio::net::TcpListener;
-use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::mpsc;
-use tokio::task::{JoinHandle, JoinSet};
-use tokio_util::sync::CancellationToken;
+use tokio::task::JoinHandle;
 
-use crate::admin_handlers::NodeAdministrator;
-use crate::api_tls::ApiCertificate;
-use crate::certificates::{self, CertificateWatch};
-use crate::config::{AdministratorSection, AuditSection, LimitsSection, NodeConfig};
-use crate::endpoint::{IdentityCredentials, RegionEndpoint};
-use crate::openid_issuers::OpenIdIssuers;
-use crate::process_gauges::{self, ProcessGauges};
-use crate::reloading::Reloader;
-use crate::secrets_on_disk::read_secret;
+use crate::config::AuditSection;
 use crate::version::version;
-use crate::{SystemClock, attestation, first_administrator, region_identity, seal};
 
+mod check;
 mod process;
 mod setup;
 mod sockets;
 
+pub use check::file_mistakes;
 pub use process::{Ending, Termination, run};
 pub(crate) use setup::{certified, peer_addresses, read};
 

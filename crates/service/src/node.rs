@@ -32,7 +32,17 @@ use crate::refusal_rates::RefusalRates;
 
 /// Behaviour of cryptographic operations on a node that has had no contact with its leader for too
 /// long.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    serde::Deserialize,
+    serde::Serialize,
+    schemars::JsonSchema,
+)]
 #[serde(rename_all = "lowercase")]
 pub enum OnStale {
     /// Wait for the leader; if it does not respond, refuse with a retryable error.

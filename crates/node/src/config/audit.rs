@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use meridian_audit::TrailConfig;
 use meridian_consensus::NodeName;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// `[audit]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AuditSection {
     /// Folder of the trail; `audit` in the data folder if left out.

@@ -4,12 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use meridian_backup::{BucketSection, Store};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::clock_control::parse_step;
 
 /// `[backup]`
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct BackupSection {
     /// The public half of the recovery key.

@@ -3,12 +3,13 @@
 use std::path::PathBuf;
 
 use meridian_model::entities::oidc_provider_url;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::openid_issuers::parse_keys_url;
 
 /// `[[openid_issuers]]`
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OpenIdIssuerSection {
     /// URL of the provider, exactly as in the claim `iss` of its tokens.

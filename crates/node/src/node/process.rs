@@ -1,55 +1,27 @@
 //! The process of a node: its start, its listeners and background tasks, and its end.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail};
-use meridian_admin::AdminListener;
-use meridian_admin::tls::OperatorTls;
-use meridian_audit::metrics::Reader;
-use meridian_audit::{Metrics, Trail};
-use meridian_consensus::tls::{CertifiedPem, PeerTls};
-use meridian_consensus::{
-    FaultGate, Group, GroupConfig, NoFaults, NodeFacts, NodeId, NodeName, PeerListener, PeerServer,
-    Timing,
-};
-use meridian_crypto::RootKey;
-use meridian_identity::{
-    ClientCredentials, CredentialStore, FallbackStore, StaticCredentials, Verifier, VpcEndpoint,
-};
-use meridian_key_stores::Backends;
-use meridian_model::{Clock, Partition, Region};
-use meridian_replication::{
-    Authority, LinkMetrics, LinkTiming, PeerAddress, RegionIdentity, Replicator, ReplicatorConfig,
-};
-use meridian_server::{Endpoint, Gateway, Limits, Listener, SharedVerifier};
-use meridian_service::{
-    Forwarding, KeyRing, KeyWorkers, KeyWorkersConfig, Monitor, Service, ServiceConfig,
-};
-use meridian_state::records::identities::ClusterRegions;
-use meridian_storage::{NodeStorage, StorageHandle};
-use prometheus_client::registry::Registry;
+use anyhow::{Context, Result, anyhow};
+use meridian_audit::Metrics;
+use meridian_identity::{CredentialStore, FallbackStore, Verifier};
+use meridian_server::{Endpoint, Gateway, Listener, SharedVerifier};
+use meridian_service::{KeyWorkers, KeyWorkersConfig};
 use rustls::ServerConfig;
-use sha2::{Digest, Sha256};
-use tokio::net::TcpListener;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin_handlers::NodeAdministrator;
 use crate::api_tls::ApiCertificate;
 use crate::certificates::{self, CertificateWatch};
-use crate::config::{AdministratorSection, AuditSection, LimitsSection, NodeConfig};
+use crate::config::{AdministratorSection, NodeConfig};
 use crate::endpoint::{IdentityCredentials, RegionEndpoint};
-use crate::openid_issuers::OpenIdIssuers;
+use crate::first_administrator;
 use crate::process_gauges::{self, ProcessGauges};
 use crate::reloading::Reloader;
-use crate::secrets_on_disk::read_secret;
-use crate::version::version;
-use crate::{SystemClock, attestation, first_administrator, region_identity, seal};
 
 use super::setup::{credentials, limits, setup};
 use super::sockets::{AdminSockets, ClientSockets};
@@ -61,7 +33,7 @@ pub enum Ending {
     /// A signal.
     Stopped,
     /// An operator has sealed it. The caller starts the program again, with
-    /// [`seal::START_SEALED`], so that no secret remains in memory.
+    /// [`crate::seal::START_SEALED`], so that no secret remains in memory.
     Sealed,
 }
 
@@ -163,7 +135,9 @@ async fn shut_down(mut serving: JoinSet<()>, node: Node, key_workers: Arc<KeyWor
 }
 
 /// Returns the TLS settings and certificate of the API listener; `None` for plain HTTP.
-fn tls_for_clients(config: &NodeConfig) -> Result<Option<(Arc<ServerConfig>, ApiCertificate)>> {
+pub(super) fn tls_for_clients(
+    config: &NodeConfig,
+) -> Result<Option<(Arc<ServerConfig>, ApiCertificate)>> {
     if let (Some(certificate), Some(key)) = (&config.api.tls_certificate, &config.api.tls_key) {
         return ApiCertificate::load(certificate, key).map(Some);
     }

@@ -1,54 +1,22 @@
 //! Turns the configuration of a node into the settings and resources of its parts.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail};
-use meridian_admin::AdminListener;
-use meridian_admin::tls::OperatorTls;
-use meridian_audit::metrics::Reader;
-use meridian_audit::{Metrics, Trail};
+use anyhow::{Context, Result, bail};
+use meridian_audit::Metrics;
 use meridian_consensus::tls::{CertifiedPem, PeerTls};
-use meridian_consensus::{
-    FaultGate, Group, GroupConfig, NoFaults, NodeFacts, NodeId, NodeName, PeerListener, PeerServer,
-    Timing,
-};
-use meridian_crypto::RootKey;
-use meridian_identity::{
-    ClientCredentials, CredentialStore, FallbackStore, StaticCredentials, Verifier, VpcEndpoint,
-};
+use meridian_consensus::{NoFaults, NodeId, NodeName, PeerListener, Timing};
+use meridian_identity::{ClientCredentials, CredentialStore, StaticCredentials};
 use meridian_key_stores::Backends;
-use meridian_model::{Clock, Partition, Region};
-use meridian_replication::{
-    Authority, LinkMetrics, LinkTiming, PeerAddress, RegionIdentity, Replicator, ReplicatorConfig,
-};
-use meridian_server::{Endpoint, Gateway, Limits, Listener, SharedVerifier};
-use meridian_service::{
-    Forwarding, KeyRing, KeyWorkers, KeyWorkersConfig, Monitor, Service, ServiceConfig,
-};
-use meridian_state::records::identities::ClusterRegions;
-use meridian_storage::{NodeStorage, StorageHandle};
-use prometheus_client::registry::Registry;
-use rustls::ServerConfig;
-use sha2::{Digest, Sha256};
-use tokio::net::TcpListener;
-use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::mpsc;
-use tokio::task::{JoinHandle, JoinSet};
-use tokio_util::sync::CancellationToken;
+use meridian_replication::{LinkTiming, PeerAddress};
+use meridian_server::Limits;
+use meridian_service::{KeyWorkers, ServiceConfig};
 
-use crate::admin_handlers::NodeAdministrator;
-use crate::api_tls::ApiCertificate;
-use crate::certificates::{self, CertificateWatch};
-use crate::config::{AdministratorSection, AuditSection, LimitsSection, NodeConfig};
-use crate::endpoint::{IdentityCredentials, RegionEndpoint};
+use crate::config::{LimitsSection, NodeConfig};
 use crate::openid_issuers::OpenIdIssuers;
-use crate::process_gauges::{self, ProcessGauges};
-use crate::reloading::Reloader;
 use crate::secrets_on_disk::read_secret;
-use crate::version::version;
 use crate::{SystemClock, attestation, first_administrator, region_identity, seal};
 
 use super::{NodeSetup, register_links};
@@ -70,15 +38,12 @@ pub(super) async fn setup(
     credentials: Arc<dyn CredentialStore>,
 ) -> Result<NodeSetup> {
     let authority_pem = read(&config.tls.ca, "ca")?;
-    let tls = config.peer_tls()?;
-    let configured = NodeName { region: config.node.region.clone(), node: NodeId(config.node.id) };
-    if tls.name() != &configured {
-        bail!("[node] configures {configured}, but the certificate in [tls] is for {}", tls.name());
-    }
+    let tls = own_tls(&config)?;
     let root_key = seal::open_at_start(&config.seal)?;
-    let listener = PeerListener::bind(config.peer.listen, tls.clone())
-        .await
-        .with_context(|| format!("listening on {} ([peer] listen)", config.peer.listen))?;
+    let listener =
+        PeerListener::bind(config.peer.listen, tls.clone()).await.with_context(|| {
+            format!("listening on {} ([peer] listen); choose another", config.peer.listen)
+        })?;
     let open = |sealed: &[u8]| {
         root_key.as_ref().map(|root_key| root_key.open_region_key(&config.node.region, sealed))
     };
@@ -189,4 +154,14 @@ pub(super) fn limits(config: &NodeConfig) -> Limits {
         connections_per_address_max: per_address_max.unwrap_or(connections_max.div_ceil(2)),
         ..Limits::default()
     }
+}
+
+/// Reads the certificate of the node, and checks that it is for this node.
+pub(super) fn own_tls(config: &NodeConfig) -> Result<PeerTls> {
+    let tls = config.peer_tls()?;
+    let configured = NodeName { region: config.node.region.clone(), node: NodeId(config.node.id) };
+    if tls.name() != &configured {
+        bail!("[node] configures {configured}, but the certificate in [tls] is for {}", tls.name());
+    }
+    Ok(tls)
 }

@@ -1,55 +1,20 @@
 //! The sockets of a node for clients, operators and monitoring.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result};
 use meridian_admin::AdminListener;
 use meridian_admin::tls::OperatorTls;
-use meridian_audit::metrics::Reader;
-use meridian_audit::{Metrics, Trail};
-use meridian_consensus::tls::{CertifiedPem, PeerTls};
-use meridian_consensus::{
-    FaultGate, Group, GroupConfig, NoFaults, NodeFacts, NodeId, NodeName, PeerListener, PeerServer,
-    Timing,
-};
-use meridian_crypto::RootKey;
-use meridian_identity::{
-    ClientCredentials, CredentialStore, FallbackStore, StaticCredentials, Verifier, VpcEndpoint,
-};
-use meridian_key_stores::Backends;
-use meridian_model::{Clock, Partition, Region};
-use meridian_replication::{
-    Authority, LinkMetrics, LinkTiming, PeerAddress, RegionIdentity, Replicator, ReplicatorConfig,
-};
-use meridian_server::{Endpoint, Gateway, Limits, Listener, SharedVerifier};
-use meridian_service::{
-    Forwarding, KeyRing, KeyWorkers, KeyWorkersConfig, Monitor, Service, ServiceConfig,
-};
-use meridian_state::records::identities::ClusterRegions;
-use meridian_storage::{NodeStorage, StorageHandle};
-use prometheus_client::registry::Registry;
-use rustls::ServerConfig;
-use sha2::{Digest, Sha256};
+use meridian_identity::VpcEndpoint;
+use meridian_server::{Endpoint, Gateway, Limits, Listener};
 use tokio::net::TcpListener;
-use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::mpsc;
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin_handlers::NodeAdministrator;
-use crate::api_tls::ApiCertificate;
-use crate::certificates::{self, CertificateWatch};
-use crate::config::{AdministratorSection, AuditSection, LimitsSection, NodeConfig};
-use crate::endpoint::{IdentityCredentials, RegionEndpoint};
-use crate::openid_issuers::OpenIdIssuers;
-use crate::process_gauges::{self, ProcessGauges};
-use crate::reloading::Reloader;
-use crate::secrets_on_disk::read_secret;
-use crate::version::version;
-use crate::{SystemClock, attestation, first_administrator, region_identity, seal};
+use crate::config::{NodeConfig, VpcEndpointSection};
+use crate::endpoint::RegionEndpoint;
 
 use super::{certified, read};
 
@@ -71,9 +36,9 @@ impl AdminSockets {
                 let own = certified(&config.tls.certificate, &config.tls.key)?;
                 let tls = meridian_admin::tls::server_config(&read(&config.tls.ca, "ca")?, &own)
                     .context("the certificates in [tls], for [admin] listen")?;
-                let bound = TcpListener::bind(address)
-                    .await
-                    .with_context(|| format!("listening on {address} ([admin] listen)"))?;
+                let bound = TcpListener::bind(address).await.with_context(|| {
+                    format!("listening on {address} ([admin] listen); choose another")
+                })?;
                 Some((bound, OperatorTls::new(tls)))
             }
             None => None,
@@ -117,7 +82,7 @@ impl ClientSockets {
         let address = config.api.listen;
         let api = TcpListener::bind(address)
             .await
-            .with_context(|| format!("listening on {address} ([api] listen)"))?;
+            .with_context(|| format!("listening on {address} ([api] listen); choose another"))?;
         Ok(Self {
             api,
             private: bind_vpc_endpoints(config).await?,
@@ -154,17 +119,7 @@ async fn bind_vpc_endpoints(config: &NodeConfig) -> Result<Vec<(TcpListener, Vpc
     let mut bound = Vec::new();
     for section in &config.vpc_endpoints {
         let id = &section.vpc_endpoint_id;
-        let policy = match &section.policy_file {
-            Some(file) => {
-                let text = std::fs::read_to_string(file);
-                Some(text.with_context(|| {
-                    format!("reading {} ([[vpc_endpoints]] {id})", file.display())
-                })?)
-            }
-            None => None,
-        };
-        let endpoint = VpcEndpoint::new(id.clone(), section.vpc_id.clone(), policy)
-            .with_context(|| format!("the policy_file of {id} in [[vpc_endpoints]]"))?;
+        let endpoint = vpc_endpoint(section)?;
         let socket = TcpListener::bind(section.listen)
             .await
             .with_context(|| format!("listening on {} ([[vpc_endpoints]] {id})", section.listen))?;
@@ -176,5 +131,24 @@ async fn bind_vpc_endpoints(config: &NodeConfig) -> Result<Vec<(TcpListener, Vpc
 async fn bind_monitoring(config: &NodeConfig) -> Result<Option<TcpListener>> {
     let Some(address) = config.monitoring.listen else { return Ok(None) };
     let bound = TcpListener::bind(address).await;
-    bound.map(Some).with_context(|| format!("listening on {address} ([monitoring] listen)"))
+    bound
+        .map(Some)
+        .with_context(|| format!("listening on {address} ([monitoring] listen); choose another"))
+}
+
+/// Reads the policy of a private endpoint.
+pub(super) fn vpc_endpoint(section: &VpcEndpointSection) -> Result<VpcEndpoint> {
+    let id = &section.vpc_endpoint_id;
+    let policy =
+        match &section.policy_file {
+            Some(file) => {
+                let text = std::fs::read_to_string(file);
+                Some(text.with_context(|| {
+                    format!("reading {} ([[vpc_endpoints]] {id})", file.display())
+                })?)
+            }
+            None => None,
+        };
+    VpcEndpoint::new(id.clone(), section.vpc_id.clone(), policy)
+        .with_context(|| format!("the policy_file of {id} in [[vpc_endpoints]]"))
 }

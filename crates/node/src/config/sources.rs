@@ -1,0 +1,65 @@
+//! The effective value of each setting, and its source. Secrets are hidden.
+
+use std::path::Path;
+
+use anyhow::Result;
+use figment::Figment;
+use figment::providers::{Format, Toml};
+use serde::Serialize;
+use serde_json::Value;
+
+use super::{NodeConfig, environment, variable};
+
+/// One setting.
+#[derive(Debug, Serialize)]
+pub struct Setting {
+    /// The name, such as `api.listen` or `members.0.id`.
+    pub name: String,
+    /// The value; null if the setting is left out.
+    pub value: Value,
+    /// `default`, `file`, or the name of an environment variable.
+    pub source: String,
+}
+
+/// Returns all settings of a node that starts with `file` in the environment of this process.
+///
+/// # Errors
+/// Those of [`NodeConfig::load`].
+pub fn effective_settings(file: &Path) -> Result<Vec<Setting>> {
+    let effective = serde_json::to_value(NodeConfig::load(file)?)?;
+    let of_file: Value = Figment::from(Toml::file_exact(file)).extract()?;
+    let of_environment: Value = Figment::from(environment()).extract()?;
+    let setting = |(path, value): (Vec<String>, Value)| {
+        let pointer = format!("/{}", path.join("/"));
+        let source = if of_environment.pointer(&pointer).is_some() {
+            // a variable sets a list as a whole
+            let index = path.iter().position(|part| part.parse::<usize>().is_ok());
+            variable(&path[..index.unwrap_or(path.len())].join("."))
+        } else if of_file.pointer(&pointer).is_some() {
+            "file".to_owned()
+        } else {
+            "default".to_owned()
+        };
+        // Variables of PKCS#11 modules can contain PINs.
+        let is_secret =
+            path.iter().any(|part| part == "secret_access_key" || part == "environment");
+        let value = if is_secret && value.is_string() { "(hidden)".into() } else { value };
+        Setting { name: path.join("."), value, source }
+    };
+    Ok(leaves(&[], effective).into_iter().map(setting).collect())
+}
+
+/// Returns the values below `path` that are not tables, each with its path.
+fn leaves(path: &[String], value: Value) -> Vec<(Vec<String>, Value)> {
+    let children: Vec<(String, Value)> = match value {
+        Value::Object(table) => table.into_iter().collect(),
+        Value::Array(list) if list.iter().any(Value::is_object) => {
+            list.into_iter().enumerate().map(|(index, item)| (index.to_string(), item)).collect()
+        }
+        leaf => return vec![(path.to_vec(), leaf)],
+    };
+    children
+        .into_iter()
+        .flat_map(|(name, child)| leaves(&[path, &[name]].concat(), child))
+        .collect()
+}
