@@ -59,6 +59,7 @@ pub mod mac;
 pub mod material;
 pub mod passphrase;
 pub mod prepared;
+mod private_key_pem;
 pub mod process;
 pub mod public_key;
 pub mod random;

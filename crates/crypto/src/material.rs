@@ -225,7 +225,7 @@ impl KeyMaterial {
         }
     }
 
-    fn from_canonical(spec: KeySpec, bytes: SecretBytes) -> Option<Self> {
+    pub(crate) fn from_canonical(spec: KeySpec, bytes: SecretBytes) -> Option<Self> {
         if !Form::of(spec).fits(bytes.len()) {
             return None;
         }
