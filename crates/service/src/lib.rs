@@ -65,3 +65,4 @@ pub use key_ring::KeyRing;
 pub use key_workers::rsa_key_pool::Prefill;
 pub use key_workers::{KeyWorkers, KeyWorkersConfig};
 pub use node::{FirstAdministrator, OnStale, Readiness, Service, ServiceConfig};
+pub use operations::seed::SeedKey;

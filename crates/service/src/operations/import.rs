@@ -16,8 +16,8 @@ use meridian_model::shapes::{
 };
 use meridian_model::time::days;
 use meridian_model::{
-    AlgorithmSpec, Blob, ExpirationModelType, ImportType, KeyArn, KeyMaterialId, KeySpec,
-    OriginType, Response, ServiceError, Timestamp,
+    AccountId, AlgorithmSpec, Blob, ExpirationModelType, ImportType, KeyArn, KeyId, KeyMaterialId,
+    KeySpec, OriginType, Response, ServiceError, Timestamp,
 };
 use meridian_policy::action;
 use meridian_state::records::command::{ImportKind, ImportMaterial, NewMaterial};
@@ -102,7 +102,7 @@ impl Service {
             .await??;
         access.renew(self.state())?;
         access.key::<action::ImportKeyMaterial>(&request.key_id, IdentifierForms::Key)?;
-        let new_material = self.seal_imported(&key, &material)?;
+        let new_material = self.seal_imported(key.account, key.key_id, &material)?;
         if request
             .key_material_id
             .as_ref()
@@ -127,13 +127,14 @@ impl Service {
         Ok((Response::from(response).to_json(), committed.log_index))
     }
 
-    fn seal_imported(
+    pub(crate) fn seal_imported(
         &self,
-        key: &KeyRecord,
+        account: AccountId,
+        key_id: KeyId,
         material: &KeyMaterial,
     ) -> Result<NewMaterial, ServiceError> {
-        let id = material.imported_id(key.account, key.key_id);
-        let binding = MaterialBinding { account: key.account, key_id: key.key_id, material_id: id };
+        let id = material.imported_id(account, key_id);
+        let binding = MaterialBinding { account, key_id, material_id: id };
         Ok(NewMaterial {
             id,
             sealed: self.ring()?.seal_material(&self.state(), &binding, material)?,

@@ -67,7 +67,7 @@ pub(crate) fn check_creation(
     Ok(Creation { key_id: new_key_id(is_multi_region)?, new_key, policy, tags })
 }
 
-fn origin(request: &CreateKeyRequest) -> OriginType {
+pub(crate) fn origin(request: &CreateKeyRequest) -> OriginType {
     request.origin.unwrap_or(OriginType::AwsKms)
 }
 
@@ -140,7 +140,7 @@ fn new_key_id(multi_region: bool) -> Result<KeyId, ServiceError> {
 
 /// Returns the key spec and the key usage of a request. Only symmetric encryption keys have a
 /// default usage.
-fn spec_and_usage(
+pub(crate) fn spec_and_usage(
     request: &CreateKeyRequest,
     partition: Partition,
 ) -> Result<(KeySpec, KeyUsageType), ServiceError> {

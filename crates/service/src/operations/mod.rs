@@ -17,6 +17,7 @@ pub(crate) mod policies;
 pub(crate) mod primary_region;
 pub(crate) mod recipients;
 pub(crate) mod rotation;
+pub(crate) mod seed;
 pub(crate) mod shared_secrets;
 pub(crate) mod signatures;
 pub(crate) mod tags;
