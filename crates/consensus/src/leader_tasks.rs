@@ -120,7 +120,15 @@ impl Group {
         )
     }
 
-    async fn raise_format(&self) -> Result<(), ProposeError> {
+    /// Makes the Region use the newest format that all members read. Does nothing unless this node
+    /// leads.
+    ///
+    /// # Errors
+    /// If the change cannot be committed.
+    pub async fn raise_format(&self) -> Result<(), ProposeError> {
+        if !self.is_established_leader() {
+            return Ok(());
+        }
         let is_known =
             |node: &NodeId| self.core().reports.report(*node).map_or(0, |report| report.format);
         let members = self.status().members;

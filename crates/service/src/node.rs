@@ -18,7 +18,7 @@ use meridian_replication::Replicator;
 use meridian_state::RegionState;
 use meridian_state::records::identities::ClusterRegions;
 use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -135,6 +135,8 @@ impl WeakService {
 }
 
 struct Inner {
+    /// Starts a round of scheduled work before its time.
+    schedule_wakeup: Notify,
     config: ServiceConfig,
     cluster_regions: RwLock<ClusterRegions>,
     group: Group,
@@ -206,6 +208,7 @@ impl Service {
             Arc::clone(config.signature_clock.as_ref().unwrap_or(&clock)),
         );
         Self(Arc::new(Inner {
+            schedule_wakeup: Notify::new(),
             config,
             cluster_regions: RwLock::new(cluster_regions),
             group,
@@ -284,6 +287,10 @@ impl Service {
     /// Returns whether the applied state is not older than the allowed staleness.
     pub(crate) fn is_fresh(&self) -> bool {
         self.0.group.freshness().is_some_and(|age| age <= self.0.config.max_staleness)
+    }
+
+    pub(crate) fn schedule_wakeup(&self) -> &Notify {
+        &self.0.schedule_wakeup
     }
 
     pub(crate) fn config(&self) -> &ServiceConfig {

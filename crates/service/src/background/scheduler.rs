@@ -49,7 +49,10 @@ impl Service {
         let mut applied = self.group().applied();
         let mut identities_seen = 0;
         loop {
-            interval.tick().await;
+            tokio::select! {
+                _ = interval.tick() => {}
+                () = self.schedule_wakeup().notified() => {}
+            }
             let Ok(ring) = self.ring() else { continue };
             if applied.has_changed().unwrap_or(false) {
                 applied.mark_unchanged();

@@ -1,0 +1,47 @@
+//! Scheduled work without the wait for its interval, for clusters in tests. The caller limits the
+//! time.
+
+use std::time::Duration;
+
+use meridian_model::Timestamp;
+use meridian_state::RegionState;
+use meridian_state::records::command::COMMAND_FORMAT;
+use meridian_state::tables::schedule::Due;
+
+use crate::node::Service;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+impl Service {
+    /// Waits until the node is ready, and its Region has done the work of its first start.
+    pub async fn prepare(&self) {
+        loop {
+            let state = self.state();
+            if self.readiness().is_ready() {
+                // The tracking of usage is the last step of that work.
+                if state.format() == COMMAND_FORMAT && state.usage_tracked_since().is_some() {
+                    return;
+                }
+                self.schedule_wakeup().notify_one();
+                if let Err(error) = self.group().raise_format().await {
+                    tracing::debug!(%error, "the format was not raised; trying again");
+                }
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits until this node has applied the deletions, expiries and rotations that are due at
+    /// `time`.
+    pub async fn finish_due_work(&self, time: Timestamp) {
+        while self.now() < time || has_due_work(&self.state(), time) {
+            self.schedule_wakeup().notify_one();
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+fn has_due_work(state: &RegionState, time: Timestamp) -> bool {
+    let is_rotation = |due| matches!(due, Due::Rotation(key_id) if !state.may_be_outdated(key_id));
+    state.is_tick_due(time) || state.due(time).any(is_rotation)
+}
