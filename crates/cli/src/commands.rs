@@ -41,7 +41,7 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run a whole cluster in this process, for development.
-    Dev(DevArguments),
+    Dev(dev::Arguments),
     /// Run one node.
     Node(NodeArguments),
     /// Prepare and administrate a cluster.
@@ -109,81 +109,6 @@ enum NodeCommand {
     },
 }
 
-/// Arguments of `meridian dev`.
-#[derive(Clone, Debug, Args)]
-pub struct DevArguments {
-    /// Address of the gateway; the Regions use the ports after it.
-    #[arg(long, env = "MERIDIAN_DEV_LISTEN", default_value = "127.0.0.1:7600")]
-    pub listen: SocketAddr,
-    /// Allow addresses in --listen that other machines can reach, and requests of all web pages.
-    /// Every client that can connect has full access to all accounts.
-    #[arg(long, env = "MERIDIAN_DEV_DANGER_ALLOW_REMOTE")]
-    pub danger_allow_remote: bool,
-    /// Also serve HTTPS. The output at the start names the certificate authority to trust.
-    #[arg(long, env = "MERIDIAN_DEV_TLS")]
-    pub tls: bool,
-    /// Port of the gateway over HTTPS; the Regions use the ports after it.
-    #[arg(
-        long,
-        env = "MERIDIAN_DEV_TLS_PORT",
-        value_name = "PORT",
-        default_value_t = 7643,
-        value_parser = clap::value_parser!(u16).range(1..),
-        requires = "tls"
-    )]
-    pub tls_port: u16,
-    /// Additional host name or IP address for the HTTPS certificate, such as
-    /// kms.us-east-1.amazonaws.com for a client whose endpoint cannot be changed; may be given
-    /// several times.
-    #[arg(
-        long = "tls-name",
-        value_name = "HOST",
-        value_parser = parse_host,
-        requires = "tls"
-    )]
-    pub tls_names: Vec<ServerName<'static>>,
-    /// The Regions, separated by commas.
-    #[arg(
-        long,
-        env = "MERIDIAN_DEV_REGIONS",
-        value_delimiter = ',',
-        default_value = "us-east-1,us-west-2,eu-west-1,ap-southeast-1"
-    )]
-    pub regions: Vec<Region>,
-    /// Nodes in each Region.
-    #[arg(
-        long,
-        env = "MERIDIAN_DEV_NODES_PER_REGION",
-        default_value_t = 3,
-        value_parser = clap::value_parser!(u64).range(1..=7)
-    )]
-    pub nodes_per_region: u64,
-    /// Folder of the cluster's data; it survives restarts.
-    #[arg(long, env = "MERIDIAN_DEV_DATA_DIR", default_value = "./data")]
-    pub data_dir: PathBuf,
-    /// Keep the data in a temporary folder that is removed at the end.
-    #[arg(long, env = "MERIDIAN_DEV_EPHEMERAL")]
-    pub ephemeral: bool,
-    /// Source of the time in all Regions.
-    #[arg(long, env = "MERIDIAN_DEV_CLOCK", value_enum, default_value_t = ClockKind::System)]
-    pub clock: ClockKind,
-    /// One-way delay of every message between Regions, in milliseconds.
-    #[arg(long, env = "MERIDIAN_DEV_LINK_DELAY_MS", default_value_t = 0)]
-    pub link_delay_ms: u64,
-    /// PEM file with certificates of authorities for attested recipients; may be given several
-    /// times.
-    #[arg(long = "attestation-root", value_name = "FILE")]
-    pub attestation_roots: Vec<PathBuf>,
-    /// Identity provider whose users can assume roles: its URL, and the file or URL with its keys,
-    /// a JSON Web Key Set; may be given several times.
-    #[arg(long = "openid-issuer", value_name = "URL=KEYS", value_parser = parse_openid_issuer)]
-    pub openid_issuers: Vec<OpenIdIssuerSection>,
-    /// File with the XKS proxies and HSM clusters that custom key stores may use: the section
-    /// `key_stores` of config/region.toml.
-    #[arg(long, env = "MERIDIAN_DEV_KEY_STORES", value_name = "FILE")]
-    pub key_stores: Option<PathBuf>,
-}
-
 #[derive(Debug, Subcommand)]
 enum AuditCommand {
     /// Verify that the audit trail of a node is complete and unchanged; fails at the first wrong
@@ -216,15 +141,6 @@ enum ClockCommand {
     },
 }
 
-/// A source of time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum ClockKind {
-    /// The clock of the machine.
-    System,
-    /// A clock that only moves with `meridian clock advance`.
-    Virtual,
-}
-
 #[derive(Debug, Subcommand)]
 enum ClusterCommand {
     /// Create the CA, certificates, root keys, an administrator's access key and the configuration
@@ -234,23 +150,6 @@ enum ClusterCommand {
     RenewCertificates(RenewalArguments),
     #[command(flatten)]
     Running(AdministrationCommand),
-}
-
-fn parse_host(text: &str) -> Result<ServerName<'static>, String> {
-    ServerName::try_from(text.to_owned())
-        .map_err(|_| "must be a host name or an IP address, without a port".to_owned())
-}
-
-fn parse_openid_issuer(text: &str) -> Result<OpenIdIssuerSection, String> {
-    let (url, keys) = text.split_once('=').ok_or("must be URL=KEYS")?;
-    let section = OpenIdIssuerSection::new(url, keys);
-    let mut mistakes = Vec::new();
-    section.check(&mut |is_right, mistake| {
-        if !is_right {
-            mistakes.push(mistake);
-        }
-    });
-    if mistakes.is_empty() { Ok(section) } else { Err(mistakes.join("; ")) }
 }
 
 /// Exit code of `conformance` after an error; 1 means that responses differ.
@@ -284,7 +183,7 @@ fn execute(command: Command) -> Result<ExitCode> {
         Command::Conformance(arguments) => return conformance(*arguments),
         Command::Dev(arguments) => {
             logging::start(LogFormat::Text, DEV_FILTER)?;
-            runtime()?.block_on(dev::run(arguments))
+            runtime()?.block_on(dev::run(&arguments))
         }
         Command::Node(NodeArguments { command, config }) => match command {
             Some(NodeCommand::Reset { config }) => reset(&config),

@@ -4,7 +4,7 @@ pub mod administration;
 pub mod commands;
 mod configuration;
 mod deployment;
-pub mod dev;
+mod dev;
 pub mod health;
 mod init;
 pub mod policy_simulation;

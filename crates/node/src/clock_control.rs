@@ -18,6 +18,10 @@ use meridian_model::{Clock, Timestamp};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 use tokio::net::UnixListener;
 
+use crate::endpoint::RegionEndpoint;
+
+/// Longest wait for the work that a step makes due.
+const DUE_WORK_LIMIT: Duration = Duration::from_secs(15);
 /// Name of the socket in the cluster's folder.
 const SOCKET: &str = "clock.sock";
 /// The longest step: 100 years.
@@ -37,8 +41,13 @@ pub fn listen(folder: &Path) -> Result<UnixListener> {
     Ok(listener)
 }
 
-/// Advances `clock` on request; handles one connection at a time.
-pub async fn serve(listener: UnixListener, clock: Arc<VirtualClock>) {
+/// Advances `clock` on request, and responds when `regions` have done the work that became due.
+/// Handles one connection at a time.
+pub async fn serve(
+    listener: UnixListener,
+    clock: Arc<VirtualClock>,
+    regions: Vec<Arc<RegionEndpoint>>,
+) {
     loop {
         let Ok((stream, _)) = listener.accept().await else { return };
         let (reader, mut writer) = stream.into_split();
@@ -52,10 +61,24 @@ pub async fn serve(listener: UnixListener, clock: Arc<VirtualClock>) {
                 .filter(|step| *step <= STEP_MAX);
             let Some(step) = step else { break };
             clock.advance(step);
+            if tokio::time::timeout(DUE_WORK_LIMIT, finish_due_work(&regions, clock.now()))
+                .await
+                .is_err()
+            {
+                tracing::warn!("the clock was advanced, but some due work is not done yet");
+            }
             if writer.write_all(format!("{}\n", clock.now().as_millis()).as_bytes()).await.is_err()
             {
                 break;
             }
+        }
+    }
+}
+
+async fn finish_due_work(regions: &[Arc<RegionEndpoint>], time: Timestamp) {
+    for region in regions {
+        for (_, service) in region.nodes().iter() {
+            service.finish_due_work(time).await;
         }
     }
 }
@@ -72,7 +95,7 @@ pub fn advance(folder: &Path, step: Duration) -> Result<Timestamp> {
             folder.display()
         )
     })?;
-    stream.set_read_timeout(Some(Duration::from_secs(5)))?;
+    stream.set_read_timeout(Some(2 * DUE_WORK_LIMIT))?;
     writeln!(&stream, "{}", step.as_millis())?;
     let mut response = String::new();
     BufReader::new(&stream).read_line(&mut response).context("reading the response")?;
@@ -118,8 +141,11 @@ mod tests {
     async fn a_request_on_the_socket_advances_the_clock() {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let clock = Arc::new(VirtualClock::starting_at(Timestamp::from_millis(1_000)));
-        let serving =
-            tokio::spawn(serve(listen(folder.path()).expect("a socket"), Arc::clone(&clock)));
+        let serving = tokio::spawn(serve(
+            listen(folder.path()).expect("a socket"),
+            Arc::clone(&clock),
+            Vec::new(),
+        ));
         let path = folder.path().to_owned();
         let advanced = tokio::task::spawn_blocking(move || advance(&path, Duration::from_secs(2)))
             .await

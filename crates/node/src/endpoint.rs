@@ -68,7 +68,7 @@ impl RegionEndpoint {
         *nodes = Arc::new(changed);
     }
 
-    fn nodes(&self) -> Arc<Vec<(NodeName, Service)>> {
+    pub(crate) fn nodes(&self) -> Arc<Vec<(NodeName, Service)>> {
         Arc::clone(&self.nodes.known.read().unwrap_or_else(PoisonError::into_inner))
     }
 

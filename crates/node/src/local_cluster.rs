@@ -255,6 +255,32 @@ impl LocalCluster {
         }
     }
 
+    /// Waits like [`Self::wait_ready`], and until the Regions use the newest format. Lets new leaders
+    /// do their first work at once, instead of at their next interval.
+    ///
+    /// # Errors
+    /// Returns an error if that takes longer than `limit`.
+    pub async fn prepare(&self, limit: Duration) -> Result<()> {
+        let all =
+            futures::future::join_all(self.nodes.values().map(|node| node.service().prepare()));
+        if tokio::time::timeout(limit, all).await.is_err() {
+            self.wait_ready(Duration::ZERO).await?; // names the nodes
+            bail!("the Regions were not prepared within {limit:?}");
+        }
+        // Not an error: links may be slow on purpose, and only sessions need the key.
+        let _ = tokio::time::timeout(SESSION_KEY_WAIT, self.wait_for_session_keys()).await;
+        Ok(())
+    }
+
+    async fn wait_for_session_keys(&self) {
+        for group in self.nodes.values().map(Node::group) {
+            let mut applied = group.applied();
+            while group.state().identities().session_keys().next().is_none()
+                && applied.changed().await.is_ok()
+            {}
+        }
+    }
+
     /// Waits until a node stops by itself; returns its name and the reason.
     pub async fn failed(&self) -> (NodeName, String) {
         let mut stopped: FuturesUnordered<_> = self
@@ -325,6 +351,8 @@ impl LocalCluster {
     }
 }
 
+/// Longest wait for the key for session tokens, which the home Region of identities sends.
+const SESSION_KEY_WAIT: Duration = Duration::from_secs(5);
 /// Readiness changes with heartbeats, so a shorter interval shows nothing new.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 

@@ -1,6 +1,6 @@
 //! Temporary folders for clusters that keep no data.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
@@ -14,12 +14,25 @@ impl TemporaryFolder {
     /// # Errors
     /// If the system has no place for it.
     pub fn make() -> Result<Self> {
+        Self::below(&std::env::temp_dir())
+    }
+
+    /// Creates such a folder in memory, or in the usual place if that is not possible.
+    ///
+    /// # Errors
+    /// If the system has no place for it.
+    pub fn in_memory() -> Result<Self> {
+        let memory = Some(Path::new("/dev/shm")).filter(|folder| folder.is_dir());
+        memory.and_then(|folder| Self::below(folder).ok()).map_or_else(Self::make, Ok)
+    }
+
+    fn below(parent: &Path) -> Result<Self> {
         let name = format!(
             "meridian-dev-{}-{}",
             std::process::id(),
             hex::encode(meridian_crypto::random::random_bytes::<8>()?)
         );
-        let folder = std::env::temp_dir().join(name);
+        let folder = parent.join(name);
         crate::secrets_on_disk::private_folder(&folder)?;
         Ok(Self(folder))
     }

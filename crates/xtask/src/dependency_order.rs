@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::command;
 
 /// The order of the crates. Each crate may use the ones before it.
-const ORDER: [&str; 28] = [
+const ORDER: [&str; 29] = [
     "meridian-hostile",
     "meridian-protocol-model",
     "meridian-model",
@@ -38,6 +38,7 @@ const ORDER: [&str; 28] = [
     "meridian-xks-proxy",
     "meridian-admin",
     "meridian-node",
+    "meridian-dev",
     "meridian-bench",
     "meridian",
     "meridian-testkit",

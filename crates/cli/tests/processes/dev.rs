@@ -184,7 +184,6 @@ fn impossible_arguments_are_refused_with_what_would_be_right() {
         assert!(ended.took < WAIT_LIMIT);
         ended.assert_refused(parts);
     };
-    check(&["--listen", "127.0.0.1:0"], &["--listen", "port"]);
     check(&["--listen", "127.0.0.1:65534"], &["--listen", "ports"]);
     check(&["--listen", "localhost"], &["--listen", "localhost"]);
     check(&["--listen", "0.0.0.0:7600"], &["--listen 0.0.0.0:7600", "--danger-allow-remote"]);

@@ -1,0 +1,49 @@
+//! `meridian dev` as a process: its output, and the events that stop it.
+
+use std::io;
+
+use anyhow::Result;
+use meridian_dev::{DevArguments, Ready, welcome};
+use meridian_node::node::Termination;
+use tokio_util::sync::CancellationToken;
+
+use crate::administration::commands::print_stdout;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    cluster: DevArguments,
+    /// Print only one line of JSON with the URLs and the data folder, when the cluster is ready.
+    #[arg(long)]
+    json: bool,
+    /// Stop when standard input is closed, so that the cluster ends with the program that has
+    /// started it.
+    #[arg(long)]
+    stop_with_stdin: bool,
+}
+
+pub(crate) async fn run(arguments: &Arguments) -> Result<()> {
+    // First of all, so that a signal during the start stops the cluster cleanly.
+    let mut termination = Termination::listen()?;
+    let closed = CancellationToken::new();
+    if arguments.stop_with_stdin {
+        let closed = closed.clone();
+        std::thread::spawn(move || {
+            let _ = io::copy(&mut io::stdin(), &mut io::sink()); // an error also ends the input
+            closed.cancel();
+        });
+    }
+    // The cluster keeps running if its output is closed.
+    let print = |text: &str| drop(print_stdout(text));
+    let on_ready = |ready: Ready| match serde_json::to_string(&ready) {
+        Ok(line) if arguments.json => print(&format!("{line}\n")),
+        _ => print(&welcome(&arguments.cluster, &ready)),
+    };
+    let stop = async {
+        closed.run_until_cancelled(termination.requested()).await;
+        if !arguments.json {
+            print("Stopping ...\n");
+        }
+    };
+    meridian_dev::run(&arguments.cluster, on_ready, stop).await
+}

@@ -1,0 +1,152 @@
+//! The sockets and gateways of a local cluster: one for all Regions, and one for each.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+
+use anyhow::{Context, Result, ensure};
+use meridian_audit::Metrics;
+use meridian_identity::{CredentialStore, DevCredentials, FallbackStore, Verifier};
+use meridian_model::Region;
+use meridian_node::SystemClock;
+use meridian_node::endpoint::IdentityCredentials;
+use meridian_node::local_cluster::LocalCluster;
+use meridian_node::local_tls::LocalTls;
+use meridian_server::{AllowedPages, Endpoint, Gateway, Limits, Listener, SharedVerifier};
+use rustls::pki_types::ServerName;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use crate::DevArguments;
+
+/// The sockets of the gateway and of each Region, in this order.
+pub(crate) struct Sockets {
+    plain: Vec<TcpListener>,
+    /// Empty without `--tls`.
+    tls: Vec<TcpListener>,
+}
+
+impl Sockets {
+    /// Returns the URLs of the sockets for plain HTTP.
+    pub(crate) fn urls(&self) -> Result<Vec<String>> {
+        self.plain.iter().map(|socket| Ok(format!("http://{}", socket.local_addr()?))).collect()
+    }
+}
+
+/// Binds the sockets, before anything else is started.
+pub(crate) async fn bind_all(arguments: &DevArguments) -> Result<Sockets> {
+    ensure!(
+        arguments.listen.ip().is_loopback() || arguments.danger_allow_remote,
+        "--listen {}: the access keys of this cluster are public, so other machines must not reach \
+         it. In a container or a private network, add --danger-allow-remote",
+        arguments.listen
+    );
+    let mut unique = arguments.regions.clone();
+    unique.sort();
+    unique.dedup();
+    ensure!(unique.len() == arguments.regions.len(), "--regions contains a Region twice");
+    let plain = bind_row(arguments.listen, arguments.regions.len(), "--listen").await?;
+    let tls = if arguments.tls {
+        bind_row(tls_address(arguments), arguments.regions.len(), "--tls-port").await?
+    } else {
+        Vec::new()
+    };
+    Ok(Sockets { plain, tls })
+}
+
+/// Binds `first` for the gateway, and the ports after it for the Regions. `option` sets `first`.
+async fn bind_row(first: SocketAddr, regions: usize, option: &str) -> Result<Vec<TcpListener>> {
+    let mut sockets = Vec::new();
+    for offset in 0..=regions {
+        let address = address(first, offset)
+            .with_context(|| format!("{option} leaves too few ports for the Regions"))?;
+        let socket = TcpListener::bind(address).await;
+        sockets
+            .push(socket.with_context(|| {
+                format!("listening on {address}; choose another with {option}")
+            })?);
+    }
+    Ok(sockets)
+}
+
+/// Returns the address of the gateway (0) or of the Region number `offset`.
+fn address(first: SocketAddr, offset: usize) -> Option<SocketAddr> {
+    if first.port() == 0 {
+        return Some(first);
+    }
+    let port = first.port().checked_add(u16::try_from(offset).ok()?)?;
+    Some(SocketAddr::new(first.ip(), port))
+}
+
+pub(crate) fn tls_address(arguments: &DevArguments) -> SocketAddr {
+    SocketAddr::new(arguments.listen.ip(), arguments.tls_port)
+}
+
+/// Returns the hosts for which the certificate of the listeners is valid.
+pub(crate) fn hosts(arguments: &DevArguments) -> Vec<ServerName<'static>> {
+    let mut addresses: Vec<IpAddr> = vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
+    let own = arguments.listen.ip();
+    if !own.is_unspecified() && !addresses.contains(&own) {
+        addresses.push(own);
+    }
+    let localhost = ServerName::try_from("localhost").expect("a valid name");
+    let addresses = addresses.into_iter().map(ServerName::from);
+    let more = arguments.tls_names.iter().cloned();
+    std::iter::once(localhost).chain(addresses).chain(more).collect()
+}
+
+/// Returns the gateway to all Regions, then that of each Region.
+pub(crate) fn gateways(
+    gateway_url: &str,
+    arguments: &DevArguments,
+    cluster: &LocalCluster,
+    metrics: &Metrics,
+) -> Vec<Arc<Gateway>> {
+    let identities =
+        arguments.regions.iter().filter_map(|region| cluster.endpoint(region)).collect();
+    let store: Arc<dyn CredentialStore> = Arc::new(FallbackStore(
+        DevCredentials::danger_well_known(),
+        IdentityCredentials::new(identities),
+    ));
+    let verifier: SharedVerifier = Arc::new(Verifier::new(store));
+    let endpoint = |region: &Region| -> Arc<dyn Endpoint> {
+        cluster.endpoint(region).expect("the cluster consists of these Regions")
+    };
+    let pages = if arguments.danger_allow_remote { AllowedPages::All } else { AllowedPages::Local };
+    let gateway = |endpoints, other_regions| {
+        // Clients sign with the real time, even if the Regions have a virtual clock.
+        let clock = Arc::new(SystemClock);
+        let home = &arguments.regions[0];
+        let limits = Limits::default();
+        let gateway =
+            Gateway::new(endpoints, home, Arc::clone(&verifier), clock, metrics.clone(), limits);
+        Arc::new(gateway.with_other_regions(other_regions).for_pages(pages))
+    };
+    let all = arguments.regions.iter().map(endpoint).collect();
+    let first = gateway(all, "`meridian dev --regions` adds others.".to_owned());
+    let elsewhere = format!("{gateway_url} serves every Region of this cluster.");
+    let others = arguments.regions.iter();
+    let others = others.map(|region| gateway(vec![endpoint(region)], elsewhere.clone()));
+    std::iter::once(first).chain(others).collect()
+}
+
+pub(crate) fn serve(
+    sockets: Sockets,
+    gateways: &[Arc<Gateway>],
+    tls: Option<LocalTls>,
+    stop: &CancellationToken,
+    serving: &mut JoinSet<()>,
+) -> Result<()> {
+    let plain =
+        Listener::new(&Limits::default(), None).context("starting the threads for connections")?;
+    let secure = tls.map(|tls| plain.with_tls(tls.config));
+
+    for (listener, sockets) in [(Some(plain), sockets.plain), (secure, sockets.tls)] {
+        let Some(listener) = listener else { continue };
+        for (socket, gateway) in sockets.into_iter().zip(gateways) {
+            let (listener, gateway, stop) = (listener.clone(), Arc::clone(gateway), stop.clone());
+            serving.spawn(async move { listener.serve(socket, gateway, stop).await });
+        }
+    }
+    Ok(())
+}

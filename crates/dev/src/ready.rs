@@ -1,0 +1,81 @@
+//! The description of a running cluster, for programs and for people.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+use meridian_model::Region;
+use meridian_node::api_authority::trust_commands;
+use serde::Serialize;
+
+use crate::DevArguments;
+use crate::listeners::tls_address;
+
+/// A cluster that serves requests.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Ready {
+    /// The URL that serves every Region.
+    pub endpoint_url: String,
+    /// The URL of each Region.
+    pub regions: BTreeMap<Region, String>,
+    /// The folder with the data and the sockets for operators.
+    pub data_dir: PathBuf,
+    /// The authority that HTTPS clients must trust.
+    pub ca_file: Option<PathBuf>,
+}
+
+/// Returns the text that `meridian dev` prints.
+#[must_use]
+pub fn welcome(arguments: &DevArguments, ready: &Ready) -> String {
+    let Ready { endpoint_url: gateway, data_dir, .. } = ready;
+    let regions = arguments.regions.len();
+    let nodes = arguments.nodes_per_region;
+    let mut text = format!("Meridian is ready. Regions: {regions}, nodes in each: {nodes}.\n\n");
+    let explanation = "   (requests go to the Region in their signature)";
+    let _ = writeln!(text, "  every Region    {gateway}{explanation}");
+    for region in &arguments.regions {
+        let _ = writeln!(text, "  {:<15} {}", region.as_str(), ready.regions[region]);
+    }
+    if let Some(file) = &ready.ca_file {
+        text.push_str(&describe_tls(arguments, file));
+    }
+    let region = &arguments.regions[0];
+    let _ = writeln!(
+        text,
+        "\nCredentials, for development only: access key `test`, secret `test` \
+         (account 000000000000).\n\
+         Any 12-digit access key with secret `test` is the root of that account.\n\n\
+         Try it:\n\n  \
+         export AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test AWS_DEFAULT_REGION={region} \
+         AWS_ENDPOINT_URL={gateway}\n  \
+         aws kms create-key --multi-region --description hello\n  \
+         aws kms list-keys\n  \
+         aws kms generate-random --number-of-bytes 16\n\n\
+         The status of the cluster, from another terminal:\n\n  \
+         meridian cluster status --socket {}\n\n\
+         Ctrl-C stops the cluster.",
+        data_dir.join(meridian_admin::SOCKET_FILE_NAME).display()
+    );
+    text
+}
+
+fn describe_tls(arguments: &DevArguments, ca_file: &Path) -> String {
+    let port = arguments.tls_port;
+    let last = usize::from(port) + arguments.regions.len();
+    let gateway = match tls_address(arguments) {
+        address if address.ip().is_unspecified() => format!("localhost:{port}"),
+        address => address.to_string(),
+    };
+    let kept = if arguments.ephemeral || arguments.in_memory {
+        ""
+    } else {
+        ", which is kept for later starts"
+    };
+    let variables = trust_commands(ca_file);
+    format!(
+        "\nOver HTTPS, https://{gateway} serves every Region, and the ports {} to {last} serve one \
+         each.\nClients must trust the authority in this file{kept}:\n\n{variables}",
+        port + 1,
+    )
+}

@@ -1,0 +1,114 @@
+//! Seed files: keys with fixed IDs and fixed key material. `entry` has the TOML format, `local_kms`
+//! the YAML format of Local KMS, and `text` the encodings.
+//!
+//! Always true: the whole file is checked before a key is created, and errors contain no key
+//! material.
+
+mod entry;
+mod local_kms;
+mod text;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use meridian_model::Region;
+use meridian_node::local_cluster::LocalCluster;
+use meridian_service::SeedKey;
+
+/// Time limit for one key in one Region.
+const KEY_LIMIT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// Reads and checks the keys for a cluster of `regions`.
+pub(crate) fn read(file: &Path, regions: &[Region]) -> Result<Vec<SeedKey>> {
+    parse(file, regions).with_context(|| format!("correct the seed file {}", file.display()))
+}
+
+fn parse(file: &Path, regions: &[Region]) -> Result<Vec<SeedKey>> {
+    let text = text::read(file)?;
+    let entries = match file.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
+        Some("toml") => entry::parse(&text),
+        Some("yaml" | "yml" | "json") => local_kms::parse(&text),
+        _ => bail!("its name must end in .toml, or in .yaml for the format of Local KMS"),
+    };
+    let entries = entries.map_err(|error| anyhow!(text::hide_material(&error.to_string())))?;
+    let folder = file.parent().unwrap_or(Path::new("."));
+    let mut keys = Vec::new();
+    for (entry, number) in entries.into_iter().zip(1..) {
+        let id = entry.key_id().with_context(|| format!("key number {number}"))?;
+        keys.push(entry.into_key(folder, regions).with_context(|| format!("key {id}"))?);
+    }
+    check_unique(&keys)?;
+    Ok(keys)
+}
+
+fn check_unique(keys: &[SeedKey]) -> Result<()> {
+    let mut ids = BTreeSet::new();
+    let mut aliases = BTreeSet::new();
+    for key in keys {
+        ensure!(ids.insert(key.key_id), "the key {} occurs twice", key.key_id);
+        for region in key.regions() {
+            for alias in &key.aliases {
+                ensure!(
+                    aliases.insert((region, key.account, alias)),
+                    "{alias} occurs twice in {region}"
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Creates the missing keys, replicas and aliases, and waits until every node has them.
+pub(crate) async fn create(cluster: &LocalCluster, keys: &[SeedKey]) -> Result<()> {
+    for key in keys {
+        let mut nodes = key.regions().flat_map(|region| cluster.nodes_of(region));
+        ensure!(
+            !nodes.any(|node| node.service().conflicts_with_seed(key))
+                && !is_elsewhere(cluster, key),
+            "the key {} of the seed file exists with other material, account or Region; \
+             choose another --data-dir, or --ephemeral",
+            key.key_id
+        );
+    }
+    for key in keys {
+        create_in(cluster, key, &key.region).await?;
+    }
+    for key in keys {
+        for region in &key.replicas {
+            // A key that a client has disabled gets no more replicas.
+            let mut nodes = cluster.nodes_of(&key.region);
+            if nodes.any(|node| node.service().has_seed_replica(key, region)) {
+                create_in(cluster, key, region).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether only other Regions have the key. Creating it would make a second primary key.
+fn is_elsewhere(cluster: &LocalCluster, key: &SeedKey) -> bool {
+    let has_key = |region: &Region| {
+        cluster.nodes_of(region).any(|node| node.group().state().key(key.key_id).is_some())
+    };
+    !has_key(&key.region) && cluster.names().iter().any(|name| has_key(&name.region))
+}
+
+async fn create_in(cluster: &LocalCluster, key: &SeedKey, region: &Region) -> Result<()> {
+    let steps = async {
+        loop {
+            let mut is_done = true;
+            for node in cluster.nodes_of(region) {
+                is_done &= node.service().seed(key).await?;
+            }
+            if is_done {
+                return anyhow::Ok(());
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    let doing = || format!("creating the key {} of the seed file in {region}", key.key_id);
+    tokio::time::timeout(KEY_LIMIT, steps).await.with_context(doing)?.with_context(doing)
+}
