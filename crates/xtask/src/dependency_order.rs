@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::command;
 
 /// The order of the crates. Each crate may use the ones before it.
-const ORDER: [&str; 29] = [
+const ORDER: [&str; 30] = [
     "meridian-hostile",
     "meridian-protocol-model",
     "meridian-model",
@@ -39,6 +39,7 @@ const ORDER: [&str; 29] = [
     "meridian-admin",
     "meridian-node",
     "meridian-dev",
+    "meridian-fixture",
     "meridian-bench",
     "meridian",
     "meridian-testkit",
