@@ -14,6 +14,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use meridian_audit::Head;
 use meridian_bench::{self, BenchCommand};
 use meridian_conformance::{ConformanceArguments, Verdict};
+use meridian_kubernetes::{plugin, secrets};
 use meridian_model::{AccountId, Region};
 use meridian_node::cluster_files::ClusterInit;
 use meridian_node::config::{LogFormat, NodeConfig, OpenIdIssuerSection};
@@ -74,6 +75,10 @@ enum Command {
     /// Check that a node is ready; fails if it is not.
     Health(HealthArguments),
     XksProxy(Box<ProxyArguments>),
+    KmsPlugin(Box<plugin::PluginArguments>),
+    /// Keep the files of a deployment in Secrets; for the manifests in deploy/kubernetes.
+    #[command(subcommand)]
+    Kubernetes(secrets::Command),
     /// Run the agent for PKCS#11 modules; `hsm-agent tokens MODULE` lists the tokens of a module.
     #[command(disable_help_flag = true)]
     HsmAgent {
@@ -224,6 +229,8 @@ fn execute(command: Command) -> Result<ExitCode> {
             verify_trail(&directory, start, head)
         }
         Command::Health(arguments) => health::check(&arguments),
+        Command::KmsPlugin(arguments) => kms_plugin(&arguments),
+        Command::Kubernetes(command) => runtime()?.block_on(command.run()),
         Command::XksProxy(arguments) => xks_proxy(&arguments),
         Command::HsmAgent { arguments } => hsm_agent(&arguments),
     };
@@ -248,6 +255,14 @@ fn xks_proxy(arguments: &ProxyArguments) -> Result<()> {
     runtime()?.block_on(async {
         let mut termination = node::Termination::listen()?;
         meridian_xks_proxy::run(arguments, Arc::new(SystemClock), termination.requested()).await
+    })
+}
+
+fn kms_plugin(arguments: &plugin::PluginArguments) -> Result<()> {
+    logging::start(LogFormat::Text, "info")?;
+    runtime()?.block_on(async {
+        let mut termination = node::Termination::listen()?;
+        plugin::run(arguments, termination.requested()).await
     })
 }
 

@@ -3,6 +3,10 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use meridian_identity::ClientCredentials;
+use meridian_model::Region;
+
+use crate::{Endpoint, Signer};
 
 /// The profile `default` of a file.
 pub struct CredentialsFile {
@@ -31,6 +35,19 @@ impl CredentialsFile {
             secret: required("aws_secret_access_key")?,
             session_token: setting(&text, "aws_session_token"),
         })
+    }
+
+    /// Returns a signer with this access key.
+    ///
+    /// # Errors
+    /// If the session token is not valid in a header.
+    pub fn signer(&self, region: Region, endpoint: &Endpoint) -> Result<Signer> {
+        let credentials = ClientCredentials::new(&self.access_key_id, &self.secret);
+        let signer = Signer::new(credentials, region, endpoint);
+        match &self.session_token {
+            Some(token) => signer.with_session_token(token),
+            None => Ok(signer),
+        }
     }
 }
 

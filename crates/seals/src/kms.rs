@@ -7,7 +7,6 @@ use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use meridian_client::{Call, Connection, CredentialsFile, Endpoint, Signer};
-use meridian_identity::ClientCredentials;
 use meridian_model::{Region, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -64,15 +63,6 @@ impl KmsKey {
     fn signer(&self, endpoint: &Endpoint) -> Result<Signer> {
         let region: Option<Region> = self.key_arn.split(':').nth(3).and_then(|it| it.parse().ok());
         let region = region.with_context(|| format!("{} is not the ARN of a key", self.key_arn))?;
-        let file = CredentialsFile::read(&self.credentials_file)?;
-        let signer = Signer::new(
-            ClientCredentials::new(&file.access_key_id, &file.secret),
-            region,
-            endpoint,
-        );
-        match &file.session_token {
-            Some(token) => signer.with_session_token(token),
-            None => Ok(signer),
-        }
+        CredentialsFile::read(&self.credentials_file)?.signer(region, endpoint)
     }
 }

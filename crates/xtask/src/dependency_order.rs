@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::command;
 
 /// The order of the crates. Each crate may use the ones before it.
-const ORDER: [&str; 30] = [
+const ORDER: [&str; 31] = [
     "meridian-hostile",
     "meridian-protocol-model",
     "meridian-model",
@@ -40,6 +40,7 @@ const ORDER: [&str; 30] = [
     "meridian-node",
     "meridian-dev",
     "meridian-fixture",
+    "meridian-kubernetes",
     "meridian-bench",
     "meridian",
     "meridian-testkit",

@@ -1,0 +1,148 @@
+//! `meridian kms-plugin`: a KMS provider (API version 2) for any AWS KMS endpoint.
+//!
+//! `provider` has the three calls, `failover` chooses the server, `server` sends the requests, and
+//! `key_version` is the key ID that Kubernetes stores.
+//!
+//! Always true: the plugin keeps no key and no plaintext, and returns only ciphertexts that it has
+//! decrypted once.
+
+mod failover;
+mod key_version;
+mod provider;
+mod server;
+
+#[allow(missing_docs, clippy::pedantic, clippy::all, unreachable_pub)]
+mod proto {
+    tonic::include_proto!("v2");
+}
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{FileTypeExt, PermissionsExt};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use futures::FutureExt;
+use meridian_model::{KeyId, Region};
+use tokio::net::UnixListener;
+use tokio_stream::wrappers::UnixListenerStream;
+
+use self::failover::Servers;
+use self::proto::key_management_service_server::KeyManagementServiceServer;
+use self::provider::Provider;
+use self::server::Server;
+
+/// Kubernetes allows 32 KiB of annotations and 1 KiB each for ciphertext and key ID.
+const MESSAGE_BYTES_MAX: usize = 64 << 10;
+
+/// Encrypt the Secrets of a Kubernetes cluster with a key of Meridian or AWS KMS.
+#[derive(Debug, clap::Args)]
+pub struct PluginArguments {
+    /// ID, ARN or alias of a symmetric encryption key.
+    #[arg(long)]
+    key_id: String,
+    /// Socket for the API server, such as unix:///run/meridian/kms.sock
+    #[arg(long, value_parser = parse_socket)]
+    listen: PathBuf,
+    /// URLs of the servers of the key's Region, separated by commas.
+    #[arg(long, env = "AWS_ENDPOINT_URL", value_delimiter = ',', required = true)]
+    endpoint: Vec<String>,
+    /// Region of the key, unless --key-id is an ARN; AWS_DEFAULT_REGION works too.
+    #[arg(long, env = "AWS_REGION")]
+    region: Option<Region>,
+    /// Server of a Region with a replica of the key, for the time when the earlier servers are
+    /// unavailable; may be given several times.
+    #[arg(long, value_name = "REGION=URL", value_parser = parse_replica)]
+    replica: Vec<(Region, String)>,
+    /// PEM file with the authorities for https; by default those of the system.
+    #[arg(long, env = "AWS_CA_BUNDLE", value_name = "FILE")]
+    ca: Option<PathBuf>,
+    /// File like ~/.aws/credentials, read for each call; by default AWS_ACCESS_KEY_ID,
+    /// AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN are used.
+    #[arg(long, env = "AWS_SHARED_CREDENTIALS_FILE", value_name = "FILE")]
+    credentials_file: Option<PathBuf>,
+    /// Time for one call with all its attempts; less than the timeout of the API server.
+    #[arg(long, default_value_t = 2_500, value_parser = clap::value_parser!(u64).range(100..=60_000))]
+    timeout_ms: u64,
+}
+
+fn parse_socket(text: &str) -> Result<PathBuf, &'static str> {
+    match text.strip_prefix("unix://") {
+        Some(path) if path.starts_with("/@") => {
+            Err("every local user can reach an abstract socket; use a file")
+        }
+        Some(path) if path.starts_with('/') => Ok(path.into()),
+        _ => Err("must be unix:// and an absolute path"),
+    }
+}
+
+fn parse_replica(text: &str) -> Result<(Region, String)> {
+    let (region, url) = text.split_once('=').context("must be REGION=URL")?;
+    Ok((region.parse()?, url.to_owned()))
+}
+
+impl PluginArguments {
+    fn region(&self) -> Result<Region> {
+        let of_arn = self.key_id.split(':').nth(3).map(str::to_owned);
+        let given = || self.region.as_ref().map(Region::to_string);
+        let name = of_arn.or_else(given).or_else(|| std::env::var("AWS_DEFAULT_REGION").ok());
+        Ok(name.context("give --region, or an ARN in --key-id")?.parse()?)
+    }
+
+    async fn servers(&self) -> Result<Vec<Server>> {
+        // An alias could name an unrelated key in another Region.
+        let id = self.key_id.split_once(":key/").map_or(self.key_id.as_str(), |(_, id)| id);
+        ensure!(
+            self.replica.is_empty() || id.parse().is_ok_and(KeyId::is_multi_region),
+            "--replica needs the ID or ARN of a multi-Region key (mrk-...) in --key-id"
+        );
+        let region = self.region()?;
+        let own = self.endpoint.iter().map(|url| (&region, url));
+        let mut servers = Vec::new();
+        for (region, url) in own.chain(self.replica.iter().map(|(region, url)| (region, url))) {
+            servers.push(Server::new(region.clone(), url, self).await?);
+        }
+        Ok(servers)
+    }
+}
+
+/// Serves the API server until `stop` completes. Starts even if no KMS can be reached.
+///
+/// # Errors
+/// If an argument is invalid, or the socket cannot be created.
+pub async fn run(arguments: &PluginArguments, stop: impl Future<Output = ()>) -> Result<()> {
+    let timeout = Duration::from_millis(arguments.timeout_ms);
+    let servers = Servers::new(arguments.servers().await?, timeout);
+    let provider = Provider { key_id: arguments.key_id.clone(), servers };
+    let service =
+        KeyManagementServiceServer::new(provider).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let path = &arguments.listen;
+    let listener =
+        bind(path).with_context(|| format!("listening at {} (--listen)", path.display()))?;
+    tracing::info!(socket = %path.display(), "serving");
+    let stop = stop.shared();
+    let serving = tonic::transport::Server::builder().serve_with_incoming_shutdown(
+        service,
+        UnixListenerStream::new(listener),
+        stop.clone(),
+    );
+    tokio::select! {
+        served = serving => Ok(served?),
+        () = stop.then(|()| tokio::time::sleep(timeout)) => Ok(()),
+    }
+}
+
+/// Creates the socket, for this user only. Replaces that of a plugin that has ended.
+fn bind(path: &Path) -> Result<UnixListener> {
+    if let Ok(found) = fs::symlink_metadata(path) {
+        ensure!(found.file_type().is_socket(), "it is not a socket; choose another path");
+        ensure!(UnixStream::connect(path).is_err(), "it is in use; stop the other plugin first");
+        fs::remove_file(path)?;
+    }
+    path.parent().map(fs::create_dir_all).transpose()?;
+    // The umask of the process is 077, so no other user can connect before the mode is set.
+    let listener = UnixListener::bind(path)?;
+    fs::set_permissions(path, Permissions::from_mode(0o600))?;
+    Ok(listener)
+}
