@@ -1,0 +1,116 @@
+# The parts that all Regions share. docs/kubernetes.md explains the deployment.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: meridian
+  labels:
+    pod-security.kubernetes.io/enforce: restricted
+    pod-security.kubernetes.io/warn: restricted
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: meridian-init, namespace: meridian}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: meridian-init, namespace: meridian}
+rules:
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [list, create, update]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: meridian-init, namespace: meridian}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: meridian-init}
+subjects:
+  - {kind: ServiceAccount, name: meridian-init, namespace: meridian}
+---
+# Creates the Secrets meridian-ca, meridian-admin and meridian-<region>. Another run keeps all keys.
+apiVersion: batch/v1
+kind: Job
+metadata: {name: meridian-init, namespace: meridian}
+spec:
+  backoffLimit: 4
+  # A job cannot be changed, so it must be gone before another image is applied.
+  ttlSecondsAfterFinished: 600
+  template:
+    spec:
+      serviceAccountName: meridian-init
+      restartPolicy: Never
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: init
+          image: meridian:0.1.0
+          command: [/meridian, kubernetes, with-secrets, --directory=/deployment, --]
+          args:
+            - cluster
+            - init
+            - --directory=/deployment
+            - --regions=$(REGIONS)
+            - --nodes-per-region=3
+            - --address=meridian-{region}-{node}.meridian-nodes:7700
+            - --api-name=meridian-{region}.$(NAMESPACE).svc
+            - --api-name=meridian-{region}.$(NAMESPACE).svc.cluster.local
+          env:
+            - {name: REGIONS, value: us-east-1}
+            - name: NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+          resources:
+            requests: {cpu: 100m, memory: 64Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: deployment, mountPath: /deployment}
+      volumes:
+        - name: deployment
+          emptyDir: {medium: Memory, sizeLimit: 16Mi}
+---
+# The host names of the nodes. Nodes must reach each other before they are ready.
+apiVersion: v1
+kind: Service
+metadata: {name: meridian-nodes, namespace: meridian}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app.kubernetes.io/name: meridian}
+  ports:
+    - {name: peer, port: 7700}
+    - {name: monitoring, port: 7900}
+---
+# Add rules for backups in a bucket, key stores, seals, identity providers and Regions elsewhere.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: meridian, namespace: meridian}
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: meridian}
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - from:
+        - namespaceSelector:
+            matchLabels: {meridian-client: "true"}
+      ports: [{port: 7600}]
+    - from:
+        - namespaceSelector:
+            matchLabels: {meridian-monitoring: "true"}
+      ports: [{port: 7900}]
+    - from:
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: meridian}
+      ports: [{port: 7700}]
+  egress:
+    - to:
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: meridian}
+      ports: [{port: 7700}]
+    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]

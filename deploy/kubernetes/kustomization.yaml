@@ -1,0 +1,12 @@
+# Two Regions of three nodes: kubectl apply -k deploy/kubernetes
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources: [cluster.yaml, us-east-1, eu-west-1]
+images:
+  - {name: meridian, newName: meridian, newTag: 0.1.0}  # newName: the image in your registry
+patches:
+  - target: {kind: Job}
+    patch: |
+      - op: replace
+        path: /spec/template/spec/containers/0/env/0/value
+        value: us-east-1,eu-west-1
