@@ -2,7 +2,6 @@
 
 use std::ffi::OsString;
 use std::io::Write;
-use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -10,19 +9,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Args, CommandFactory, Parser, Subcommand};
 use meridian_audit::Head;
 use meridian_bench::{self, BenchCommand};
 use meridian_conformance::{ConformanceArguments, Verdict};
 use meridian_kubernetes::{plugin, secrets};
-use meridian_model::{AccountId, Region};
-use meridian_node::cluster_files::ClusterInit;
-use meridian_node::config::{LogFormat, NodeConfig, OpenIdIssuerSection};
+use meridian_node::config::{LogFormat, NodeConfig};
 use meridian_node::logging::{self, DEV_FILTER};
 use meridian_node::version::version;
 use meridian_node::{SystemClock, clock_control, node, seal};
 use meridian_xks_proxy::ProxyArguments;
-use rustls::pki_types::ServerName;
 
 use crate::administration::commands::{AdministrationCommand, print_stdout};
 use crate::health::HealthArguments;
@@ -79,6 +75,14 @@ enum Command {
     /// Keep the files of a deployment in Secrets; for the manifests in deploy/kubernetes.
     #[command(subcommand)]
     Kubernetes(secrets::Command),
+    /// Print the completion script for a shell.
+    Completions {
+        shell: clap_complete::Shell,
+    },
+    /// Write a manual page for each command into a folder.
+    ManPages {
+        directory: PathBuf,
+    },
     /// Run the agent for PKCS#11 modules; `hsm-agent tokens MODULE` lists the tokens of a module.
     #[command(disable_help_flag = true)]
     HsmAgent {
@@ -228,6 +232,8 @@ fn execute(command: Command) -> Result<ExitCode> {
         Command::Audit(AuditCommand::Verify { directory, head, start }) => {
             verify_trail(&directory, start, head)
         }
+        Command::Completions { shell } => print_completions(shell),
+        Command::ManPages { directory } => write_man_pages(&directory),
         Command::Health(arguments) => health::check(&arguments),
         Command::KmsPlugin(arguments) => kms_plugin(&arguments),
         Command::Kubernetes(command) => runtime()?.block_on(command.run()),
@@ -235,6 +241,18 @@ fn execute(command: Command) -> Result<ExitCode> {
         Command::HsmAgent { arguments } => hsm_agent(&arguments),
     };
     done.map(|()| ExitCode::SUCCESS)
+}
+
+fn print_completions(shell: clap_complete::Shell) -> Result<()> {
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "meridian", &mut script);
+    print_stdout(&String::from_utf8(script)?)
+}
+
+fn write_man_pages(directory: &Path) -> Result<()> {
+    std::fs::create_dir_all(directory)
+        .and_then(|()| clap_mangen::generate_to(Cli::command(), directory))
+        .with_context(|| format!("writing to {}", directory.display()))
 }
 
 fn run_node(file: PathBuf) -> Result<()> {

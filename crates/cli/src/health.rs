@@ -1,13 +1,14 @@
 //! `meridian health`: checks that a node is ready; for containers that contain only the binary.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
+use meridian_node::config::{NodeConfig, USUAL_FILE};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
@@ -23,9 +24,10 @@ const ANSWER_BYTES_MAX: u64 = 64 * 1024;
 /// `meridian health`
 #[derive(Debug, Args)]
 pub struct HealthArguments {
-    /// URL to check, such as http://127.0.0.1:7600/readyz
+    /// URL to check, such as http://127.0.0.1:7600/readyz. By default: the node of
+    /// /etc/meridian/meridian.toml, or else `meridian dev` on this machine.
     #[arg(long)]
-    url: String,
+    url: Option<String>,
     /// PEM file with the authorities of the node's API certificate; for https.
     #[arg(long, value_name = "FILE")]
     ca: Option<PathBuf>,
@@ -39,7 +41,8 @@ pub struct HealthArguments {
 /// # Errors
 /// Returns the response of the node, or the reason why there is none.
 pub fn check(arguments: &HealthArguments) -> Result<()> {
-    let (scheme, rest) = arguments.url.split_once("://").unwrap_or_default();
+    let url = arguments.url.clone().map_or_else(local_url, Ok)?;
+    let (scheme, rest) = url.split_once("://").unwrap_or_default();
     ensure!(matches!(scheme, "http" | "https"), "the URL must begin with http:// or https://");
     let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
     let is_tls = scheme == "https";
@@ -65,6 +68,26 @@ pub fn check(arguments: &HealthArguments) -> Result<()> {
     }
     let body = response.split("\r\n\r\n").nth(1).unwrap_or_default();
     bail!("{status}\n{body}")
+}
+
+/// Returns the URL of the readiness check of the server on this machine.
+fn local_url() -> Result<String> {
+    let file = Path::new(USUAL_FILE);
+    let api = file.exists().then(|| NodeConfig::load(file)).transpose()?.map(|config| config.api);
+    let mut address = match (&api, std::env::var("MERIDIAN_DEV_LISTEN")) {
+        (Some(api), _) => api.listen,
+        (None, Ok(address)) => address.parse().context("MERIDIAN_DEV_LISTEN")?,
+        (None, Err(_)) => (Ipv4Addr::LOCALHOST, 7600).into(),
+    };
+    if address.ip().is_unspecified() {
+        address.set_ip(if address.is_ipv4() {
+            Ipv4Addr::LOCALHOST.into()
+        } else {
+            Ipv6Addr::LOCALHOST.into()
+        });
+    }
+    let scheme = if api.is_some_and(|api| api.tls_key.is_some()) { "https" } else { "http" };
+    Ok(format!("{scheme}://{address}/readyz"))
 }
 
 fn send_get(mut stream: impl Read + Write, authority: &str, path: &str) -> Result<String> {
@@ -99,9 +122,10 @@ fn client_config(arguments: &HealthArguments, address: SocketAddr) -> Result<Cli
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()?;
-    if arguments.accept_any_certificate {
+    let is_own_listener = arguments.url.is_none() && arguments.ca.is_none();
+    if arguments.accept_any_certificate || is_own_listener {
         ensure!(
-            address.ip().is_loopback(),
+            is_own_listener || address.ip().is_loopback(),
             "--accept-any-certificate is only for addresses of this machine, and {address} is not \
              one; use --ca FILE"
         );
