@@ -44,9 +44,25 @@ pub fn find_program() -> anyhow::Result<PathBuf> {
     let folders = env::var_os("PATH").unwrap_or_default();
     let folders = env::split_paths(&folders).filter(|folder| folder.is_absolute());
     let mut candidates = beside.into_iter().chain(folders.map(|folder| folder.join(PROGRAM)));
-    candidates.find(|path| path.is_file()).with_context(|| {
+    let program = candidates.find(|path| path.is_file()).with_context(|| {
         format!("{PROGRAM} is neither beside this program nor in PATH; `cargo hsm-agent` builds it")
-    })
+    })?;
+    check_libraries(&program)?;
+    Ok(program)
+}
+
+/// Checks that the C library of this system can run the agent, which may come from a package.
+fn check_libraries(program: &Path) -> anyhow::Result<()> {
+    let problem = match Command::new(program).arg("--help").stdin(Stdio::null()).output() {
+        Ok(output) if String::from_utf8_lossy(&output.stderr).contains("GLIBC_") => "a newer glibc",
+        // The program exists, so its loader is missing.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => "glibc",
+        _ => return Ok(()),
+    };
+    anyhow::bail!(
+        "{} needs {problem}; build it for this system with `cargo hsm-agent`",
+        program.display()
+    )
 }
 
 /// The settings of one agent.
