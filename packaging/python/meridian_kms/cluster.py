@@ -1,0 +1,194 @@
+"""`meridian dev` as a child process."""
+
+from __future__ import annotations
+
+import contextlib
+import datetime
+import functools
+import json
+import os
+import selectors
+import subprocess
+import tempfile
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+from meridian_kms import program
+from meridian_kms.program import MeridianError
+
+if TYPE_CHECKING:
+    from typing import Self
+
+    import boto3
+
+_TIMEOUT_SECONDS = 120
+
+
+class Cluster:
+    """A context manager for a cluster in memory, on a free port and with a virtual clock.
+
+    `seed` is a file of keys with fixed IDs and material. `options` are passed to `meridian dev`.
+    """
+
+    def __init__(
+        self,
+        regions: str | Sequence[str] = "us-east-1",
+        *,
+        nodes_per_region: int = 1,
+        seed: str | os.PathLike[str] | None = None,
+        virtual_clock: bool = True,
+        options: Sequence[str] = (),
+    ) -> None:
+        self.regions: list[str] = regions.split(",") if isinstance(regions, str) else list(regions)
+        self._options: list[str] = [
+            "--in-memory",
+            "--json",
+            "--stop-with-stdin",
+            "--listen=127.0.0.1:0",
+            f"--regions={','.join(self.regions)}",
+            f"--nodes-per-region={nodes_per_region}",
+            f"--clock={'virtual' if virtual_clock else 'system'}",
+            *([] if seed is None else [f"--seed={os.fspath(seed)}"]),
+            *options,
+        ]
+        self._ready: dict[str, Any] = {}
+        self._cleanup: contextlib.ExitStack = contextlib.ExitStack()
+
+    def __enter__(self) -> Self:
+        if self._ready:
+            raise MeridianError("the cluster runs already")
+        with contextlib.ExitStack() as cleanup:
+            log = cleanup.enter_context(tempfile.TemporaryFile("a+", errors="replace"))
+            # In its own session, so that Ctrl-C in a debugger does not stop it.
+            process = subprocess.Popen(
+                [program.find(), "dev", *self._options],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=log,
+                env=program.environment(),
+                start_new_session=True,
+            )
+            cleanup.callback(_stop, process)
+            line = _first_line(process)
+            if not line:
+                log.seek(0)
+                raise MeridianError(f"the cluster did not start:\n{log.read()}")
+            self._ready = json.loads(line)
+            self._cleanup = cleanup.pop_all()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._ready = {}
+        self._cleanup.close()
+
+    @property
+    def endpoint_url(self) -> str:
+        """The URL that serves KMS, IAM and STS of all Regions."""
+        return self._fact("endpointUrl")
+
+    @property
+    def data_dir(self) -> str:
+        """The folder with the audit trails and the socket for operators."""
+        return self._fact("dataDir")
+
+    @property
+    def environment(self) -> dict[str, str]:
+        """The variables that make the AWS CLI and the SDKs use this cluster."""
+        suffixes = ("", "_KMS", "_IAM", "_STS")
+        return {
+            **{f"AWS_ENDPOINT_URL{suffix}": self.endpoint_url for suffix in suffixes},
+            "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS": "false",
+            "AWS_ACCESS_KEY_ID": "test",
+            "AWS_SECRET_ACCESS_KEY": "test",
+            "AWS_REGION": self.regions[0],
+            "AWS_DEFAULT_REGION": self.regions[0],
+        }
+
+    def client(self, service: str, region: str | None = None, **settings: Any) -> Any:
+        """Returns a boto3 client that does not retry. `settings` are those of `boto3.client`."""
+        from botocore.config import Config
+
+        defaults = {
+            "region_name": region or self.regions[0],
+            "endpoint_url": self.endpoint_url,
+            "aws_access_key_id": "test",
+            "aws_secret_access_key": "test",
+            "config": Config(retries={"total_max_attempts": 1}, proxies={}),
+        }
+        client = _session().client(service, **(defaults | settings))
+        self._cleanup.callback(client.close)
+        return client
+
+    def kms(self, region: str | None = None, **settings: Any) -> Any:
+        """Returns a KMS client for the root user of the account 000000000000."""
+        return self.client("kms", region, **settings)
+
+    def advance_clock(
+        self, step: datetime.timedelta = datetime.timedelta(), **parts: float
+    ) -> None:
+        """Moves the clock forward, and waits for the deletions and rotations that become due.
+
+        `parts` are those of `timedelta`: `advance_clock(days=8)`.
+        """
+        seconds = round((step + datetime.timedelta(**parts)).total_seconds())
+        if seconds < 0:
+            raise ValueError("the clock can only move forward")
+        _run("clock", "advance", f"{seconds}s", f"--data-dir={self.data_dir}")
+
+    def stop_region(self, region: str) -> None:
+        """Stops a Region. Its requests then fail with HTTP status 503."""
+        self._administer("stop-region", region)
+
+    def start_region(self, region: str) -> None:
+        """Starts a stopped Region with its former data, and waits until it serves requests."""
+        self._administer("start-region", region)
+
+    def _administer(self, command: str, region: str) -> None:
+        _run("cluster", command, f"--region={region}", f"--socket={self.data_dir}/admin.sock")
+
+    def _fact(self, name: str) -> str:
+        if not self._ready:
+            raise MeridianError("the cluster does not run; use it in a `with` statement")
+        return self._ready[name]
+
+
+@functools.cache
+def _session() -> boto3.Session:
+    """Imported late and shared, because boto3 takes longer to load than a cluster to start."""
+    import boto3
+    import botocore.session
+
+    without_profile = {
+        "profile": (None, None, None, None),
+        "config_file": (None, None, os.devnull, None),
+    }
+    return boto3.Session(botocore_session=botocore.session.Session(without_profile))
+
+
+def _first_line(process: subprocess.Popen[bytes]) -> bytes:
+    with selectors.DefaultSelector() as selector:
+        selector.register(process.stdout, selectors.EVENT_READ)
+        return process.stdout.readline() if selector.select(_TIMEOUT_SECONDS) else b""
+
+
+def _stop(process: subprocess.Popen[bytes]) -> None:
+    with process:
+        process.terminate()
+        try:
+            process.wait(_TIMEOUT_SECONDS)
+        except subprocess.TimeoutExpired:
+            process.kill()
+
+
+def _run(*arguments: str) -> None:
+    done = subprocess.run(
+        [program.find(), *arguments],
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        env=program.environment(),
+        timeout=_TIMEOUT_SECONDS,
+        check=False,
+    )
+    if done.returncode != 0:
+        raise MeridianError(done.stderr.strip())
