@@ -28,9 +28,7 @@ x-node: &node
     init:
       condition: service_completed_successfully
   healthcheck:
-    # If [api] has a certificate, use https:// and add --accept-any-certificate, because no certificate is valid for
-    # 127.0.0.1.
-    test: ["CMD", "/meridian", "health", "--url", "http://127.0.0.1:7600/readyz"]
+    test: ["CMD", "/meridian", "health"]
     interval: ${MERIDIAN_HEALTH_INTERVAL:-10s}
     timeout: 3s
     retries: 3
@@ -69,6 +67,8 @@ services:
     read_only: true
     network_mode: none
     restart: "no"
+    healthcheck:
+      disable: true
     volumes:
       - ca:/deployment/ca
       - admin:/deployment/admin

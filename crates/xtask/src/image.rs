@@ -50,7 +50,9 @@ pub(crate) fn build(options: &Options) -> Result<()> {
 /// Builds the image with an existing binary.
 pub(crate) fn package(binary: &Path, options: &Options) -> Result<()> {
     let context = stage(binary, options.profile)?;
-    docker_build(&context, &["--tag", &options.tag])?;
+    let version = format!("--build-arg=VERSION={}", env!("CARGO_PKG_VERSION"));
+    let revision = format!("--build-arg=REVISION={}", commit().unwrap_or_default());
+    docker_build(&context, &["--tag", &options.tag, &version, &revision])?;
     println!("image {} ({} profile)", options.tag, options.profile.name());
     if options.hsm_module.is_empty() { Ok(()) } else { hsm_agent::package(binary, options) }
 }
@@ -77,14 +79,16 @@ pub(crate) fn has_docker_engine() -> bool {
 }
 
 /// Builds only the `meridian` binary, with this profile. Its `--version` contains the commit.
-fn binary(profile: Profile) -> Result<PathBuf> {
+pub(crate) fn binary(profile: Profile) -> Result<PathBuf> {
     let mut cargo = command::cargo();
-    if let Ok(commit) =
-        command::output_of(command::command("git").args(["rev-parse", "--short=12", "HEAD"]))
-    {
-        cargo.env("MERIDIAN_COMMIT", commit.trim());
-    }
+    cargo.envs(commit().map(|commit| ("MERIDIAN_COMMIT", commit)));
     build_with(cargo, &["--package", "meridian", "--bin", "meridian", "--profile", profile.name()])
+}
+
+fn commit() -> Option<String> {
+    let output =
+        command::output_of(command::command("git").args(["rev-parse", "--short=12", "HEAD"]));
+    output.ok().map(|commit| commit.trim().to_owned())
 }
 
 /// The Cargo selection of everything that the tests need.
@@ -153,7 +157,7 @@ fn stage(binary: &Path, profile: Profile) -> Result<PathBuf> {
 }
 
 /// Returns whether an ELF file needs no interpreter, because an empty root has none.
-fn is_static(path: &Path) -> Result<bool> {
+pub(crate) fn is_static(path: &Path) -> Result<bool> {
     let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
     ensure!(
         bytes.starts_with(b"\x7fELF\x02\x01"),

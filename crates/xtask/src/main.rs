@@ -14,6 +14,7 @@ mod dependency_order;
 mod hsm_agent;
 mod image;
 mod layers;
+mod packages;
 mod python;
 mod simulate;
 mod tools;
@@ -46,6 +47,8 @@ enum Task {
     Clients(clients::Options),
     /// Builds the agent for PKCS#11 modules, and puts it beside the binary of `cargo dev`.
     HsmAgent,
+    /// Builds the archive, the Debian package, the wheel, the image and the SBOM in target/packages.
+    Packages,
 }
 
 fn run(task: Task) -> anyhow::Result<bool> {
@@ -55,6 +58,7 @@ fn run(task: Task) -> anyhow::Result<bool> {
         Task::Simulate(options) => simulate::run(&options),
         Task::Chaos(options) => chaos::run(&options),
         Task::Clients(options) => clients::run(&options),
+        Task::Packages => packages::run().map(|()| true),
         Task::HsmAgent => hsm_agent::run().map(|()| true),
     }
 }

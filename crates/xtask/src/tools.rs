@@ -20,6 +20,9 @@ pub(crate) const DENY: Tool = Tool { name: "cargo-deny", version: "0.20.2" };
 /// The test runner, which starts a process for each test.
 pub(crate) const NEXTEST: Tool = Tool { name: "cargo-nextest", version: "0.9.151" };
 
+/// Builds the Debian package.
+pub(crate) const DEB: Tool = Tool { name: "cargo-deb", version: "3.8.0" };
+
 impl Tool {
     /// Returns the path of the tool: the one of the machine, or the one in `target/tools`, which is
     /// installed if necessary.

@@ -37,7 +37,7 @@ pub(super) struct Step {
     pub(super) run: fn(&mut TestResults) -> Result<StepResult>,
 }
 
-pub(super) const STEPS: [Step; 13] = [
+pub(super) const STEPS: [Step; 14] = [
     Step {
         name: "toolchain",
         about: "the installed version of Rust is new enough",
@@ -122,6 +122,12 @@ pub(super) const STEPS: [Step; 13] = [
         advice: "repeat with `cargo verify --only compose`; logs of all containers are shown above",
         run: compose,
     },
+    Step {
+        name: "packages",
+        about: "every package in a clean container; manifests and plugin with a real API server",
+        advice: "repeat with `cargo verify --only packages`",
+        run: packages,
+    },
 ];
 
 fn toolchain(_: &mut TestResults) -> Result<StepResult> {
@@ -171,7 +177,12 @@ fn scripts(found: &mut TestResults) -> Result<StepResult> {
         found.skipped.push("SKIPPED: scripts: shellcheck is missing; install it".to_owned());
         return Ok(StepResult::Passed);
     }
-    let files = command::output_of(command::command("git").args(["ls-files", "*.sh", ".ci/run"]))?;
+    let files = command::output_of(command::command("git").args([
+        "ls-files",
+        "*.sh",
+        ".ci/run",
+        "packaging/debian/p*",
+    ]))?;
     run(command::command("shellcheck").args(files.lines()))
 }
 
@@ -270,6 +281,15 @@ fn compose(found: &mut TestResults) -> Result<StepResult> {
         pytest.env("MERIDIAN_IMAGE", tag).env("MERIDIAN_COMPOSE", compose),
         found,
     )
+}
+
+fn packages(found: &mut TestResults) -> Result<StepResult> {
+    // Not target/packages, because the binary of the tests must not be taken for a release.
+    let output = crate::workspace::target().join("tested-packages");
+    let binary = image::tested_binary()?;
+    crate::packages::build(&binary, image::Profile::Dev, "meridian:tested", &output)?;
+    let mut pytest = python::pytest("tests/packages")?;
+    run_tests(Runner::Pytest, pytest.env("MERIDIAN_PACKAGES", output), found)
 }
 
 fn compose_command() -> Option<&'static str> {

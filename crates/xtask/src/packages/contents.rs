@@ -1,0 +1,44 @@
+//! The files that the archive and the Debian package install.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
+
+use crate::command::{command, output_of, succeeds_quietly};
+use crate::image::{self, Profile};
+use crate::{hsm_agent, workspace};
+
+const COMPLETIONS: [(&str, &str); 3] = [
+    ("bash", "share/bash-completion/completions/meridian"),
+    ("fish", "share/fish/vendor_completions.d/meridian.fish"),
+    ("zsh", "share/zsh/site-functions/_meridian"),
+];
+const DOCUMENTS: [&str; 7] =
+    ["README.md", "CHANGELOG.md", "SECURITY.md", "LICENSE-APACHE", "LICENSE-MIT", "config", "docs"];
+
+/// Fills `prefix` like `/usr`. Returns the stripped binary in it.
+pub(super) fn collect(binary: &Path, profile: Profile, prefix: &Path) -> Result<PathBuf> {
+    ensure!(image::is_static(binary)?, "{} is not static; unset RUSTFLAGS", binary.display());
+    let stripped = prefix.join("bin/meridian");
+    hsm_agent::copy(binary, &stripped)?;
+    let agent = hsm_agent::build_beside(&stripped, profile)?;
+    succeeds_quietly(command("strip").arg(&stripped).arg(agent))?;
+    for (shell, file) in COMPLETIONS {
+        write(&prefix.join(file), &output_of(command(&stripped).args(["completions", shell]))?)?;
+    }
+    let pages = prefix.join("share/man/man1");
+    succeeds_quietly(command(&stripped).env_clear().arg("man-pages").arg(&pages))?;
+    succeeds_quietly(command("gzip").args(["--best", "--no-name", "--recursive"]).arg(pages))?;
+    let documents = prefix.join("share/doc/meridian");
+    write(&documents.join("THIRD-PARTY-NOTICES"), &super::notices::text()?)?;
+    let originals = DOCUMENTS.map(|name| workspace::root().join(name));
+    succeeds_quietly(command("cp").arg("-R").args(originals).arg(documents))?;
+    succeeds_quietly(command("chmod").args(["-R", "a+rX"]).arg(prefix))?;
+    Ok(stripped)
+}
+
+fn write(file: &Path, text: &str) -> Result<()> {
+    file.parent().map(fs::create_dir_all).transpose()?;
+    Ok(fs::write(file, text)?)
+}
