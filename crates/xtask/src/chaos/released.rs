@@ -52,8 +52,14 @@ pub(super) fn built(selection: &[&str]) -> Result<Option<PathBuf>> {
     cargo.env("CARGO_INCREMENTAL", "1");
     // A test is selected as well, so that Cargo selects the same features of shared dependencies as
     // for the tests of this version.
-    let selected =
-        ["--workspace", "--bin", "meridian", "--test", "decoding", "--features=serde_json/alloc"];
+    let selected = [
+        "--workspace",
+        "--bin",
+        "meridian",
+        "--test",
+        "decoding",
+        "--features=serde_json/alloc,sled/no_metrics",
+    ];
     let what = [&selected[..], &["--manifest-path", manifest, "--config", UNOPTIMIZED]].concat();
     let built = image::build_with(cargo, &what)?;
     std::fs::copy(&built, &binary).with_context(|| format!("cannot copy {}", built.display()))?;
