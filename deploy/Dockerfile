@@ -1,5 +1,5 @@
 # An image that contains only the static binary: no shell, no libraries, no package manager. `cargo image` creates the
-# build context (the binary and an empty folder) and builds the image. Nothing is pulled.
+# build context (the binary, its licences and an empty folder) and builds the image. Nothing is pulled.
 FROM scratch
 
 # Creates folders by copying an empty one, because the image has no mkdir. A new named volume that is mounted on one
@@ -11,6 +11,7 @@ COPY --chown=65532:65532 empty /backups
 # For `meridian dev --ephemeral`.
 COPY --chown=65532:65532 empty /tmp
 
+COPY licenses /licenses
 COPY meridian /meridian
 
 # Numeric, because the image has no /etc/passwd.

@@ -1,6 +1,6 @@
 //! The container image: one static binary on an empty root. No other image is pulled.
 //!
-//! The binary and a copy of `deploy/Dockerfile` are the only files of the build context, a folder
+//! The build context has the binary, its licences and a copy of `deploy/Dockerfile`. It is a folder
 //! below `target/`.
 
 use std::path::{Path, PathBuf};
@@ -150,6 +150,7 @@ fn stage(binary: &Path, profile: Profile) -> Result<PathBuf> {
         "{} is not a static binary; it would not start on an empty root",
         binary.display()
     );
+    crate::notices::write(&context.join("licenses"))?;
     let dockerfile = workspace::root().join("deploy/Dockerfile");
     std::fs::copy(&dockerfile, context.join("Dockerfile"))
         .with_context(|| format!("cannot copy {}", dockerfile.display()))?;

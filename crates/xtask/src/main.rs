@@ -14,6 +14,7 @@ mod dependency_order;
 mod hsm_agent;
 mod image;
 mod layers;
+mod notices;
 mod packages;
 mod python;
 mod simulate;

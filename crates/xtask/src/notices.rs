@@ -7,12 +7,22 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use crate::command::{cargo, output_of};
+use crate::{hsm_agent, workspace};
 
-const INTRODUCTION: &str = "The programs contain the Rust standard library (Apache-2.0 OR MIT) and the crates below.\n\
+const INTRODUCTION: &str = "The programs contain the crates below, \
+    and the Rust standard library (Apache-2.0 OR MIT).\n\
     `meridian` also contains the GNU C Library (LGPL-2.1-or-later) of the machine that built it.\n";
 
+/// Writes the licences of this project and of its dependencies into `folder`.
+pub(crate) fn write(folder: &Path) -> Result<()> {
+    for name in ["LICENSE-APACHE", "LICENSE-MIT"] {
+        hsm_agent::copy(&workspace::root().join(name), &folder.join(name))?;
+    }
+    Ok(std::fs::write(folder.join("THIRD-PARTY-NOTICES"), text()?)?)
+}
+
 /// Returns each text once, with the crates that have it.
-pub(super) fn text() -> Result<String> {
+fn text() -> Result<String> {
     let tree = [
         "tree",
         "--locked",
@@ -44,7 +54,7 @@ pub(super) fn text() -> Result<String> {
 
 fn licences(folder: &Path) -> Result<String> {
     let mut texts = String::new();
-    for file in super::files_in(folder)? {
+    for file in workspace::files_in(folder)? {
         let name = file.file_name().unwrap_or_default().to_string_lossy().to_uppercase();
         if file.is_file() && ["LICEN", "COPYING", "NOTICE"].iter().any(|it| name.starts_with(it)) {
             texts += &String::from_utf8_lossy(&std::fs::read(file)?);

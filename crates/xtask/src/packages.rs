@@ -6,7 +6,6 @@
 //! Always true: all packages contain the same binary.
 
 mod contents;
-mod notices;
 
 use std::env::consts::ARCH;
 use std::fs;
@@ -16,7 +15,8 @@ use anyhow::{Context, Result};
 
 use crate::command::{command, output_of, succeeds_quietly};
 use crate::image::{self, Profile};
-use crate::{python, tools, workspace};
+use crate::workspace::files_in;
+use crate::{notices, python, tools, workspace};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -38,6 +38,7 @@ pub(crate) fn build(binary: &Path, profile: Profile, tag: &str, output: &Path) -
     let stripped = contents::collect(binary, profile, &stage.join("usr"))?;
     archive(&stage, output)?;
     debian(profile, output)?;
+    notices::write(&stage.join("wheel-data/data/share/doc/meridian"))?;
     wheel(&stripped, output)?;
     sbom(&stage, output)?;
     container_image(&stripped, profile, tag, output)?;
@@ -76,8 +77,8 @@ fn wheel(binary: &Path, output: &Path) -> Result<()> {
     python::install(&environment, &project.join("requirements.txt"))?;
     let mut maturin = command(environment.join("bin/maturin"));
     maturin.current_dir(&project).args(["build", "--locked", "--out"]).arg(output);
-    // The binary is static, so it runs with every C library.
-    maturin.args(["--compatibility", "manylinux2014", "musllinux_1_1", "--auditwheel=skip"]);
+    // The binary is static, so it runs with every glibc.
+    maturin.args(["--compatibility=manylinux2014", "--auditwheel=skip"]);
     maturin
         .env("CARGO", project.join("prebuilt-cargo.sh"))
         .env("REAL_CARGO", crate::command::cargo().get_program())
@@ -135,13 +136,4 @@ fn make_empty(folder: &Path) -> Result<()> {
     removed
         .and_then(|()| fs::create_dir_all(folder))
         .with_context(|| format!("cannot replace {}", folder.display()))
-}
-
-/// Returns the entries of `folder`, sorted.
-fn files_in(folder: &Path) -> Result<Vec<PathBuf>> {
-    let entries =
-        fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))?;
-    let mut files = entries.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
-    files.sort();
-    Ok(files)
 }

@@ -14,8 +14,7 @@ const COMPLETIONS: [(&str, &str); 3] = [
     ("fish", "share/fish/vendor_completions.d/meridian.fish"),
     ("zsh", "share/zsh/site-functions/_meridian"),
 ];
-const DOCUMENTS: [&str; 7] =
-    ["README.md", "CHANGELOG.md", "SECURITY.md", "LICENSE-APACHE", "LICENSE-MIT", "config", "docs"];
+const DOCUMENTS: [&str; 5] = ["README.md", "CHANGELOG.md", "SECURITY.md", "config", "docs"];
 
 /// Fills `prefix` like `/usr`. Returns the stripped binary in it.
 pub(super) fn collect(binary: &Path, profile: Profile, prefix: &Path) -> Result<PathBuf> {
@@ -31,7 +30,7 @@ pub(super) fn collect(binary: &Path, profile: Profile, prefix: &Path) -> Result<
     succeeds_quietly(command(&stripped).env_clear().arg("man-pages").arg(&pages))?;
     succeeds_quietly(command("gzip").args(["--best", "--no-name", "--recursive"]).arg(pages))?;
     let documents = prefix.join("share/doc/meridian");
-    write(&documents.join("THIRD-PARTY-NOTICES"), &super::notices::text()?)?;
+    crate::notices::write(&documents)?;
     let originals = DOCUMENTS.map(|name| workspace::root().join(name));
     succeeds_quietly(command("cp").arg("-R").args(originals).arg(documents))?;
     succeeds_quietly(command("chmod").args(["-R", "a+rX"]).arg(prefix))?;
