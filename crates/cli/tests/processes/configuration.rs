@@ -165,7 +165,7 @@ fn an_invalid_configuration_is_refused() {
                       account = \"111122223333\"\n[tls]";
     check("[tls]", credential, &["credentials", "exactly one"]);
     check("account = \"000000000000\"", "account = \"12\"", &["account", "12"]);
-    check("[tls]", "[tls", &["[tls"]);
+    check("[tls]", "[tls", &["invalid table header"]);
     check("[[members]]\nid = 2", "[[members]]\nid = 1", &["members", "twice"]);
 }
 
