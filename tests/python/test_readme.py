@@ -21,7 +21,7 @@ PAGES = (ROOT / "README.md", ROOT / "docs" / "tour.md")
 GATEWAY = "http://127.0.0.1:7600"
 TLS_GATEWAY = "https://127.0.0.1:7643"
 LEFT_OUT = {
-    "Two commands": "cargo: what they do is what runs this test",
+    "Install and run": "tests/packages installs the packages, and cargo runs this test",
     "Nine nodes in containers": "Docker: tests/compose has the same deployment",
 }
 if not IS_INSTALLED:

@@ -1,0 +1,80 @@
+"""`meridian kms-plugin` as a child process, and a gRPC client of it."""
+
+import contextlib
+import os
+import pathlib
+import subprocess
+from collections.abc import Iterator
+
+import grpc
+
+from local_cluster import wait_until
+
+Fields = dict[int, bytes]
+
+
+def encode(fields: Fields) -> bytes:
+    """Protocol Buffers, for strings of less than 16 KiB. Each length takes two bytes."""
+    return b"".join(
+        bytes([number << 3 | 2, len(value) & 127 | 128, len(value) >> 7]) + value
+        for number, value in fields.items()
+    )
+
+
+def decode(message: bytes) -> Fields:
+    if not message:
+        return {}
+    start = 2 + (message[1] >> 7)
+    end = start + (message[1] & 127) + (message[2] << 7 if start == 3 else 0)
+    return {message[0] >> 3: message[start:end]} | decode(message[end:])
+
+
+class Plugin:
+    def __init__(self, folder: pathlib.Path) -> None:
+        self.socket = folder / "kms.sock"
+        self.log = folder / "plugin.log"
+
+    def call(self, name: str, fields: Fields) -> Fields:
+        options = [("grpc.default_authority", "localhost")]
+        with grpc.insecure_channel(f"unix://{self.socket}", options) as channel:
+            return channel.unary_unary(f"/v2.KeyManagementService/{name}", encode, decode)(
+                fields, timeout=90
+            )
+
+    def health(self) -> str:
+        return self.call("Status", {})[2].decode()
+
+    def key_id(self) -> bytes:
+        return self.call("Status", {})[3]
+
+    def encrypt(self, plaintext: bytes) -> Fields:
+        """Returns the request that decrypts it."""
+        response = self.call("Encrypt", {1: plaintext})
+        return {1: response[1], 3: response[2]}
+
+    def decrypt(self, request: Fields) -> bytes:
+        return self.call("Decrypt", request)[1]
+
+
+@contextlib.contextmanager
+def running_plugin(
+    folder: pathlib.Path, environment: dict[str, str], *options: str
+) -> Iterator[Plugin]:
+    plugin = Plugin(folder)
+    command = [
+        os.environ["MERIDIAN_BIN"],
+        "kms-plugin",
+        f"--listen=unix://{plugin.socket}",
+        *options,
+    ]
+    with (
+        plugin.log.open("w") as log,
+        subprocess.Popen(command, env=environment, stderr=log) as process,
+    ):
+        try:
+            wait_until(lambda: "serving" in plugin.log.read_text() or process.poll(), "the plugin")
+            assert process.poll() is None, plugin.log.read_text()
+            yield plugin
+        finally:
+            process.terminate()
+    assert process.returncode == 0, plugin.log.read_text()
