@@ -1,0 +1,78 @@
+"""etcd and the API server of Kubernetes on loopback."""
+
+import contextlib
+import json
+import pathlib
+import secrets
+import subprocess
+from collections.abc import Iterator
+from typing import Any
+
+from local_cluster import free_ports, wait_until
+from support import attempt, require, run
+
+Json = dict[str, Any]
+
+
+class ControlPlane:
+    def __init__(self, folder: pathlib.Path) -> None:
+        require("etcd", "etcdctl", "kube-apiserver", "kubectl")
+        self.folder = folder
+        self.port = free_ports(3)
+        self.etcd_url = f"http://127.0.0.1:{self.port + 1}"
+        self.ca = folder / "apiserver.crt"
+        token = secrets.token_hex()
+        (folder / "tokens").write_text(f"{token},admin,1,system:masters\n")
+        run("openssl", "genrsa", "-out", folder / "accounts.key")
+        self.command = [
+            "kubectl",
+            "--kubeconfig=/dev/null",
+            f"--cache-dir={folder}",
+            f"--server=https://127.0.0.1:{self.port}",
+            f"--certificate-authority={self.ca}",
+            f"--token={token}",
+        ]
+
+    def kubectl(self, *arguments: object, text: str = "") -> str:
+        return run(*self.command, *arguments, text=text)
+
+    def get(self, *what: str) -> Json:
+        return json.loads(self.kubectl("get", "--namespace=meridian", "--output=json", *what))
+
+    def passes(self, check: str) -> bool:
+        return attempt(*self.command, "get", f"--raw={check}").returncode == 0
+
+    @contextlib.contextmanager
+    def running(self, *options: str) -> Iterator[None]:
+        folder = self.folder
+        etcd = [
+            "etcd",
+            f"--data-dir={folder}/etcd",
+            f"--listen-client-urls={self.etcd_url}",
+            f"--advertise-client-urls={self.etcd_url}",
+            f"--listen-peer-urls=http://127.0.0.1:{self.port + 2}",
+        ]
+        server = [
+            "kube-apiserver",
+            f"--etcd-servers={self.etcd_url}",
+            f"--cert-dir={folder}",
+            f"--secure-port={self.port}",
+            "--bind-address=127.0.0.1",
+            "--advertise-address=127.0.0.1",
+            "--endpoint-reconciler-type=none",
+            "--service-cluster-ip-range=10.96.0.0/24",
+            "--authorization-mode=RBAC",
+            f"--token-auth-file={folder}/tokens",
+            "--disable-admission-plugins=ServiceAccount",
+            "--service-account-issuer=test",
+            f"--service-account-key-file={folder}/accounts.key",
+            f"--service-account-signing-key-file={folder}/accounts.key",
+        ]
+        with contextlib.ExitStack() as stack:
+            log = stack.enter_context((folder / "control-plane.log").open("a"))
+            for command in (etcd, [*server, *options]):
+                stack.callback(
+                    stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log)).kill
+                )
+            wait_until(lambda: self.passes("/readyz"), f"the API server; see {log.name}", 120)
+            yield

@@ -1,0 +1,63 @@
+"""The fixtures of the installed wheel, in a project outside the checkout."""
+
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import sysconfig
+
+import pytest
+
+from local_cluster import wait_until
+from support import ROOT, attempt, package, run
+
+
+@pytest.fixture(scope="module")
+def python(tmp_path_factory: pytest.TempPathFactory) -> pathlib.Path:
+    """A new environment with the wheel, and with pytest and boto3 of this one."""
+    folder = tmp_path_factory.mktemp("environment")
+    run(sys.executable, "-m", "venv", "--without-pip", folder)
+    (next(folder.glob("lib/*/site-packages")) / "clients.pth").write_text(
+        sysconfig.get_path("purelib")
+    )
+    run(folder / "bin/python", "-m", "pip", "install", "--no-index", package("*.whl"))
+    return folder / "bin/python"
+
+
+def test_the_examples_of_the_manual(python: pathlib.Path, tmp_path: pathlib.Path) -> None:
+    blocks = re.findall(r"```python\n(.*?)```", (ROOT / "docs/testing.md").read_text(), re.DOTALL)
+    (tmp_path / "test_examples.py").write_text("\n".join(blocks))
+    shutil.copy(ROOT / "config/seed.toml", tmp_path)
+    # Settings of a developer's shell, which must have no effect.
+    environment = {
+        "AWS_PROFILE": "missing",
+        "AWS_SESSION_TOKEN": "old",
+        "AWS_ENDPOINT_URL_KMS": "http://127.0.0.1:1",
+        "MERIDIAN_DEV_SEED": "missing.toml",
+        "AWS_EC2_METADATA_DISABLED": "true",
+    }
+    done = subprocess.run(
+        [python, "-m", "pytest", "--strict-markers"],
+        cwd=tmp_path,
+        env=environment,
+        capture_output=True,
+        text=True,
+        timeout=300,
+        check=False,
+    )
+    assert done.returncode == 0 and "4 passed" in done.stdout, done.stdout + done.stderr
+
+
+def test_a_cluster_ends_with_a_killed_test(python: pathlib.Path) -> None:
+    script = """if True:
+        import os, meridian_kms
+        with meridian_kms.Cluster() as cluster:
+            assert os.path.isdir(cluster.data_dir)
+            print(cluster.data_dir, flush=True)
+            os.kill(os.getpid(), 9)
+    """
+    done = attempt(python, "-c", script)
+    assert done.returncode == -9, done.stderr
+    wait_until(lambda: not os.path.exists(done.stdout.strip()), "the removal of the data")

@@ -1,0 +1,216 @@
+"""deploy/kubernetes with a real API server. There is no kubelet: the tests run the containers of
+the accepted manifests with Docker."""
+
+import base64
+import contextlib
+import os
+import pathlib
+import re
+import subprocess
+from collections.abc import Iterator
+
+import pytest
+
+from control_plane import ControlPlane, Json
+from support import (
+    EU,
+    ROOT,
+    US,
+    Container,
+    attempt,
+    client,
+    container,
+    encrypt_here_decrypt_there,
+    run,
+)
+
+MANIFESTS = ROOT / "deploy/kubernetes"
+APPLY = ["apply", "--validate=strict", "--warnings-as-errors"]
+RESTRICTED = ["--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges"]
+
+
+@pytest.fixture(scope="module")
+def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
+    plane = ControlPlane(tmp_path_factory.mktemp("plane"))
+    with plane.running():
+        plane.kubectl(
+            *APPLY, "-f", MANIFESTS / "cluster.yaml", "-f", MANIFESTS / US / "region.yaml"
+        )
+        plane.kubectl("delete", "--namespace=meridian", "job/meridian-init")
+        plane.kubectl(*APPLY, "--kustomize", MANIFESTS)
+        yield plane
+
+
+def docker_arguments(spec: Json, image: str, pod: str, volumes: dict[str, str]) -> list[str]:
+    """Translates a container of a pod."""
+    fields = {"metadata.name": pod, "metadata.namespace": "meridian"}
+    variables = {
+        it["name"]: it.get("value") or fields[it["valueFrom"]["fieldRef"]["fieldPath"]]
+        for it in spec["env"]
+    }
+    program, *arguments = spec.get("command", ["/meridian"]) + spec["args"]
+    return [
+        *RESTRICTED,
+        *(f"--env={name}={value}" for name, value in variables.items()),
+        *(f"--mount={volumes[it['name']]},target={it['mountPath']}" for it in spec["volumeMounts"]),
+        f"--entrypoint={program}",
+        image,
+        *(re.sub(r"\$\((\w+)\)", lambda name: variables[name[1]], it) for it in arguments),
+    ]
+
+
+def mounted(folder: pathlib.Path, files: dict[str, bytes]) -> str:
+    folder.mkdir(exist_ok=True)
+    folder.chmod(0o755)
+    for name, content in files.items():
+        (folder / name).write_bytes(content)
+        (folder / name).chmod(0o644)
+    return f"type=bind,readonly,source={folder}"
+
+
+def writable(folder: pathlib.Path) -> str:
+    """As with a kubelet, the user of the pod may write to the volume, but does not own it."""
+    (folder / "lost+found").mkdir(0o700, parents=True)
+    folder.chmod(0o2777)
+    return f"type=bind,source={folder}"
+
+
+def secrets(plane: ControlPlane) -> dict[str, dict[str, bytes]]:
+    return {
+        it["metadata"]["name"]: {name: base64.b64decode(text) for name, text in it["data"].items()}
+        for it in plane.get("secrets")["items"]
+    }
+
+
+def run_job(plane: ControlPlane, image: str, *command: str) -> subprocess.CompletedProcess[str]:
+    pod = plane.get("job/meridian-init")["spec"]["template"]["spec"]
+    token = plane.kubectl("create", "--namespace=meridian", "token", pod["serviceAccountName"])
+    files = {"token": token.encode(), "ca.crt": plane.ca.read_bytes(), "namespace": b"meridian"}
+    account = mounted(plane.folder / "account", files)
+    spec = pod["containers"][0] | ({"args": list(command)} if command else {})
+    return attempt(
+        "docker",
+        "run",
+        "--rm",
+        "--network=host",
+        "--no-healthcheck",
+        f"--mount={account},target=/var/run/secrets/kubernetes.io/serviceaccount",
+        "--env=KUBERNETES_SERVICE_HOST=127.0.0.1",
+        f"--env=KUBERNETES_SERVICE_PORT={plane.port}",
+        *docker_arguments(spec, image, "init", {"deployment": "type=tmpfs"}),
+    )
+
+
+@pytest.fixture(scope="module")
+def initialized(plane: ControlPlane, image: str) -> ControlPlane:
+    done = run_job(plane, image)
+    assert done.returncode == 0, done.stderr
+    return plane
+
+
+def start_region(
+    stack: contextlib.ExitStack, plane: ControlPlane, image: str, network: str, region: str
+) -> Container:
+    """Starts the pods, and returns the last one when its probes succeed."""
+    spec = plane.get(f"statefulset/meridian-{region}")["spec"]
+    pod = spec["template"]["spec"]
+    secret = mounted(
+        plane.folder / region, secrets(plane)[pod["volumes"][0]["secret"]["secretName"]]
+    )
+    (main,) = pod["containers"]
+    for index in range(spec["replicas"]):
+        name = f"meridian-{region}-{spec['ordinals']['start'] + index}"
+        volumes = {it: writable(plane.folder / name / it) for it in ("config", "data")}
+        volumes["secret"] = secret
+        run(
+            "docker",
+            "run",
+            "--rm",
+            "--network=none",
+            *docker_arguments(pod["initContainers"][0], image, name, volumes),
+        )
+        hosts = [f"{name}.{spec['serviceName']}", f"meridian-{region}.meridian.svc"]
+        aliases = [f"--network-alias={host}" for host in hosts]
+        node = stack.enter_context(
+            container(
+                f"--network={network}", *aliases, *docker_arguments(main, image, name, volumes)
+            )
+        )
+    ports = {it["name"]: it["containerPort"] for it in main["ports"]}
+    for kind in ("startup", "liveness", "readiness"):
+        probe = main[f"{kind}Probe"]["httpGet"]
+        node.await_success(
+            "/meridian", "health", f"--url=http://{hosts[0]}:{ports[probe['port']]}{probe['path']}"
+        )
+    return node
+
+
+def test_selectors_and_versions_match(plane: ControlPlane, unpacked: pathlib.Path) -> None:
+    plane.kubectl(*APPLY, "--dry-run=server", "-f", MANIFESTS / "kms-plugin/pod.yaml")
+    for region in (US, EU):
+        name = f"meridian-{region}"
+        template = plane.get("statefulset", name)["spec"]["template"]
+        labels = template["metadata"]["labels"]
+        assert region in labels.values()
+        assert plane.get("service", name)["spec"]["selector"] == labels
+        assert plane.get("pdb", name)["spec"]["selector"]["matchLabels"] == labels
+        assert (
+            template["spec"]["topologySpreadConstraints"][0]["labelSelector"]["matchLabels"]
+            == labels
+        )
+        assert plane.get("service/meridian-nodes")["spec"]["selector"].items() < labels.items()
+        assert (
+            plane.get("networkpolicy/meridian")["spec"]["podSelector"]["matchLabels"].items()
+            < labels.items()
+        )
+    text = "".join(file.read_text() for file in MANIFESTS.rglob("*.yaml"))
+    version = run(unpacked / "bin/meridian", "--version").split()[1]
+    assert set(re.findall(r"(?:image: meridian:|newTag: )([\d.]+)", text)) == {version}
+
+
+def test_the_job_never_replaces_root_keys(initialized: ControlPlane, image: str) -> None:
+    plane = initialized
+    before = secrets(plane)
+    assert run_job(plane, image).returncode == 0
+    assert "no Secret was changed" in run_job(plane, image, "cluster", "init").stderr
+    copy = plane.kubectl("get", "--namespace=meridian", "secret/meridian-ca", "--output=yaml")
+    plane.kubectl("delete", "--filename=-", text=copy)
+    assert "put your copy back" in run_job(plane, image).stderr
+    plane.kubectl("create", "--filename=-", text=copy)
+    assert secrets(plane) == before
+
+    assert (
+        run_job(plane, image, "cluster", "renew-certificates", "--directory=/deployment").returncode
+        == 0
+    )
+    changed = secrets(plane)[f"meridian-{US}"].items() - before[f"meridian-{US}"].items()
+    assert {re.split(r"__|\.", name)[1] for name, _ in changed} == {"api", "node", "region"}
+
+
+def test_the_pods_form_two_regions(initialized: ControlPlane, image: str) -> None:
+    admin = secrets(initialized)["meridian-admin"]
+    network = f"meridian-test-pods-{os.getpid()}"
+    trusted = mounted(initialized.folder / "client", {"ca.pem": admin["api-ca.pem"]})
+    with contextlib.ExitStack() as stack:
+        stack.callback(run, "docker", "network", "rm", run("docker", "network", "create", network))
+        clients = []
+        for region in (US, EU):
+            url = f"https://{start_region(stack, initialized, image, network, region).address()}"
+            clients.append(
+                client(
+                    url, region, admin["credentials"].decode(), initialized.folder / "client/ca.pem"
+                )
+            )
+        encrypt_here_decrypt_there(*clients)
+        service = f"--url=https://meridian-{EU}.meridian.svc:7600/healthz"
+        run(
+            "docker",
+            "run",
+            "--rm",
+            f"--network={network}",
+            f"--mount={trusted},target=/client",
+            image,
+            "health",
+            service,
+            "--ca=/client/ca.pem",
+        )
