@@ -81,7 +81,10 @@ pub fn hosts(node: &NodeName, address: &str, names: &[String]) -> Result<Vec<Ser
     let all = [own].into_iter().chain(LOCAL_HOSTS).chain(names.iter().map(String::as_str));
     let parse = |name: &str| {
         ServerName::try_from(expand(name.trim_matches(['[', ']']), node)).ok().with_context(|| {
-            format!("{name:?} must be a host name or an IP address, without a port, for the API certificate")
+            format!(
+                "{name:?} must be a host name or an IP address, without a port, for the API \
+                 certificate"
+            )
         })
     };
     all.map(parse).collect()

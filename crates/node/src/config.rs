@@ -110,7 +110,8 @@ pub struct NodeSection {
     pub data_dir: PathBuf,
     /// Partition of the Region.
     #[serde(default)]
-    #[schemars(with = "String", extend("enum" = [Partition::Aws, Partition::AwsCn, Partition::AwsUsGov]))]
+    #[schemars(with = "String")]
+    #[schemars(extend("enum" = [Partition::Aws, Partition::AwsCn, Partition::AwsUsGov]))]
     pub partition: Partition,
     /// Region where identities are changed; may be left out in a cluster of one Region.
     #[schemars(with = "Option<String>")]

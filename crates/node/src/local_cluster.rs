@@ -255,8 +255,8 @@ impl LocalCluster {
         }
     }
 
-    /// Waits like [`Self::wait_ready`], and until the Regions use the newest format. Lets new leaders
-    /// do their first work at once, instead of at their next interval.
+    /// Waits like [`Self::wait_ready`], and until the Regions use the newest format. Lets new
+    /// leaders do their first work at once, instead of at their next interval.
     ///
     /// # Errors
     /// Returns an error if that takes longer than `limit`.

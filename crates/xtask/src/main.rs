@@ -48,7 +48,7 @@ enum Task {
     Clients(clients::Options),
     /// Builds the agent for PKCS#11 modules, and puts it beside the binary of `cargo dev`.
     HsmAgent,
-    /// Builds the archive, the Debian package, the wheel, the image and the SBOM in target/packages.
+    /// Builds the archive, Debian package, wheel, image and SBOM in target/packages.
     Packages,
 }
 

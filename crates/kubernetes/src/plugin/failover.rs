@@ -1,8 +1,8 @@
 //! The choice of a server for each call.
 //!
 //! Servers are asked in their order. The next one is asked as soon as an attempt fails, or in
-//! parallel if it takes too long. A refusal by the first Region is final, so that a disabled key or a
-//! removed permission there has an effect.
+//! parallel if it takes too long. A refusal by the first Region is final, so that a disabled key or
+//! a removed permission there has an effect.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;

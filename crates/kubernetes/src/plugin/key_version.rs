@@ -1,8 +1,8 @@
 //! The key ID that Kubernetes stores: `arn:PARTITION:kms:*:ACCOUNT:key/KEY#MATERIAL`.
 //!
-//! It is the same in all Regions of a multi-Region key, so a failover does not look like a rotation.
-//! `MATERIAL` is the key material ID, or empty if the KMS reports none. This format is stored in
-//! etcd and must stay readable.
+//! It is the same in all Regions of a multi-Region key, so a failover does not look like a
+//! rotation. `MATERIAL` is the key material ID, or empty if the KMS reports none. This format is
+//! stored in etcd and must stay readable.
 
 use meridian_model::{KeyArn, Region};
 

@@ -63,7 +63,8 @@ pub struct PluginArguments {
     #[arg(long, env = "AWS_SHARED_CREDENTIALS_FILE", value_name = "FILE")]
     credentials_file: Option<PathBuf>,
     /// Time for one call with all its attempts; less than the timeout of the API server.
-    #[arg(long, default_value_t = 2_500, value_parser = clap::value_parser!(u64).range(100..=60_000))]
+    #[arg(long, default_value_t = 2_500)]
+    #[arg(value_parser = clap::value_parser!(u64).range(100..=60_000))]
     timeout_ms: u64,
 }
 

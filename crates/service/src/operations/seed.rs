@@ -60,7 +60,8 @@ impl SeedKey {
         require(generated.is_none() || !self.versions.is_empty(), "The key material is missing.")?;
         require(
             can_rotate || (self.versions.len() <= 1 && !self.rotates),
-            "Only symmetric encryption keys of the origin AWS_KMS can rotate or have several versions.",
+            "Only symmetric encryption keys of the origin AWS_KMS can rotate or have several \
+             versions.",
         )?;
         require(
             self.versions.len() <= ON_DEMAND_ROTATIONS as usize + 1,
