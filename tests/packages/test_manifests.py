@@ -10,6 +10,7 @@ import subprocess
 from collections.abc import Iterator
 
 import pytest
+from botocore.client import BaseClient
 
 from control_plane import ControlPlane, Json
 from support import (
@@ -17,6 +18,7 @@ from support import (
     ROOT,
     US,
     Container,
+    assert_decrypts,
     attempt,
     client,
     container,
@@ -70,7 +72,7 @@ def mounted(folder: pathlib.Path, files: dict[str, bytes]) -> str:
 
 def writable(folder: pathlib.Path) -> str:
     """As with a kubelet, the user of the pod may write to the volume, but does not own it."""
-    (folder / "lost+found").mkdir(0o700, parents=True)
+    (folder / "lost+found").mkdir(0o700, parents=True, exist_ok=True)
     folder.chmod(0o2777)
     return f"type=bind,source={folder}"
 
@@ -108,6 +110,14 @@ def initialized(plane: ControlPlane, image: str) -> ControlPlane:
     return plane
 
 
+@pytest.fixture
+def network() -> Iterator[str]:
+    name = f"meridian-test-pods-{os.getpid()}"
+    run("docker", "network", "create", name)
+    yield name
+    run("docker", "network", "rm", name)
+
+
 def start_region(
     stack: contextlib.ExitStack, plane: ControlPlane, image: str, network: str, region: str
 ) -> Container:
@@ -142,6 +152,7 @@ def start_region(
         node.await_success(
             "/meridian", "health", f"--url=http://{hosts[0]}:{ports[probe['port']]}{probe['path']}"
         )
+    node.await_success("/meridian", "cluster", "status")
     return node
 
 
@@ -187,30 +198,22 @@ def test_the_job_never_replaces_root_keys(initialized: ControlPlane, image: str)
     assert {re.split(r"__|\.", name)[1] for name, _ in changed} == {"api", "node", "region"}
 
 
-def test_the_pods_form_two_regions(initialized: ControlPlane, image: str) -> None:
-    admin = secrets(initialized)["meridian-admin"]
-    network = f"meridian-test-pods-{os.getpid()}"
-    trusted = mounted(initialized.folder / "client", {"ca.pem": admin["api-ca.pem"]})
+def test_the_pods_form_two_regions_and_keep_their_keys(
+    initialized: ControlPlane, image: str, network: str
+) -> None:
+    plane = initialized
+    admin = secrets(plane)["meridian-admin"]
+    trusted = mounted(plane.folder / "client", {"ca.pem": admin["api-ca.pem"]})
+
+    def start(stack: contextlib.ExitStack, region: str) -> BaseClient:
+        url = f"https://{start_region(stack, plane, image, network, region).address()}"
+        return client(url, region, admin["credentials"].decode(), plane.folder / "client/ca.pem")
+
     with contextlib.ExitStack() as stack:
-        stack.callback(run, "docker", "network", "rm", run("docker", "network", "create", network))
-        clients = []
-        for region in (US, EU):
-            url = f"https://{start_region(stack, initialized, image, network, region).address()}"
-            clients.append(
-                client(
-                    url, region, admin["credentials"].decode(), initialized.folder / "client/ca.pem"
-                )
-            )
-        encrypt_here_decrypt_there(*clients)
+        ciphertext = encrypt_here_decrypt_there(start(stack, US), start(stack, EU))
+        options = ["--rm", f"--network={network}", f"--mount={trusted},target=/client"]
         service = f"--url=https://meridian-{EU}.meridian.svc:7600/healthz"
-        run(
-            "docker",
-            "run",
-            "--rm",
-            f"--network={network}",
-            f"--mount={trusted},target=/client",
-            image,
-            "health",
-            service,
-            "--ca=/client/ca.pem",
-        )
+        run("docker", "run", *options, image, "health", service, "--ca=/client/ca.pem")
+    # New containers with the same volumes.
+    with contextlib.ExitStack() as stack:
+        assert_decrypts(start(stack, EU), ciphertext)

@@ -69,6 +69,8 @@ spec:
           image: meridian:0.1.0
           args: [node, --config=/etc/meridian/meridian.toml]
           env:
+            # A subfolder: the volume belongs to root, and the node must own its data folder.
+            - {name: MERIDIAN_NODE__DATA_DIR, value: /var/lib/meridian/data}
             - {name: MERIDIAN_MONITORING__LISTEN, value: "0.0.0.0:7900"}
             - {name: MERIDIAN_LOG__FORMAT, value: json}
           ports:
