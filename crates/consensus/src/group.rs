@@ -1,6 +1,9 @@
 //! A node's membership in the Raft group of its Region: proposals, linearizable reads, forwarding
 //! and leadership.
 
+mod status;
+mod transfer;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::AtomicBool;
@@ -14,14 +17,16 @@ use meridian_model::Clock;
 use meridian_state::{Command, Outcome, RegionState};
 use meridian_storage::raft_types::Proposal;
 use meridian_storage::{NodeStorage, StateReader, StorageHandle};
+use openraft::Raft;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal, ForwardReason, RaftError};
-use openraft::{Instant as _, Raft};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+pub use self::status::{GroupStatus, MemberStatus};
+pub use self::transfer::TransferError;
 use crate::acknowledgements::AcknowledgedEntries;
 use crate::barrier::{Barrier, Unavailable};
 use crate::core::{Core, Engine};
@@ -38,7 +43,7 @@ use crate::peers::Peers;
 use crate::proto::raft_server::RaftServer;
 use crate::raft_service::RaftService;
 use crate::region_clock::RegionClock;
-use crate::reports::{NodeFacts, NodeReport, Reports};
+use crate::reports::{NodeFacts, Reports};
 use crate::timing::Timing;
 use crate::tls::PeerTls;
 use crate::uptime::Suspensions;
@@ -125,70 +130,6 @@ pub struct Leadership {
     pub is_leader: bool,
     /// The current term of this node.
     pub term: u64,
-}
-
-/// A reason why leadership was not transferred.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum TransferError {
-    /// This node does not lead.
-    #[error("this node does not lead")]
-    NotLeader,
-    /// No other voter can become the leader.
-    #[error("there is no other voter to take over")]
-    NoSuccessor,
-    /// The group has no such member.
-    #[error("there is no node {0}")]
-    NotAMember(NodeId),
-    /// The requested successor cannot serve as a leader.
-    #[error("node {0} cannot lead: {1}")]
-    Unfit(NodeId, &'static str),
-    /// The successor did not become the leader in time.
-    #[error("the successor did not take over in time")]
-    Timeout,
-}
-
-/// The status of the group on one node, for operators.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupStatus {
-    /// The node.
-    pub name: NodeName,
-    /// The current leader and term.
-    pub leadership: Leadership,
-    /// The last entry in the log.
-    pub last_log_index: u64,
-    /// The last entry that this node knows to be committed.
-    pub committed_index: u64,
-    /// The last applied entry.
-    pub applied_index: u64,
-    /// The last entry in the newest snapshot.
-    pub snapshot_index: u64,
-    /// True if the node must catch up before it votes.
-    pub is_newcomer: bool,
-    /// True if a majority has recently confirmed the leader.
-    pub has_quorum: bool,
-    /// The members of the group.
-    pub members: Vec<MemberStatus>,
-}
-
-/// The status of one member, according to the node that reports it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberStatus {
-    /// The member.
-    pub node: NodeId,
-    /// Its address when it was added.
-    pub address: String,
-    /// True if it votes.
-    pub is_voter: bool,
-    /// The last entry that is on its disk. Known only to the leader.
-    pub matched_index: Option<u64>,
-    /// Time since its last response to the leader. Zero for the reporting node itself; `None` if
-    /// there was no response, or if the reporting node does not lead.
-    pub last_contact: Option<Duration>,
-    /// Difference of its clock from the time of the Region, in milliseconds. Negative if the clock
-    /// is behind.
-    pub clock_ahead_ms: Option<i64>,
-    /// Its report about itself. Nodes of the first version send none.
-    pub report: Option<NodeReport>,
 }
 
 /// A handle to the group on one node. Clones are cheap and share it.
@@ -476,164 +417,10 @@ impl Group {
         self.0.forwarder.forward(body).await
     }
 
-    /// Transfers leadership to `to`, or to the follower with the most complete log, and waits until
-    /// it leads. First waits until `to` can lead, because it may be catching up, and a new leader
-    /// may not have a response from it yet. Does nothing if `to` is this node and leads already.
-    ///
-    /// # Errors
-    /// [`TransferError`]; this node then still leads, or an election decides.
-    pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
-        if to == Some(self.name().node) && self.0.leadership.borrow().is_leader {
-            return Ok(self.name().node);
-        }
-        let successor = self.await_successor(to).await?;
-        let timing = &self.0.core.timing;
-        let until = Instant::now() + timing.transfer;
-        let mut leadership = self.leadership();
-        while Instant::now() < until {
-            // The transfer is repeated because a heartbeat may have prevented the others from
-            // voting.
-            self.0
-                .engine
-                .trigger()
-                .transfer_leader(successor.0)
-                .await
-                .map_err(|_| TransferError::NotLeader)?;
-            let moved = leadership.wait_for(|now| now.leader == Some(successor));
-            if tokio::time::timeout(timing.election_min, moved)
-                .await
-                .is_ok_and(|moved| moved.is_ok())
-            {
-                return Ok(successor);
-            }
-        }
-        Err(TransferError::Timeout)
-    }
-
-    async fn await_successor(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
-        let until = Instant::now() + self.0.core.timing.transfer;
-        let mut metrics = self.0.engine.metrics();
-        loop {
-            let successor = self.choose_successor(to);
-            // `to` may be able to lead soon, for example if it is a new member that is catching up.
-            if to.is_none()
-                || !matches!(successor, Err(TransferError::NoSuccessor | TransferError::Unfit(..)))
-            {
-                return successor;
-            }
-            match tokio::time::timeout_at(until, metrics.changed()).await {
-                Ok(Ok(())) => {}
-                _ => return successor,
-            }
-        }
-    }
-
-    fn choose_successor(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
-        let receiver = self.0.engine.metrics();
-        let metrics = receiver.borrow_watched();
-        let replication = metrics.replication.as_ref().filter(|_| metrics.state.is_leader());
-        let matched = replication.ok_or(TransferError::NotLeader)?;
-        let own = self.0.core.name.node.0;
-        // A voter that has not responded during the last lease is probably down.
-        let is_responsive = |voter: &u64| {
-            let last_response = metrics
-                .heartbeat
-                .as_ref()
-                .and_then(|heartbeat| heartbeat.get(voter).copied().flatten());
-            last_response.is_some_and(|at| at.elapsed() < self.0.core.timing.election_max)
-        };
-        if let Some(to) = to {
-            if metrics.membership_config.membership().get_node(&to.0).is_none() {
-                return Err(TransferError::NotAMember(to));
-            }
-            if let Some(reason) = self.unfit_to_lead(to) {
-                return Err(TransferError::Unfit(to, reason));
-            }
-        }
-        let is_fit = |voter: &u64| self.unfit_to_lead(NodeId(*voter)).is_none();
-        let voters = metrics
-            .membership_config
-            .voter_ids()
-            .filter(|voter| *voter != own && is_responsive(voter) && is_fit(voter));
-        let mut candidates =
-            voters.filter(|voter| to.is_none_or(|to| to.0 == *voter)).collect::<Vec<_>>();
-        candidates.sort_by_key(|voter| matched.get(voter).copied().flatten());
-        candidates.last().copied().map(NodeId).ok_or(TransferError::NoSuccessor)
-    }
-
     /// Changes the facts that this node reports about itself.
     pub fn change_facts(&self, change: impl FnOnce(&mut NodeFacts)) {
         self.0.core.reports.change_facts(change);
         self.engine().runtime_config().elect(self.0.core.may_be_candidate());
-    }
-
-    /// Returns the status for operators.
-    #[must_use]
-    pub fn status(&self) -> GroupStatus {
-        // Computed before the metrics are borrowed, because borrowing them twice at a time can
-        // deadlock.
-        let has_quorum =
-            self.freshness().is_some_and(|age| age < self.0.core.timing.election_max * 2);
-        let receiver = self.0.engine.metrics();
-        let metrics = receiver.borrow_watched();
-        let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
-        let matched = |node: &u64| {
-            if *node == self.0.core.name.node.0 {
-                return metrics.last_log_index;
-            }
-            metrics.replication.as_ref()?.get(node)?.as_ref().map(|id| id.index)
-        };
-        let members =
-            metrics.membership_config.membership().nodes().map(|(node, member)| MemberStatus {
-                node: NodeId(*node),
-                address: member.address.clone(),
-                is_voter: voters.contains(node),
-                matched_index: matched(node),
-                last_contact: self.last_contact(NodeId(*node)),
-                clock_ahead_ms: self.clock_ahead_ms(NodeId(*node)),
-                report: self.report(NodeId(*node)),
-            });
-        GroupStatus {
-            name: self.0.core.name.clone(),
-            leadership: *self.0.leadership.borrow(),
-            last_log_index: metrics.last_log_index.unwrap_or(0),
-            committed_index: metrics.local_committed.as_ref().map_or(0, |id| id.index),
-            applied_index: self.0.core.applied(),
-            snapshot_index: metrics.snapshot.as_ref().map_or(0, |id| id.index),
-            is_newcomer: self.0.core.storage.newcomer().must_catch_up(),
-            has_quorum,
-            members: members.collect(),
-        }
-    }
-
-    fn unfit_to_lead(&self, node: NodeId) -> Option<&'static str> {
-        self.report(node)?.unfit_to_lead()
-    }
-
-    fn is_this_node(&self, node: NodeId) -> bool {
-        node == self.0.core.name.node
-    }
-
-    fn last_contact(&self, node: NodeId) -> Option<Duration> {
-        let leads = self.0.leadership.borrow().is_leader;
-        if self.is_this_node(node) {
-            Some(Duration::ZERO)
-        } else {
-            self.0.core.reports.last_contact(node).filter(|_| leads)
-        }
-    }
-
-    fn clock_ahead_ms(&self, node: NodeId) -> Option<i64> {
-        let clock = &self.0.core.clock;
-        if self.is_this_node(node) { Some(clock.own_ahead_ms()) } else { clock.ahead_ms(node) }
-    }
-
-    fn report(&self, node: NodeId) -> Option<NodeReport> {
-        if self.is_this_node(node) {
-            Some(self.0.core.report())
-        } else {
-            self.0.core.reports.report(node)
-        }
     }
 
     /// Waits until the group has stopped on this node. Returns the reason if it was not stopped on

@@ -1,0 +1,119 @@
+//! Transfer of the leadership to another node.
+
+use openraft::Instant as _;
+use openraft::async_runtime::WatchReceiver;
+use tokio::time::Instant;
+
+use super::Group;
+use crate::names::NodeId;
+
+/// A reason why leadership was not transferred.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TransferError {
+    /// This node does not lead.
+    #[error("this node does not lead")]
+    NotLeader,
+    /// No other voter can become the leader.
+    #[error("there is no other voter to take over")]
+    NoSuccessor,
+    /// The group has no such member.
+    #[error("there is no node {0}")]
+    NotAMember(NodeId),
+    /// The requested successor cannot serve as a leader.
+    #[error("node {0} cannot lead: {1}")]
+    Unfit(NodeId, &'static str),
+    /// The successor did not become the leader in time.
+    #[error("the successor did not take over in time")]
+    Timeout,
+}
+
+impl Group {
+    /// Transfers leadership to `to`, or to the follower with the most complete log, and waits until
+    /// it leads. First waits until `to` can lead, because it may be catching up, and a new leader
+    /// may not have a response from it yet. Does nothing if `to` is this node and leads already.
+    ///
+    /// # Errors
+    /// [`TransferError`]; this node then still leads, or an election decides.
+    pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
+        if to == Some(self.name().node) && self.0.leadership.borrow().is_leader {
+            return Ok(self.name().node);
+        }
+        let successor = self.await_successor(to).await?;
+        let timing = &self.0.core.timing;
+        let until = Instant::now() + timing.transfer;
+        let mut leadership = self.leadership();
+        while Instant::now() < until {
+            // The transfer is repeated because a heartbeat may have prevented the others from
+            // voting.
+            self.0
+                .engine
+                .trigger()
+                .transfer_leader(successor.0)
+                .await
+                .map_err(|_| TransferError::NotLeader)?;
+            let moved = leadership.wait_for(|now| now.leader == Some(successor));
+            if tokio::time::timeout(timing.election_min, moved)
+                .await
+                .is_ok_and(|moved| moved.is_ok())
+            {
+                return Ok(successor);
+            }
+        }
+        Err(TransferError::Timeout)
+    }
+
+    async fn await_successor(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
+        let until = Instant::now() + self.0.core.timing.transfer;
+        let mut metrics = self.0.engine.metrics();
+        loop {
+            let successor = self.choose_successor(to);
+            // `to` may be able to lead soon, for example if it is a new member that is catching up.
+            if to.is_none()
+                || !matches!(successor, Err(TransferError::NoSuccessor | TransferError::Unfit(..)))
+            {
+                return successor;
+            }
+            match tokio::time::timeout_at(until, metrics.changed()).await {
+                Ok(Ok(())) => {}
+                _ => return successor,
+            }
+        }
+    }
+
+    fn choose_successor(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
+        let receiver = self.0.engine.metrics();
+        let metrics = receiver.borrow_watched();
+        let replication = metrics.replication.as_ref().filter(|_| metrics.state.is_leader());
+        let matched = replication.ok_or(TransferError::NotLeader)?;
+        let own = self.0.core.name.node.0;
+        // A voter that has not responded during the last lease is probably down.
+        let is_responsive = |voter: &u64| {
+            let last_response = metrics
+                .heartbeat
+                .as_ref()
+                .and_then(|heartbeat| heartbeat.get(voter).copied().flatten());
+            last_response.is_some_and(|at| at.elapsed() < self.0.core.timing.election_max)
+        };
+        if let Some(to) = to {
+            if metrics.membership_config.membership().get_node(&to.0).is_none() {
+                return Err(TransferError::NotAMember(to));
+            }
+            if let Some(reason) = self.unfit_to_lead(to) {
+                return Err(TransferError::Unfit(to, reason));
+            }
+        }
+        let is_fit = |voter: &u64| self.unfit_to_lead(NodeId(*voter)).is_none();
+        let voters = metrics
+            .membership_config
+            .voter_ids()
+            .filter(|voter| *voter != own && is_responsive(voter) && is_fit(voter));
+        let mut candidates =
+            voters.filter(|voter| to.is_none_or(|to| to.0 == *voter)).collect::<Vec<_>>();
+        candidates.sort_by_key(|voter| matched.get(voter).copied().flatten());
+        candidates.last().copied().map(NodeId).ok_or(TransferError::NoSuccessor)
+    }
+
+    fn unfit_to_lead(&self, node: NodeId) -> Option<&'static str> {
+        self.report(node)?.unfit_to_lead()
+    }
+}
