@@ -11,12 +11,15 @@
 
 mod steps;
 
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use steps::{STEPS, Step, StepResult, TestResults};
+use steps::{ANALYSES, FIRST, Step, StepResult, TESTS, TestResults};
 
 use crate::counts::Counts;
+
+const LOWEST_PRIORITY: i32 = 19;
 
 /// The steps to run.
 #[derive(clap::Args)]
@@ -29,41 +32,63 @@ pub(crate) struct Options {
     list: bool,
 }
 
+impl Options {
+    fn includes(&self, step: &Step) -> bool {
+        self.only.is_empty() || self.only.iter().any(|name| name == step.name)
+    }
+}
+
 /// Runs the chosen steps. Returns whether none failed.
 pub(crate) fn run(options: &Options) -> Result<bool> {
     for name in &options.only {
         ensure!(
-            STEPS.iter().any(|step| step.name == name),
+            steps::all().any(|step| step.name == name),
             "there is no step `{name}`; see --list"
         );
     }
-    let chosen: Vec<&Step> = STEPS
-        .iter()
-        .filter(|step| options.only.is_empty() || options.only.iter().any(|name| name == step.name))
-        .collect();
     if options.list {
-        for step in &chosen {
+        for step in steps::all().filter(|step| options.includes(step)) {
             println!("{:10} {}", step.name, step.about);
         }
         return Ok(true);
     }
-    Ok(run_all(&chosen))
+    Ok(run_all(options))
 }
 
-fn run_all(chosen: &[&Step]) -> bool {
-    let mut report = Report::default();
-    for (index, step) in chosen.iter().enumerate() {
-        println!("\n=== [{}/{}] {}: {} ===", index + 1, chosen.len(), step.name, step.about);
-        let started = Instant::now();
-        let mut found = TestResults::default();
-        let ending = (step.run)(&mut found).unwrap_or_else(|error| {
-            println!("error: {error:#}");
-            StepResult::Failed
+fn run_all(options: &Options) -> bool {
+    let started = Instant::now();
+    let report = Mutex::new(Report::default());
+    let run_group = |group: &[Step]| {
+        for step in group.iter().filter(|step| options.includes(step)) {
+            run_step(step, &report);
+        }
+    };
+    run_group(&FIRST);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            // On Linux, this affects only this thread and the programs that it starts.
+            if let Err(error) = rustix::process::setpriority_process(None, LOWEST_PRIORITY) {
+                println!("cannot lower the priority of the analyses: {error}");
+            }
+            run_group(&ANALYSES);
         });
-        report.add(step, started.elapsed(), &ending, found);
-    }
-    report.print();
+        run_group(&TESTS);
+    });
+    let report = report.into_inner().expect("no holder of this lock panics");
+    report.print(started.elapsed());
     report.counts.failed == 0
+}
+
+fn run_step(step: &Step, report: &Mutex<Report>) {
+    println!("\n=== {}: {} ===", step.name, step.about);
+    let started = Instant::now();
+    let mut found = TestResults::default();
+    let ending = (step.run)(&mut found).unwrap_or_else(|error| {
+        println!("error: {error:#}");
+        StepResult::Failed
+    });
+    let mut report = report.lock().expect("no holder of this lock panics");
+    report.add(step, started.elapsed(), &ending, found);
 }
 
 #[derive(Default)]
@@ -71,7 +96,6 @@ struct Report {
     counts: Counts,
     lines: Vec<String>,
     remarks: Vec<String>,
-    time: Duration,
 }
 
 impl Report {
@@ -93,11 +117,10 @@ impl Report {
         println!("--- {}: {how} in {seconds:.1} s", step.name);
         self.lines.push(format!("{:10} {seconds:8.1} s  {how}", step.name));
         self.counts = self.counts.plus(found.counts);
-        self.time += time;
     }
 
-    fn print(&self) {
-        println!("\n=== verify: {:.0} s in all ===", self.time.as_secs_f64());
+    fn print(&self, time: Duration) {
+        println!("\n=== verify: {:.0} s in all ===", time.as_secs_f64());
         for line in &self.lines {
             println!("{line}");
         }
@@ -114,7 +137,7 @@ mod tests {
 
     fn report(endings: [(StepResult, TestResults); 2]) -> Report {
         let mut report = Report::default();
-        for (step, (ending, found)) in STEPS.iter().zip(endings) {
+        for (step, (ending, found)) in FIRST.iter().zip(endings) {
             report.add(step, Duration::from_secs(1), &ending, found);
         }
         report
@@ -138,6 +161,6 @@ mod tests {
             (skipped, TestResults::default()),
         ]);
         assert_eq!(report.counts, Counts::default());
-        assert_eq!(report.remarks, [format!("SKIPPED: {}: no engine", STEPS[1].name)]);
+        assert_eq!(report.remarks, [format!("SKIPPED: {}: no engine", FIRST[1].name)]);
     }
 }

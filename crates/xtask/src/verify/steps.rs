@@ -1,5 +1,4 @@
-//! The steps of `cargo verify`, in the order in which they run. Quick steps and those that fail
-//! often are first.
+//! The steps of `cargo verify`, in three groups. The steps of a group run in their order.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -37,7 +36,13 @@ pub(super) struct Step {
     pub(super) run: fn(&mut TestResults) -> Result<StepResult>,
 }
 
-pub(super) const STEPS: [Step; 14] = [
+/// Returns the steps of all groups.
+pub(super) fn all() -> impl Iterator<Item = &'static Step> {
+    FIRST.iter().chain(&ANALYSES).chain(&TESTS)
+}
+
+/// Quick checks, and the build.
+pub(super) static FIRST: [Step; 6] = [
     Step {
         name: "toolchain",
         about: "the installed version of Rust is new enough",
@@ -59,23 +64,28 @@ pub(super) const STEPS: [Step; 14] = [
         run: arrows,
     },
     Step {
-        name: "clippy",
-        about: "clippy (pedantic) has no warnings",
-        advice: "fix the cause of the first message; `cargo clippy --fix` fixes some automatically",
-        run: clippy,
-    },
-    Step {
         name: "scripts",
         about: "Python code passes ruff, and shell code shellcheck",
         advice: "`target/venv/bin/ruff check --fix` corrects some faults; see ruff.toml",
         run: scripts,
     },
     Step {
-        name: "links",
-        about: "comments link to types, functions and modules that exist (rustdoc)",
-        advice: "write the current name, or remove the link",
-        run: links,
+        name: "alerts",
+        about: "every alert rule of deploy/prometheus fires at the right time",
+        advice: "the message names the rule; its test case is in deploy/prometheus/alerts.test.yml",
+        run: alerts,
     },
+    Step {
+        name: "build",
+        about: "the tests compile, and the binaries that they start",
+        advice: "fix the cause of the first message",
+        run: build,
+    },
+];
+
+/// Slow checks without deadlines, which run in parallel with [`TESTS`]. Those that lock the target
+/// folder are last, so that they do not delay the start of the tests.
+pub(super) static ANALYSES: [Step; 4] = [
     Step {
         name: "deny",
         about: "licences, banned crates and sources of all dependencies",
@@ -91,11 +101,21 @@ pub(super) const STEPS: [Step; 14] = [
         run: advisories,
     },
     Step {
-        name: "alerts",
-        about: "every alert rule of deploy/prometheus fires at the right time",
-        advice: "the message names the rule; its test case is in deploy/prometheus/alerts.test.yml",
-        run: alerts,
+        name: "clippy",
+        about: "clippy (pedantic) has no warnings",
+        advice: "fix the cause of the first message; `cargo clippy --fix` fixes some automatically",
+        run: clippy,
     },
+    Step {
+        name: "links",
+        about: "comments link to types, functions and modules that exist (rustdoc)",
+        advice: "write the current name, or remove the link",
+        run: links,
+    },
+];
+
+/// Steps that often wait for servers, and leave processor time unused.
+pub(super) static TESTS: [Step; 5] = [
     Step {
         name: "tests",
         about: "unit and integration tests of all crates (nextest)",
@@ -221,6 +241,15 @@ fn alerts(_: &mut TestResults) -> Result<StepResult> {
     run(command::command(promtool).args(["test", "rules", alerts::TESTS]))
 }
 
+fn build(_: &mut TestResults) -> Result<StepResult> {
+    test_binaries().map(|_| StepResult::Passed)
+}
+
+/// Builds the tests. Returns the environment variables that name their additional binaries.
+fn test_binaries() -> Result<Vec<(&'static str, PathBuf)>> {
+    chaos::additional_binaries(&image::tested_binary()?, &image::TEST_SELECTION, &[])
+}
+
 fn tests(found: &mut TestResults) -> Result<StepResult> {
     let mut nextest = command::command(tools::NEXTEST.path()?);
     nextest.args([
@@ -233,11 +262,7 @@ fn tests(found: &mut TestResults) -> Result<StepResult> {
         "slow",
     ]);
     nextest.args(["--final-status-level", "fail", "--cargo-quiet"]);
-    nextest.envs(chaos::additional_binaries(
-        &image::tested_binary()?,
-        &image::TEST_SELECTION,
-        &[],
-    )?);
+    nextest.envs(test_binaries()?);
     run_tests(Runner::Nextest, &mut nextest, found)
 }
 
@@ -326,7 +351,7 @@ fn ended(succeeded: bool) -> StepResult {
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::{STEPS, release};
+    use super::{all, release};
 
     #[test]
     fn versions_compare_as_numbers() {
@@ -337,6 +362,6 @@ mod tests {
 
     #[test]
     fn names_are_unique() {
-        assert_eq!(STEPS.iter().map(|step| step.name).collect::<BTreeSet<_>>().len(), STEPS.len());
+        assert_eq!(all().map(|step| step.name).collect::<BTreeSet<_>>().len(), all().count());
     }
 }
