@@ -8,6 +8,7 @@ use meridian_replication::wire::link_frame::Body;
 use meridian_replication::wire::{Envelope, LinkFrame, Reason, SealedMaterial};
 use meridian_state::records::messages::{MaterialReference, Message};
 
+use crate::delivery::until_connected;
 use crate::impostor::{Impostor, encoded, sealed_to};
 use crate::regions::{Cluster, Plan, WAIT_MAX, account, region};
 use crate::relay::Relay;
@@ -267,7 +268,11 @@ async fn messages_that_are_not_known_are_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn material_is_sealed_only_to_a_key_that_the_other_region_signed() {
     let middle = RelayedCluster::start().await;
+    let east = middle.cluster.region(EAST);
+    // The first session has the true key, so it must have ended.
+    until_connected(east, WEST, true).await;
     middle.cluster.gate.cut_both_ways(EAST, WEST);
+    until_connected(east, WEST, false).await;
     let false_key = meridian_crypto::TransportKeyPair::generate().expect("random");
     let public_key: bytes::Bytes = false_key.public().as_bytes().to_vec().into();
     middle.relay.tamper_answers(move |frame| match frame.body.as_mut() {
@@ -277,7 +282,6 @@ async fn material_is_sealed_only_to_a_key_that_the_other_region_signed() {
         Some(Body::TransportKey(key)) => key.public_key = public_key.clone(),
         _ => {}
     });
-    let east = middle.cluster.region(EAST);
     let (key_id, _) = east.create_key();
     east.reserve(key_id, WEST);
     middle.cluster.gate.heal();

@@ -16,6 +16,14 @@ use crate::regions::{RegionOfNodes, WAIT_MAX, account, region};
 const EAST: &str = "us-east-1";
 const WEST: &str = "us-west-2";
 
+/// Waits for the first session. Otherwise a link that is still connecting looks like one that a
+/// test has cut, and its session continues with an unchanged `Welcome`.
+async fn connected_cluster() -> RelayedCluster {
+    let middle = RelayedCluster::start().await;
+    until_connected(middle.cluster.region(EAST), WEST, true).await;
+    middle
+}
+
 async fn until_problem(of: &RegionOfNodes, wanted: LinkProblem) -> OutgoingStatus {
     let mut status = of.replicator().watch_outgoing(&region(WEST)).expect("linked");
     let waiting = status.wait_for(|status| status.problem.as_ref() == Some(&wanted));
@@ -28,7 +36,7 @@ async fn until_problem(of: &RegionOfNodes, wanted: LinkProblem) -> OutgoingStatu
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_sides_say_that_they_have_no_version_in_common() {
-    let middle = RelayedCluster::start().await;
+    let middle = connected_cluster().await;
     let west = middle.cluster.region(WEST).replicator();
     // The real Region must connect first: the start of its session clears the problem that is
     // checked below.
@@ -64,7 +72,7 @@ async fn both_sides_say_that_they_have_no_version_in_common() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_that_an_older_region_does_not_read_wait_for_its_upgrade() {
-    let middle = RelayedCluster::start().await;
+    let middle = connected_cluster().await;
     let east = middle.cluster.region(EAST);
     let west = middle.cluster.region(WEST);
     middle.relay.tamper_answers(|frame| {
@@ -119,7 +127,7 @@ async fn restart_as(middle: &RelayedCluster, reads: Option<u32>) {
 #[tokio::test(flavor = "multi_thread")]
 async fn newer_identities_are_withheld_from_an_older_region_until_its_upgrade() {
     const URL: &str = "example.com";
-    let middle = RelayedCluster::start().await;
+    let middle = connected_cluster().await;
     let east = middle.cluster.region(EAST);
     let west = middle.cluster.region(WEST);
     restart_as(&middle, Some(6)).await;
