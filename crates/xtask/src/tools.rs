@@ -15,8 +15,9 @@ pub(crate) struct Tool {
     version: &'static str,
 }
 
-/// Checks licences, bans, sources and advisories of all dependencies.
-pub(crate) const DENY: Tool = Tool { name: "cargo-deny", version: "0.20.2" };
+/// Checks licences, bans, sources and advisories of all dependencies. `.ci/run` installs the same
+/// version.
+pub(crate) const DENY: Tool = Tool { name: "cargo-deny", version: "0.19.0" };
 /// The test runner, which starts a process for each test.
 pub(crate) const NEXTEST: Tool = Tool { name: "cargo-nextest", version: "0.9.151" };
 

@@ -85,7 +85,13 @@ pub(super) static FIRST: [Step; 6] = [
 
 /// Slow checks without deadlines, which run in parallel with [`TESTS`]. Those that lock the target
 /// folder are last, so that they do not delay the start of the tests.
-pub(super) static ANALYSES: [Step; 4] = [
+pub(super) static ANALYSES: [Step; 5] = [
+    Step {
+        name: "tools",
+        about: "cargo-deb is installed, so that the step `packages` need not wait for it",
+        advice: "check the access to the registry of crates",
+        run: |_| tools::DEB.path().map(|_| StepResult::Passed),
+    },
     Step {
         name: "deny",
         about: "licences, banned crates and sources of all dependencies",
