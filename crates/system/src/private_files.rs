@@ -80,37 +80,45 @@ pub fn write_new(file: &Path, content: &[u8]) -> Result<(), FileError> {
 /// # Errors
 /// Names the file.
 pub fn replace_keeping_old(file: &Path, content: &[u8]) -> Result<(), FileError> {
-    let beside = |ending: &str| {
-        let mut name = file.as_os_str().to_owned();
-        name.push(ending);
-        PathBuf::from(name)
-    };
-    let new = beside(".new");
-    let old = beside(".old");
-    remove_if_exists(&new)?; // left by an interrupted run
-    write_new(&new, content)?;
-    remove_if_exists(&old)?;
-    let replace = || -> io::Result<()> {
-        if let Ok(before) = fs::metadata(file) {
-            let made = fs::metadata(&new)?;
-            if (made.uid(), made.gid()) != (before.uid(), before.gid()) {
-                chown(&new, Some(before.uid()), Some(before.gid()))?;
-            }
-            fs::hard_link(file, &old)?;
-        }
-        fs::rename(&new, file)?;
-        fs::File::open(file.parent().unwrap_or(Path::new(".")))?.sync_all()
-    };
-    replace().map_err(FileError::during("replacing", file))
+    let new = prepare_replacement(file, content)?;
+    if file.exists() {
+        fs::hard_link(file, file.with_added_extension("old"))
+            .map_err(FileError::during("replacing", file))?;
+    }
+    rename_durably(&new, file)
 }
 
-/// Like [`replace_keeping_old`], but leaves no former content.
+/// Like [`replace_keeping_old`], but leaves no former content, even if the process is killed.
 ///
 /// # Errors
 /// Names the file.
 pub fn replace(file: &Path, content: &[u8]) -> Result<(), FileError> {
-    replace_keeping_old(file, content)?;
-    remove_if_exists(&file.with_added_extension("old"))
+    rename_durably(&prepare_replacement(file, content)?, file)
+}
+
+/// Writes `file.new` with the owner of `file`, and returns its path. Removes `file.old`.
+fn prepare_replacement(file: &Path, content: &[u8]) -> Result<PathBuf, FileError> {
+    let new = file.with_added_extension("new");
+    remove_if_exists(&new)?; // left by an interrupted run
+    write_new(&new, content)?;
+    let keep_owner = || {
+        let Ok(before) = fs::metadata(file) else { return Ok(()) };
+        let made = fs::metadata(&new)?;
+        if (made.uid(), made.gid()) == (before.uid(), before.gid()) {
+            return Ok(());
+        }
+        chown(&new, Some(before.uid()), Some(before.gid()))
+    };
+    keep_owner().map_err(FileError::during("replacing", file))?;
+    remove_if_exists(&file.with_added_extension("old"))?;
+    Ok(new)
+}
+
+fn rename_durably(new: &Path, file: &Path) -> Result<(), FileError> {
+    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
+    fs::rename(new, file)
+        .and_then(|()| fs::File::open(folder.unwrap_or(Path::new(".")))?.sync_all())
+        .map_err(FileError::during("replacing", file))
 }
 
 fn remove_if_exists(file: &Path) -> Result<(), FileError> {
@@ -184,6 +192,17 @@ mod tests {
         assert_eq!([read_text(&file).unwrap(), read_text(&old).unwrap()], ["second", "first"]);
         replace(&file, b"third").unwrap();
         assert_eq!(read_text(&file).unwrap(), "third");
+        assert_eq!(fs::read_dir(temp.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn a_replaced_secret_never_gets_a_second_name() {
+        let temp = tempfile::tempdir().unwrap();
+        let file = temp.path().join("root.key");
+        write_new(&file, b"clear").unwrap();
+        let new = prepare_replacement(&file, b"sealed").unwrap();
+        assert_eq!(fs::metadata(&file).unwrap().nlink(), 1);
+        rename_durably(&new, &file).unwrap();
         assert_eq!(fs::read_dir(temp.path()).unwrap().count(), 1);
     }
 }
