@@ -7,6 +7,7 @@ use meridian_admin_api::Request;
 use meridian_admin_api::calls::RecordBackup;
 use meridian_backup::{Header, NewFile, Summary};
 use meridian_model::Region;
+use meridian_system::error_text::with_causes;
 use serde::Serialize;
 
 use crate::client::{AdminClient, ClientError};
@@ -76,23 +77,4 @@ pub async fn back_up(
 
 fn file_error(error: impl Into<Box<dyn Error + Send + Sync>>) -> BackupError {
     BackupError::File(error.into())
-}
-
-fn with_causes(error: &dyn Error) -> String {
-    match error.source() {
-        Some(cause) => format!("{error}: {}", with_causes(cause)),
-        None => error.to_string(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_reason_has_its_causes() {
-        let error =
-            ClientError::Connect { at: "a.sock".into(), source: std::io::Error::other("no") };
-        assert_eq!(with_causes(&error), "cannot reach a node at a.sock: no");
-    }
 }

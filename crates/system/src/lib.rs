@@ -2,11 +2,14 @@
 //!
 //! `clock` reads its time, and `time_text` has dates and durations as people write them.
 //! `private_files` has files and folders that only their owner can read, and `temporary_folder`
-//! such a folder that is removed again.
+//! such a folder that is removed again. `text_file` reads the files that people write, and
+//! `error_text` formats errors for them.
 
 mod clock;
+pub mod error_text;
 pub mod private_files;
 mod temporary_folder;
+pub mod text_file;
 pub mod time_text;
 
 pub use clock::SystemClock;

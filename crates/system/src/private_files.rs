@@ -5,6 +5,10 @@ use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 
+use crate::text_file::{self, BYTE_ORDER_MARK};
+
+/// Far more than any secret needs.
+const SECRET_MEBIBYTES_MAX: u64 = 1;
 /// Mode of files that only their owner can read.
 const PRIVATE: u32 = 0o600;
 /// Mode of folders that only their owner can open.
@@ -46,8 +50,16 @@ pub fn private_folder(folder: &Path) -> Result<(), FileError> {
 /// platforms that mount secrets often do not set the mode, so this is not an error.
 ///
 /// # Errors
-/// Those of the system.
+/// Those of [`text_file::read`].
 pub fn read_secret(file: &Path) -> io::Result<String> {
+    Ok(read_secret_verbatim(file)?.trim_start_matches(BYTE_ORDER_MARK).to_owned())
+}
+
+/// Like [`read_secret`], but keeps a byte order mark.
+///
+/// # Errors
+/// Those of [`text_file::read`].
+pub fn read_secret_verbatim(file: &Path) -> io::Result<String> {
     let metadata = fs::metadata(file)?;
     let mode = metadata.mode() & 0o7777;
     if metadata.is_file() && mode & 0o077 != 0 {
@@ -57,7 +69,7 @@ pub fn read_secret(file: &Path) -> io::Result<String> {
              0600"
         );
     }
-    fs::read_to_string(file)
+    text_file::read_verbatim(file, SECRET_MEBIBYTES_MAX)
 }
 
 /// Creates a file and syncs it to disk.

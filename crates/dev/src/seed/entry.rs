@@ -13,6 +13,8 @@ use meridian_service::SeedKey;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::text;
+
 /// The account of the access key `test`.
 const DEFAULT_ACCOUNT: &str = "000000000000";
 
@@ -100,7 +102,8 @@ impl Entry {
             (None, Some(pem), None) => pem.clone(),
             (None, None, Some(file)) => {
                 let file = folder.join(file);
-                super::text::read(&file).with_context(|| format!("reading {}", file.display()))?
+                text::read(&file, text::KEY_MEBIBYTES_MAX)
+                    .with_context(|| format!("reading {}", file.display()))?
             }
             _ => bail!("give only one of material, private_key and private_key_file"),
         };

@@ -24,14 +24,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Reads and checks the keys for a cluster of `regions`.
 pub(crate) fn read(file: &Path, regions: &[Region]) -> Result<Vec<SeedKey>> {
-    parse(file, regions).with_context(|| format!("correct the seed file {}", file.display()))
+    text::read(file, text::SEED_MEBIBYTES_MAX)
+        .and_then(|text| parse(&text, file, regions))
+        .with_context(|| format!("correct the seed file {}", file.display()))
 }
 
-fn parse(file: &Path, regions: &[Region]) -> Result<Vec<SeedKey>> {
-    let text = text::read(file)?;
+/// Parses `text`, the content of `file`.
+fn parse(text: &str, file: &Path, regions: &[Region]) -> Result<Vec<SeedKey>> {
     let entries = match file.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
-        Some("toml") => entry::parse(&text),
-        Some("yaml" | "yml" | "json") => local_kms::parse(&text),
+        Some("toml") => entry::parse(text),
+        Some("yaml" | "yml" | "json") => local_kms::parse(text),
         _ => bail!("its name must end in .toml, or in .yaml for the format of Local KMS"),
     };
     let entries = entries.map_err(|error| anyhow!(text::hide_material(&error.to_string())))?;
@@ -112,4 +114,53 @@ async fn create_in(cluster: &LocalCluster, key: &SeedKey, region: &Region) -> Re
     };
     let doing = || format!("creating the key {} of the seed file in {region}", key.key_id);
     tokio::time::timeout(KEY_LIMIT, steps).await.with_context(doing)?.with_context(doing)
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_hostile::Campaign;
+
+    use super::*;
+
+    const MATERIAL: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
+
+    fn regions() -> [Region; 2] {
+        ["us-east-1", "eu-west-1"].map(|name| name.parse().unwrap())
+    }
+
+    fn try_hostile(name: &'static str, valid: &str, words: &[&'static str]) {
+        assert!(!parse(valid, name.as_ref(), &regions()).unwrap().is_empty());
+        Campaign::new(name).inputs([valid]).words(words).run(|input| {
+            if let Err(error) = parse(&String::from_utf8_lossy(input), name.as_ref(), &regions()) {
+                let message = format!("{error:#}");
+                assert!(!message.contains(MATERIAL), "the error quotes key material: {message}");
+            }
+        });
+    }
+
+    #[test]
+    fn hostile_toml() {
+        let words = ["[[keys]]\n", "earlier_material = [", "policy = ", "\"\"\"", "[[[[", "{a="];
+        try_hostile("seed.toml", include_str!("../../../../config/seed.toml"), &words);
+    }
+
+    #[test]
+    fn hostile_yaml() {
+        let id = "bc436485-5092-42b8-92a3-0aa8b93536dc";
+        let valid = format!(
+            "Keys:\n  Symmetric:\n    Aes:\n      - Metadata:\n          KeyId: {id}\n        \
+             BackingKeys:\n          - {MATERIAL}\n\
+             Aliases:\n  - AliasName: alias/a\n    TargetKeyId: {id}\n"
+        );
+        try_hostile("seed.yaml", &valid, &["&a ", "*a", "<<: ", "!!binary ", "[[[[", "? ", "|\n"]);
+    }
+
+    #[test]
+    fn a_large_file_is_refused_before_it_is_parsed() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("seed.toml");
+        std::fs::File::create(&file).unwrap().set_len(8 << 20).unwrap();
+        let error = read(&file, &regions()).map(drop).unwrap_err();
+        assert!(format!("{error:#}").ends_with("it must be smaller than 8 MiB"), "{error:#}");
+    }
 }
