@@ -85,6 +85,54 @@ def test_a_node_unseals_when_the_kms_of_its_slot_returns(tmp_path: pathlib.Path)
         own.assert_decrypts(message)
 
 
+def test_a_cluster_cannot_be_sealed_only_by_itself(tmp_path: pathlib.Path) -> None:
+    with deployed(tmp_path) as own:
+        kms, message = own.kms(), own.message()
+        kms.create_alias(AliasName="alias/seal", TargetKeyId=message["KeyId"])
+        alias = message["KeyId"].split(":key/")[0] + ":alias/seal"
+        add = [
+            "add",
+            "kms",
+            f"--endpoint={own.url()}",
+            f"--credentials-file={own.files}/admin/credentials",
+            f"--key-id={alias}",
+        ]
+        seal(own, *add, "--name=file", fails="cannot replace the slot file")
+        assert message["KeyId"] in seal(own, *add)
+        seal(own, "remove", "file", fails="after all its nodes have stopped")
+
+        # The slot that opens must be the independent one.
+        shares = [f"--share-file={tmp_path}/share-{number}" for number in (1, 2)]
+        seal(own, "add", "shamir", "--threshold=2", "--shares=2", f"--out={tmp_path}")
+        seal(own, "remove", "file", fails="--share-file")
+        seal(own, *shares, "remove", "file")
+
+        # Version 0.2.0 stored the alias, and allowed this file.
+        file = own.files / "ca" / REGION / "root.key"
+        content = json.loads(file.read_text())
+        content["slots"]["kms"]["key"]["key_arn"] = alias
+        del content["slots"]["shamir"]
+        for copy in (file, own.file("root.key")):
+            copy.write_text(json.dumps(content))
+        own.await_output("risk: every slot of the root key of node 1 may depend on this cluster")
+        kms.update_alias(AliasName="alias/seal", TargetKeyId=own.message()["KeyId"])
+        seal(own, "add", "file")
+
+
+def test_text_that_looks_the_same_opens_a_slot(tmp_path: pathlib.Path) -> None:
+    own = OwnDeployment(tmp_path)
+    saved, typed = tmp_path / "saved", tmp_path / "typed"
+    add = ["add", "passphrase", "--new-passphrase-file", saved]
+    saved.write_text("eleven char", encoding="utf-8-sig")
+    seal(own, *add, fails="at least 12 characters")
+    saved.write_text("twelve chars", encoding="utf-16-le")
+    seal(own, *add, fails="save it as UTF-8")
+    saved.write_text("zwo\u0308lf Zeichen \r\n", encoding="utf-16")
+    typed.write_text("zw\u00f6lf Zeichen", encoding="utf-8")
+    seal(own, *add)
+    seal(own, "--passphrase-file", typed, "remove", "file")
+
+
 @needs_softhsm
 def test_a_token_unseals_a_node(tmp_path: pathlib.Path) -> None:
     hsms = SoftHsms(tmp_path / "hsm", "a")

@@ -10,6 +10,7 @@ use meridian_deployment::{Cause, RootKeyOpener};
 use meridian_node::config::SealSection;
 use meridian_node::seal;
 use meridian_seals::{SealFile, Share, Unlock};
+use meridian_system::text_file;
 
 /// Without any of these, a command uses a slot that needs no operator, or asks for the passphrase.
 #[derive(Debug, clap::Args)]
@@ -40,18 +41,18 @@ impl UnlockArguments {
         let shares =
             Unlock::Shares(self.share_file.iter().map(|it| read_share(it)).collect::<Result<_>>()?);
         if file.accepts(&shares) {
-            return file.open(&shares);
+            return Ok(file.open(&shares)?);
         }
         let passphrase = match passphrase_file.filter(|_| file.has_passphrase()) {
             Some(path) => seal::read_passphrase(path)?,
-            None if file.accepts(&Unlock::Automatic) => return file.open(&Unlock::Automatic),
+            None if file.accepts(&Unlock::Automatic) => return Ok(file.open(&Unlock::Automatic)?),
             None if file.has_passphrase() => {
                 let typed = self.typed.get().cloned().map_or_else(seal::ask_passphrase, Ok)?;
                 self.typed.get_or_init(|| typed).clone()
             }
             None => anyhow::bail!("give shares of this root key with --share-file"),
         };
-        file.open(&Unlock::Passphrase(passphrase.to_secret()))
+        Ok(file.open(&Unlock::Passphrase(passphrase.to_secret()))?)
     }
 }
 
@@ -66,6 +67,6 @@ impl RootKeyOpener for UnlockArguments {
 }
 
 pub(crate) fn read_share(file: &Path) -> Result<Share> {
-    let read = || Share::parse(&String::from_utf8_lossy(&std::fs::read(file)?));
+    let read = || anyhow::Ok(Share::parse(&text_file::read(file, 1)?)?);
     read().with_context(|| format!("reading {}", file.display()))
 }

@@ -7,6 +7,7 @@ use meridian_consensus::NodeName;
 use meridian_consensus::tls::TlsError;
 use meridian_crypto::RandomError;
 use meridian_model::Region;
+use meridian_seals::SealError;
 use meridian_storage::vault::VaultError;
 use meridian_system::private_files::FileError;
 use rustls::pki_types::pem;
@@ -84,7 +85,7 @@ pub enum DeploymentError {
     },
     /// The slots of a root key cannot be read.
     #[error(transparent)]
-    SealFile(Cause),
+    SealFile(#[from] SealError),
     /// Both halves of a recovery key would be in the same file.
     #[error("the file of the private half must not end in .pub")]
     RecoveryKeyName,

@@ -7,9 +7,11 @@ use figment::providers::{Format, Toml};
 use meridian_consensus::tls::{CertifiedPem, ClusterCa};
 use meridian_consensus::{NodeId, NodeName, operator_dns_name, operator_of_dns_name};
 use meridian_model::Region;
+use meridian_seals::Cluster;
 use meridian_system::private_files::{FileError, private_folder, read_text, write_new};
 use serde::Deserialize;
 
+use crate::certificates::cluster_id;
 use crate::error::{DeploymentError, Result};
 
 /// Folder of one node.
@@ -52,8 +54,8 @@ struct DeployedTls {
 pub struct Deployment {
     pub(crate) directory: PathBuf,
     pub(crate) nodes: Vec<NodeFolder>,
-    /// True if all configurations have a `cluster_id`.
-    pub(crate) names_cluster: bool,
+    /// The `cluster_id`, if all configurations have one.
+    pub(crate) named_cluster: Option<String>,
 }
 
 impl Deployment {
@@ -67,7 +69,7 @@ impl Deployment {
             return Err(DeploymentError::NoDeployment(authority));
         }
         let mut nodes = Vec::new();
-        let mut names_cluster = true;
+        let mut names = Vec::new();
         for region in folders(directory)? {
             for folder in folders(&region)? {
                 let configuration = folder.join("meridian.toml");
@@ -82,14 +84,31 @@ impl Deployment {
                     })?;
                 let name =
                     NodeName { region: deployed.node.region, node: NodeId(deployed.node.id) };
-                names_cluster &= deployed.tls.cluster_id.is_some();
+                names.push(deployed.tls.cluster_id);
                 nodes.push(NodeFolder { folder, name, address: deployed.peer.advertise });
             }
         }
         if nodes.is_empty() {
             return Err(DeploymentError::NoConfiguration(directory.to_owned()));
         }
-        Ok(Self { directory: directory.to_owned(), nodes, names_cluster })
+        let names: Option<Vec<String>> = names.into_iter().collect();
+        let named_cluster = names.and_then(|names| names.into_iter().next());
+        Ok(Self { directory: directory.to_owned(), nodes, named_cluster })
+    }
+
+    /// Returns the name and the Regions of the cluster.
+    ///
+    /// # Errors
+    /// If the name follows from the CA, whose file cannot be read.
+    pub fn cluster(&self) -> Result<Cluster> {
+        let id = match &self.named_cluster {
+            Some(name) => name.clone(),
+            None => cluster_id(&read_text(&self.authority_file("ca.pem"))?),
+        };
+        Ok(Cluster {
+            id,
+            regions: self.nodes.iter().map(|node| node.name.region.clone()).collect(),
+        })
     }
 
     /// Returns all nodes; there is at least one.

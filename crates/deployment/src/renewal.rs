@@ -103,8 +103,7 @@ impl Deployment {
             if !opener.is_given() && !folder.join(SEALED_REGION_KEY).exists() {
                 continue;
             }
-            let file = SealFile::read(&folder.join("root.key"))
-                .map_err(|error| DeploymentError::SealFile(error.into()))?;
+            let file = SealFile::read(&folder.join("root.key"))?;
             if !file.is_clear() || folder.join(SEALED_REGION_KEY).exists() {
                 let root_key = opener.open(&file).map_err(|source| DeploymentError::RootKey {
                     region: region.clone(),
@@ -128,7 +127,7 @@ impl Deployment {
         if !replace_ca && ends.since(now) >= AUTHORITY_LEFT_MIN {
             return Ok(RenewalStep::Renew);
         }
-        if !self.names_cluster {
+        if self.named_cluster.is_none() {
             return Err(DeploymentError::NoClusterId);
         }
         Ok(RenewalStep::TrustNewCa)

@@ -119,7 +119,8 @@ pub(crate) fn gateways(
         let home = &arguments.regions[0];
         let limits = Limits::default();
         let gateway =
-            Gateway::new(endpoints, home, Arc::clone(&verifier), clock, metrics.clone(), limits);
+            Gateway::new(endpoints, home, Arc::clone(&verifier), clock, metrics.clone(), limits)
+                .of_cluster(cluster.cluster_id());
         Arc::new(gateway.with_other_regions(other_regions).for_pages(pages))
     };
     let all = arguments.regions.iter().map(endpoint).collect();

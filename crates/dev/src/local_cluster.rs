@@ -135,6 +135,11 @@ impl LocalCluster {
         self.nodes.insert(name, node);
     }
 
+    /// Returns the name of the cluster.
+    pub(crate) fn cluster_id(&self) -> String {
+        cluster_id(&self.authority.pem().cert_pem)
+    }
+
     /// Returns the names of all nodes, running or not.
     #[must_use]
     pub fn names(&self) -> Vec<NodeName> {
@@ -331,7 +336,7 @@ impl LocalCluster {
             members: members.map(|member| (member.node, address(member))).collect(),
             peers,
             tls,
-            cluster_id: cluster_id(&self.authority.pem().cert_pem),
+            cluster_id: self.cluster_id(),
             authority_pem: self.authority.pem().cert_pem.clone(),
             region_identity: Some(region.identity.clone()),
             root_key: Some(

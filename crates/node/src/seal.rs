@@ -4,9 +4,11 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use meridian_admin::Passphrase;
-use meridian_crypto::RootKey;
-use meridian_seals::{SealFile, Unlock};
-use meridian_system::private_files::read_secret;
+use meridian_crypto::{RootKey, SecretBytes};
+use meridian_seals::{SealFile, Unlock, passphrase};
+use meridian_system::error_text::with_causes;
+use meridian_system::private_files::read_secret_verbatim;
+use meridian_system::text_file;
 
 use crate::config::SealSection;
 
@@ -46,7 +48,7 @@ pub(crate) fn open_at_start(seal: &SealSection) -> Result<Option<RootKey>> {
     }
     let opened = file.open(&Unlock::Automatic).inspect_err(|error| {
         tracing::warn!(
-            reason = format!("{error:#}"),
+            reason = with_causes(error),
             "the node starts sealed and refuses all requests until `meridian node unseal`"
         );
     });
@@ -58,8 +60,22 @@ pub(crate) fn open_at_start(seal: &SealSection) -> Result<Option<RootKey>> {
 /// # Errors
 /// Names the file.
 pub fn read_passphrase(file: &Path) -> Result<Passphrase> {
-    let text = read_secret(file).with_context(|| format!("reading {}", file.display()))?;
-    Passphrase::parse(text).with_context(|| file.display().to_string())
+    Passphrase::parse(read(file)?).with_context(|| file.display().to_string())
+}
+
+/// Reads the passphrase for a new slot, in the spelling that every similar text has.
+///
+/// # Errors
+/// Names the file.
+pub fn read_new_passphrase(file: &Path) -> Result<SecretBytes> {
+    let text = passphrase::canonical(&read(file)?);
+    let name = || file.display().to_string();
+    text_file::check_encoding(&text).with_context(name)?;
+    Ok(Passphrase::parse(text).with_context(name)?.to_secret())
+}
+
+fn read(file: &Path) -> Result<String> {
+    read_secret_verbatim(file).with_context(|| format!("reading {}", file.display()))
 }
 
 /// Asks for the passphrase on the terminal, without echo.

@@ -66,7 +66,7 @@ impl NodeAdministrator {
 
     fn seal_file(&self) -> Result<SealFile> {
         ensure!(self.service.readiness().is_sealed, "This node is not sealed.");
-        SealFile::read(self.seal.path())
+        Ok(SealFile::read(self.seal.path())?)
     }
 
     /// Loads the identity of the Region for the links; its private key may be sealed by the root

@@ -5,22 +5,22 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use anyhow::{Context, Result, bail, ensure};
 use meridian_crypto::RootKey;
 use meridian_crypto::passphrase::is_sealed_by_passphrase;
 use meridian_storage::vault::FileSeal;
+use meridian_system::private_files::FileError;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use crate::{NewSlot, Share, Slot, Unlock};
+use crate::error::SLOTS_MAX;
+use crate::{Cause, Cluster, ContentError, NewSlot, SealError, Share, Slot, SlotError, Unlock};
 
 const FORMAT: u32 = 1;
-const SLOTS_MAX: usize = 16;
 /// Far more than [`SLOTS_MAX`] slots need.
 const BYTES_MAX: u64 = 1 << 20;
 
 /// The slots of a root key.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct SealFile {
     format: u32,
     /// The fingerprint of the root key; `None` for a binary file.
@@ -36,7 +36,17 @@ struct Version {
 /// Returns whether the content of a file is JSON with slots.
 #[must_use]
 pub fn has_slots(content: &[u8]) -> bool {
-    content.starts_with(b"{")
+    json_of(content).starts_with(b"{")
+}
+
+/// Leaves out what editors put before the text.
+fn json_of(content: &[u8]) -> &[u8] {
+    content.strip_prefix(b"\xef\xbb\xbf").unwrap_or(content).trim_ascii_start()
+}
+
+fn is_valid_name(name: &str) -> bool {
+    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    is_plain && (1..=64).contains(&name.len())
 }
 
 impl SealFile {
@@ -44,28 +54,28 @@ impl SealFile {
     ///
     /// # Errors
     /// If it is damaged or newer, or if it has a slot `file` and other users can read it.
-    pub fn read(path: &Path) -> Result<Self> {
-        let reading = || format!("reading {}", path.display());
-        let metadata = std::fs::metadata(path).with_context(reading)?;
-        ensure!(metadata.is_file(), "{} is not a regular file", path.display());
-        ensure!(metadata.len() <= BYTES_MAX, "{} is not a root key file", path.display());
-        let content = Zeroizing::new(std::fs::read(path).with_context(reading)?);
+    pub fn read(path: &Path) -> Result<Self, SealError> {
+        let metadata = std::fs::metadata(path).map_err(FileError::during("reading", path))?;
+        if !metadata.is_file() {
+            return Err(SealError::NotRegular(path.to_owned()));
+        }
+        if metadata.len() > BYTES_MAX {
+            return Err(SealError::TooLarge(path.to_owned()));
+        }
+        let content = std::fs::read(path).map_err(FileError::during("reading", path))?;
+        let content = Zeroizing::new(content);
         if is_sealed_by_passphrase(&content) {
             return Ok(Self::single("passphrase", Slot::of_passphrase(&content)));
         }
         if !has_slots(&content) {
-            return Ok(Self::single(
-                "file",
-                Slot::create(&FileSeal::at(path).open()?, NewSlot::File)?.0,
-            ));
+            let (slot, _) = Slot::create(&FileSeal::at(path).open()?, NewSlot::File)?;
+            return Ok(Self::single("file", slot));
         }
-        let file = Self::parse(&content).with_context(reading)?;
-        let is_shared = metadata.mode() & 0o077 != 0;
-        ensure!(
-            !(is_shared && file.is_clear()),
-            "other users have access to {}; set its mode to 0600",
-            path.display()
-        );
+        let file = Self::parse(&content)
+            .map_err(|source| SealError::Content { path: path.to_owned(), source })?;
+        if metadata.mode() & 0o077 != 0 && file.is_clear() {
+            return Err(SealError::Shared(path.to_owned()));
+        }
         Ok(file)
     }
 
@@ -74,19 +84,28 @@ impl SealFile {
     }
 
     /// The errors of the parser are left out, because they could quote a key.
-    fn parse(content: &[u8]) -> Result<Self> {
-        let damaged = "the file is damaged; restore it from a copy";
-        let Version { format } = serde_json::from_slice(content).ok().context(damaged)?;
-        ensure!(format == FORMAT, "a newer version of Meridian has written it (format {format})");
-        serde_json::from_slice(content).ok().context(damaged)
+    fn parse(content: &[u8]) -> Result<Self, ContentError> {
+        let json = json_of(content);
+        let Version { format } = serde_json::from_slice(json).map_err(|_| ContentError::Damaged)?;
+        if format != FORMAT {
+            return Err(ContentError::Newer(format));
+        }
+        let file: Self = serde_json::from_slice(json).map_err(|_| ContentError::Damaged)?;
+        if !(1..=SLOTS_MAX).contains(&file.slots.len()) {
+            return Err(ContentError::SlotCount(file.slots.len()));
+        }
+        if !file.slots.keys().all(|name| is_valid_name(name)) {
+            return Err(ContentError::Damaged);
+        }
+        Ok(file)
     }
 
     /// Returns the content of the file.
     ///
     /// # Errors
     /// If a path is not UTF-8.
-    pub fn content(&self) -> Result<Zeroizing<Vec<u8>>> {
-        Ok(Zeroizing::new(serde_json::to_vec_pretty(self)?))
+    pub fn content(&self) -> Result<Zeroizing<Vec<u8>>, SealError> {
+        serde_json::to_vec_pretty(self).map(Zeroizing::new).map_err(SealError::Encoding)
     }
 
     /// Returns the slots by name.
@@ -105,6 +124,16 @@ impl SealFile {
     #[must_use]
     pub fn is_clear(&self) -> bool {
         self.slots.values().any(Slot::is_clear)
+    }
+
+    /// Returns whether a slot certainly opens while all nodes of `cluster` are sealed. May ask the
+    /// KMS of a slot for the name of its cluster.
+    #[must_use]
+    pub fn is_independent_of(&self, cluster: &Cluster) -> bool {
+        // Slots that need no request come first.
+        let (remote, local): (Vec<&Slot>, Vec<&Slot>) =
+            self.slots.values().partition(|slot| slot.accepts(&Unlock::Kms));
+        local.into_iter().chain(remote).any(|slot| slot.is_independent_of(cluster))
     }
 
     /// Returns whether a slot has a passphrase.
@@ -129,53 +158,78 @@ impl SealFile {
     ///
     /// # Errors
     /// Names the reason for each slot.
-    pub fn open(&self, unlock: &Unlock) -> Result<RootKey> {
+    pub fn open(&self, unlock: &Unlock) -> Result<RootKey, SealError> {
         let mut failures = Vec::new();
         for (name, slot) in self.slots.iter().filter(|(_, slot)| slot.accepts(unlock)) {
             match slot.open(unlock) {
-                Ok(root_key) => return Ok(root_key),
-                Err(error) => failures.push(format!("slot {name}: {error:#}")),
+                Ok(key) if self.root_key.is_none() || self.is_for(&key) => return Ok(key),
+                Ok(_) => failures.push((name.clone(), SlotError::OtherRootKey)),
+                Err(error) => failures.push((name.clone(), error)),
             }
         }
-        ensure!(failures.is_empty(), "{}", failures.join("; "));
-        bail!(match unlock {
-            Unlock::Automatic | Unlock::Kms => "the root key needs a passphrase or shares",
-            Unlock::Passphrase(_) => "the root key has no slot with a passphrase",
-            Unlock::Shares(_) => "the shares belong to no slot of this root key",
+        Err(match unlock {
+            _ if !failures.is_empty() => SealError::NotOpened(failures),
+            Unlock::Automatic | Unlock::Kms => SealError::NeedsOperator,
+            Unlock::Passphrase(_) => SealError::NoPassphraseSlot,
+            Unlock::Shares(_) => SealError::ForeignShares,
         })
     }
 
     /// Adds or replaces a slot for `root_key`, the result of [`Self::open`]. Returns its shares.
     ///
     /// # Errors
-    /// If the new slot cannot be created or opened. Nothing is changed then.
-    pub fn set(&mut self, name: &str, root_key: &RootKey, new: NewSlot) -> Result<Vec<Share>> {
-        let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-        ensure!(
-            is_plain && (1..=64).contains(&name.len()),
-            "the name of a slot has 1 to 64 letters, digits and hyphens"
-        );
-        let has_room = self.slots.len() < SLOTS_MAX || self.slots.contains_key(name);
-        ensure!(has_room, "a root key has at most {SLOTS_MAX} slots");
+    /// If the new slot cannot be created or opened, or would replace a slot although it may depend
+    /// on `cluster`. Nothing is changed then.
+    pub fn set(
+        &mut self,
+        name: &str,
+        root_key: &RootKey,
+        new: NewSlot,
+        cluster: &Cluster,
+    ) -> Result<Vec<Share>, SealError> {
+        if !is_valid_name(name) {
+            return Err(SealError::InvalidName);
+        }
+        let is_replacement = self.slots.contains_key(name);
+        if !is_replacement && self.slots.len() >= SLOTS_MAX {
+            return Err(SealError::Full);
+        }
         let (slot, unlock) = Slot::create(root_key, new)?;
-        slot.open(&unlock).context("the new slot does not open")?;
+        slot.open(&unlock).map_err(SealError::NewSlotClosed)?;
+        if is_replacement && !slot.is_independent_of(cluster) {
+            return Err(SealError::ReplacedByDependent(name.to_owned()));
+        }
         self.slots.insert(name.to_owned(), slot);
         self.root_key = Some(root_key.fingerprint());
         Ok(if let Unlock::Shares(shares) = unlock { shares } else { Vec::new() })
     }
 
-    /// Removes a slot. `open` must open the root key with one of the others.
+    /// Removes a slot. `open` gets the other slots that do not depend on `cluster`, and must open
+    /// the root key with one of them.
     ///
     /// # Errors
     /// If there is no such slot, or no other one opens.
     pub fn without(
         mut self,
         name: &str,
-        open: impl FnOnce(&Self) -> Result<RootKey>,
-    ) -> Result<(Self, RootKey)> {
-        ensure!(self.slots.remove(name).is_some(), "there is no slot {name}");
-        ensure!(!self.slots.is_empty(), "{name} is the only slot");
-        let root_key = open(&self).context("one of the other slots must open the root key")?;
+        cluster: &Cluster,
+        open: impl FnOnce(&Self) -> Result<RootKey, Cause>,
+    ) -> Result<(Self, RootKey), SealError> {
+        if self.slots.remove(name).is_none() {
+            return Err(SealError::NoSuchSlot(name.to_owned()));
+        }
+        if self.slots.is_empty() {
+            return Err(SealError::OnlySlot(name.to_owned()));
+        }
+        let mut independent = self.clone();
+        independent.slots.retain(|_, slot| slot.is_independent_of(cluster));
+        if independent.slots.is_empty() {
+            return Err(SealError::OnlyIndependentSlot(name.to_owned()));
+        }
+        let root_key = open(&independent).map_err(SealError::OthersClosed)?;
         Ok((self, root_key))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,10 +1,11 @@
 //! The text of a share: `meridian-share-1-`, then in hexadecimal the ID of its slot (4 bytes), its
 //! number (1), its value (32) and a checksum (4).
 
-use anyhow::{Context, Result};
 use meridian_crypto::Secret;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
+
+use crate::ShareError;
 
 const PREFIX: &str = "meridian-share-1-";
 
@@ -21,13 +22,12 @@ impl Share {
     ///
     /// # Errors
     /// If it is no share, or has a typing error.
-    pub fn parse(text: &str) -> Result<Self> {
+    pub fn parse(text: &str) -> Result<Self, ShareError> {
         let text: Zeroizing<String> = Zeroizing::new(
             text.chars().filter(char::is_ascii_graphic).map(|it| it.to_ascii_lowercase()).collect(),
         );
-        let digits =
-            text.strip_prefix(PREFIX).with_context(|| format!("a share begins with {PREFIX}"))?;
-        Self::decode(digits).context("the share is incomplete or has a typing error")
+        let digits = text.strip_prefix(PREFIX).ok_or(ShareError::NoShare)?;
+        Self::decode(digits).ok_or(ShareError::Mistyped)
     }
 
     fn decode(digits: &str) -> Option<Self> {
@@ -53,4 +53,23 @@ impl Share {
 pub(crate) fn short_hash(bytes: &[u8]) -> [u8; 4] {
     let hash = Sha256::digest(bytes);
     std::array::from_fn(|index| hash[index])
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_hostile::Campaign;
+
+    use super::*;
+
+    #[test]
+    fn hostile_text_is_refused_or_is_the_share() {
+        let share = Share { slot: [1, 2, 3, 4], number: 7, value: Secret::init(|it| it.fill(9)) };
+        let valid = share.text();
+        let campaign = Campaign::new("shares").inputs([valid.as_str()]);
+        campaign.words(&[PREFIX, " ", "\r\n", "\u{feff}", "00"]).run(|input| {
+            if let Ok(parsed) = Share::parse(&String::from_utf8_lossy(input)) {
+                assert_eq!(parsed.text(), valid);
+            }
+        });
+    }
 }

@@ -3,26 +3,27 @@
 use std::fmt;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use meridian_crypto::passphrase::PassphraseError;
 use meridian_crypto::shamir::{self, Shares};
 use meridian_crypto::{RootKey, Secret, SecretBytes};
 use serde::{Deserialize, Serialize};
 
+use crate::passphrase::spellings;
 use crate::share::{Share, short_hash};
-use crate::{KmsKey, Token};
+use crate::{Cluster, KmsKey, SlotError, Token};
 
 /// Time limit for another KMS or a token.
 const TIME_MAX: Duration = Duration::from_secs(15);
 
 /// A sealed root key. Bytes are hexadecimal.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Slot {
     #[serde(flatten)]
     kind: Kind,
     sealed: String,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "lowercase")]
 enum Kind {
     File { key: String },
@@ -67,7 +68,7 @@ pub enum Unlock {
 
 impl Slot {
     /// Creates a slot, and returns it with the means to open it.
-    pub(crate) fn create(root_key: &RootKey, new: NewSlot) -> Result<(Self, Unlock)> {
+    pub(crate) fn create(root_key: &RootKey, new: NewSlot) -> Result<(Self, Unlock), SlotError> {
         let (key, sealed) = root_key.seal_for_slot()?;
         let sealed = hex::encode(sealed);
         let mut unlock = Unlock::Automatic;
@@ -78,10 +79,9 @@ impl Slot {
                 return Ok((slot, Unlock::Passphrase(passphrase)));
             }
             NewSlot::Shamir { threshold, shares } => {
-                ensure!(
-                    (2..=shares).contains(&threshold),
-                    "the threshold must be from 2 to the number of shares"
-                );
+                if !(2..=shares).contains(&threshold) {
+                    return Err(SlotError::Threshold);
+                }
                 let slot = short_hash(sealed.as_bytes());
                 let values = shamir::split(&key, threshold, shares)?.into_iter();
                 unlock = Unlock::Shares(
@@ -90,10 +90,11 @@ impl Slot {
                 Kind::Shamir { threshold, shares }
             }
             NewSlot::Pkcs11(token) => {
-                Kind::Pkcs11 { wrapped: hex::encode(wait(token.encrypt(key.expose()))?), token }
+                Kind::Pkcs11 { wrapped: hex::encode(wait(token.encrypt(key.expose()))??), token }
             }
             NewSlot::Kms(remote) => {
-                Kind::Kms { wrapped: hex::encode(wait(remote.encrypt(key.expose()))?), key: remote }
+                let (remote, wrapped) = wait(remote.encrypt(key.expose()))??;
+                Kind::Kms { key: remote, wrapped: hex::encode(wrapped) }
             }
         };
         Ok((Self { kind, sealed }, unlock))
@@ -109,6 +110,18 @@ impl Slot {
 
     pub(crate) const fn needs_passphrase(&self) -> bool {
         matches!(self.kind, Kind::Passphrase)
+    }
+
+    /// Returns whether the slot certainly opens while all nodes of `cluster` are sealed.
+    pub(crate) fn is_independent_of(&self, cluster: &Cluster) -> bool {
+        match &self.kind {
+            Kind::File { .. } | Kind::Passphrase | Kind::Shamir { .. } | Kind::Pkcs11 { .. } => {
+                true
+            }
+            Kind::Kms { key, wrapped } => bytes(wrapped)
+                .and_then(|wrapped| wait(key.is_outside(cluster, &wrapped)))
+                .unwrap_or(false),
+        }
     }
 
     /// Returns whether `unlock` is meant for a slot like this.
@@ -139,33 +152,39 @@ impl Slot {
             .collect()
     }
 
-    pub(crate) fn open(&self, unlock: &Unlock) -> Result<RootKey> {
-        let bytes = |text: &str| hex::decode(text).ok().context("the slot is damaged");
+    pub(crate) fn open(&self, unlock: &Unlock) -> Result<RootKey, SlotError> {
         let sealed = bytes(&self.sealed)?;
         let key = match (&self.kind, unlock) {
-            (_, Unlock::Passphrase(passphrase)) => {
-                return Ok(RootKey::open_by_passphrase(&sealed, passphrase)?);
-            }
-            (_, Unlock::Shares(shares)) => {
-                let missing = self.missing(shares).unwrap_or_default();
-                ensure!(missing == 0, "missing shares: {missing}");
-                SecretBytes::copy_from(shamir::combine(&self.own(shares)).expose())
-            }
+            (_, Unlock::Passphrase(passphrase)) => return open_by_passphrase(&sealed, passphrase),
+            (_, Unlock::Shares(shares)) => match self.missing(shares) {
+                Some(missing @ 1..) => return Err(SlotError::MissingShares(missing)),
+                _ => SecretBytes::copy_from(shamir::combine(&self.own(shares)).expose()),
+            },
             (Kind::File { key }, _) => SecretBytes::take(bytes(key)?),
             (Kind::Pkcs11 { token, wrapped }, _) => {
-                SecretBytes::take(wait(token.decrypt(&bytes(wrapped)?))?)
+                SecretBytes::take(wait(token.decrypt(&bytes(wrapped)?))??)
             }
             (Kind::Kms { key, wrapped }, _) => {
-                SecretBytes::take(wait(key.decrypt(&bytes(wrapped)?))?)
+                SecretBytes::take(wait(key.decrypt(&bytes(wrapped)?))??)
             }
-            (Kind::Passphrase | Kind::Shamir { .. }, _) => {
-                anyhow::bail!("the slot needs an operator")
-            }
+            (Kind::Passphrase | Kind::Shamir { .. }, _) => return Err(SlotError::NeedsOperator),
         };
-        RootKey::open_slot(key.expose(), &sealed)
-            .ok()
-            .context("the key is wrong, or the slot is damaged")
+        RootKey::open_slot(key.expose(), &sealed).map_err(|_| SlotError::WrongKey)
     }
+}
+
+fn bytes(text: &str) -> Result<Vec<u8>, SlotError> {
+    hex::decode(text).map_err(|_| SlotError::Damaged)
+}
+
+fn open_by_passphrase(sealed: &[u8], passphrase: &SecretBytes) -> Result<RootKey, SlotError> {
+    for spelling in spellings(passphrase) {
+        match RootKey::open_by_passphrase(sealed, &spelling) {
+            Err(PassphraseError::WrongPassphrase) => {}
+            opened => return Ok(opened?),
+        }
+    }
+    Err(PassphraseError::WrongPassphrase.into())
 }
 
 impl fmt::Display for Slot {
@@ -183,13 +202,12 @@ impl fmt::Display for Slot {
 }
 
 /// Runs `work` on a thread of its own, because the calling thread may belong to a runtime.
-fn wait(work: impl Future<Output = Result<Vec<u8>>> + Send) -> Result<Vec<u8>> {
+fn wait<T: Send>(work: impl Future<Output = T> + Send) -> Result<T, SlotError> {
     let run = || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime
-            .block_on(async { tokio::time::timeout(TIME_MAX, work).await })
-            .context("no response")?
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|_| SlotError::Thread)?;
+        let done = runtime.block_on(async { tokio::time::timeout(TIME_MAX, work).await });
+        done.map_err(|_| SlotError::Timeout)
     };
-    std::thread::scope(|scope| scope.spawn(run).join())
-        .map_err(|_| anyhow!("the thread has failed"))?
+    std::thread::scope(|scope| scope.spawn(run).join()).map_err(|_| SlotError::Thread)?
 }

@@ -55,6 +55,8 @@ pub struct Gateway {
     reader: Reader,
     /// Where other Regions are served: a sentence for the error about them, or empty.
     other_regions: String,
+    /// The name of the cluster.
+    cluster_id: Option<String>,
     allowed_pages: AllowedPages,
     limits: Limits,
     body_memory: BodyMemory,
@@ -114,6 +116,7 @@ impl Gateway {
             metrics,
             reader,
             other_regions: String::new(),
+            cluster_id: None,
             allowed_pages: AllowedPages::All,
             limits,
             body_memory: room,
@@ -132,6 +135,12 @@ impl Gateway {
     #[must_use]
     pub fn with_other_regions(self, sentence: String) -> Self {
         Self { other_regions: sentence, ..self }
+    }
+
+    /// Serves the name of the cluster at `/cluster-id`.
+    #[must_use]
+    pub fn of_cluster(self, cluster_id: String) -> Self {
+        Self { cluster_id: Some(cluster_id), ..self }
     }
 
     /// Sets the pages that may use the API from a browser. By default, all pages may.
@@ -185,11 +194,12 @@ impl Gateway {
             "/healthz" if is_read => health::healthz(),
             "/readyz" if is_read => health::readyz(&self.endpoints),
             "/metrics" if is_read => health::metrics(&self.metrics, self.reader),
+            "/cluster-id" if is_read => health::cluster_id(self.cluster_id.as_deref()),
             "/" if self.reader == Reader::Public => self
                 .allowed_pages
                 .answer_preflight(parts)
                 .unwrap_or_else(|| method_not_allowed("POST")),
-            "/healthz" | "/readyz" | "/metrics" => method_not_allowed("GET, HEAD"),
+            "/healthz" | "/readyz" | "/metrics" | "/cluster-id" => method_not_allowed("GET, HEAD"),
             _ if self.reader == Reader::Operator => {
                 document(StatusCode::NOT_FOUND, PLAIN, NOT_MONITORING_TEXT)
             }

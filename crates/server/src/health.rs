@@ -1,4 +1,5 @@
-//! `/healthz`, `/readyz` and `/metrics`, for load balancers, orchestrators and Prometheus.
+//! `/healthz`, `/readyz` and `/metrics`, for load balancers, orchestrators and Prometheus, and
+//! `/cluster-id`.
 //!
 //! None of them requires credentials. Only the port for monitoring returns data about single keys.
 
@@ -18,6 +19,12 @@ use crate::endpoint::{Endpoint, NodeReadiness};
 /// of a request, so it must not do any work.
 pub(crate) fn healthz() -> Answer {
     document(StatusCode::OK, PLAIN, Bytes::from_static(b"ok\n"))
+}
+
+/// Returns the name of the cluster. It shows a command whether the key of a seal is outside of the
+/// cluster that it seals.
+pub(crate) fn cluster_id(id: Option<&str>) -> Answer {
+    document(StatusCode::OK, "application/json", serde_json::json!({"clusterId": id}).to_string())
 }
 
 /// Returns status 200 if every Region served here has a node that is ready, otherwise 503. The body

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
-use meridian_admin::Passphrase;
 use meridian_deployment::{ClusterInit, api_authority};
 use meridian_model::{AccountId, Region};
 use meridian_node::seal;
@@ -76,7 +75,8 @@ fn parse_owner(text: &str) -> Result<(u32, u32), String> {
 
 pub(super) fn run(arguments: Arguments) -> Result<Output> {
     let directory = arguments.directory.clone();
-    let passphrase = arguments.passphrase_file.as_deref().map(seal::read_passphrase).transpose()?;
+    let passphrase =
+        arguments.passphrase_file.as_deref().map(seal::read_new_passphrase).transpose()?;
     let cluster = ClusterInit {
         directory: arguments.directory,
         regions: arguments.regions,
@@ -85,7 +85,7 @@ pub(super) fn run(arguments: Arguments) -> Result<Output> {
         data_dir: arguments.data_dir,
         account: arguments.account,
         owner: arguments.owner,
-        passphrase: passphrase.as_ref().map(Passphrase::to_secret),
+        passphrase,
         require_approvals: arguments.require_signed_promotions,
         plain_http: arguments.plain_http,
         api_names: arguments.api_names,

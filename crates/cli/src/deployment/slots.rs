@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use meridian_crypto::{RootKey, SecretBytes};
 use meridian_deployment::{Deployment, SEALED_REGION_KEY};
 use meridian_model::Region;
-use meridian_node::seal::read_passphrase;
+use meridian_node::seal::read_new_passphrase;
 use meridian_seals::{KmsKey, NewSlot, SealFile, Token};
 use meridian_system::private_files::{private_folder, read_text, replace, write_new};
 use serde_json::{Value, json};
@@ -45,7 +45,7 @@ enum Command {
         #[command(subcommand)]
         kind: Kind,
     },
-    /// Remove a slot. One of the others must open the root key.
+    /// Remove a slot. One of the others must open the root key without the help of this cluster.
     Remove {
         /// The name of the slot.
         name: String,
@@ -95,7 +95,7 @@ enum Kind {
         /// The URL of the KMS.
         #[arg(long)]
         endpoint: String,
-        /// The ARN of a symmetric encryption key.
+        /// The ARN of a symmetric encryption key, or of its alias. The slot stores that of the key.
         #[arg(long, alias = "key-arn", value_name = "ARN")]
         key_id: String,
         /// File with the access key, in the format of ~/.aws/credentials.
@@ -118,7 +118,7 @@ impl Kind {
         Ok(match self {
             Self::File => ("file", NewSlot::File),
             Self::Passphrase { new_passphrase_file: file } => {
-                ("passphrase", NewSlot::Passphrase(read_passphrase(file)?.to_secret()))
+                ("passphrase", NewSlot::Passphrase(read_new_passphrase(file)?))
             }
             &Self::Shamir { threshold, shares, .. } => {
                 ("shamir", NewSlot::Shamir { threshold, shares })
@@ -159,14 +159,14 @@ pub(super) fn run(arguments: &Arguments) -> Result<Output> {
         Command::List => return Output::new(&value(&file), list(&file)),
         Command::Remove { name } => {
             confirm_loss(*confirmation, &file, name, "Remove")?;
-            file.without(name, |rest| unlock.open(rest))?
+            file.without(name, &deployment.cluster()?, |rest| Ok(unlock.open(rest)?))?
         }
         Command::Add { name, kind } => {
             let (default_name, slot) = kind.slot()?;
             let name = name.as_deref().unwrap_or(default_name);
             confirm_loss(*confirmation, &file, name, "Replace")?;
             let root_key = unlock.open(&file)?;
-            let shares = file.set(name, &root_key, slot)?;
+            let shares = file.set(name, &root_key, slot, &deployment.cluster()?)?;
             if let Kind::Shamir { out, .. } = kind {
                 private_folder(out)?;
                 for (share, number) in shares.iter().zip(1_u16..) {

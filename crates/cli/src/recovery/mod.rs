@@ -54,7 +54,9 @@ impl KeyArguments {
 
     fn known_root_key(&self, seal: Option<&SealSection>) -> Option<Result<RootKey>> {
         match &self.root_key {
-            Some(path) => Some(SealFile::read(path).and_then(|file| self.unlock.open(&file))),
+            Some(path) => Some(
+                SealFile::read(path).map_err(Into::into).and_then(|file| self.unlock.open(&file)),
+            ),
             None => seal.map(|seal| self.unlock.open_seal(seal)),
         }
     }

@@ -67,6 +67,7 @@ pub async fn run(config: NodeConfig, file: PathBuf) -> Result<Ending> {
         let verifier = Arc::clone(&verifier);
         Gateway::new(vec![endpoint], &home, verifier, clock, metrics.clone(), limits.clone())
             .with_other_regions(OTHER_REGIONS.to_owned())
+            .of_cluster(node.replicator().cluster_id().to_owned())
     };
     let mut serving = JoinSet::new();
     let listeners = sockets.into_listeners(&endpoint, &listener, &limits, gateway)?;

@@ -105,6 +105,12 @@ pub struct CiphertextHeader {
     commitment: [u8; COMMITMENT_LEN],
 }
 
+/// Returns whether `blob` begins like a ciphertext of this service, of any version.
+#[must_use]
+pub fn has_own_format(blob: &[u8]) -> bool {
+    blob.starts_with(MAGIC)
+}
+
 impl CiphertextHeader {
     /// Reads the header of `blob`.
     ///
