@@ -8,6 +8,7 @@ use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::command::Op;
 use crate::records::quorum::{Action, ActionRequest, QuorumChange};
 use crate::records::rows::{Change, Row, RowId};
+use crate::tables::region_state::RegionState;
 
 /// Maximum number of requests that have not expired.
 const REQUESTS_MAX: usize = 1_000;
@@ -17,21 +18,62 @@ const USED_APPROVALS_FORMAT: u8 = 10;
 /// Refuses a command that lacks approvals. Promotions and removals take several commands, so their
 /// approvals last until they expire. All others are used once.
 pub(crate) fn check(draft: &mut Draft<'_>, op: &Op) -> Result<(), ServiceError> {
-    let action = match op {
-        Op::Promote(_) | Op::MoveIdentityHome { .. } => Action::Promote,
-        Op::RemoveRegion { region } => Action::RemoveRegion(region.clone()),
-        Op::ScheduleKeyDeletion { key_id, .. } if draft.state.is_protected(*key_id) => {
-            Action::DeleteKey(*key_id)
-        }
-        Op::Quorum(QuorumChange::Unprotect(key_id)) => Action::UnprotectKey(*key_id),
-        Op::Quorum(QuorumChange::SetSize(size)) => Action::SetQuorum(*size),
-        _ => return Ok(()),
-    };
+    let Some(action) = action_of(draft.state, op) else { return Ok(()) };
     draft.state.require_quorum(&action, draft.now)?;
     if !matches!(action, Action::Promote | Action::RemoveRegion(_)) {
         use_approvals(draft, &action.to_string());
     }
     Ok(())
+}
+
+/// Returns the action that operators must approve before `op` is applied.
+fn action_of(state: &RegionState, op: &Op) -> Option<Action> {
+    match op {
+        Op::Promote(_) | Op::MoveIdentityHome { .. } => Some(Action::Promote),
+        Op::RemoveRegion { region } => Some(Action::RemoveRegion(region.clone())),
+        Op::ScheduleKeyDeletion { key_id, .. } => {
+            state.is_protected(*key_id).then_some(Action::DeleteKey(*key_id))
+        }
+        Op::Quorum(QuorumChange::Unprotect(key_id)) => Some(Action::UnprotectKey(*key_id)),
+        Op::Quorum(QuorumChange::SetSize(size)) => Some(Action::SetQuorum(*size)),
+        Op::Quorum(QuorumChange::Approve { .. } | QuorumChange::Protect(_))
+        | Op::CreateKey(_)
+        | Op::UpdateKeyDescription { .. }
+        | Op::EnableKey(_)
+        | Op::DisableKey(_)
+        | Op::CancelKeyDeletion(_)
+        | Op::CreateAlias(_)
+        | Op::UpdateAlias(_)
+        | Op::DeleteAlias { .. }
+        | Op::TagResource { .. }
+        | Op::UntagResource { .. }
+        | Op::PutKeyPolicy { .. }
+        | Op::AddDomainKey(_)
+        | Op::Tick
+        | Op::ReserveReplica(_)
+        | Op::ApplyMessage { .. }
+        | Op::AcknowledgeOutbox { .. }
+        | Op::EnableKeyRotation { .. }
+        | Op::DisableKeyRotation(_)
+        | Op::RotateKey(_)
+        | Op::UpdatePrimaryRegion(_)
+        | Op::CreateGrant(_)
+        | Op::EndGrant { .. }
+        | Op::RecordUsage(_)
+        | Op::ImportMaterial(_)
+        | Op::DeleteImportedMaterial { .. }
+        | Op::Identity(_)
+        | Op::TrimOutbox { .. }
+        | Op::SendDigests { .. }
+        | Op::SetClock { .. }
+        | Op::RaiseFormat(_)
+        | Op::KeepSignedPromotions(_)
+        | Op::RequireSignedPromotions(_)
+        | Op::CreateManagedKey(_)
+        | Op::KeyStore(_)
+        | Op::RecordBackup(_)
+        | Op::AdmitRegion { .. } => None,
+    }
 }
 
 /// Moves the approvals of `action` to the used ones, and removes used ones that have expired.

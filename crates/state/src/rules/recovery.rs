@@ -61,7 +61,42 @@ pub(crate) fn check(draft: &Draft<'_>, op: &Op) -> Result<(), ServiceError> {
         Op::UpdatePrimaryRegion(update) => update.key_id,
         Op::RotateKey(rotate) => rotate.key_id,
         Op::EnableKeyRotation { key_id, .. } | Op::DisableKeyRotation(key_id) => *key_id,
-        _ => return Ok(()),
+        Op::CreateKey(_)
+        | Op::UpdateKeyDescription { .. }
+        | Op::EnableKey(_)
+        | Op::DisableKey(_)
+        | Op::ScheduleKeyDeletion { .. }
+        | Op::CancelKeyDeletion(_)
+        | Op::CreateAlias(_)
+        | Op::UpdateAlias(_)
+        | Op::DeleteAlias { .. }
+        | Op::TagResource { .. }
+        | Op::UntagResource { .. }
+        | Op::PutKeyPolicy { .. }
+        | Op::AddDomainKey(_)
+        | Op::Tick
+        | Op::ApplyMessage { .. }
+        | Op::AcknowledgeOutbox { .. }
+        | Op::CreateGrant(_)
+        | Op::EndGrant { .. }
+        | Op::RecordUsage(_)
+        | Op::ImportMaterial(_)
+        | Op::DeleteImportedMaterial { .. }
+        | Op::Identity(_)
+        | Op::Promote(_)
+        | Op::TrimOutbox { .. }
+        | Op::SendDigests { .. }
+        | Op::RemoveRegion { .. }
+        | Op::MoveIdentityHome { .. }
+        | Op::SetClock { .. }
+        | Op::RaiseFormat(_)
+        | Op::KeepSignedPromotions(_)
+        | Op::RequireSignedPromotions(_)
+        | Op::CreateManagedKey(_)
+        | Op::KeyStore(_)
+        | Op::RecordBackup(_)
+        | Op::AdmitRegion { .. }
+        | Op::Quorum(_) => return Ok(()),
     };
     if !draft.state.may_be_outdated(key_id) {
         return Ok(());
