@@ -1,16 +1,18 @@
 //! Application of a command: a rule decides on the current state, then the changes are committed,
 //! which cannot fail.
 
+use meridian_model::{ServiceError, Timestamp};
+
 use crate::draft::{Draft, Outcome};
 use crate::records::command::{Command, Op};
-use crate::records::recovery::RestorePlan;
+use crate::records::recovery::{Repetition, RestorePlan};
 use crate::records::rows::{Change, Meta, Row, RowChange};
 use crate::rules::key_sets::{
     delivery, digests, failover, membership, primary, resync, signed_promotions,
 };
 use crate::rules::{
     aliases, clock, deletion, domain_keys, grants, identities, import, key_stores, keys,
-    managed_keys, policies, quorum, recovery, removal, rotation, schedule, tags, usage,
+    managed_keys, policies, quorum, recovery, removal, repetition, rotation, schedule, tags, usage,
 };
 use crate::tables::region_state::RegionState;
 
@@ -49,6 +51,25 @@ pub fn restore(state: &mut RegionState, plan: RestorePlan) {
     for change in draft.changes {
         state.commit(change);
     }
+}
+
+/// Repeats a later change in the state of a backup, before [`restore`]. Returns whether the state
+/// has changed.
+///
+/// # Errors
+/// If the state of the key does not allow the change.
+pub fn repeat(
+    state: &mut RegionState,
+    repetition: &Repetition,
+    now: Timestamp,
+) -> Result<bool, ServiceError> {
+    let mut draft = Draft::new(state, now);
+    repetition::repeat(&mut draft, repetition)?;
+    let is_changed = !draft.changes.is_empty();
+    for change in draft.changes {
+        state.commit(change);
+    }
+    Ok(is_changed)
 }
 
 fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {

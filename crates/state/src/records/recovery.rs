@@ -1,9 +1,10 @@
 //! Rows about backups and restores.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use meridian_crypto::WrappedDomainKey;
-use meridian_model::{Region, Timestamp};
+use meridian_model::{AccessKeyId, GrantId, KeyId, Region, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// The version of the encodings that introduced backups, restores and quorums.
@@ -74,6 +75,50 @@ pub struct RestorePlan {
     pub deletions_held_until: Timestamp,
     /// All domain keys under another root key; empty if the root key stays the same.
     pub domain_keys: Vec<WrappedDomainKey>,
+}
+
+/// A change that a backup lacks, and that its restore repeats: the input of [`crate::repeat`].
+/// None of them gives anybody more access.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Repetition {
+    /// Schedules the deletion of a key, also of a protected one.
+    DeleteKey(KeyId),
+    /// Cancels the deletion of a key, which stays disabled.
+    CancelDeletion(KeyId),
+    /// Disables a key.
+    DisableKey(KeyId),
+    /// Removes a grant.
+    EndGrant(KeyId, GrantId),
+    /// Deletes an access key.
+    DeleteAccessKey(AccessKeyId),
+    /// Deactivates an access key.
+    DeactivateAccessKey(AccessKeyId),
+    /// Removes the keys of session tokens. The home of identities makes a new one.
+    EndSessions,
+    /// Sets the quorum of operators, unless it is higher.
+    RaiseQuorum(u8),
+    /// Makes the deletion of a key need approval.
+    ProtectKey(KeyId),
+}
+
+impl fmt::Display for Repetition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::DeleteKey(key_id) => write!(f, "the key {key_id} is pending deletion"),
+            Self::CancelDeletion(key_id) => {
+                write!(f, "the key {key_id} is disabled, and no longer pending deletion")
+            }
+            Self::DisableKey(key_id) => write!(f, "the key {key_id} is disabled"),
+            Self::EndGrant(key_id, grant_id) => {
+                write!(f, "the grant {grant_id} on {key_id} is revoked")
+            }
+            Self::DeleteAccessKey(id) => write!(f, "the access key {id} is deleted"),
+            Self::DeactivateAccessKey(id) => write!(f, "the access key {id} is inactive"),
+            Self::EndSessions => f.write_str("all temporary credentials are invalid"),
+            Self::RaiseQuorum(size) => write!(f, "irreversible actions need {size} approvals"),
+            Self::ProtectKey(key_id) => write!(f, "the key {key_id} is protected"),
+        }
+    }
 }
 
 /// The newest backup of a Region.

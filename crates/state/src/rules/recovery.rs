@@ -20,7 +20,7 @@ use crate::rules::key_sets::resync;
 use crate::rules::{clock, deletion};
 
 /// The longest waiting period of a deletion.
-const WINDOW_DAYS: u32 = 30;
+pub(super) const WINDOW_DAYS: u32 = 30;
 
 /// Begins a new incarnation. (model: `restore`)
 pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {

@@ -38,7 +38,9 @@ impl RegionState {
         self.tables.protected_keys.iter()
     }
 
-    pub(crate) fn is_protected(&self, key_id: KeyId) -> bool {
+    /// Returns whether the deletion of a key needs approval.
+    #[must_use]
+    pub fn is_protected(&self, key_id: KeyId) -> bool {
         self.tables.protected_keys.contains(&key_id)
     }
 
