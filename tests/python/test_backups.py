@@ -46,6 +46,7 @@ def test_a_restore_has_everything_before_the_backup(tmp_path: pathlib.Path) -> N
         for key in (early["KeyId"], deleted):
             own.kms().schedule_key_deletion(KeyId=key)
         own.kms().cancel_key_deletion(KeyId=early["KeyId"])
+        own.kms().enable_key(KeyId=early["KeyId"])
         assert b"confidential" not in file.read_bytes()
         assert (
             own.status()["recovery"]["lastBackupAtMs"]
@@ -148,7 +149,15 @@ def test_a_root_key_in_a_backup_must_be_the_given_one(
     with deployed(tmp_path) as other:
         verify = ["backup", "verify", other.backup("own", "--with-root-key"), other.recovery_key]
     meridian(*verify, f"--root-key={other.file('root.key')}")
-    meridian(*verify, f"--root-key={stopped.file('root.key')}", fails="contains another root key")
+    wrong = f"--root-key={stopped.file('root.key')}"
+    meridian(*verify, wrong, fails="contains another root key")
+    assert "only --root-key can show" in meridian(*verify)
+    restore = ["node", "restore", *verify[2:], stopped.config(), "--new-cluster", "--replace-data"]
+    meridian(*restore, "--dry-run", fails="has no keys")
+    meridian(*restore, "--dry-run", "--allow-fewer-keys")
+    meridian(*restore, wrong, fails="contains another root key")
+    drill = ["backup", "drill", *verify[2:], stopped.config(), "--dry-run"]
+    meridian(*drill, f"--root-key={other.file('root.key')}", fails="another cluster")
 
 
 def test_a_restore_needs_consent_and_the_lock(stopped: OwnDeployment) -> None:

@@ -1,11 +1,8 @@
-//! Download of a backup into a file.
-
-use std::error::Error;
-use std::path::Path;
+//! Download of a backup.
 
 use meridian_admin_api::Request;
 use meridian_admin_api::calls::RecordBackup;
-use meridian_backup::{Header, NewFile, Summary};
+use meridian_backup::{Destination, Header, StoreError, Summary};
 use meridian_model::Region;
 use meridian_system::error_text::with_causes;
 use serde::Serialize;
@@ -33,7 +30,7 @@ pub enum BackupEvent {
         /// The size of all parts so far.
         bytes: u64,
     },
-    /// All parts are written, and the file is read again.
+    /// All parts are written, and the checksum is verified.
     Verifying,
 }
 
@@ -43,38 +40,33 @@ pub enum BackupError {
     /// The node did not send the whole backup.
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// The file exists already, cannot be written, or is damaged.
+    /// The backup cannot be written, or is damaged.
     #[error(transparent)]
-    File(Box<dyn Error + Send + Sync>),
+    Destination(#[from] StoreError),
 }
 
-/// Writes a backup of the Region to the new file `path`, and records it in the Region.
+/// Writes a backup of the Region to `destination`, and records it in the Region.
 ///
 /// # Errors
 /// [`BackupError`]. A backup that is complete but not recorded is not an error.
 pub async fn back_up(
     client: &AdminClient,
     region: Option<&Region>,
-    path: &Path,
+    mut destination: Destination,
     with_root_key: bool,
     mut progress: impl FnMut(BackupEvent),
 ) -> Result<StoredBackup, BackupError> {
-    let mut file = NewFile::create(path).await.map_err(file_error)?;
     let mut answer = client.begin(region, Request::Backup { with_root_key }).await?;
     let mut bytes = 0;
     while let Some(part) = answer.next().await? {
-        file.write(&part).await.map_err(file_error)?;
+        destination.write(&part).await?;
         bytes += part.len() as u64;
         progress(BackupEvent::Received { bytes });
     }
     progress(BackupEvent::Verifying);
-    let summary = file.finish().await.map_err(file_error)?;
+    let summary = destination.finish().await?;
     let Header { at_ms, node, .. } = summary.header;
     let recorded = client.call(region, RecordBackup { at_ms, node }).await;
     let not_recorded = recorded.err().map(|error| with_causes(&error));
     Ok(StoredBackup { summary, bytes, not_recorded })
-}
-
-fn file_error(error: impl Into<Box<dyn Error + Send + Sync>>) -> BackupError {
-    BackupError::File(error.into())
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
-use meridian_backup::{Backup, Contents, Header, NewFile, Writer, key_files};
+use meridian_backup::{Backup, Contents, Destination, Header, Writer, key_files};
 use meridian_crypto::{DomainKey, KeyMaterial, MaterialBinding, random};
 use meridian_model::{AccountId, KeySpec, KeyUsageType, OriginType, Partition};
 use meridian_state::records::command::{CreateKey, NewMaterial};
@@ -18,8 +18,7 @@ async fn main() -> Result<()> {
     };
     let recovery_key = key_files::read_private(recovery_key.as_ref())?;
     let backup = Backup::begin(std::fs::File::open(from)?)?;
-    let Contents { summary, mut state, root_key, .. } =
-        backup.open(&recovery_key, || bail!("the backup has no root key"))?;
+    let Contents { summary, mut state, root_key, .. } = backup.open(&recovery_key, None)?;
     let domain_key =
         root_key.unwrap(state.newest_domain_key().context("no data")?, state.region())?;
     for number in state.total_keys()..total.parse()? {
@@ -29,11 +28,12 @@ async fn main() -> Result<()> {
     }
     let header = Header { keys: state.total_keys(), ..summary.header };
     let mut parts = Writer::start(&header, Arc::new(state), &root_key, recovery_key.public())?;
-    let mut file = NewFile::create(to.as_ref()).await?;
+    let mut file = Destination::file(to.as_ref()).await?;
     while let Some(part) = parts.next().await? {
         file.write(&part).await?;
     }
-    file.finish().await.map(drop)
+    file.finish().await?;
+    Ok(())
 }
 
 fn creation(account: AccountId, domain_key: &DomainKey) -> Result<Op> {

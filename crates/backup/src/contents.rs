@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result};
 use meridian_crypto::{
-    DomainKey, DomainKeyId, KeyMaterial, MaterialBinding, RootKey, WrappedDomainKey,
+    DomainKey, DomainKeyId, KeyMaterial, MaterialBinding, RandomError, RootKey, WrappedDomainKey,
 };
 use meridian_state::{KeyRecord, MaterialRecord, RegionState};
 
-use crate::Summary;
+use crate::{ReadError, Summary};
 
 /// An opened backup.
 #[derive(Debug)]
@@ -23,13 +22,17 @@ pub struct Contents {
 }
 
 impl Contents {
-    pub(crate) fn new(summary: Summary, state: RegionState, root_key: RootKey) -> Result<Self> {
+    pub(crate) fn new(
+        summary: Summary,
+        state: RegionState,
+        root_key: RootKey,
+    ) -> Result<Self, ReadError> {
         let open = |wrapped: &WrappedDomainKey| {
             let key = root_key.unwrap(wrapped, state.region());
-            Ok((wrapped.id, key.with_context(|| format!("opening the domain key {}", wrapped.id))?))
+            key.map(|key| (wrapped.id, key)).map_err(|_| ReadError::DomainKey(wrapped.id))
         };
         let domain_keys =
-            state.domain_keys().map(|wrapped| open(wrapped)).collect::<Result<_>>()?;
+            state.domain_keys().map(|wrapped| open(wrapped)).collect::<Result<_, _>>()?;
         Ok(Self { summary, state, root_key, domain_keys })
     }
 
@@ -37,19 +40,23 @@ impl Contents {
     ///
     /// # Errors
     /// If it is damaged.
-    pub fn material(&self, key: &KeyRecord, row: &MaterialRecord) -> Result<KeyMaterial> {
+    pub fn material(
+        &self,
+        key: &KeyRecord,
+        row: &MaterialRecord,
+    ) -> Result<KeyMaterial, ReadError> {
         let MaterialRecord { key_id, material_id, .. } = *row;
         let binding = MaterialBinding { account: key.account, key_id, material_id };
         let domain_key = self.domain_keys.get(&row.sealed.domain_key_id);
         let opened = domain_key.and_then(|domain_key| domain_key.open(&row.sealed, &binding).ok());
-        opened.with_context(|| format!("the material {material_id} of {key_id} cannot be opened"))
+        opened.ok_or(ReadError::Material(key_id, material_id))
     }
 
     /// Opens all versions of the material of all keys, and returns their number.
     ///
     /// # Errors
     /// Names the first damaged one.
-    pub fn check_materials(&self) -> Result<usize> {
+    pub fn check_materials(&self) -> Result<usize, ReadError> {
         let rows = self
             .state
             .keys()
@@ -61,10 +68,12 @@ impl Contents {
     ///
     /// # Errors
     /// If the random number generator fails.
-    pub fn domain_keys_under(&self, root_key: &RootKey) -> Result<Vec<WrappedDomainKey>> {
+    pub fn domain_keys_under(
+        &self,
+        root_key: &RootKey,
+    ) -> Result<Vec<WrappedDomainKey>, RandomError> {
         let region = self.state.region();
         let rows = self.state.domain_keys();
-        rows.map(|row| Ok(root_key.wrap(&self.domain_keys[&row.id], region, row.created_at)?))
-            .collect()
+        rows.map(|row| root_key.wrap(&self.domain_keys[&row.id], region, row.created_at)).collect()
     }
 }

@@ -47,4 +47,19 @@ pub struct Header {
     pub recovery_key: String,
     /// True if the backup contains the root key.
     pub has_root_key: bool,
+    /// The time of the Region's last restore in seconds since 1970, or 0. Backups of version 0.2.0
+    /// do not have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incarnation: Option<u32>,
+}
+
+impl Header {
+    /// Returns whether this backup has fewer keys than an `earlier` one of another history, and no
+    /// restore in between explains that.
+    #[must_use]
+    pub fn is_emptier_than(&self, earlier: &Self) -> bool {
+        let is_restored_since =
+            self.incarnation.is_some_and(|seconds| u64::from(seconds) >= earlier.at_ms / 1_000);
+        self.keys < earlier.keys && !is_restored_since
+    }
 }

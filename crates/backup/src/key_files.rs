@@ -4,11 +4,13 @@
 use std::io::Read;
 use std::path::Path;
 
-use anyhow::{Context, Result};
-use meridian_crypto::TransportPublicKey;
 use meridian_crypto::backup::RecoveryKey;
+use meridian_crypto::{RandomError, TransportPublicKey};
+use meridian_system::private_files::FileError;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
+
+use crate::KeyFileError;
 
 const PRIVATE: &str = "meridian-recovery-key-1-";
 const PUBLIC: &str = "meridian-recovery-public-1-";
@@ -24,7 +26,7 @@ pub fn fingerprint(key: &TransportPublicKey) -> String {
 ///
 /// # Errors
 /// If the random number generator fails.
-pub fn generate() -> Result<(Zeroizing<String>, String)> {
+pub fn generate() -> Result<(Zeroizing<String>, String), RandomError> {
     let key = RecoveryKey::generate()?;
     Ok((Zeroizing::new(encode(PRIVATE, key.expose())), encode(PUBLIC, key.public().as_bytes())))
 }
@@ -33,34 +35,39 @@ pub fn generate() -> Result<(Zeroizing<String>, String)> {
 ///
 /// # Errors
 /// Names the file.
-pub fn read_private(file: &Path) -> Result<RecoveryKey> {
-    read(file, PRIVATE, RecoveryKey::from_bytes)
-        .with_context(|| format!("the recovery key {}", file.display()))
+pub fn read_private(file: &Path) -> Result<RecoveryKey, KeyFileError> {
+    read(file, "recovery key", PRIVATE, RecoveryKey::from_bytes)
 }
 
 /// Reads the public half of a recovery key.
 ///
 /// # Errors
 /// Names the file.
-pub fn read_public(file: &Path) -> Result<TransportPublicKey> {
-    read(file, PUBLIC, |bytes| TransportPublicKey::from_bytes(bytes).ok())
-        .with_context(|| format!("the public recovery key {}", file.display()))
+pub fn read_public(file: &Path) -> Result<TransportPublicKey, KeyFileError> {
+    read(file, "public recovery key", PUBLIC, |bytes| TransportPublicKey::from_bytes(bytes).ok())
 }
 
 fn encode(prefix: &str, key: &[u8]) -> String {
     format!("{prefix}{}{}\n", hex::encode(key), hex::encode(&Sha256::digest(key)[..4]))
 }
 
-fn read<T>(file: &Path, prefix: &str, parse: fn(&[u8]) -> Option<T>) -> Result<T> {
+fn read<T>(
+    file: &Path,
+    kind: &'static str,
+    prefix: &'static str,
+    parse: fn(&[u8]) -> Option<T>,
+) -> Result<T, KeyFileError> {
     let mut text = Zeroizing::new(Vec::new());
-    std::fs::File::open(file)?.take(FILE_BYTES_MAX).read_to_end(&mut text)?;
+    std::fs::File::open(file)
+        .and_then(|opened| opened.take(FILE_BYTES_MAX).read_to_end(&mut text))
+        .map_err(FileError::during("reading", file))?;
     text.retain(u8::is_ascii_graphic);
     text.make_ascii_lowercase();
-    let digits = text
-        .strip_prefix(prefix.as_bytes())
-        .with_context(|| format!("it must begin with {prefix}"))?;
+    let Some(digits) = text.strip_prefix(prefix.as_bytes()) else {
+        return Err(KeyFileError::OtherContent { file: file.to_owned(), kind, prefix });
+    };
     let bytes = Zeroizing::new(hex::decode(digits).unwrap_or_default());
     let checked =
         bytes.split_last_chunk::<4>().filter(|(key, sum)| Sha256::digest(key).starts_with(*sum));
-    checked.and_then(|(key, _)| parse(key)).context("it is incomplete or has a typing error")
+    checked.and_then(|(key, _)| parse(key)).ok_or_else(|| KeyFileError::Mistyped(file.to_owned()))
 }

@@ -7,25 +7,32 @@
 //! | `contents` | the secrets in a backup, opened with the root key |
 //! | [`key_files`] | the text of recovery keys |
 //! | [`names`] | names of scheduled backups, and the decisions that depend on them |
-//! | `store`, `new_file`, `bucket` | folders and S3 buckets |
+//! | `store`, `bucket` | folders and S3 buckets |
+//! | `destination`, `new_file`, `stream` | a copy of a backup, in a file or a pipe |
 //!
 //! Always true: a backup has its final name only when it is complete, and is written with constant
 //! memory. No state is returned before the tag of the whole file is verified.
 
 mod bucket;
 mod contents;
+mod destination;
+mod error;
 mod format;
 pub mod key_files;
 pub mod names;
 mod new_file;
 mod reader;
 mod store;
+mod stream;
+#[cfg(test)]
+mod tests;
 mod writer;
 
 pub use bucket::BucketSection;
 pub use contents::Contents;
+pub use destination::Destination;
+pub use error::{BucketError, Cause, KeyFileError, ReadError, StoreError, WriteError};
 pub use format::Header;
-pub use new_file::NewFile;
 pub use reader::{Backup, Summary};
-pub use store::Store;
+pub use store::{Store, Stored};
 pub use writer::{Parts, Writer};

@@ -4,6 +4,7 @@
 //! its own, so the backups of a Region that has started empty, or from an old backup, never replace
 //! those with the lost data.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use meridian_model::{Region, Timestamp};
@@ -16,11 +17,32 @@ use time::{OffsetDateTime, PrimitiveDateTime};
 const TIME: &[BorrowedFormatItem<'_>] =
     format_description!("[year][month][day]T[hour][minute][second]Z");
 
+/// Returns the history of the backups of `state`; `None` if the Region has no data yet.
+#[must_use]
+pub fn history_of(state: &RegionState) -> Option<String> {
+    let first = state.domain_keys().min_by_key(|key| key.created_at)?.id;
+    Some(hex::encode(&Sha256::digest(format!("{first} {}", state.incarnation().0))[..4]))
+}
+
+/// Returns the last backup up to `at` of each history but `own`, the newest first.
+pub(crate) fn last_of_other_histories<'a>(
+    stored: &'a [Name],
+    own: &str,
+    at: Timestamp,
+) -> Vec<&'a Name> {
+    let others = stored.iter().filter(|name| name.history != own && name.at <= at);
+    let last: BTreeMap<&str, &Name> = others.map(|name| (name.history.as_str(), name)).collect();
+    let mut last: Vec<&Name> = last.into_values().collect();
+    last.sort_by(|first, second| second.cmp(first));
+    last
+}
+
 /// A name, ordered by time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name {
-    at: Timestamp,
-    history: String,
+    /// The time, in whole seconds.
+    pub at: Timestamp,
+    pub(crate) history: String,
     /// The name of the file or object.
     pub text: String,
 }
@@ -29,9 +51,7 @@ impl Name {
     /// Returns the name for a backup of `state`; `None` if the Region has no data yet.
     #[must_use]
     pub fn new(state: &RegionState, at: Timestamp, node: u64) -> Option<Self> {
-        let first = state.domain_keys().min_by_key(|key| key.created_at)?.id;
-        let history =
-            hex::encode(&Sha256::digest(format!("{first} {}", state.incarnation().0))[..4]);
+        let history = history_of(state)?;
         let time =
             OffsetDateTime::from_unix_timestamp((at.as_millis() / 1_000).try_into().ok()?).ok()?;
         let text =
@@ -97,6 +117,13 @@ mod tests {
         assert_eq!(new.replaces(&stored, 0).count(), 0);
         assert!(new.is_due(&stored, Duration::from_hours(48)));
         assert!(!new.is_due(&stored, Duration::from_hours(49)));
+    }
+
+    #[test]
+    fn each_other_history_has_one_last_backup() {
+        let stored = [name(1, "bb"), name(2, "bb"), name(3, "cc"), name(4, "aa"), name(9, "cc")];
+        let last = last_of_other_histories(&stored, "aa", stored[3].at);
+        assert_eq!(last, [&stored[2], &stored[1]]);
     }
 
     #[test]

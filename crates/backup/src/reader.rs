@@ -2,19 +2,18 @@
 
 use std::io::{self, Cursor, Read};
 
-use anyhow::{Context, Result, ensure};
 use meridian_crypto::backup::{ContentKey, RecoveryKey};
 use meridian_crypto::{RootKey, SealedEnvelope};
+use meridian_state::RegionState;
 use meridian_state::records::rows::ROW_FORMAT;
 use meridian_storage::read_rows;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
+use crate::ReadError;
 use crate::contents::Contents;
 use crate::format::{FRAME_BYTES_MAX, Header, MAGIC, VERSION};
 use crate::key_files::fingerprint;
-
-const MODIFIED: &str = "the backup is damaged or was modified";
 
 /// A backup whose checksum is right.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -39,16 +38,19 @@ impl<R: Read + Send> Backup<R> {
     ///
     /// # Errors
     /// If the input is not a backup, or has a newer format.
-    pub fn begin(input: R) -> Result<Self> {
+    pub fn begin(input: R) -> Result<Self, ReadError> {
         let mut frames = Frames { input, hash: Sha256::new() };
-        ensure!(frames.bytes(MAGIC.len())? == MAGIC, "the file is not a backup of Meridian");
+        for expected in MAGIC {
+            if frames.bytes(1)? != [*expected] {
+                return Err(ReadError::NotABackup);
+            }
+        }
         let version = frames.bytes(1)?[0];
-        ensure!(
-            version == VERSION,
-            "the backup has format {version}; use a newer version of Meridian"
-        );
+        if version != VERSION {
+            return Err(ReadError::NewerFormat(version));
+        }
         let header_text = frames.next()?;
-        let header = serde_json::from_slice(&header_text).ok().context(MODIFIED)?;
+        let header = serde_json::from_slice(&header_text).map_err(|_| ReadError::Modified)?;
         let keys = SealedEnvelope { encapsulated_key: frames.next()?, ciphertext: frames.next()? };
         Ok(Self { frames, header, header_text, keys })
     }
@@ -62,46 +64,77 @@ impl<R: Read + Send> Backup<R> {
     ///
     /// # Errors
     /// If the backup is incomplete or damaged.
-    pub fn check(mut self) -> Result<Summary> {
+    pub fn check(mut self) -> Result<Summary, ReadError> {
         while !self.frames.next()?.is_empty() {}
         Ok(Summary { checksum: self.frames.finish(None)?, header: self.header })
     }
 
-    /// Decrypts and authenticates the backup. Calls `root_key` unless the backup contains it.
+    /// Checks by the header alone that this version and this key can open the backup.
+    ///
+    /// # Errors
+    /// If the backup is newer, or needs another key.
+    pub fn accepts(&self, recovery_key: &RecoveryKey) -> Result<(), ReadError> {
+        if self.header.row_format > ROW_FORMAT {
+            return Err(ReadError::NewerRows(self.header.row_format));
+        }
+        let (needed, given) =
+            (self.header.recovery_key.clone(), fingerprint(recovery_key.public()));
+        if needed == given { Ok(()) } else { Err(ReadError::WrongRecoveryKey { needed, given }) }
+    }
+
+    /// Decrypts the backup, and authenticates it with `root_key`. Without one, the backup must
+    /// contain its root key, and a forgery is not detected.
     ///
     /// # Errors
     /// If a key is wrong, or the backup is incomplete, modified or newer.
     pub fn open(
         mut self,
         recovery_key: &RecoveryKey,
-        root_key: impl FnOnce() -> Result<RootKey>,
-    ) -> Result<Contents> {
-        let header = self.header;
-        let format = header.row_format;
-        ensure!(
-            format <= ROW_FORMAT,
-            "the backup has rows of format {format}; use a newer version of Meridian"
-        );
-        require_key("recovery", &header.recovery_key, &fingerprint(recovery_key.public()))?;
+        root_key: Option<RootKey>,
+    ) -> Result<Contents, ReadError> {
+        self.accepts(recovery_key)?;
         let (key, included) =
-            recovery_key.open(&self.keys, &self.header_text).ok().context(MODIFIED)?;
-        let root_key = included.map_or_else(root_key, Ok)?;
-        require_key("root", &header.root_key, &root_key.fingerprint())?;
-        let content =
-            Decrypted { frames: &mut self.frames, key: Some(key), chunk: Cursor::default() };
-        let state = read_rows(content, &header.region, header.partition)?;
+            recovery_key.open(&self.keys, &self.header_text).map_err(|_| ReadError::Modified)?;
+        let root_key = choose_root_key(&self.header, included, root_key)?;
+        let state = read_state(&mut self.frames, key, &self.header)?;
         let checksum = self.frames.finish(Some(&root_key))?;
-        Contents::new(Summary { header, checksum }, state, root_key)
+        if state.total_keys() != self.header.keys {
+            return Err(ReadError::Modified);
+        }
+        Contents::new(Summary { header: self.header, checksum }, state, root_key)
     }
 }
 
-fn require_key(kind: &str, needed: &str, given: &str) -> Result<()> {
-    ensure!(
-        needed == given,
-        "the backup needs the {kind} key {}, but this is {given}",
-        needed.escape_debug()
-    );
-    Ok(())
+/// Returns the root key, if the header, the key in the backup and the given one agree.
+fn choose_root_key(
+    header: &Header,
+    included: Option<RootKey>,
+    given: Option<RootKey>,
+) -> Result<RootKey, ReadError> {
+    let is_named = |key: &RootKey| key.fingerprint() == header.root_key;
+    if included.is_some() != header.has_root_key || !included.iter().all(is_named) {
+        return Err(ReadError::Modified);
+    }
+    match (given, included) {
+        (Some(given), _) if is_named(&given) => Ok(given),
+        (Some(_), Some(_)) => Err(ReadError::OtherRootKey),
+        (Some(given), None) => Err(ReadError::WrongRootKey {
+            needed: header.root_key.clone(),
+            given: given.fingerprint(),
+        }),
+        (None, Some(included)) => Ok(included),
+        (None, None) => Err(ReadError::NoRootKey),
+    }
+}
+
+fn read_state<R: Read + Send>(
+    frames: &mut Frames<R>,
+    key: ContentKey,
+    header: &Header,
+) -> Result<RegionState, ReadError> {
+    let mut content = Decrypted { frames, key: Some(key), chunk: Cursor::default(), failure: None };
+    let state = read_rows(&mut content, &header.region, header.partition);
+    content.failure.map_or_else(|| state.map_err(ReadError::Rows), Err)
 }
 
 struct Frames<R> {
@@ -110,35 +143,37 @@ struct Frames<R> {
 }
 
 impl<R: Read> Frames<R> {
-    fn bytes(&mut self, length: usize) -> io::Result<Vec<u8>> {
+    fn bytes(&mut self, length: usize) -> Result<Vec<u8>, ReadError> {
         let mut bytes = vec![0; length];
         self.input.read_exact(&mut bytes).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => io::Error::other("the backup is incomplete"),
-            _ => error,
+            io::ErrorKind::UnexpectedEof => ReadError::Incomplete,
+            _ => ReadError::Io(error),
         })?;
         self.hash.update(&bytes);
         Ok(bytes)
     }
 
-    fn next(&mut self) -> io::Result<Vec<u8>> {
+    fn next(&mut self) -> Result<Vec<u8>, ReadError> {
         let length = self.bytes(4)?.into_iter().fold(0, |sum, byte| (sum << 8) | usize::from(byte));
         if length > FRAME_BYTES_MAX {
-            return Err(io::Error::other(MODIFIED));
+            return Err(ReadError::Modified);
         }
         self.bytes(length)
     }
 
     /// Verifies the end of the file, and returns the checksum.
-    fn finish(mut self, root_key: Option<&RootKey>) -> Result<String> {
+    fn finish(mut self, root_key: Option<&RootKey>) -> Result<String, ReadError> {
         let tagged = self.hash.clone().finalize();
         let tag = self.bytes(32)?;
         let checksum = self.hash.clone().finalize();
-        ensure!(
-            self.bytes(32)? == checksum.as_slice() && self.input.read(&mut [0])? == 0,
-            MODIFIED
-        );
-        let is_authentic = root_key.is_none_or(|key| key.backup_tag_key().verify(&[&tagged], &tag));
-        ensure!(is_authentic, "the backup was not written by a node of this Region");
+        if self.bytes(32)? != checksum.as_slice()
+            || self.input.read(&mut [0]).map_err(ReadError::Io)? > 0
+        {
+            return Err(ReadError::Modified);
+        }
+        if root_key.is_some_and(|key| !key.backup_tag_key().verify(&[&tagged], &tag)) {
+            return Err(ReadError::NotAuthentic);
+        }
         Ok(hex::encode(checksum))
     }
 }
@@ -148,10 +183,12 @@ struct Decrypted<'a, R> {
     /// `None` after the last chunk.
     key: Option<ContentKey>,
     chunk: Cursor<Vec<u8>>,
+    /// The cause of a failed read, which the reader of rows cannot pass on.
+    failure: Option<ReadError>,
 }
 
-impl<R: Read> Read for Decrypted<'_, R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+impl<R: Read> Decrypted<'_, R> {
+    fn fill(&mut self) -> Result<(), ReadError> {
         while let Some(key) = &mut self.key
             && self.chunk.position() == self.chunk.get_ref().len() as u64
         {
@@ -159,9 +196,48 @@ impl<R: Read> Read for Decrypted<'_, R> {
             if frame.is_empty() {
                 self.key = None;
             } else {
-                self.chunk = Cursor::new(key.open(frame).map_err(|_| io::Error::other(MODIFIED))?);
+                self.chunk = Cursor::new(key.open(frame).map_err(|_| ReadError::Modified)?);
             }
         }
+        Ok(())
+    }
+}
+
+impl<R: Read> Read for Decrypted<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if let Err(error) = self.fill() {
+            self.failure.get_or_insert(error);
+            return Err(io::ErrorKind::InvalidData.into());
+        }
         self.chunk.read(buffer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::header;
+
+    #[test]
+    fn the_header_the_included_and_the_given_root_key_must_agree() {
+        let key = |byte: u8| RootKey::from_seal(meridian_crypto::Secret::init(|it| it.fill(byte)));
+        // The header names key 1.
+        for (has_root_key, included, given, expected) in [
+            (true, Some(1), None, "Ok"),
+            (true, Some(1), Some(1), "Ok"),
+            (false, None, Some(1), "Ok"),
+            (false, None, None, "Err(NoRootKey"),
+            (false, None, Some(2), "Err(WrongRootKey"),
+            (true, Some(1), Some(2), "Err(OtherRootKey"),
+            (false, Some(1), Some(2), "Err(Modified"),
+            (false, Some(1), None, "Err(Modified"),
+            (true, None, Some(1), "Err(Modified"),
+            (true, Some(2), Some(1), "Err(Modified"),
+        ] {
+            let header = Header { has_root_key, root_key: key(1).fingerprint(), ..header() };
+            let chosen = choose_root_key(&header, included.map(key), given.map(key)).map(drop);
+            let case = format!("{has_root_key} {included:?} {given:?}: {chosen:?}");
+            assert!(format!("{chosen:?}").starts_with(expected), "{case}");
+        }
     }
 }

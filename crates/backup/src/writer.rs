@@ -3,7 +3,6 @@
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use anyhow::Result;
 use meridian_crypto::backup::ContentKey;
 use meridian_crypto::mac::MacKey;
 use meridian_crypto::{RootKey, TransportPublicKey};
@@ -12,6 +11,7 @@ use meridian_storage::{Position, write_rows};
 use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 
+use crate::WriteError;
 use crate::format::{CHUNK_BYTES, Header, MAGIC, VERSION};
 
 /// Chunks that wait for the receiver.
@@ -54,13 +54,13 @@ impl Writer {
         state: Arc<RegionState>,
         root_key: &RootKey,
         recipient: &TransportPublicKey,
-    ) -> Result<Parts> {
+    ) -> Result<Parts, WriteError> {
         let text = serde_json::to_vec(header)?;
         let (key, sealed) =
             ContentKey::generate(recipient, &text, header.has_root_key.then_some(root_key))?;
         let (out, parts) = mpsc::channel(QUEUED_PARTS);
         let writer = Self { key, tag_key: root_key.backup_tag_key(), hash: Sha256::new(), out };
-        std::thread::Builder::new().name("backup".to_owned()).spawn(move || {
+        let write = move || {
             if cfg!(target_os = "linux") {
                 // Only on Linux does it apply to one thread. It works without, too.
                 let _ = rustix::process::setpriority_process(None, NICENESS);
@@ -70,7 +70,9 @@ impl Writer {
             {
                 tracing::warn!(%error, "a backup has ended early");
             }
-        })?;
+        };
+        let thread = std::thread::Builder::new().name("backup".to_owned());
+        thread.spawn(write).map_err(WriteError::Thread)?;
         Ok(Parts(parts))
     }
 

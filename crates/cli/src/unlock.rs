@@ -9,6 +9,7 @@ use meridian_crypto::RootKey;
 use meridian_deployment::{Cause, RootKeyOpener};
 use meridian_node::config::SealSection;
 use meridian_node::seal;
+use meridian_recovery::SealOpener;
 use meridian_seals::{SealFile, Share, Unlock};
 use meridian_system::text_file;
 
@@ -28,13 +29,6 @@ pub(crate) struct UnlockArguments {
 impl UnlockArguments {
     pub(crate) fn open(&self, file: &SealFile) -> Result<RootKey> {
         self.open_with(file, self.passphrase_file.as_deref())
-    }
-
-    /// Opens the root key of a node.
-    pub(crate) fn open_seal(&self, seal: &SealSection) -> Result<RootKey> {
-        let passphrase_file = self.passphrase_file.as_deref().or(seal.passphrase_file());
-        let opened = self.open_with(&SealFile::read(seal.path())?, passphrase_file);
-        opened.with_context(|| format!("opening {}", seal.path().display()))
     }
 
     fn open_with(&self, file: &SealFile, passphrase_file: Option<&Path>) -> Result<RootKey> {
@@ -63,6 +57,19 @@ impl RootKeyOpener for UnlockArguments {
 
     fn open(&self, file: &SealFile) -> Result<RootKey, Cause> {
         Ok(self.open_with(file, self.passphrase_file.as_deref())?)
+    }
+}
+
+impl SealOpener for UnlockArguments {
+    fn open_file(&self, file: &Path) -> Result<RootKey, Cause> {
+        let opened = self.open(&SealFile::read(file)?);
+        Ok(opened.with_context(|| format!("opening {}", file.display()))?)
+    }
+
+    fn open_seal(&self, seal: &SealSection) -> Result<RootKey, Cause> {
+        let passphrase_file = self.passphrase_file.as_deref().or(seal.passphrase_file());
+        let opened = self.open_with(&SealFile::read(seal.path())?, passphrase_file);
+        Ok(opened.with_context(|| format!("opening {}", seal.path().display()))?)
     }
 }
 

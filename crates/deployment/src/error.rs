@@ -92,9 +92,6 @@ pub enum DeploymentError {
     /// The public half of a recovery key is in this file already.
     #[error("{0} exists already")]
     RecoveryKeyExists(PathBuf),
-    /// A recovery key cannot be generated.
-    #[error(transparent)]
-    RecoveryKey(Cause),
     /// The folder lacks this certificate of the CA.
     #[error("{0} is missing; --directory must be a folder of `meridian deployment init`")]
     NoDeployment(PathBuf),

@@ -27,8 +27,7 @@ pub fn create_recovery_key(file: &Path) -> Result<PathBuf> {
     if beside.exists() {
         return Err(DeploymentError::RecoveryKeyExists(beside));
     }
-    let (private, public) = meridian_backup::key_files::generate()
-        .map_err(|error| DeploymentError::RecoveryKey(error.into()))?;
+    let (private, public) = meridian_backup::key_files::generate()?;
     write_new(file, private.as_bytes())?;
     write_new(&beside, public.as_bytes())?;
     Ok(beside)

@@ -28,7 +28,8 @@ pub(crate) fn check(section: &BackupSection) -> Result<()> {
             ensure!(folder.is_dir(), "there is no folder {}", folder.display());
         }
     }
-    key_files::read_public(&section.recovery_key).map(drop)
+    key_files::read_public(&section.recovery_key)?;
+    Ok(())
 }
 
 impl NodeAdministrator {
@@ -41,6 +42,7 @@ impl NodeAdministrator {
         let source = self.service.backup_source().await?;
         let root_key = source.ring.root_key_for_backup();
         let header = Header {
+            incarnation: Some(source.state.incarnation().0),
             cluster_id: self.replicator.cluster_id().to_owned(),
             region: self.region.clone(),
             partition: source.state.partition(),
@@ -79,9 +81,9 @@ impl NodeAdministrator {
         let stored = store.list(&self.region).await?;
         let name = Name::new(&self.group.state(), self.group.clock().now(), self.node.0);
         let Some(name) = name.filter(|name| name.is_due(&stored, interval)) else { return Ok(()) };
-        let (Header { at_ms, node, .. }, parts) =
+        let (Header { at_ms, node, recovery_key, .. }, parts) =
             self.start_backup(self.backup.with_root_key).await?;
-        store.put(&name, parts).await?;
+        store.put(&self.region, &name, parts).await?;
         tracing::info!(name = name.text, "a backup was written");
         let schedule = Operator { name: "schedule".to_owned(), source: None };
         if let Err(error) =
@@ -90,9 +92,6 @@ impl NodeAdministrator {
             tracing::warn!(%error, "the backup is complete, but the status does not show it");
         }
         let expired: Vec<&Name> = name.replaces(&stored, self.backup.keep).collect();
-        for old in expired {
-            store.remove(old).await.context("removing an old backup")?;
-        }
-        Ok(())
+        store.remove_expired(&expired, &recovery_key).await.context("removing an old backup")
     }
 }

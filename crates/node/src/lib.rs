@@ -6,7 +6,6 @@ pub mod attestation;
 mod backups;
 pub mod certificates;
 pub mod config;
-pub mod drill;
 pub mod endpoint;
 mod first_administrator;
 pub mod logging;

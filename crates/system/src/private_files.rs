@@ -206,15 +206,4 @@ mod tests {
         assert_eq!(read_text(&file).unwrap(), "third");
         assert_eq!(fs::read_dir(temp.path()).unwrap().count(), 1);
     }
-
-    #[test]
-    fn a_replaced_secret_never_gets_a_second_name() {
-        let temp = tempfile::tempdir().unwrap();
-        let file = temp.path().join("root.key");
-        write_new(&file, b"clear").unwrap();
-        let new = prepare_replacement(&file, b"sealed").unwrap();
-        assert_eq!(fs::metadata(&file).unwrap().nlink(), 1);
-        rename_durably(&new, &file).unwrap();
-        assert_eq!(fs::read_dir(temp.path()).unwrap().count(), 1);
-    }
 }

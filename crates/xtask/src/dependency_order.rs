@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::command;
 
 /// The order of the crates. Each crate may use the ones before it.
-const ORDER: [&str; 35] = [
+const ORDER: [&str; 36] = [
     "meridian-hostile",
     "meridian-protocol-model",
     "meridian-model",
@@ -43,6 +43,7 @@ const ORDER: [&str; 35] = [
     "meridian-xks-proxy",
     "meridian-admin",
     "meridian-node",
+    "meridian-recovery",
     "meridian-dev",
     "meridian-fixture",
     "meridian-bench",

@@ -3,13 +3,12 @@
 mod unsealing;
 
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use meridian_admin_api::calls;
 use meridian_node::config::NodeConfig;
 use meridian_node::{node, seal};
-use serde_json::json;
 
 use crate::connection::RegionConnection;
 use crate::output::{Confirmation, Console, Output};
@@ -43,7 +42,8 @@ enum Command {
     Reload(RegionConnection),
     /// Start a lost Region again from a backup, with a stopped node as its only node.
     ///
-    /// All changes after the backup are lost, unless other Regions have them.
+    /// Changes after the backup are lost, unless other Regions have them. Those that took access away
+    /// are repeated from the audit trails. Restore only one node of a Region.
     Restore(Box<RestoreArguments>),
     /// Start a Region that has lost its majority again, from the data of a stopped node.
     ///
@@ -74,7 +74,9 @@ impl Arguments {
             Some(Command::Reload(place)) => block_on(place.show(calls::Reload)),
             Some(Command::Restore(arguments)) => block_on(restore::restore(&arguments, console)),
             Some(Command::Recover(arguments)) => block_on(restore::recover(&arguments, console)),
-            Some(Command::Reset { config, confirmation }) => reset(&config, confirmation),
+            Some(Command::Reset { config, confirmation }) => {
+                block_on(restore::reset(&config, confirmation))
+            }
         }
     }
 }
@@ -90,23 +92,4 @@ fn serve(file: PathBuf, console: Console) -> Result<Output> {
     let mut again = std::process::Command::new(program.context("finding this program")?);
     Err(again.args(std::env::args_os().skip(1)).env(seal::START_SEALED, "1").exec())
         .context("starting the sealed node")
-}
-
-fn reset(config: &Path, confirmation: Confirmation) -> Result<Output> {
-    let config = NodeConfig::load(config)?;
-    let (node, region) = (config.node.id, &config.node.region);
-    ensure!(
-        config.members.len() != 1,
-        "node {node} is the only node of its Region: no other node has a copy of its data"
-    );
-    confirmation.ask(&format!(
-        "Node {node} of {region} will start without data, and needs a majority of the other nodes \
-         to get it back. Reset it?"
-    ))?;
-    let aside = meridian_storage::reset(&config.node.data_dir)?.display().to_string();
-    let text = format!(
-        "The Raft data was moved to {aside}. Start the node: it copies everything from the other \
-         nodes, and then it votes again. After that, remove the folder.\n"
-    );
-    Output::new(&json!({"formerData": aside}), text)
 }

@@ -1,6 +1,6 @@
 //! Everything that commands show: their result as text or JSON, notes, progress and questions.
 //!
-//! Always true: with `--json`, nothing but the result reaches standard output.
+//! Always true: with `--json`, nothing but the result, or a piped backup, reaches standard output.
 
 mod confirmation;
 mod table;
@@ -23,6 +23,8 @@ pub(crate) struct Output {
     text: String,
     json: String,
     failure: Option<Failure>,
+    /// True if standard output has other data of the command.
+    is_on_standard_error: bool,
 }
 
 /// The ending of a command that has a result, but does not succeed.
@@ -40,12 +42,17 @@ impl Output {
 
     /// Returns the output for a result that is JSON already.
     pub(crate) fn of_json(json: String, text: impl Into<String>) -> Self {
-        Self { text: text.into(), json: json + "\n", failure: None }
+        Self { text: text.into(), json: json + "\n", ..Self::default() }
     }
 
     /// Returns the output of a server that has ended, or of a command that has printed its result.
     pub(crate) fn none() -> Self {
         Self::default()
+    }
+
+    /// Shows the result on standard error.
+    pub(crate) fn on_standard_error(self) -> Self {
+        Self { is_on_standard_error: true, ..self }
     }
 
     /// Makes the process end with this exit code, after it has shown the result.
@@ -68,10 +75,15 @@ pub(crate) struct Console {
 impl Console {
     /// Shows the result, and returns the exit code of the process.
     pub(crate) fn show(self, output: Output) -> Result<ExitCode> {
-        match print_stdout(if self.is_json { &output.json } else { &output.text }) {
-            // The reader, such as `head`, has all that it wants.
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => {}
-            printed => printed.context("writing to standard output")?,
+        let result = if self.is_json { &output.json } else { &output.text };
+        if output.is_on_standard_error {
+            print_stderr(result);
+        } else {
+            match print_stdout(result) {
+                // The reader, such as `head`, has all that it wants.
+                Err(error) if error.kind() == ErrorKind::BrokenPipe => {}
+                printed => printed.context("writing to standard output")?,
+            }
         }
         let Some(Failure { exit_code, message }) = output.failure else {
             return Ok(ExitCode::SUCCESS);

@@ -1,10 +1,12 @@
 //! `meridian backup`
 
+use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use meridian_admin::BackupEvent;
-use meridian_backup::{Backup, Store, Summary};
+use meridian_backup::names::Name;
+use meridian_backup::{Destination, Store, Summary};
 use meridian_deployment::create_recovery_key;
 use meridian_node::config::NodeConfig;
 use serde::Serialize;
@@ -12,7 +14,7 @@ use serde_json::json;
 
 use super::drill::{self, DrillArguments};
 use super::export::{self, ExportArguments};
-use super::{KeyArguments, describe, read, until_signal};
+use super::{KeyArguments, begin, is_pipe, text, until_signal};
 use crate::connection::RegionConnection;
 use crate::output::{Counter, Output, print_stderr, progress};
 
@@ -20,7 +22,7 @@ use crate::output::{Counter, Output, print_stderr, progress};
 pub(crate) enum Command {
     /// Write a backup of a running Region, encrypted to the recovery key of the node.
     Create {
-        /// The new file.
+        /// The new file, or - for standard output.
         file: PathBuf,
         /// Include the root key. The file and the recovery key are then enough to open all keys.
         #[arg(long)]
@@ -36,23 +38,24 @@ pub(crate) enum Command {
     },
     /// Copy a scheduled backup to a file.
     Fetch {
-        /// The new file.
+        /// The new file, or - for standard output.
         file: PathBuf,
         /// Configuration of a node.
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
-        /// The name of the backup; the newest one if left out.
+        /// The name of the backup. If left out, the newest one, unless the Region seems to have
+        /// started without its data.
         #[arg(long)]
         name: Option<String>,
     },
     /// Describe a backup and verify its checksum. Needs no key.
     Inspect {
-        /// The backup.
+        /// The backup, or - for standard input.
         file: PathBuf,
     },
     /// Decrypt and authenticate a backup, and open the material of every key in it.
     Verify {
-        /// The backup.
+        /// The backup, or - for standard input.
         file: PathBuf,
         #[command(flatten)]
         keys: KeyArguments,
@@ -75,6 +78,8 @@ struct Verified<'a> {
     #[serde(flatten)]
     summary: &'a Summary,
     material_versions: usize,
+    /// False if only the root key in the backup was used.
+    is_authentic: bool,
 }
 
 impl Command {
@@ -86,12 +91,13 @@ impl Command {
             Self::List { config } => list(&NodeConfig::load(&config)?).await,
             Self::Fetch { file, config, name } => {
                 let config = NodeConfig::load(&config)?;
-                let summary = until_signal(fetch(&config, name.as_deref(), &file)).await?;
-                Output::new(&summary, describe(&summary))
+                let name = store(&config)?.choose(&config.node.region, name.as_deref()).await?;
+                let summary = until_signal(fetch(&config, &name, &file)).await?;
+                Ok(beside(&file, Output::new(&summary, text::backup(&summary))?))
             }
             Self::Inspect { file } => {
-                let summary = read(&file, Backup::check)?;
-                Output::new(&summary, describe(&summary))
+                let summary = begin(&file)?.inspect()?;
+                Output::new(&summary, text::backup(&summary))
             }
             Self::Verify { file, keys } => verify(&file, &keys),
             Self::Drill(arguments) => until_signal(Box::pin(drill::run(&arguments))).await,
@@ -117,13 +123,28 @@ async fn create(place: &RegionConnection, file: &Path, with_root_key: bool) -> R
         BackupEvent::Verifying => progress("Verifying the checksum"),
     };
     let (client, region) = (place.node.client()?, place.region.as_ref());
-    let backup = meridian_admin::back_up(&client, region, file, with_root_key, show).await?;
+    let destination = destination(file).await?;
+    let backup = meridian_admin::back_up(&client, region, destination, with_root_key, show).await?;
     if let Some(problem) = &backup.not_recorded {
         print_stderr(&format!(
             "The backup is complete, but `meridian status` will not show it: {problem}\n"
         ));
     }
-    Output::new(&backup, describe(&backup.summary))
+    Ok(beside(file, Output::new(&backup, text::backup(&backup.summary))?))
+}
+
+async fn destination(file: &Path) -> Result<Destination> {
+    if !is_pipe(file) {
+        return Ok(Destination::file(file).await?);
+    }
+    let output = std::io::stdout();
+    ensure!(!output.is_terminal(), "`-` writes the backup to a pipe, but this is a terminal");
+    Ok(Destination::stream(output)?)
+}
+
+/// Keeps the result of a command out of the backup that it has written to `file`.
+fn beside(file: &Path, output: Output) -> Output {
+    if is_pipe(file) { output.on_standard_error() } else { output }
 }
 
 async fn list(config: &NodeConfig) -> Result<Output> {
@@ -133,25 +154,30 @@ async fn list(config: &NodeConfig) -> Result<Output> {
 }
 
 fn verify(file: &Path, keys: &KeyArguments) -> Result<Output> {
-    let contents = keys.open(file, None)?;
+    let (backup, keys) = keys.begin(file)?;
+    let contents = backup.open(keys, None)?;
     progress("Opening the key material");
     let material_versions = contents.check_materials()?;
+    let is_authentic = keys.root_key.is_some();
+    let verdict = if is_authentic {
+        "The backup is authentic."
+    } else {
+        "The backup is intact; only --root-key can show that it is not forged."
+    };
+    let summary = &contents.summary;
     let text = format!(
-        "{}The backup is authentic. All {material_versions} versions of key material open.\n",
-        describe(&contents.summary)
+        "{}{verdict} All {material_versions} versions of key material open.\n",
+        text::backup(summary)
     );
-    Output::new(&Verified { summary: &contents.summary, material_versions }, text)
+    Output::new(&Verified { summary, material_versions, is_authentic }, text)
 }
 
-fn store(config: &NodeConfig) -> Result<Store> {
+pub(super) fn store(config: &NodeConfig) -> Result<Store> {
     config.backup.store().context("[backup] has neither a directory nor s3")
 }
 
-pub(super) async fn fetch(config: &NodeConfig, name: Option<&str>, file: &Path) -> Result<Summary> {
-    let store = store(config)?;
-    let stored = store.list(&config.node.region).await?;
-    let found = stored.iter().rfind(|stored| name.is_none_or(|name| name == stored.text));
-    let found = found.with_context(|| format!("there is no backup {}", name.unwrap_or("yet")))?;
-    progress(&format!("Fetching {}", found.text));
-    store.fetch(found, file).await.with_context(|| format!("fetching {}", found.text))
+pub(super) async fn fetch(config: &NodeConfig, name: &Name, file: &Path) -> Result<Summary> {
+    progress(&format!("Fetching {}", name.text));
+    let fetched = store(config)?.fetch(name, destination(file).await?).await;
+    fetched.with_context(|| format!("fetching {}", name.text))
 }

@@ -1,23 +1,20 @@
 //! Commands for backups and stopped nodes. Only `backup create` needs a running Region.
+//!
+//! The crate `recovery` decides. These modules have the flags, show the plan, and ask.
 
 pub(crate) mod backups;
 mod drill;
 mod export;
-mod losses;
-mod oversight;
 pub(crate) mod restore;
+mod text;
 
 use std::fs::File;
+use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
-use meridian_backup::{Backup, Contents, Header, Summary, key_files};
-use meridian_crypto::RootKey;
-use meridian_model::Timestamp;
-use meridian_node::config::SealSection;
 use meridian_node::node::Termination;
-use meridian_seals::SealFile;
-use meridian_system::time_text::date_and_time;
+use meridian_recovery::{BackupFile, BackupRequest, Keys};
 
 use crate::output::progress;
 use crate::unlock::UnlockArguments;
@@ -28,7 +25,8 @@ pub(crate) struct KeyArguments {
     /// File with the private half of the recovery key.
     #[arg(long, value_name = "FILE")]
     recovery_key: PathBuf,
-    /// The root.key of the Region, unless the backup or the configured node has it.
+    /// The root.key of the Region, unless the backup or the configured node has it. The backup must
+    /// belong to it.
     #[arg(long, value_name = "FILE")]
     root_key: Option<PathBuf>,
     #[command(flatten)]
@@ -36,65 +34,64 @@ pub(crate) struct KeyArguments {
 }
 
 impl KeyArguments {
-    /// Opens a backup. A root key in it must be that of `--root-key` or `seal`, if there is one:
-    /// a forged backup can contain the key that authenticates it.
-    fn open(&self, file: &Path, seal: Option<&SealSection>) -> Result<Contents> {
-        let contents = self.open_trusting_its_root_key(file, seal)?;
-        if contents.summary.header.has_root_key
-            && let Some(known) = self.known_root_key(seal)
-        {
-            ensure!(
-                known?.check_value() == contents.root_key.check_value(),
-                "{} contains another root key than the given one",
-                file.display()
-            );
-        }
-        Ok(contents)
-    }
-
-    fn known_root_key(&self, seal: Option<&SealSection>) -> Option<Result<RootKey>> {
-        match &self.root_key {
-            Some(path) => Some(
-                SealFile::read(path).map_err(Into::into).and_then(|file| self.unlock.open(&file)),
-            ),
-            None => seal.map(|seal| self.unlock.open_seal(seal)),
-        }
-    }
-
-    fn open_trusting_its_root_key(
-        &self,
-        file: &Path,
-        seal: Option<&SealSection>,
-    ) -> Result<Contents> {
+    /// Reads the header of the backup `file`, and returns it with the keys.
+    fn begin(&self, file: &Path) -> Result<(BackupFile, Keys<'_>)> {
+        ensure!(
+            !(is_pipe(file) && self.recovery_key == Path::new("/dev/stdin")),
+            "the backup and the recovery key cannot both come from standard input"
+        );
         progress("Opening the backup");
-        let recovery_key = key_files::read_private(&self.recovery_key)?;
-        let missing = "it does not contain the root key; give --root-key";
-        let root_key = || self.known_root_key(seal).context(missing)?;
-        read(file, |backup| backup.open(&recovery_key, root_key))
+        let keys = Keys {
+            recovery_key: &self.recovery_key,
+            root_key: self.root_key.as_deref(),
+            opener: &self.unlock,
+        };
+        Ok((begin(file)?, keys))
     }
 }
 
-fn read<T>(file: &Path, rest: impl FnOnce(Backup<File>) -> Result<T>) -> Result<T> {
-    let read = || rest(Backup::begin(File::open(file)?)?);
-    read().with_context(|| format!("reading {}", file.display()))
+/// The keys of a backup, and the checks of a restore that the operator overrides.
+#[derive(Debug, clap::Args)]
+struct SourceArguments {
+    /// The node belongs to a new deployment, with another CA and another root key.
+    #[arg(long)]
+    new_cluster: bool,
+    /// Accept a backup of a Region that seems to have started without its data.
+    #[arg(long)]
+    allow_fewer_keys: bool,
+    #[command(flatten)]
+    keys: KeyArguments,
 }
 
-/// Returns the description of a backup. Its texts are not authenticated yet, so they are escaped.
-fn describe(Summary { header, checksum }: &Summary) -> String {
-    let Header { region, node, keys, log_index, row_format, .. } = header;
-    let texts = [&header.cluster_id, &header.version, &header.root_key, &header.recovery_key];
-    let [cluster, version, root_key, recovery_key] = texts.map(|text| text.escape_debug());
-    let time = date_and_time(Timestamp::from_millis(header.at_ms));
-    let included = if header.has_root_key { "included" } else { "not included" };
-    format!(
-        "Region:        {region} of cluster {cluster}\n\
-         Time:          {time}, log entry {log_index}\n\
-         Keys:          {keys}\n\
-         Written by:    node {node}, version {version}, format {row_format}\n\
-         Root key:      {root_key}, {included}\n\
-         Recovery key:  {recovery_key}\n\
-         Checksum:      {checksum}\n"
-    )
+impl SourceArguments {
+    fn request(&self, file: &Path) -> Result<BackupRequest<'_>> {
+        let (file, keys) = self.keys.begin(file)?;
+        let (is_new_cluster, allows_fewer_keys) = (self.new_cluster, self.allow_fewer_keys);
+        Ok(BackupRequest { file, keys, is_new_cluster, allows_fewer_keys })
+    }
+}
+
+#[derive(Debug, clap::Args)]
+struct Approvals {
+    /// File of `meridian approval sign --out`; give it once for each operator.
+    #[arg(long, value_name = "FILE")]
+    approval: Vec<PathBuf>,
+}
+
+/// Returns whether `file` stands for standard input or output.
+fn is_pipe(file: &Path) -> bool {
+    file.as_os_str() == "-"
+}
+
+/// Reads the header of a backup.
+fn begin(file: &Path) -> Result<BackupFile> {
+    if is_pipe(file) {
+        let input = std::io::stdin();
+        ensure!(!input.is_terminal(), "`-` reads the backup from a pipe, but this is a terminal");
+        return Ok(BackupFile::begin("standard input".as_ref(), Box::new(input))?);
+    }
+    let input = File::open(file).with_context(|| format!("reading {}", file.display()))?;
+    Ok(BackupFile::begin(file, Box::new(input))?)
 }
 
 /// Drops `work` after SIGINT or SIGTERM, so that its temporary files are removed.

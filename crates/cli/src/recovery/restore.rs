@@ -1,27 +1,17 @@
-//! `meridian node restore` and `node recover`: a new Raft group with one node, from a backup or
-//! from the data of this node.
+//! `meridian node restore`, `node recover` and `node reset`
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
 
-use anyhow::{Result, bail, ensure};
-use meridian_backup::{Contents, Header, Summary};
-use meridian_consensus::{NodeId, NodeName, PeerData, probe};
-use meridian_crypto::WrappedDomainKey;
-use meridian_model::{Clock, Timestamp};
+use anyhow::Result;
+use meridian_consensus::{NodeId, NodeName};
 use meridian_node::config::NodeConfig;
-use meridian_state::RegionState;
-use meridian_state::records::quorum::Action;
-use meridian_state::records::recovery::RestorePlan;
-use meridian_storage::{StoppedNode, Survivor};
-use meridian_system::SystemClock;
+use meridian_recovery::{NewGroup, Preview, Started, Trails};
+use meridian_system::error_text::with_causes;
+use serde::Serialize;
 use serde_json::json;
 
-use super::losses::Losses;
-use super::oversight::{Approvals, record};
-use super::{KeyArguments, describe, read};
+use super::{Approvals, SourceArguments, text};
 use crate::output::{Confirmation, Console, Output, progress};
 
 #[derive(Debug, clap::Args)]
@@ -29,10 +19,16 @@ pub(crate) struct RecoverArguments {
     /// Configuration of the stopped node.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Folder with the audit trail of a former node; give it for each node. Lists the missing
-    /// changes, and schedules the deletion of keys again.
+    /// Folder with the audit trail of another node of the Region; give it for each node. Changes in
+    /// it that took access away are repeated, and the others are listed.
     #[arg(long, value_name = "FOLDER")]
     audit_trail: Vec<PathBuf>,
+    /// Do not repeat the changes in the audit trail of this node.
+    #[arg(long)]
+    ignore_own_trail: bool,
+    /// Make all checks and show the plan, without changing the data.
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     confirmation: Confirmation,
     #[command(flatten)]
@@ -41,198 +37,114 @@ pub(crate) struct RecoverArguments {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RestoreArguments {
-    /// The backup.
+    /// The backup, or - for standard input.
     file: PathBuf,
-    /// The node belongs to a new deployment, with another CA and another root key.
-    #[arg(long)]
-    new_cluster: bool,
     /// Move the Raft data of the node aside, if it has any.
     #[arg(long)]
     replace_data: bool,
     #[command(flatten)]
     node: RecoverArguments,
     #[command(flatten)]
-    keys: KeyArguments,
+    source: SourceArguments,
 }
 
-/// The data from which the new group starts.
-struct Source {
-    /// `None` for the data of this node.
-    backup: Option<Summary>,
-    state: RegionState,
-    log_index: u64,
-    complete_until: Timestamp,
-    domain_keys: Vec<WrappedDomainKey>,
-    action: Action,
-    event: &'static str,
+/// The result of a restore or recovery.
+#[derive(Serialize)]
+struct Report<'a> {
+    node: u64,
+    #[serde(flatten)]
+    preview: &'a Preview,
+    /// `None` after a dry run.
+    #[serde(flatten)]
+    started: Option<&'a Started>,
+}
+
+impl RecoverArguments {
+    fn trails(&self, config: &NodeConfig) -> Trails {
+        let name = NodeName { region: config.node.region.clone(), node: NodeId(config.node.id) };
+        let own = config.audit.trail(&name, &config.node.data_dir).directory;
+        Trails { given: self.audit_trail.clone(), own: (!self.ignore_own_trail).then_some(own) }
+    }
 }
 
 pub(crate) async fn restore(arguments: &RestoreArguments, console: Console) -> Result<Output> {
     let config = NodeConfig::load(&arguments.node.config)?;
-    read(&arguments.file, |backup| check_origin(backup.header(), &config, arguments.new_cluster))?;
-    let node = lock(&config)?;
-    ensure!(
-        arguments.replace_data || !node.has_data(),
-        "this node has data, which may be newer than the backup; use `meridian node recover`, or \
-         add --replace-data"
-    );
-    let running = probe(config.peer_tls()?, config.member_addresses()).await;
-    if let Some((other, _)) = running.iter().find(|(_, data)| **data != PeerData::Empty) {
-        bail!("node {other} of this Region runs and has data; stop all nodes of the Region first");
+    let request = arguments.source.request(&arguments.file)?;
+    let mut trails = arguments.node.trails(&config);
+    if request.is_new_cluster {
+        trails.own = None; // that of another cluster than the backup's
     }
-    let contents =
-        arguments.keys.open_trusting_its_root_key(&arguments.file, Some(&config.seal))?;
-    let domain_keys = domain_keys(arguments, &config, &contents)?;
-    let Contents { summary, state, .. } = contents;
-    console.note(&describe(&summary));
-    let source = Source {
-        state,
-        log_index: summary.header.log_index,
-        complete_until: Timestamp::from_millis(summary.header.at_ms),
-        domain_keys,
-        action: Action::Restore(summary.checksum.clone()),
-        event: "RestoreRegion",
-        backup: Some(summary),
-    };
-    start_group(&arguments.node, &config, &node, source, console).await
-}
-
-fn check_origin(header: &Header, config: &NodeConfig, is_new_cluster: bool) -> Result<()> {
-    let Header { region, partition, .. } = header;
-    let is_same = (region, partition) == (&config.node.region, &config.node.partition);
-    ensure!(
-        is_same,
-        "it is a backup of {region} in the partition {partition}; ARNs and policies contain both \
-         names"
-    );
-    ensure!(
-        is_new_cluster || header.cluster_id == config.cluster_id()?,
-        "it belongs to another cluster; to restore it into this one, add --new-cluster"
-    );
-    Ok(())
-}
-
-/// Returns the domain keys under the root key of the node. Comparing the root keys also shows that
-/// a backup that brings its own is not forged.
-fn domain_keys(
-    arguments: &RestoreArguments,
-    config: &NodeConfig,
-    contents: &Contents,
-) -> Result<Vec<WrappedDomainKey>> {
-    let own = arguments.keys.unlock.open_seal(&config.seal)?;
-    if own.check_value() == contents.root_key.check_value() {
-        return Ok(Vec::new());
-    }
-    ensure!(
-        arguments.new_cluster,
-        "the backup has another root key than this node; if that is intended, add --new-cluster"
-    );
-    contents.domain_keys_under(&own)
+    let group = NewGroup::restore(&config, request, arguments.replace_data, &trails).await?;
+    start(group, &arguments.node, &config, console).await
 }
 
 pub(crate) async fn recover(arguments: &RecoverArguments, console: Console) -> Result<Output> {
     let config = NodeConfig::load(&arguments.config)?;
-    let node = lock(&config)?;
-    let no_data = "this node has no data; use another one, or `meridian node restore`";
-    ensure!(node.has_data(), no_data);
     progress("Reading the data of this node");
-    let survivor = node.read(config.node.partition).await?;
-    ensure!(survivor.state.newest_domain_key().is_some(), no_data);
-    let stored = survivor.voters.iter().map(|(node, address)| (NodeId(*node), address.clone()));
-    let running =
-        probe(config.peer_tls()?, stored.chain(config.member_addresses()).collect()).await;
-    check_majority_is_lost(&survivor, &running)?;
-    let source = Source {
-        log_index: survivor.last.1,
-        complete_until: survivor.state.clock(),
-        state: survivor.state,
-        domain_keys: Vec::new(),
-        action: Action::Recover(config.node.id),
-        event: "RecoverRegion",
-        backup: None,
-    };
-    start_group(arguments, &config, &node, source, console).await
+    let group = NewGroup::recover(&config, &arguments.trails(&config)).await?;
+    start(group, arguments, &config, console).await
 }
 
-fn check_majority_is_lost(own: &Survivor, running: &BTreeMap<NodeId, PeerData>) -> Result<()> {
-    let has_data = |node: &&u64| matches!(running.get(&NodeId(**node)), Some(PeerData::Until(..)));
-    let (left, all) = (1 + own.voters.keys().filter(has_data).count(), own.voters.len());
-    ensure!(
-        left * 2 <= all,
-        "{left} of {all} nodes have their data, which is a majority; start this node instead"
-    );
-    for (node, data) in running {
-        match *data {
-            PeerData::OtherGroup => bail!("node {node} runs in a group without this node"),
-            PeerData::Until(term, index) if (term, index) > own.last => {
-                bail!("node {node} has newer data; recover that node")
-            }
-            _ => {}
-        }
-    }
-    Ok(())
-}
-
-fn lock(config: &NodeConfig) -> Result<StoppedNode> {
-    Ok(StoppedNode::lock(&config.node.data_dir, &config.node.region, config.node.id)?)
-}
-
-async fn start_group(
+/// Shows the plan, asks, and executes it.
+async fn start(
+    group: NewGroup<'_>,
     arguments: &RecoverArguments,
     config: &NodeConfig,
-    node: &StoppedNode,
-    source: Source,
     console: Console,
 ) -> Result<Output> {
-    let Source { backup, mut state, log_index, complete_until, domain_keys, action, event } =
-        source;
-    let parameters = arguments.approvals.check(&action, &state, config)?;
-    let losses = Losses::find(&arguments.audit_trail, state.region(), complete_until)?;
-    console.note(&losses.describe(&state));
+    let preview = &group.preview().clone();
+    let planned = Report { node: config.node.id, preview, started: None };
+    let approved = group.check_approvals(&arguments.approvals.approval);
+    if arguments.dry_run {
+        let output = Output::new(&planned, text::plan(preview) + "Nothing was changed.\n")?;
+        return Ok(match approved {
+            Ok(_) => output,
+            Err(error) => output.with_error(&with_causes(&error)),
+        });
+    }
+    console.note(&text::plan(preview));
+    let approved = approved?;
     arguments.confirmation.require("This node becomes the only node of the Region. Continue?")?;
-    let now = SystemClock.now();
-    let plan = RestorePlan {
-        now,
-        complete_until,
-        peers: config.peer_regions.iter().map(|peer| peer.region.clone()).collect(),
-        deletions_held_until: now
-            .plus(Duration::from_hours(config.consistency.deletion_grace_hours)),
-        domain_keys,
-    };
-    meridian_state::restore(&mut state, plan);
-    console.note(&losses.repeat_deletions(&mut state, now));
-    let name = NodeName { region: config.node.region.clone(), node: NodeId(config.node.id) };
-    record(config.audit.trail(&name, &config.node.data_dir), event, &parameters).await?;
     progress("Writing the data of the node");
-    let aside = node.start_group(&state, log_index, &config.peer.advertise).await?;
-    let aside = aside.map(|folder| folder.display().to_string());
-    let value = json!({
-        "region": name.region,
-        "node": config.node.id,
-        "backup": backup,
-        "completeUntilMs": complete_until.as_millis(),
-        "missingChanges": losses.json(),
-        "formerData": aside,
-        "ticket": state.incarnation().ticket(state.region()),
-    });
-    let moved = aside.map(|folder| format!("The former Raft data was moved to {folder}.\n"));
-    Output::new(&value, moved.unwrap_or_default() + &next_steps(config, &state))
+    let started = group.start(approved).await?;
+    Output::new(&Report { started: Some(&started), ..planned }, next_steps(config, &started))
 }
 
-fn next_steps(config: &NodeConfig, state: &RegionState) -> String {
-    let mut text =
-        "\nStart this node. Start the others without Raft data, and add them:\n".to_owned();
-    for other in config.members.iter().filter(|member| member.id != config.node.id) {
-        let _ = writeln!(text, "  meridian member add {} --address {}", other.id, other.address);
+fn next_steps(config: &NodeConfig, Started { former_data, ticket }: &Started) -> String {
+    let mut text = String::new();
+    if let Some(folder) = former_data {
+        let _ = writeln!(text, "The former Raft data was moved to {}.", folder.display());
     }
-    let region = state.region();
-    let ticket = state.incarnation().ticket(region);
-    for peer in &config.peer_regions {
-        let _ = writeln!(
-            text,
-            "In {}:\n  meridian region admit {region} --ticket {ticket}",
-            peer.region
+    let others: Vec<_> =
+        config.members.iter().filter(|member| member.id != config.node.id).collect();
+    text.push_str("\nStart this node.\n");
+    if !others.is_empty() {
+        text.push_str(
+            "Do not restore the other nodes. Start them without Raft data, and add them:\n",
         );
     }
+    for other in others {
+        let _ = writeln!(text, "  meridian member add {} --address {}", other.id, other.address);
+    }
+    let region = &config.node.region;
+    for peer in &config.peer_regions {
+        let peer = &peer.region;
+        let _ = writeln!(text, "In {peer}:\n  meridian region admit {region} --ticket {ticket}");
+    }
     text
+}
+
+pub(crate) async fn reset(config: &Path, confirmation: Confirmation) -> Result<Output> {
+    let config = NodeConfig::load(config)?;
+    confirmation.ask(&format!(
+        "Node {} of {} will start without data, and needs a majority of the other nodes to get it \
+         back. Reset it?",
+        config.node.id, config.node.region
+    ))?;
+    let aside = meridian_recovery::reset(&config).await?.display().to_string();
+    let text = format!(
+        "The Raft data was moved to {aside}. Start the node: it copies everything from the other \
+         nodes, and then it votes again. Keep the folder until `meridian status` shows that.\n"
+    );
+    Output::new(&json!({"formerData": aside}), text)
 }

@@ -15,7 +15,7 @@ use crate::{clients, command, packages, python, tools, workspace};
 const RUNBOOK: &str = "tests/compose/test_disaster_recovery.py";
 
 pub(super) fn python_clients(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    tools::provide(&[&tools::SOFTHSM, &tools::OPENSC, &tools::MINIO]);
+    tools::provide(&[&tools::SOFTHSM, &tools::OPENSC, &tools::MINIO, &tools::STRACE]);
     let mut pytest = python::pytest("tests/python")?;
     if tier != Tier::Long {
         pytest.args(["-m", "not long"]);

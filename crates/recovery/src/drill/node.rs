@@ -1,4 +1,4 @@
-//! A temporary node on restored data, which shows that a backup works.
+//! A temporary node on restored data.
 //!
 //! Always true: the node has a CA of its own, no links, no key stores and no listener for clients,
 //! and its root key is only in memory.
@@ -9,54 +9,51 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
 use meridian_audit::Metrics;
 use meridian_consensus::tls::{ClusterCa, PeerTls};
 use meridian_consensus::{NoFaults, NodeId, NodeName, PeerListener, Timing};
 use meridian_crypto::RootKey;
 use meridian_identity::{CallContext, Caller, CallerSource};
 use meridian_model::{AccountId, ErrorCode, Operation, Partition, Region, Request, ServiceError};
+use meridian_node::config::AuditSection;
+use meridian_node::node::{Node, NodeSetup, register_links, stop_key_workers};
 use meridian_replication::LinkTiming;
 use meridian_service::{KeyWorkers, KeyWorkersConfig, ServiceConfig};
 use meridian_system::SystemClock;
 use serde_json::{Value, json};
 
-use crate::config::AuditSection;
-use crate::node::{Node, NodeSetup, register_links, stop_key_workers};
+use crate::Cause;
 
 const START_TIME_MAX: Duration = Duration::from_mins(5);
 
 /// A message that was encrypted with the material in the backup. Bytes are base64.
 #[derive(Debug)]
-pub struct Sample {
+pub(super) struct Sample {
     /// The owner of the key.
-    pub account: AccountId,
+    pub(super) account: AccountId,
     /// The message.
-    pub plaintext: String,
+    pub(super) plaintext: String,
     /// Its ciphertext.
-    pub ciphertext: String,
+    pub(super) ciphertext: String,
 }
 
 /// The result of a drill.
 #[derive(Debug)]
-pub struct Decrypted {
+pub(super) struct Decrypted {
     /// The time at which the node served requests.
-    pub ready_at: Instant,
+    pub(super) ready_at: Instant,
     /// The number of decrypted samples. The policies of the others exclude the account's root user.
-    pub samples: usize,
+    pub(super) samples: usize,
 }
 
 /// Starts node 1 on the data in `folder`, decrypts the samples, and stops it.
-///
-/// # Errors
-/// If the node does not start, or a sample is not decrypted correctly.
-pub async fn run(
+pub(super) async fn run(
     folder: &Path,
     region: Region,
     partition: Partition,
     root_key: RootKey,
     samples: &[Sample],
-) -> Result<Decrypted> {
+) -> Result<Decrypted, Cause> {
     let setup = setup(folder, region, partition, root_key).await?;
     let key_workers = Arc::clone(&setup.key_workers);
     let node = Node::start(setup).await?;
@@ -66,19 +63,22 @@ pub async fn run(
     decrypted
 }
 
-async fn decrypt_all(node: &Node, partition: Partition, samples: &[Sample]) -> Result<Decrypted> {
+async fn decrypt_all(
+    node: &Node,
+    partition: Partition,
+    samples: &[Sample],
+) -> Result<Decrypted, Cause> {
     let deadline = tokio::time::Instant::now() + START_TIME_MAX;
-    node.group().read_barrier(deadline).await.context("the restored node does not start")?;
+    node.group().read_barrier(deadline).await?;
     let mut decrypted = Decrypted { ready_at: Instant::now(), samples: 0 };
     for sample in samples {
         match decrypt(node, partition, sample).await {
             Err(error) if error.code == ErrorCode::AccessDenied => {}
             response => {
-                let response: Value = serde_json::from_slice(&response.context("Decrypt")?)?;
-                ensure!(
-                    response["Plaintext"] == sample.plaintext,
-                    "Decrypt returned another message"
-                );
+                let response: Value = serde_json::from_slice(&response?)?;
+                if response["Plaintext"] != sample.plaintext {
+                    return Err("Decrypt returned another message".into());
+                }
                 decrypted.samples += 1;
             }
         }
@@ -115,7 +115,7 @@ async fn setup(
     region: Region,
     partition: Partition,
     root_key: RootKey,
-) -> Result<NodeSetup> {
+) -> Result<NodeSetup, Cause> {
     let authority = ClusterCa::generate()?;
     let authority_pem = authority.pem().cert_pem.clone();
     let name = NodeName { region, node: NodeId(1) };

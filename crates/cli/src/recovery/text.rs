@@ -1,0 +1,118 @@
+//! Backups and plans as text. Texts from backups and trails are not trusted, so they are escaped.
+
+use std::fmt::Write as _;
+
+use meridian_backup::{Header, Summary};
+use meridian_model::Timestamp;
+use meridian_recovery::{Losses, MissingChange, OtherBackups, Preview};
+use meridian_system::time_text::date_and_time;
+
+/// Returns the description of a backup.
+pub(super) fn backup(Summary { header, checksum }: &Summary) -> String {
+    let Header { region, node, keys, log_index, row_format, .. } = header;
+    let texts = [&header.cluster_id, &header.version, &header.root_key, &header.recovery_key];
+    let [cluster, version, root_key, recovery_key] = texts.map(|text| text.escape_debug());
+    let time = date_and_time(Timestamp::from_millis(header.at_ms));
+    let included = if header.has_root_key { "included" } else { "not included" };
+    format!(
+        "Region:        {region} of cluster {cluster}\n\
+         Time:          {time}, log entry {log_index}\n\
+         Keys:          {keys}\n\
+         Written by:    node {node}, version {version}, format {row_format}\n\
+         Root key:      {root_key}, {included}\n\
+         Recovery key:  {recovery_key}\n\
+         Checksum:      {checksum}\n"
+    )
+}
+
+/// Returns the data from which a plan starts.
+pub(super) fn source(preview: &Preview) -> String {
+    let mut text = match &preview.backup {
+        Some(summary) => backup(summary),
+        None => format!("Region:        {}\nKeys:          {}\n", preview.region, preview.keys),
+    };
+    let OtherBackups { newer, problem } = &preview.other_backups;
+    if let Some(newest) = newer.last() {
+        let _ = writeln!(text, "Newer backups: {}; the newest is {newest}", newer.len());
+    }
+    if let Some(problem) = problem {
+        let _ = writeln!(text, "Newer backups: unknown; {problem}");
+    }
+    if preview.approvals_needed > 0 {
+        let _ = writeln!(text, "Approvals:     a restore needs {}", preview.approvals_needed);
+    }
+    text
+}
+
+/// Returns the whole plan of a restore or recovery.
+pub(super) fn plan(preview: &Preview) -> String {
+    let since = date_and_time(Timestamp::from_millis(preview.complete_until_ms));
+    let mut text = format!("{}\nChanges after {since} may be missing.\n", source(preview));
+    text += &losses(&preview.losses);
+    if preview.pending_deletions > 0 {
+        let count = preview.pending_deletions;
+        let _ = writeln!(text, "{count} keys are pending deletion, and wait for another 30 days.");
+    }
+    text
+}
+
+fn losses(losses: &Losses) -> String {
+    let mut text = String::new();
+    if !losses.repeated.is_empty() {
+        text.push_str("Repeated from the audit trails:\n");
+        for effect in &losses.repeated {
+            let _ = writeln!(text, "- {effect}");
+        }
+    }
+    if !losses.missing_changes.is_empty() {
+        text.push_str("Not repeated; make these changes again if you need them:\n");
+        for change in &losses.missing_changes {
+            let _ = writeln!(text, "- {}", missing(change).escape_debug());
+        }
+    }
+    if let Some(problem) = &losses.own_trail_problem {
+        let _ = writeln!(text, "The audit trail of this node was not read: {problem}");
+    }
+    let nodes: Vec<String> = losses.nodes_without_trail.iter().map(u64::to_string).collect();
+    if !nodes.is_empty() {
+        let _ = writeln!(
+            text,
+            "Nodes without an audit trail of this time: {}. Their changes are undone, also revoked \
+             access keys, grants and policies. Give their trails with --audit-trail.",
+            nodes.join(", ")
+        );
+    } else if text.is_empty() {
+        text.push_str("The audit trails of all nodes show none.\n");
+    }
+    text
+}
+
+fn missing(MissingChange { time, name, resources, objects }: &MissingChange) -> String {
+    let objects = objects.iter().map(|(member, value)| format!("{member}={value}"));
+    let words = [time, name].into_iter().chain(resources).cloned().chain(objects);
+    words.collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_complete_trails_give_the_all_clear() {
+        assert_eq!(losses(&Losses::default()), "The audit trails of all nodes show none.\n");
+        let text = losses(&Losses { nodes_without_trail: [2, 3].into(), ..Losses::default() });
+        assert!(text.starts_with("Nodes without an audit trail of this time: 2, 3."), "{text}");
+    }
+
+    #[test]
+    fn text_from_a_trail_stays_on_its_line() {
+        let change = MissingChange {
+            time: "T".to_owned(),
+            name: "CreateUser".to_owned(),
+            resources: Vec::new(),
+            objects: [("userName", "a\n\u{1b}b".to_owned())].into(),
+        };
+        let text = losses(&Losses { missing_changes: vec![change], ..Losses::default() });
+        assert!(text.ends_with("- T CreateUser userName=a\\n\\u{1b}b\n"), "{text}");
+    }
+}

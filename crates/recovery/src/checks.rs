@@ -1,0 +1,247 @@
+//! The reasons to refuse a command. These functions do no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use meridian_backup::{Header, Stored};
+use meridian_consensus::{NodeId, PeerData};
+use meridian_model::{KeyId, Partition, Region};
+
+/// The other nodes that respond, with their data.
+pub(crate) type Running = BTreeMap<NodeId, PeerData>;
+
+/// A reason why a command would do damage, or cannot work.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// The backup is of this other Region or partition.
+    #[error(
+        "this is a backup of {0} in the partition {1}, and can be restored only there: ARNs and \
+         policies contain both names"
+    )]
+    OtherRegion(Region, Partition),
+    /// The backup is of another cluster.
+    #[error(
+        "the backup belongs to another cluster; to restore it into this one, add --new-cluster"
+    )]
+    OtherCluster,
+    /// The backup has another root key than the node.
+    #[error(
+        "the backup has another root key than this node; if that is intended, add --new-cluster"
+    )]
+    OtherRootKey,
+    /// The backup is probably that of a Region that had lost its data.
+    #[error(
+        "the backup has {keys} keys, but {earlier} has {earlier_keys}, and the Region was not \
+         restored in between: it had probably started without its data. Use that backup, or add \
+         --allow-fewer-keys"
+    )]
+    Emptier {
+        /// Its number of keys.
+        keys: usize,
+        /// The name of an earlier backup.
+        earlier: String,
+        /// Its number of keys.
+        earlier_keys: usize,
+    },
+    /// A backup without keys would replace data.
+    #[error(
+        "the backup has no keys, and would replace the data of this node; if that is intended, add \
+         --allow-fewer-keys"
+    )]
+    NoKeys,
+    /// The node has data.
+    #[error(
+        "this node has data, which may be newer than the backup; use `meridian node recover`, or \
+         add --replace-data"
+    )]
+    HasData,
+    /// This other node runs with data.
+    #[error("node {0} of this Region runs and has data; stop all nodes of the Region first")]
+    NodeRuns(NodeId),
+    /// The node has nothing to recover.
+    #[error("this node has no data; use another one, or `meridian node restore`")]
+    NoData,
+    /// The group can continue as it is.
+    #[error("{left} of {all} nodes have their data, which is a majority; start this node instead")]
+    Majority {
+        /// The voters with data, including this node.
+        left: usize,
+        /// All voters.
+        all: usize,
+    },
+    /// This other node was restored or recovered already, or has removed this one.
+    #[error("node {0} runs in a group without this node")]
+    OtherGroup(NodeId),
+    /// This other node is the better source.
+    #[error("node {0} has newer data; recover that node")]
+    NewerData(NodeId),
+    /// The node with this number is the only voter.
+    #[error(
+        "node {0} is the only node of its Region: no other node has a copy of its data. If another \
+         node was restored instead of it, start that one first"
+    )]
+    OnlyNode(u64),
+    /// All other voters run without data.
+    #[error(
+        "the other nodes have no data, so this node has the last copy; use `meridian node \
+         recover`, or if its data is damaged, `meridian node restore`"
+    )]
+    LastCopy,
+    /// Too few operators have approved.
+    #[error(
+        "this action has {given} of {needed} approvals. Operators approve it with `meridian \
+         approval sign {action} --region {region} --operator FOLDER --out FILE`; pass each file \
+         with --approval"
+    )]
+    Approvals {
+        /// The number of operators who have approved.
+        given: usize,
+        /// The quorum.
+        needed: usize,
+        /// The text that they sign.
+        action: String,
+        /// The Region.
+        region: Region,
+    },
+    /// This folder has no audit trail.
+    #[error("{0} contains no audit trail")]
+    NoTrail(PathBuf),
+    /// A trail belongs to another Region.
+    #[error("{folder} is the audit trail of {}, which is in another Region", node.escape_debug())]
+    OtherTrail {
+        /// Its folder.
+        folder: PathBuf,
+        /// Its node.
+        node: String,
+    },
+    /// The file for an exported key exists.
+    #[error("{0} exists already")]
+    Exists(PathBuf),
+    /// The receiver of an export has no usable key.
+    #[error("--public-key must be a public RSA key of 2048, 3072 or 4096 bits")]
+    NoPublicKey,
+    /// The CA of another cluster would approve an export.
+    #[error("the backup belongs to another cluster")]
+    ExportFromOtherCluster,
+    /// The backup lacks the key to export.
+    #[error("the backup has no key {0}")]
+    NoSuchKey(KeyId),
+    /// The material of this key is outside of Meridian.
+    #[error("{0} is in a custom key store")]
+    InKeyStore(KeyId),
+    /// This key waits for an import.
+    #[error("{0} has no key material")]
+    NoMaterial(KeyId),
+}
+
+/// The Region into which a backup is restored.
+pub(crate) struct Place<'a> {
+    pub(crate) region: &'a Region,
+    pub(crate) partition: Partition,
+    pub(crate) cluster_id: &'a str,
+}
+
+/// Checks that a backup belongs to `place`.
+pub(crate) fn origin(
+    header: &Header,
+    place: &Place<'_>,
+    is_new_cluster: bool,
+) -> Result<(), Refusal> {
+    if header.region != *place.region || header.partition != place.partition {
+        return Err(Refusal::OtherRegion(header.region.clone(), header.partition));
+    }
+    if header.cluster_id != place.cluster_id && !is_new_cluster {
+        return Err(Refusal::OtherCluster);
+    }
+    Ok(())
+}
+
+/// Returns whether the node, whose root key has the fingerprint `own`, has that of the backup.
+pub(crate) fn has_same_root_key(
+    header: &Header,
+    own: &str,
+    is_new_cluster: bool,
+) -> Result<bool, Refusal> {
+    let is_same = header.root_key == own;
+    if is_same || is_new_cluster { Ok(is_same) } else { Err(Refusal::OtherRootKey) }
+}
+
+/// Checks that a backup is not that of a Region that had lost its data.
+pub(crate) fn history(
+    header: &Header,
+    fuller: Option<&Stored>,
+    replaces_data: bool,
+) -> Result<(), Refusal> {
+    match fuller {
+        Some(earlier) => Err(Refusal::Emptier {
+            keys: header.keys,
+            earlier: earlier.name.text.clone(),
+            earlier_keys: earlier.header.keys,
+        }),
+        None if header.keys == 0 && replaces_data => Err(Refusal::NoKeys),
+        None => Ok(()),
+    }
+}
+
+/// Checks that a restore replaces no data by accident, and runs beside no other group.
+pub(crate) fn region_is_lost(
+    has_data: bool,
+    may_replace_data: bool,
+    running: &Running,
+) -> Result<(), Refusal> {
+    if has_data && !may_replace_data {
+        return Err(Refusal::HasData);
+    }
+    for (node, data) in running {
+        match data {
+            PeerData::Empty => {}
+            PeerData::Until(..) | PeerData::OtherGroup => return Err(Refusal::NodeRuns(*node)),
+        }
+    }
+    Ok(())
+}
+
+/// Checks that a node whose log ends with `last` (term and index) is the one to recover.
+pub(crate) fn majority_is_lost(
+    voters: &BTreeSet<NodeId>,
+    last: (u64, u64),
+    running: &Running,
+) -> Result<(), Refusal> {
+    let has_data = |node: &&NodeId| matches!(running.get(node), Some(PeerData::Until(..)));
+    let left = 1 + voters.iter().filter(has_data).count();
+    if left * 2 > voters.len() {
+        return Err(Refusal::Majority { left, all: voters.len() });
+    }
+    for (node, data) in running {
+        match *data {
+            PeerData::OtherGroup => return Err(Refusal::OtherGroup(*node)),
+            PeerData::Until(term, index) if (term, index) > last => {
+                return Err(Refusal::NewerData(*node));
+            }
+            PeerData::Until(..) | PeerData::Empty => {}
+        }
+    }
+    Ok(())
+}
+
+/// Checks that another node may have the data that `own` is to give up.
+pub(crate) fn other_copy_may_exist(
+    own: NodeId,
+    voters: &BTreeSet<NodeId>,
+    running: &Running,
+) -> Result<(), Refusal> {
+    let is_replaced = running.values().any(|data| *data == PeerData::OtherGroup);
+    let mut others = voters.iter().filter(|node| **node != own).peekable();
+    if is_replaced {
+        Ok(())
+    } else if others.peek().is_none() {
+        Err(Refusal::OnlyNode(own.0))
+    } else if others.all(|node| running.get(node) == Some(&PeerData::Empty)) {
+        Err(Refusal::LastCopy)
+    } else {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,133 @@
+//! A new Raft group on a stopped node, from a backup or from the data of this node.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use meridian_consensus::{NodeId, NodeName, probe};
+use meridian_model::Clock;
+use meridian_node::config::NodeConfig;
+use meridian_storage::{StoppedNode, Survivor};
+use meridian_system::SystemClock;
+use serde::Serialize;
+
+use crate::checks::{self, Running};
+use crate::error::{RecoveryError, Result};
+use crate::owner::KeptOwner;
+use crate::plan::{CheckedBackup, Plan, Source, check_origin};
+use crate::{Approved, BackupRequest, Preview, Refusal, Trails};
+
+/// A plan for a stopped node, whose data folder stays locked.
+pub struct NewGroup<'a> {
+    config: &'a NodeConfig,
+    plan: Plan,
+    node: LockedNode,
+}
+
+/// The result of a restore or recovery.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Started {
+    /// The folder to which the former Raft data was moved.
+    pub former_data: Option<PathBuf>,
+    /// The text with which other Regions admit this one.
+    pub ticket: String,
+}
+
+impl<'a> NewGroup<'a> {
+    /// Plans the restore of a backup.
+    ///
+    /// # Errors
+    /// If a check fails, or a file cannot be read.
+    pub async fn restore(
+        config: &'a NodeConfig,
+        request: BackupRequest<'_>,
+        may_replace_data: bool,
+        trails: &Trails,
+    ) -> Result<Self> {
+        check_origin(&request, config)?;
+        let node = LockedNode::lock(config)?;
+        let has_data = node.data.has_data();
+        checks::region_is_lost(has_data, may_replace_data, &running(config, None).await?)?;
+        let store = config.backup.store();
+        let backup = CheckedBackup::open(request, Some(&config.seal), store, has_data).await?;
+        let (source, _) = backup.into_source()?;
+        Ok(Self { config, plan: Plan::new(source, Some(config), trails)?, node })
+    }
+
+    /// Plans the recovery of a Region from the data of this node.
+    ///
+    /// # Errors
+    /// If a check fails, or a file cannot be read.
+    pub async fn recover(config: &'a NodeConfig, trails: &Trails) -> Result<Self> {
+        let node = LockedNode::lock(config)?;
+        let survivor = node.read(config).await?.ok_or(Refusal::NoData)?;
+        let voters = survivor.voters.keys().copied().map(NodeId).collect();
+        checks::majority_is_lost(&voters, survivor.last, &running(config, Some(&survivor)).await?)?;
+        let source = Source::of_survivor(survivor, config.node.id);
+        Ok(Self { config, plan: Plan::new(source, Some(config), trails)?, node })
+    }
+
+    /// Returns the effects of [`Self::start`].
+    #[must_use]
+    pub const fn preview(&self) -> &Preview {
+        &self.plan.preview
+    }
+
+    /// Verifies the files of `meridian approval sign`.
+    ///
+    /// # Errors
+    /// If one is not valid, or they are too few.
+    pub fn check_approvals(&self, files: &[PathBuf]) -> Result<Approved> {
+        let Preview { approvals_needed, region, .. } = self.preview();
+        Approved::check(files, &self.plan.action, *approvals_needed, region, self.config)
+    }
+
+    /// Records the command, and makes the node the only member of the new group.
+    ///
+    /// # Errors
+    /// If the disk is full, for example. The former data is then unchanged.
+    pub async fn start(self, approved: Approved) -> Result<Started> {
+        let Self { config, plan, node } = self;
+        let event = if plan.preview.backup.is_some() { "RestoreRegion" } else { "RecoverRegion" };
+        let approved = approved.with("repeatedChanges", plan.preview.losses.repeated.len().into());
+        let name = NodeName { region: config.node.region.clone(), node: NodeId(config.node.id) };
+        approved.record(config.audit.trail(&name, &config.node.data_dir), event).await?;
+        let log_index = plan.log_index;
+        let state = plan.into_state(SystemClock.now());
+        let former_data = node.data.start_group(&state, log_index, &config.peer.advertise).await?;
+        node.owner.restore()?;
+        Ok(Started { former_data, ticket: state.incarnation().ticket(state.region()) })
+    }
+}
+
+/// The data folder of a stopped node.
+pub(crate) struct LockedNode {
+    data: StoppedNode,
+    owner: KeptOwner,
+}
+
+impl LockedNode {
+    pub(crate) fn lock(config: &NodeConfig) -> Result<Self> {
+        let owner = KeptOwner::of(config);
+        let data = StoppedNode::lock(&config.node.data_dir, &config.node.region, config.node.id)?;
+        Ok(Self { data, owner })
+    }
+
+    /// Returns `None` if the node has never had any data of its Region.
+    pub(crate) async fn read(&self, config: &NodeConfig) -> Result<Option<Survivor>> {
+        if !self.data.has_data() {
+            return Ok(None);
+        }
+        let survivor = self.data.read(config.node.partition).await?;
+        Ok(Some(survivor).filter(|survivor| survivor.state.newest_domain_key().is_some()))
+    }
+}
+
+/// Asks the configured nodes, and the voters that `survivor` knows.
+pub(crate) async fn running(config: &NodeConfig, survivor: Option<&Survivor>) -> Result<Running> {
+    let stored = survivor.iter().flat_map(|survivor| &survivor.voters);
+    let mut addresses: BTreeMap<NodeId, String> =
+        stored.map(|(node, address)| (NodeId(*node), address.clone())).collect();
+    addresses.extend(config.member_addresses());
+    Ok(probe(config.peer_tls().map_err(RecoveryError::configuration)?, addresses).await)
+}

@@ -1,0 +1,45 @@
+//! Commands for a stopped node and for backups: restore, recover, drill, reset and export.
+//!
+//! A restore, a recovery and a drill start a new Raft group, whose only member is one node. They
+//! make the same `plan` first, which changes nothing, and can be shown as a [`Preview`].
+//!
+//! | module | contents |
+//! |---|---|
+//! | `checks` | the reasons to refuse, as pure functions |
+//! | `opening` | a backup, and the keys that open it |
+//! | `losses`, `repetitions` | the changes that the data lacks, and those that are repeated |
+//! | `plan` | the state from which the new group starts |
+//! | `oversight` | approvals and audit records |
+//! | `execute`, `owner` | the new group on a stopped node; the owner of its files |
+//! | `drill` | the new group on a temporary node |
+//! | `reset`, `export` | a node without its data; one key from a backup |
+//!
+//! Why this is safe: the new group is a new incarnation, so it serves no node of a former group,
+//! and no other Region accepts it before its admission. Former data is moved aside, and never
+//! removed. The node starts either with its former data or with the complete new data.
+//!
+//! Not here: output and questions (`cli`).
+
+mod checks;
+mod drill;
+mod error;
+mod execute;
+mod export;
+mod losses;
+mod opening;
+mod oversight;
+mod owner;
+mod plan;
+mod repetitions;
+mod reset;
+
+pub use checks::Refusal;
+pub use drill::{Drill, Drilled};
+pub use error::{Cause, RecoveryError};
+pub use execute::{NewGroup, Started};
+pub use export::{Export, export_key};
+pub use losses::{Losses, MissingChange, Trails};
+pub use opening::{BackupFile, Keys, SealOpener};
+pub use oversight::Approved;
+pub use plan::{BackupRequest, OtherBackups, Preview};
+pub use reset::reset;

@@ -1,0 +1,146 @@
+//! The changes that the data of a new group lacks, according to audit trails.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use meridian_audit::changes::{self, Change, Changes};
+use meridian_model::{Region, Timestamp};
+use meridian_state::RegionState;
+use meridian_system::error_text::with_causes;
+use meridian_system::private_files::FileError;
+use serde::Serialize;
+
+use crate::Refusal;
+use crate::error::Result;
+use crate::repetitions::{self, Subject};
+
+/// The audit trails to read.
+#[derive(Clone, Debug, Default)]
+pub struct Trails {
+    /// Folders that the operator has named.
+    pub given: Vec<PathBuf>,
+    /// The folder of the node's own trail. It may be missing or damaged.
+    pub own: Option<PathBuf>,
+}
+
+/// What the trails show, and what was done about it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Losses {
+    /// The effects of the changes that are repeated.
+    pub repeated: Vec<String>,
+    /// The other changes, in the order of their times.
+    pub missing_changes: Vec<MissingChange>,
+    /// The nodes whose changes are unknown, because no trail of the whole time was read.
+    pub nodes_without_trail: BTreeSet<u64>,
+    /// The reason why the node's own trail was not read.
+    pub own_trail_problem: Option<String>,
+}
+
+/// A change that an operator must repeat.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct MissingChange {
+    /// The time in whole seconds, ISO 8601.
+    pub time: String,
+    /// The event name.
+    pub name: String,
+    /// The ARNs of its resources.
+    pub resources: Vec<String>,
+    /// Its other objects, by the name of their member.
+    pub objects: BTreeMap<&'static str, String>,
+}
+
+impl Losses {
+    /// Reads the changes after `since`, and repeats in `state` those that take access away.
+    pub(crate) fn find_and_repeat(
+        trails: &Trails,
+        nodes: BTreeSet<u64>,
+        state: &mut RegionState,
+        since: Timestamp,
+    ) -> Result<Self> {
+        let region = state.region().clone();
+        let mut losses = Self { nodes_without_trail: nodes, ..Self::default() };
+        let mut read = Vec::new();
+        for folder in &trails.given {
+            let found = read_trail(folder, &region, since)?;
+            read.push(found.ok_or_else(|| Refusal::NoTrail(folder.clone()))?);
+        }
+        if let Some(folder) = trails.own.as_ref().filter(|folder| folder.exists()) {
+            match read_trail(folder, &region, since) {
+                Ok(found) => read.extend(found),
+                Err(error) => losses.own_trail_problem = Some(with_causes(&error)),
+            }
+        }
+        for node in read.iter().filter(|trail| trail.is_complete).filter_map(node_of) {
+            losses.nodes_without_trail.remove(&node);
+        }
+        let changes: Vec<Vec<Change>> = read.into_iter().map(|trail| trail.changes).collect();
+        let settled = losses.repeat(&changes, state, since);
+        losses.missing_changes = missing(changes, &settled, state);
+        Ok(losses)
+    }
+
+    /// Returns the subjects that have their last value afterwards.
+    fn repeat(
+        &mut self,
+        trails: &[Vec<Change>],
+        state: &mut RegionState,
+        at: Timestamp,
+    ) -> BTreeSet<Subject> {
+        let mut settled = BTreeSet::new();
+        for (subject, last) in repetitions::last_values(trails) {
+            let mut is_settled = last.is_certain;
+            for step in repetitions::steps(&subject, last.value) {
+                match meridian_state::repeat(state, &step, at) {
+                    Ok(true) => self.repeated.push(step.to_string()),
+                    Ok(false) => {}
+                    Err(_) => is_settled = false, // its changes are listed as missing
+                }
+            }
+            if is_settled && !repetitions::is_stricter(state, &subject, last.value) {
+                settled.insert(subject);
+            }
+        }
+        settled
+    }
+}
+
+fn read_trail(folder: &Path, region: &Region, since: Timestamp) -> Result<Option<Changes>> {
+    let found =
+        changes::since(folder, region, since).map_err(FileError::during("reading", folder))?;
+    match found.as_ref().and_then(|trail| trail.node.clone()) {
+        Some(node) if node.split('/').next() != Some(region.as_str()) => {
+            Err(Refusal::OtherTrail { folder: folder.to_owned(), node }.into())
+        }
+        _ => Ok(found),
+    }
+}
+
+fn node_of(trail: &Changes) -> Option<u64> {
+    trail.node.as_ref()?.split_once('/')?.1.parse().ok()
+}
+
+fn missing(
+    trails: Vec<Vec<Change>>,
+    settled: &BTreeSet<Subject>,
+    state: &RegionState,
+) -> Vec<MissingChange> {
+    let is_present = |change: &Change| match repetitions::effect(change) {
+        Some((subject, _)) => settled.contains(&subject),
+        None => {
+            let key = repetitions::key_of(change).and_then(|key_id| state.key(key_id));
+            change.name == "CreateKey" && key.is_some()
+        }
+    };
+    let mut events = BTreeSet::new();
+    let mut changes: Vec<Change> = trails.into_iter().flatten().collect();
+    changes.retain(|change| !is_present(change) && events.insert(change.event.clone()));
+    changes.sort_by(|first, second| first.time.cmp(&second.time));
+    let listed = |Change { time, name, resources, objects, .. }| MissingChange {
+        time,
+        name,
+        resources,
+        objects,
+    };
+    changes.into_iter().map(listed).collect()
+}

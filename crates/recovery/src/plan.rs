@@ -1,0 +1,241 @@
+//! The state from which a new group starts. Making a plan changes no data.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use meridian_backup::{Contents, Header, Store, StoreError, Stored, Summary, names};
+use meridian_crypto::{RootKey, WrappedDomainKey};
+use meridian_model::{KeyState, Region, Timestamp};
+use meridian_node::config::{NodeConfig, SealSection};
+use meridian_state::RegionState;
+use meridian_state::records::quorum::Action;
+use meridian_state::records::recovery::RestorePlan;
+use meridian_storage::Survivor;
+use meridian_system::error_text::with_causes;
+use serde::Serialize;
+
+use crate::checks::{self, Place};
+use crate::error::{RecoveryError, Result};
+use crate::{BackupFile, Keys, Losses, Trails};
+
+/// The store of backups may be lost together with the Region.
+const STORE_TIME_MAX: Duration = Duration::from_secs(10);
+/// The time without deletions if there is no configuration.
+const DEFAULT_GRACE_HOURS: u64 = 24;
+
+/// A backup to restore, and what the operator allows.
+pub struct BackupRequest<'a> {
+    /// The backup.
+    pub file: BackupFile,
+    /// The keys that open it.
+    pub keys: Keys<'a>,
+    /// True if the node may have another CA and another root key than the backup.
+    pub is_new_cluster: bool,
+    /// True if the backup may be that of a Region that had lost its data.
+    pub allows_fewer_keys: bool,
+}
+
+/// The effects of a plan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Preview {
+    /// The Region.
+    pub region: Region,
+    /// The backup; `None` for the data of the node.
+    pub backup: Option<Summary>,
+    /// The scheduled backups beside it.
+    pub other_backups: OtherBackups,
+    /// The number of KMS keys.
+    pub keys: usize,
+    /// Later changes may be missing. Milliseconds since 1970.
+    pub complete_until_ms: u64,
+    /// These changes, as far as they are known.
+    #[serde(flatten)]
+    pub losses: Losses,
+    /// The number of keys whose waiting period for deletion starts again.
+    pub pending_deletions: usize,
+    /// The number of operators who must approve.
+    pub approvals_needed: usize,
+}
+
+/// The scheduled backups in the store of the node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OtherBackups {
+    /// The names of those that are newer than the chosen one, oldest first.
+    pub newer: Vec<String>,
+    /// The reason why the store was not read.
+    pub problem: Option<String>,
+}
+
+/// A backup that has passed all checks.
+pub(crate) struct CheckedBackup {
+    pub(crate) contents: Contents,
+    /// The root key of the node, if it is not that of the backup.
+    new_root_key: Option<RootKey>,
+    other_backups: OtherBackups,
+}
+
+/// Checks that the backup is for the node with `config`. Needs only its header.
+pub(crate) fn check_origin(request: &BackupRequest<'_>, config: &NodeConfig) -> Result<()> {
+    let cluster_id = config.cluster_id().map_err(RecoveryError::configuration)?;
+    let place = Place {
+        region: &config.node.region,
+        partition: config.node.partition,
+        cluster_id: &cluster_id,
+    };
+    Ok(checks::origin(request.file.header(), &place, request.is_new_cluster)?)
+}
+
+impl CheckedBackup {
+    /// Opens the backup for a node with `seal`, and compares it with the others in `store`.
+    pub(crate) async fn open(
+        request: BackupRequest<'_>,
+        seal: Option<&SealSection>,
+        store: Option<Store>,
+        replaces_data: bool,
+    ) -> Result<Self> {
+        let BackupRequest { file, keys, is_new_cluster, allows_fewer_keys } = request;
+        let recovery_key = file.recovery_key(keys)?;
+        let (known, new_root_key) = match keys.root_key_of(seal)? {
+            Some(own)
+                if checks::has_same_root_key(
+                    file.header(),
+                    &own.fingerprint(),
+                    is_new_cluster,
+                )? =>
+            {
+                (keys.given_root_key()?.or(Some(own)), None)
+            }
+            own => (keys.given_root_key()?, own),
+        };
+        let contents = file.decrypt(&recovery_key, known)?;
+        let (other_backups, fuller) = match store {
+            Some(store) => look_into(&store, &contents).await,
+            None => Default::default(),
+        };
+        if !allows_fewer_keys {
+            checks::history(&contents.summary.header, fuller.as_ref(), replaces_data)?;
+        }
+        Ok(Self { contents, new_root_key, other_backups })
+    }
+
+    /// Returns the source of a plan, and the root key with which its node must run.
+    pub(crate) fn into_source(self) -> Result<(Source, RootKey)> {
+        let Self { contents, new_root_key, other_backups } = self;
+        let domain_keys = match &new_root_key {
+            Some(root_key) => contents.domain_keys_under(root_key)?,
+            None => Vec::new(),
+        };
+        let Contents { summary, state, root_key, .. } = contents;
+        let source = Source {
+            state,
+            log_index: summary.header.log_index,
+            complete_until: Timestamp::from_millis(summary.header.at_ms),
+            domain_keys,
+            action: Action::Restore(summary.checksum.clone()),
+            backup: Some((summary, other_backups)),
+        };
+        Ok((source, new_root_key.unwrap_or(root_key)))
+    }
+}
+
+/// Returns the newer backups, and an earlier one with more keys.
+async fn look_into(store: &Store, contents: &Contents) -> (OtherBackups, Option<Stored>) {
+    let problem = match tokio::time::timeout(STORE_TIME_MAX, compare(store, contents)).await {
+        Ok(Ok((newer, fuller))) => return (OtherBackups { newer, problem: None }, fuller),
+        Ok(Err(error)) => with_causes(&error),
+        Err(_) => "it does not respond".to_owned(),
+    };
+    (OtherBackups { newer: Vec::new(), problem: Some(problem) }, None)
+}
+
+async fn compare(
+    store: &Store,
+    Contents { summary, state, .. }: &Contents,
+) -> std::result::Result<(Vec<String>, Option<Stored>), StoreError> {
+    let header = Header { incarnation: Some(state.incarnation().0), ..summary.header.clone() };
+    let stored = store.list(&header.region).await?;
+    let history = names::history_of(state).unwrap_or_default();
+    let fuller = store.fuller_than(&header, &history, &stored).await?;
+    let newer = stored.into_iter().filter(|name| name.at.as_millis() > header.at_ms);
+    Ok((newer.map(|name| name.text).collect(), fuller))
+}
+
+/// The data from which a new group starts.
+pub(crate) struct Source {
+    /// `None` for the data of the node.
+    backup: Option<(Summary, OtherBackups)>,
+    state: RegionState,
+    log_index: u64,
+    complete_until: Timestamp,
+    /// Empty if the root key stays the same.
+    domain_keys: Vec<WrappedDomainKey>,
+    action: Action,
+}
+
+impl Source {
+    pub(crate) fn of_survivor(survivor: Survivor, node: u64) -> Self {
+        Self {
+            backup: None,
+            log_index: survivor.last.1,
+            complete_until: survivor.state.clock(),
+            state: survivor.state,
+            domain_keys: Vec::new(),
+            action: Action::Recover(node),
+        }
+    }
+}
+
+/// Everything that is decided before a new group is written.
+pub(crate) struct Plan {
+    pub(crate) preview: Preview,
+    /// The action that operators approve.
+    pub(crate) action: Action,
+    /// The log of the group continues after this entry.
+    pub(crate) log_index: u64,
+    state: RegionState,
+    domain_keys: Vec<WrappedDomainKey>,
+    peers: BTreeSet<Region>,
+    grace: Duration,
+}
+
+impl Plan {
+    /// Plans a group for the node with `config`. A drill may have none.
+    pub(crate) fn new(
+        source: Source,
+        config: Option<&NodeConfig>,
+        trails: &Trails,
+    ) -> Result<Self> {
+        let Source { backup, mut state, log_index, complete_until, domain_keys, action } = source;
+        let nodes = config.iter().flat_map(|config| &config.members).map(|member| member.id);
+        let losses = Losses::find_and_repeat(trails, nodes.collect(), &mut state, complete_until)?;
+        let (backup, other_backups) = backup.unzip();
+        let pending = state.keys().filter(|key| key.state == KeyState::PendingDeletion);
+        let preview = Preview {
+            region: state.region().clone(),
+            backup,
+            other_backups: other_backups.unwrap_or_default(),
+            keys: state.total_keys(),
+            complete_until_ms: complete_until.as_millis(),
+            losses,
+            pending_deletions: pending.count(),
+            approvals_needed: state.quorum_for(&action),
+        };
+        let peers = config.iter().flat_map(|config| &config.peer_regions);
+        let peers = peers.map(|peer| peer.region.clone()).collect();
+        let hours = config.map_or(DEFAULT_GRACE_HOURS, |it| it.consistency.deletion_grace_hours);
+        let grace = Duration::from_hours(hours);
+        Ok(Self { preview, action, log_index, state, domain_keys, peers, grace })
+    }
+
+    /// Returns the first state of the group, which begins at `now`.
+    pub(crate) fn into_state(self, now: Timestamp) -> RegionState {
+        let Self { preview, mut state, domain_keys, peers, grace, .. } = self;
+        let complete_until = Timestamp::from_millis(preview.complete_until_ms);
+        let deletions_held_until = now.plus(grace);
+        let plan = RestorePlan { now, complete_until, peers, deletions_held_until, domain_keys };
+        meridian_state::restore(&mut state, plan);
+        state
+    }
+}

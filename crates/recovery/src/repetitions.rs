@@ -1,0 +1,188 @@
+//! The decision which changes in audit trails a restore repeats. These functions do no I/O.
+//!
+//! The last change of each [`Subject`] counts. It is repeated if it takes access away or protects
+//! a key. Other changes are never repeated, because a trail has no signature, and the trail of
+//! another node may be missing.
+//!
+//! Records have whole seconds, so the order within one second is known only within one trail.
+
+use std::collections::BTreeMap;
+
+use meridian_audit::changes::Change;
+use meridian_model::{AccessKeyId, GrantId, KeyId, KeyState};
+use meridian_state::RegionState;
+use meridian_state::records::identities::AccessKeyStatus;
+use meridian_state::records::recovery::Repetition;
+
+/// Something that has one value at a time.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Subject {
+    Key(KeyId),
+    Protection(KeyId),
+    Grant(KeyId, GrantId),
+    AccessKey(AccessKeyId),
+    Sessions,
+    Quorum,
+}
+
+/// The value of a subject. Of two values of one subject, the greater one allows less.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Value {
+    Enabled,
+    Disabled,
+    Ended,
+    Unprotected,
+    Protected,
+    Size(u8),
+}
+
+/// The value that a subject had in the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Last {
+    pub(crate) value: Value,
+    /// False if trails disagree. The value is then the safest one.
+    pub(crate) is_certain: bool,
+}
+
+/// Returns the key among the resources of a change.
+pub(crate) fn key_of(change: &Change) -> Option<KeyId> {
+    change.resources.iter().find_map(|arn| arn.split_once(":key/")?.1.parse().ok())
+}
+
+/// Returns the subject that a change sets, and its new value.
+pub(crate) fn effect(change: &Change) -> Option<(Subject, Value)> {
+    let object = |name: &str| change.objects.get(name).map(String::as_str);
+    let key = |value| Some((Subject::Key(key_of(change)?), value));
+    let access_key =
+        |value| Some((Subject::AccessKey(object("accessKeyId")?.parse().ok()?), value));
+    let protection = |name, value| Some((Subject::Protection(object(name)?.parse().ok()?), value));
+    match change.name.as_str() {
+        "EnableKey" => key(Value::Enabled),
+        "DisableKey" | "CancelKeyDeletion" => key(Value::Disabled),
+        "ScheduleKeyDeletion" | "DeleteKey" => key(Value::Ended),
+        "RevokeGrant" | "RetireGrant" => {
+            Some((Subject::Grant(key_of(change)?, object("grantId")?.parse().ok()?), Value::Ended))
+        }
+        "DeleteAccessKey" => access_key(Value::Ended),
+        "UpdateAccessKey" if object("status")? == "Active" => access_key(Value::Enabled),
+        "UpdateAccessKey" => access_key(Value::Disabled),
+        "RenewSessionKeys" => Some((Subject::Sessions, Value::Ended)),
+        "SetQuorum" => Some((Subject::Quorum, Value::Size(object("setQuorum")?.parse().ok()?))),
+        "ProtectKey" => protection("protectKey", Value::Protected),
+        "UnprotectKey" => protection("unprotectKey", Value::Unprotected),
+        _ => None,
+    }
+}
+
+/// Returns the last value of each subject. Each trail has its changes in their order.
+pub(crate) fn last_values(trails: &[Vec<Change>]) -> BTreeMap<Subject, Last> {
+    let mut candidates: BTreeMap<Subject, Vec<(&str, Value)>> = BTreeMap::new();
+    for trail in trails {
+        let effects = trail.iter().filter_map(|change| {
+            effect(change).map(|(subject, value)| (subject, (change.time.as_str(), value)))
+        });
+        for (subject, last) in effects.collect::<BTreeMap<_, _>>() {
+            candidates.entry(subject).or_default().push(last);
+        }
+    }
+    let decide = |(subject, found): (Subject, Vec<(&str, Value)>)| {
+        let last = choose(&subject, &found)?;
+        Some((subject, last))
+    };
+    candidates.into_iter().filter_map(decide).collect()
+}
+
+fn choose(subject: &Subject, candidates: &[(&str, Value)]) -> Option<Last> {
+    let (time, strictest) = *candidates.iter().max()?;
+    let is_certain = candidates.iter().all(|(at, value)| *at != time || *value == strictest);
+    // A disabled key can be enabled or deleted later; a deleted one is lost.
+    let is_doubtful_key = !is_certain && matches!(subject, Subject::Key(_));
+    Some(Last { value: if is_doubtful_key { Value::Disabled } else { strictest }, is_certain })
+}
+
+/// Returns the steps towards `value` that give nobody more access.
+pub(crate) fn steps(subject: &Subject, value: Value) -> Vec<Repetition> {
+    match (subject.clone(), value) {
+        (Subject::Key(id), Value::Ended) => vec![Repetition::DeleteKey(id)],
+        (Subject::Key(id), Value::Disabled) => {
+            vec![Repetition::CancelDeletion(id), Repetition::DisableKey(id)]
+        }
+        (Subject::Key(id), _) => vec![Repetition::CancelDeletion(id)],
+        (Subject::Protection(id), Value::Protected) => vec![Repetition::ProtectKey(id)],
+        (Subject::Grant(key_id, grant_id), _) => vec![Repetition::EndGrant(key_id, grant_id)],
+        (Subject::AccessKey(id), Value::Ended) => vec![Repetition::DeleteAccessKey(id)],
+        (Subject::AccessKey(id), Value::Disabled) => vec![Repetition::DeactivateAccessKey(id)],
+        (Subject::Sessions, _) => vec![Repetition::EndSessions],
+        (Subject::Quorum, Value::Size(size)) => vec![Repetition::RaiseQuorum(size)],
+        (Subject::Protection(_) | Subject::AccessKey(_) | Subject::Quorum, _) => Vec::new(),
+    }
+}
+
+/// Returns whether `state`, after the [`steps`], allows less than `value`.
+pub(crate) fn is_stricter(state: &RegionState, subject: &Subject, value: Value) -> bool {
+    match (subject, value) {
+        (Subject::Key(id), Value::Enabled) => {
+            state.key(*id).is_none_or(|key| key.state != KeyState::Enabled)
+        }
+        (Subject::AccessKey(id), Value::Enabled) => {
+            let key = state.identities().access_key(id.as_str());
+            key.is_none_or(|key| key.status != AccessKeyStatus::Active)
+        }
+        (Subject::Protection(id), Value::Unprotected) => state.is_protected(*id),
+        (Subject::Quorum, Value::Size(size)) => state.quorum() > size,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEY: &str = "01234567-89ab-cdef-0123-456789abcdef";
+
+    /// Parses changes of one key, such as `1 DisableKey, 2 EnableKey`.
+    fn trail(text: &str) -> Vec<Change> {
+        let change = |text: &str| {
+            let (second, name) = text.split_once(' ').unwrap();
+            Change {
+                event: text.to_owned(),
+                time: format!("2026-01-01T00:00:0{second}Z"),
+                name: name.to_owned(),
+                resources: vec![format!("arn:aws:kms:us-east-1:111122223333:key/{KEY}")],
+                objects: [("protectKey", KEY.to_owned()), ("unprotectKey", KEY.to_owned())].into(),
+            }
+        };
+        text.split(", ").map(change).collect()
+    }
+
+    #[test]
+    fn the_last_change_counts_and_doubt_keeps_the_key() {
+        for (trails, value, is_certain) in [
+            (&["1 DisableKey"][..], Value::Disabled, true),
+            (&["1 DisableKey, 1 EnableKey"], Value::Enabled, true),
+            (&["1 DisableKey, 1 ScheduleKeyDeletion"], Value::Ended, true),
+            (&["1 ScheduleKeyDeletion, 1 CancelKeyDeletion"], Value::Disabled, true),
+            (&["2 EnableKey", "1 DisableKey"], Value::Enabled, true),
+            (&["2 CancelKeyDeletion", "1 ScheduleKeyDeletion"], Value::Disabled, true),
+            (&["1 DisableKey", "1 DisableKey"], Value::Disabled, true),
+            (&["1 EnableKey", "1 DisableKey"], Value::Disabled, false),
+            (&["1 ScheduleKeyDeletion", "1 CancelKeyDeletion"], Value::Disabled, false),
+            (&["1 ScheduleKeyDeletion", "1 EnableKey"], Value::Disabled, false),
+            (&["1 ProtectKey, 1 UnprotectKey"], Value::Unprotected, true),
+            (&["1 ProtectKey", "1 UnprotectKey"], Value::Protected, false),
+        ] {
+            let parsed: Vec<Vec<Change>> = trails.iter().copied().map(trail).collect();
+            let last: Vec<Last> = last_values(&parsed).into_values().collect();
+            assert_eq!(last, [Last { value, is_certain }], "{trails:?}");
+        }
+    }
+
+    #[test]
+    fn no_step_gives_more_access() {
+        let id: KeyId = KEY.parse().unwrap();
+        let access_key = Subject::AccessKey("AKIAIOSFODNN7EXAMPLE".parse().unwrap());
+        assert_eq!(steps(&Subject::Key(id), Value::Enabled), [Repetition::CancelDeletion(id)]);
+        assert_eq!(steps(&Subject::Protection(id), Value::Unprotected), []);
+        assert_eq!(steps(&access_key, Value::Enabled), []);
+    }
+}

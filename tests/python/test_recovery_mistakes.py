@@ -1,0 +1,187 @@
+"""Restores and resets by an operator who uses the wrong node, the wrong file, or is interrupted."""
+
+import json
+import os
+import shutil
+import subprocess
+
+import boto3
+import pytest
+
+from conftest import key_state, refused
+from local_cluster import wait_until
+from own_deployment import REGION, deployed, eventually, meridian, run
+
+
+def client(own, service, credentials=None):
+    names = ("aws_access_key_id", "aws_secret_access_key", "aws_session_token")
+    keys = dict(zip(names, credentials or own.access_key, strict=False))
+    return boto3.client(service, region_name=REGION, endpoint_url=own.url(), **keys)
+
+
+def approve(own, action, *options):
+    meridian("approval", "sign", action, f"--operator={own.files}/admin", *options)
+
+
+def test_a_restore_repeats_revocations_from_its_own_trail(tmp_path):
+    with deployed(tmp_path) as own:
+        kms, iam = own.kms(), client(own, "iam")
+        disabled, kept, protected, deleted, granted = (own.message()["KeyId"] for _ in range(5))
+        user = iam.create_user(UserName="app")["User"]["Arn"]
+        gone, inactive = (
+            iam.create_access_key(UserName="app")["AccessKey"]["AccessKeyId"] for _ in range(2)
+        )
+        revoked, retired = (
+            kms.create_grant(KeyId=granted, GranteePrincipal=user, Operations=[operation])
+            for operation in ("Encrypt", "Decrypt")
+        )
+        token = eventually(client(own, "sts").get_session_token)["Credentials"]
+        session = [token[name] for name in ("AccessKeyId", "SecretAccessKey", "SessionToken")]
+        kms.schedule_key_deletion(KeyId=kept)
+        own.cluster("protect-key", deleted.split("/")[1])
+        backup = own.backup("backup")
+
+        kms.disable_key(KeyId=disabled)
+        kms.cancel_key_deletion(KeyId=kept)
+        kms.enable_key(KeyId=kept)
+        own.cluster("protect-key", protected.split("/")[1])
+        approve(own, f"delete-key:{deleted.split('/')[1]}", own.socket())
+        kms.schedule_key_deletion(KeyId=deleted)
+        kms.revoke_grant(KeyId=granted, GrantId=revoked["GrantId"])
+        kms.retire_grant(GrantToken=retired["GrantToken"])
+        iam.delete_access_key(UserName="app", AccessKeyId=gone)
+        iam.update_access_key(UserName="app", AccessKeyId=inactive, Status="Inactive")
+        iam.create_user(UserName="late")
+        own.cluster("renew-session-keys")
+        approve(own, "set-quorum:1", own.socket())
+        own.cluster("set-quorum", 1)
+        own.kill(1)
+
+        restore = ["node", "restore", backup, own.config(), own.recovery_key, "--replace-data"]
+        planned = run(*restore, "--dry-run", "--json")
+        plan = json.loads(planned.stdout)
+        assert (planned.returncode, "0 of 1 approvals" in planned.stderr) == (1, True)
+        assert (plan["nodesWithoutTrail"], "ticket" in plan) == ([], False)
+        missing = [(it["name"], it["resources"], it["objects"]) for it in plan["missingChanges"]]
+        assert ("CreateUser", [], {"userName": "late"}) in missing
+        assert ("EnableKey", [kept], {}) in missing
+        assert "Nodes without an audit trail of this time: 1." in meridian(
+            *restore, "--dry-run", "--ignore-own-trail"
+        )
+        assert not list(own.file("data").glob("reset-*"))
+
+        action = f"restore:{plan['backup']['checksum']}"
+        approve(own, action, f"--region={REGION}", f"--out={tmp_path}/approval")
+        report = meridian(*restore, "--yes", f"--approval={tmp_path}/approval")
+        assert f"the access key {gone} is deleted" in report
+        own.start(1)
+        states = [key_state(kms, key) for key in (disabled, kept, deleted)]
+        assert states == ["Disabled", "Disabled", "PendingDeletion"]
+        assert kms.list_grants(KeyId=granted)["Grants"] == []
+        left = iam.list_access_keys(UserName="app")["AccessKeyMetadata"]
+        assert [(key["AccessKeyId"], key["Status"]) for key in left] == [(inactive, "Inactive")]
+        with refused("UnrecognizedClientException"):
+            client(own, "kms", session).list_keys()
+        eventually(client(own, "sts").get_session_token)
+        assert own.status()["quorum"]["size"] == 1
+        with refused("AccessDeniedException"):
+            kms.schedule_key_deletion(KeyId=protected)
+
+
+def test_the_backups_of_a_region_that_started_empty_are_not_taken(tmp_path):
+    with deployed(tmp_path, start=False) as own:
+        own.configure('[backup]\ndirectory = "backups"\ninterval = "1s"')
+        folder = own.file("backups")
+        folder.mkdir()
+
+        def newest():
+            return max(folder.glob("*.backup"), default=None)
+
+        def await_backup(keys):
+            def has_keys():
+                found = newest() and json.loads(meridian("backup", "inspect", newest(), "--json"))
+                return found and found["keys"] == keys
+
+            wait_until(has_keys, f"a backup with {keys} keys")
+
+        own.start(1)
+        message = own.message()
+        await_backup(1)
+        own.lose(1)
+        full = newest()
+        own.spawn(1)
+        await_backup(0)
+        own.kill(1)
+
+        drill = ["backup", "drill", own.config(), own.recovery_key]
+        meridian("backup", "fetch", tmp_path / "fetched", own.config(), fails=full.name)
+        meridian(*drill, fails="started without its data")
+        assert "Keys:          0" in meridian(*drill, "--allow-fewer-keys", "--dry-run")
+        own.restore(newest(), "--replace-data", fails="--allow-fewer-keys")
+        assert f"the newest is {newest().name}" in own.restore(full, "--replace-data")
+        own.start(1)
+        own.assert_decrypts(message)
+
+
+def test_backups_pass_through_pipes(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    def piped(*arguments, given=b""):
+        command = [os.environ["MERIDIAN_BIN"], *map(str, arguments)]
+        return subprocess.run(command, input=given, capture_output=True, timeout=300, check=True)
+
+    with deployed(tmp_path) as own:
+        message = own.message()
+        created = piped("backup", "create", "-", own.socket(), "--json")
+        inspected = piped("backup", "inspect", "-", "--json", given=created.stdout)
+        assert json.loads(inspected.stdout)["checksum"] == json.loads(created.stderr)["checksum"]
+        assert not (tmp_path / "-").exists()
+        own.lose(1)
+        piped("node", "restore", "-", own.config(), own.recovery_key, "--yes", given=created.stdout)
+        own.start(1)
+        own.assert_decrypts(message)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+def test_root_restores_a_node_of_another_user(tmp_path):
+    with deployed(tmp_path) as own:
+        own.message()
+        backup, data = own.backup("backup"), own.file("data")
+        own.lose(1)
+
+        def owners():
+            return {(it.stat().st_uid, it.stat().st_gid) for it in [data, *data.rglob("*")]}
+
+        data.mkdir()
+        os.chown(data, 1234, 1235)
+        own.restore(backup, "--dry-run")
+        assert owners() == {(1234, 1235)}
+        own.restore(backup)
+        assert owners() == {(1234, 1235)}
+        shutil.rmtree(data)
+        os.chown(own.file("root.key"), 1236, 1236)
+        own.restore(backup)
+        assert owners() == {(1236, 1236)}
+
+
+@pytest.mark.skipif(not shutil.which("strace"), reason="install strace")
+def test_killed_commands_leave_no_clear_key_and_can_be_repeated(tmp_path):
+    def killed_at_rename(number, *arguments):
+        inject = f"inject=/^rename:signal=KILL:when={number}"
+        command = ["strace", "-f", "-o", os.devnull, "-e", inject, os.environ["MERIDIAN_BIN"]]
+        return subprocess.run([*command, *map(str, arguments)], timeout=300, check=False).returncode
+
+    with deployed(tmp_path) as own:
+        assert killed_at_rename(1, "backup", "create", tmp_path / "f", own.socket())
+        assert (tmp_path / "f.part").exists()
+        own.backup("f")
+
+        slot = ["deployment", "slot", f"--directory={own.files}", f"--region={REGION}"]
+        meridian(*slot, "add", "shamir", "--threshold=2", "--shares=2", f"--out={tmp_path}")
+        remove = [*slot, "remove", "file", *(f"--share-file={tmp_path}/share-{n}" for n in (1, 2))]
+        number = 1
+        while killed_at_rename(number, *remove):
+            assert not list(own.files.rglob("*.old")) and number < 20
+            number += 1
+        assert number > 2
+        assert not [it for it in own.files.rglob("root.key*") if b'"file"' in it.read_bytes()]
