@@ -128,6 +128,20 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="MeridianBackupOld",alertstate="firing"})', eval_time: 5m, exp_samples: []}
       - {expr: 'count(ALERTS{alertname="MeridianBackupOld",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 1}]}
+  - name: MeridianRisk
+    interval: 1m
+    input_series:
+      - {series: 'meridian_risk{region="us-east-1",node="1",kind="failing_backups"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="MeridianRisk",alertstate="firing"})', eval_time: 15m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="MeridianRisk",alertstate="firing"})', eval_time: 25m, exp_samples: [{labels: '{}', value: 1}]}
+  - name: MeridianRootKeyAtRisk
+    interval: 1m
+    input_series:
+      - {series: 'meridian_risk{region="us-east-1",node="1",kind="dependent_slots"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="MeridianRootKeyAtRisk",alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="MeridianRootKeyAtRisk",alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{}', value: 1}]}
   - name: MeridianKeyMaterialExpiresSoon
     interval: 1m
     input_series:

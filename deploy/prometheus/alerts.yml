@@ -103,8 +103,8 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.region }} has no leader: fewer than a majority of its nodes reach each other"
-          action: Start nodes or repair the network. In the home Region of identities, nobody can change identities meanwhile.
+          summary: "{{ $labels.region }} has no leader"
+          action: Ask `meridian status` at a node for the cause and the remedy. In the home Region of identities, nobody can change identities meanwhile.
       - alert: MeridianElectionsOften
         expr: max by (region) (delta(meridian_raft_term[15m])) > 5
         labels: {severity: warning}
@@ -123,6 +123,20 @@ groups:
         annotations:
           summary: "{{ $labels.region }} has had no backup for {{ $value | humanizeDuration }}"
           action: Search the logs for "the scheduled backup has failed", or set up [backup].
+      - alert: MeridianRisk
+        expr: max by (region, kind) (meridian_risk) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.region }} has the risk {{ $labels.kind }}"
+          action: Ask `meridian status`, which names the nodes and the remedy.
+      - alert: MeridianRootKeyAtRisk
+        expr: max by (region, kind) (meridian_risk{kind=~"dependent_slots|unreadable_root_key"}) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Nodes of {{ $labels.region }} may not open their root key after a restart"
+          action: Do not stop them. Write a backup with --with-root-key, then repair root.key as `meridian status` says.
       - alert: MeridianKeyMaterialExpiresSoon
         expr: meridian_seconds_until_key_material_expiration < 7 * 86400
         labels: {severity: warning}

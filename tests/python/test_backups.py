@@ -220,11 +220,14 @@ def test_scheduled_backups_in_a_folder(
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     with deployed(tmp_path, start=False) as own:
         own.configure('[backup]\ndirectory = "backups"\ninterval = "1s"\nkeep = 1')
-        meridian("node", own.config(), fails="there is no folder")
-        own.file("backups").mkdir()
-        own.file("backups/notes.backup").touch()
+        meridian("config", "check", own.config(), fails="there is no folder")
         own.start(1)
         own.message()
+        own.await_output("risk: the scheduled backups of node 1 fail: reading the folder")
+        assert run("status", own.socket(), "--fail-on-risk").returncode == 3
+        own.file("backups").mkdir()
+        own.file("backups/notes.backup").touch()
+        wait_until(lambda: "backups" not in str(own.status()["risks"]), "the end of the risk")
         check_schedule(own, 1)
         assert "Duration" in meridian("drill", "restore", own.config(), own.recovery_key)
         assert own.file("backups/notes.backup").exists()
@@ -280,6 +283,7 @@ def test_scheduled_backups_of_several_parts_in_a_bucket(
         for _ in range(230):
             kms.create_key(Description="€" * 8000)
         wait_until(lambda: "403 SignatureDoesNotMatch" in own.log(), "the error in the log")
+        own.await_output("backups of node 1 fail: the bucket has answered 403")
         own.file("s3").write_text(credentials + "test-secret")
         check_schedule(own, 100)
         assert (tmp_path / "fetched").stat().st_size > 5 << 20

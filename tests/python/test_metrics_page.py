@@ -29,7 +29,7 @@ TOPICS = {
     "Requests": "request|connections|panics",
     "Node": "ready|sealed|leader_known|state_fresh|certificate|clock|disk|secret_memory",
     "Raft": "raft|snapshot",
-    "Region": "keys|backup|deletions|pending|lost_changes|seconds_until",
+    "Region": "keys|backup|risk|deletions|pending|lost_changes|seconds_until",
     "Links": "link",
     "Audit trail": "audit",
     "Custom key stores": "key_store|external_key_store|xks|hsm",

@@ -1,9 +1,14 @@
 """Restores and resets by an operator who uses the wrong node, the wrong file, or is interrupted."""
 
+import http.server
 import json
 import os
+import posixpath
 import shutil
 import subprocess
+import threading
+import typing
+import urllib.parse
 
 import boto3
 import pytest
@@ -11,6 +16,8 @@ import pytest
 from conftest import key_state, refused
 from local_cluster import wait_until
 from own_deployment import REGION, deployed, eventually, meridian, run
+
+XMLNS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 
 
 def client(own, service, credentials=None):
@@ -185,3 +192,82 @@ def test_killed_commands_leave_no_clear_key_and_can_be_repeated(tmp_path):
             number += 1
         assert number > 2
         assert not [it for it in own.files.rglob("root.key*") if b'"file"' in it.read_bytes()]
+
+
+def test_the_status_names_the_reason_why_there_is_no_leader(tmp_path):
+    with deployed(tmp_path, 3) as own:
+        message = own.message()
+        leader = own.status()["leader"]
+        survivor, third = sorted({1, 2, 3} - {leader})
+        own.assert_decrypts(message, survivor)
+        own.lose(third, leader)
+        own.spawn(leader)
+        own.await_output(f"from node {third}, and node {leader} must copy the data", survivor)
+        own.spawn(third)
+        own.await_output(f"stop node {survivor} and run `meridian node recover` there", leader)
+
+        own.kill(survivor)
+        meridian("node", "reset", own.config(survivor), fails="the last copy")
+        meridian("node", "recover", own.config(survivor), "--yes")
+        own.start(survivor)
+        own.await_output(f"this node is not in the group of node {survivor}", third)
+        own.cluster("seal", node=survivor)
+        own.await_output(f"only node {survivor} could be elected", survivor)
+
+
+class NormalizingBucket(http.server.BaseHTTPRequestHandler):
+    """Like SeaweedFS, it stores objects under their normalized path, and lists them by it."""
+
+    protocol_version = "HTTP/1.1"
+    objects: typing.ClassVar = {}
+
+    def answer(self, body=""):
+        body = body if isinstance(body, bytes) else body.encode()
+        self.send_response(200)
+        self.send_header("ETag", '"1"')
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def parsed(self):
+        path, _, query = self.path.partition("?")
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        name = posixpath.normpath(urllib.parse.unquote(path)).removeprefix("/backups/")
+        return name, urllib.parse.parse_qs(query, keep_blank_values=True), body
+
+    def do_POST(self):
+        name, query, _ = self.parsed()
+        kind = "Initiate" if "uploads" in query else "Complete"
+        members = f"<Location>l</Location><Bucket>b</Bucket><Key>{name}</Key><ETag>1</ETag>"
+        result = f"{kind}MultipartUploadResult"
+        self.answer(f"<{result} {XMLNS}>{members}<UploadId>1</UploadId></{result}>")
+
+    def do_PUT(self):
+        name, _, body = self.parsed()
+        self.objects[name] = body
+        self.answer()
+
+    def do_GET(self):
+        name, query, _ = self.parsed()
+        if "prefix" in query:
+            assert not [it for it in self.objects if it.startswith(query["prefix"][0])]
+            self.answer(f"<ListBucketResult {XMLNS}></ListBucketResult>")
+        else:
+            self.answer(self.objects[name])
+
+
+def test_a_backup_that_its_bucket_does_not_list_does_not_count(tmp_path):
+    with (
+        http.server.ThreadingHTTPServer(("127.0.0.1", 0), NormalizingBucket) as bucket,
+        deployed(tmp_path, start=False) as own,
+    ):
+        threading.Thread(target=bucket.serve_forever, daemon=True).start()
+        own.configure(
+            '[backup]\ninterval = "1s"\n[backup.s3]\nregion = "us-east-1"\nbucket = "backups"\n'
+            f'endpoint = "http://127.0.0.1:{bucket.server_port}"\n'
+            'prefix = "/kms/"\ncredentials_file = "../../admin/credentials"'
+        )
+        own.start(1)
+        own.await_output("cannot be read back: the list of backups lacks it")
+        assert own.status()["recovery"]["lastBackupAtMs"] is None
+        bucket.shutdown()

@@ -15,10 +15,16 @@ use crate::node_status::NodeStatus;
 pub struct RegionStatus {
     /// The Region.
     pub region: Region,
+    /// The name of its cluster. Nodes of version 0.2.0 do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
     /// The node that made this report.
     pub answered_by: u64,
     /// The leader; `None` if this node knows none that a majority follows.
     pub leader: Option<u64>,
+    /// The reason why there is no leader, and the remedy. Nodes of version 0.2.0 report none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_leader: Option<String>,
     /// The term of the leader.
     pub term: u64,
     /// The Region in which identities are changed; `None` if this Region does not know it yet.
@@ -57,6 +63,9 @@ pub struct RegionStatus {
     /// Conditions under which one more failure could stop the Region or lose its data.
     #[serde(default)]
     pub risks: Vec<String>,
+    /// Settings that would make the Region safer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub advice: Vec<String>,
     /// Status of the node that received the request. Another node may have made the report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked_node: Option<NodeStatus>,
@@ -76,7 +85,7 @@ pub struct Member {
     /// leader had no contact with it.
     pub behind: Option<u64>,
     /// Time since the node's last response to the leader, in milliseconds; `None` if there was
-    /// none, or if another node than the leader made the report.
+    /// none. Without a leader, it is 0 for the nodes that respond to the reporting node.
     #[serde(default)]
     pub last_contact_ms: Option<u64>,
     /// Difference of its clock from the time of the Region, in milliseconds. Negative if the clock

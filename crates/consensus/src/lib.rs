@@ -40,7 +40,8 @@ pub use group::discovery::{PeerData, probe};
 pub use group::forward::{ForwardError, ForwardHandler};
 pub use group::membership::{Joining, MembershipError};
 pub use group::raft_service::RaftService;
-pub use group::reports::{NodeFacts, NodeReport};
+pub use group::reports::{NodeFacts, NodeReport, SlotFacts};
+pub use group::survey::Surveyed;
 pub use group::{
     COMMAND_MAX, Committed, Group, GroupConfig, GroupStatus, Leadership, MemberStatus,
     ProposeError, StartError, TransferError,

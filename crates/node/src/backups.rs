@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use meridian_admin_api::{Administration, Operator};
 use meridian_backup::names::Name;
-use meridian_backup::{Header, Parts, Store, Writer, key_files};
+use meridian_backup::{Header, Parts, Store, StoreError, Writer, key_files};
 use meridian_model::Clock;
 
 use crate::admin_handlers::NodeAdministrator;
@@ -18,6 +18,9 @@ use crate::version::version;
 
 /// Longest time between two looks at the store, and between two attempts.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_mins(1);
+
+/// The cause of a failure is sent to the leader with every response.
+const CAUSE_CHARACTERS_MAX: usize = 400;
 
 /// Checks the files that scheduled backups need.
 pub(crate) fn check(section: &BackupSection) -> Result<()> {
@@ -65,16 +68,35 @@ impl NodeAdministrator {
         let Some((store, interval)) = self.backup.store().zip(self.backup.interval()) else {
             return;
         };
+        self.group.change_facts(|facts| facts.backup_interval = Some(interval));
+        // A missing disk for backups must not keep the node from serving.
+        self.report(&check(&self.backup).context("[backup]"));
         let pause = CHECK_INTERVAL_MAX.min(interval / 4);
         loop {
             tokio::time::sleep(pause).await;
+            if !self.service.readiness().is_ready() {
+                continue;
+            }
             let delay = if self.group.is_established_leader() { Duration::ZERO } else { pause * 3 };
-            if self.service.readiness().is_ready()
-                && let Err(error) = self.back_up_if_due(&store, interval + delay).await
+            let result = self.back_up_if_due(&store, interval + delay).await;
+            self.report(&result);
+            // The store may have the backup. Further ones would fill it, or hide the failure.
+            if result
+                .is_err_and(|error| matches!(error.downcast_ref(), Some(StoreError::Unverified(_))))
             {
-                tracing::error!(error = format!("{error:#}"), "the scheduled backup has failed");
+                tokio::time::sleep(interval).await;
             }
         }
+    }
+
+    /// Shows a failure in the log and in the status, or ends the last one.
+    fn report(&self, result: &Result<()>) {
+        let cause = result.as_ref().err().map(|error| format!("{error:#}"));
+        if let Some(error) = &cause {
+            tracing::error!(error, "the scheduled backup has failed");
+        }
+        let cause = cause.map(|cause| cause.chars().take(CAUSE_CHARACTERS_MAX).collect());
+        self.group.change_facts(|facts| facts.backup_failure = cause);
     }
 
     async fn back_up_if_due(&self, store: &Store, interval: Duration) -> Result<()> {

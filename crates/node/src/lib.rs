@@ -15,5 +15,6 @@ mod process_gauges;
 mod region_identity;
 mod reloading;
 pub mod seal;
+mod slot_watch;
 mod unsealing;
 pub mod version;

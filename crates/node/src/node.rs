@@ -107,7 +107,7 @@ impl Node {
             facts: NodeFacts {
                 version: version().to_owned(),
                 is_sealed: setup.root_key.is_none(),
-                certificate_expires_at: None, // set later, once the files are read
+                ..NodeFacts::default() // set later, once the files are read
             },
             faults: Arc::clone(&setup.gate),
         };
@@ -260,7 +260,9 @@ fn register(
         monitor.register(registry);
     });
     metrics.register_for(Reader::Operator, |registry| {
-        service.register_key_stores(node_registry(registry, name));
+        let registry = node_registry(registry, name);
+        service.register_key_stores(registry);
+        monitor.register_risks(registry);
     });
     for reader in [Reader::Public, Reader::Operator] {
         metrics.register_for(reader, |registry| {

@@ -21,11 +21,17 @@ pub(crate) use notes::lost_changes;
 use crate::connection::RegionConnection;
 use crate::output::Output;
 
+/// 1 means that the command has failed, and 2 that its flags are wrong.
+const AT_RISK: u8 = 3;
+
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// Show the state of this multi-Region key (mrk-...) in each Region.
     #[arg(long, alias = "key-set")]
     key_id: Option<String>,
+    /// End with exit code 3 if a Region has a risk or no leader, or does not respond.
+    #[arg(long, conflicts_with = "key_id")]
+    fail_on_risk: bool,
     #[command(flatten)]
     place: RegionConnection,
 }
@@ -38,7 +44,16 @@ impl Arguments {
             return Output::new(&answers, key_set::text(&answers));
         }
         let answers = meridian_admin::region_statuses(&client, region).await?;
-        Output::new(&answers, text(&answers, SystemClock.now()))
+        let output = Output::new(&answers, text(&answers, SystemClock.now()))?;
+        let fails = self.fail_on_risk && answers.iter().any(is_at_risk);
+        Ok(if fails { output.with_exit_code(AT_RISK) } else { output })
+    }
+}
+
+fn is_at_risk(answer: &RegionResult<RegionStatus>) -> bool {
+    match answer {
+        RegionResult::Answer(status) => status.leader.is_none() || !status.risks.is_empty(),
+        RegionResult::Failed { .. } => true,
     }
 }
 

@@ -13,11 +13,8 @@ use meridian_system::time_text::{date, date_and_time};
 pub(super) fn of(status: &RegionStatus, now: Timestamp) -> String {
     let mut text = String::new();
     if status.leader.is_none() {
-        let _ = writeln!(
-            text,
-            "  no leader, because no majority of its nodes reach each other; response from node {}",
-            status.answered_by
-        );
+        let cause = status.no_leader.as_deref().unwrap_or("ask the other nodes for the cause");
+        let _ = writeln!(text, "  node {} knows no leader: {cause}", status.answered_by);
     }
     if let Some(until) = status.deletions_held_until_ms {
         let _ = writeln!(
@@ -149,6 +146,9 @@ fn safety(text: &mut String, status: &RegionStatus) {
     listed(text, "protected keys", &quorum.protected_keys, String::clone);
     for risk in &status.risks {
         let _ = writeln!(text, "  risk: {risk}");
+    }
+    for advice in &status.advice {
+        let _ = writeln!(text, "  advice: {advice}");
     }
 }
 

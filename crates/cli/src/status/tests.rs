@@ -83,10 +83,15 @@ Region us-east-1:
 
 #[test]
 fn a_region_without_a_leader_says_why() {
-    let status = RegionStatus { leader: None, links: Vec::new(), ..status() };
+    let status = RegionStatus {
+        leader: None,
+        no_leader: Some("a cause".into()),
+        links: Vec::new(),
+        ..status()
+    };
     let text = text(&[RegionResult::Answer(status)], NOW);
     assert!(text.contains("us-east-1  none"), "{text}");
-    assert!(text.contains("no leader, because no majority"), "{text}");
+    assert!(text.contains("node 1 knows no leader: a cause"), "{text}");
     assert!(!text.contains("PEER"), "a table without rows is left out: {text}");
 }
 
@@ -97,4 +102,14 @@ fn a_region_that_is_not_connected_gives_no_all_clear() {
     assert_eq!(text(&status), "us-east-1 has lost no shared change so far.\n");
     status.links[0].incoming.connected = false;
     assert!(text(&status).contains("It is not connected to eu-west-1"), "{}", text(&status));
+}
+
+#[test]
+fn only_a_region_with_a_leader_and_without_risks_passes() {
+    let safe = || RegionStatus { risks: Vec::new(), ..status() };
+    for (status, expected) in
+        [(safe(), false), (status(), true), (RegionStatus { leader: None, ..safe() }, true)]
+    {
+        assert_eq!(is_at_risk(&RegionResult::Answer(status)), expected);
+    }
 }

@@ -118,7 +118,10 @@ fn a_lost_majority_is_reported_by_log_status_and_metrics() {
     let process = nodes[leader - 1].as_mut().expect("running");
     process.wait_stderr("no leader: this node cannot reach a majority");
     let shown = output_of(&["cluster", "status", "--socket", &paths[leader - 1]]);
-    assert!(shown.contains("no leader, because no majority"), "{shown}");
+    assert!(
+        shown.contains("no majority of its nodes can vote: there is no response from nodes"),
+        "{shown}"
+    );
     let labels = format!("{{region=\"{REGION}\",node=\"{leader}\"}}");
     let quorum =
         || value(&metrics(&deployment, number(leader)), &format!("meridian_raft_quorum{labels}"));

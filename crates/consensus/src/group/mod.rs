@@ -17,6 +17,7 @@ pub(crate) mod raft_service;
 pub(crate) mod reports;
 pub(crate) mod shared_requests;
 mod status;
+pub(crate) mod survey;
 mod transfer;
 
 use std::collections::BTreeMap;

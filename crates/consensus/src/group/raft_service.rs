@@ -273,10 +273,13 @@ impl Raft for RaftService {
     ) -> Reply<proto::DescribeReply> {
         self.authenticate_member(&request)?;
         let last = crate::group::bootstrap::last_entry(self.engine()?).await.map_err(stopped)?;
+        let report = self.core.report();
         Ok(Response::new(proto::DescribeReply {
             is_new: last.is_none(),
             members: self.core.stored_members(),
-            format: self.core.report().format.into(),
+            format: report.format.into(),
+            // Only a leader uses the clock in a report.
+            report: Some(report.to_wire(meridian_model::Timestamp::from_millis(0))),
             last: last.as_ref().map(wire::log_id_out),
         }))
     }

@@ -21,6 +21,23 @@ pub struct NodeFacts {
     pub is_sealed: bool,
     /// The earliest expiry of its certificates.
     pub certificate_expires_at: Option<Timestamp>,
+    /// The slots of its root key, if it has read them.
+    pub slots: Option<SlotFacts>,
+    /// The time between its scheduled backups, if it writes any.
+    pub backup_interval: Option<Duration>,
+    /// The reason why its last scheduled backup has failed.
+    pub backup_failure: Option<String>,
+}
+
+/// The slots in a node's file of the root key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SlotFacts {
+    /// Their number; 0 if the file cannot be read.
+    pub count: u32,
+    /// True if the file alone opens the root key.
+    pub is_clear: bool,
+    /// True if a slot opens while all nodes of the cluster are sealed.
+    pub is_independent: bool,
 }
 
 /// The report of a node about itself.
@@ -70,15 +87,25 @@ impl NodeReport {
             certificate_expires_ms: self.facts.certificate_expires_at.map(Timestamp::as_millis),
             has_diverged: self.has_diverged,
             checksum: self.checksum.map(divergence::to_wire),
+            slots: self.facts.slots.map(|SlotFacts { count, is_clear, is_independent }| {
+                proto::SlotFacts { count, is_clear, is_independent }
+            }),
+            backup_interval_seconds: self.facts.backup_interval.map(|interval| interval.as_secs()),
+            backup_failure: self.facts.backup_failure.clone(),
         }
     }
 
-    fn from_wire(report: proto::NodeReport) -> Self {
+    pub(crate) fn from_wire(report: proto::NodeReport) -> Self {
         Self {
             facts: NodeFacts {
                 version: report.version,
                 is_sealed: report.is_sealed,
                 certificate_expires_at: report.certificate_expires_ms.map(Timestamp::from_millis),
+                slots: report.slots.map(|proto::SlotFacts { count, is_clear, is_independent }| {
+                    SlotFacts { count, is_clear, is_independent }
+                }),
+                backup_interval: report.backup_interval_seconds.map(Duration::from_secs),
+                backup_failure: report.backup_failure,
             },
             format: u8::try_from(report.format).unwrap_or(u8::MAX),
             catching_up: Some(report.catching_up).filter(|reason| !reason.is_empty()),

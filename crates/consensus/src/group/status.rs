@@ -27,6 +27,8 @@ pub struct GroupStatus {
     pub is_newcomer: bool,
     /// True if a majority has recently confirmed the leader.
     pub has_quorum: bool,
+    /// True if the log has only the first of the two steps of a change of the voters.
+    pub is_changing_voters: bool,
     /// The members of the group.
     pub members: Vec<MemberStatus>,
 }
@@ -88,6 +90,7 @@ impl Group {
             snapshot_index: metrics.snapshot.as_ref().map_or(0, |id| id.index),
             is_newcomer: self.0.core.storage.newcomer().must_catch_up(),
             has_quorum,
+            is_changing_voters: metrics.membership_config.membership().get_joint_config().len() > 1,
             members: members.collect(),
         }
     }

@@ -42,7 +42,6 @@ pub enum Ending {
 /// # Errors
 /// Returns an error if the node cannot be started, or if it stops by itself.
 pub async fn run(config: NodeConfig, file: PathBuf) -> Result<Ending> {
-    crate::backups::check(&config.backup).context("[backup]")?;
     let mut termination = Termination::listen()?;
     let mut hangups = signal(SignalKind::hangup()).context("listening for SIGHUP")?;
     let metrics = Metrics::new();
@@ -185,8 +184,8 @@ impl Termination {
     }
 }
 
-/// Starts the background tasks of the process: reports about certificates and memory for secrets,
-/// scheduled backups, and the deletion of the first administrator's secret.
+/// Starts the background tasks of the process: reports about certificates, slots and memory for
+/// secrets, scheduled backups, and the deletion of the first administrator's secret.
 fn watch_process(
     metrics: &Metrics,
     node: &Node,
@@ -203,6 +202,8 @@ fn watch_process(
     let mut reports = JoinSet::new();
     reports.spawn(certificates.clone().report_daily());
     reports.spawn(process_gauges::report_unlocked_memory());
+    let watched = Arc::clone(process);
+    reports.spawn(async move { watched.watch_slots().await });
     let process = Arc::clone(process);
     reports.spawn(async move {
         process.await_kms().await;

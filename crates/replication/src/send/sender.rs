@@ -140,11 +140,38 @@ impl LinkTask<'_> {
         link.status_watch.outgoing.send_modify(|status| {
             status.connected = false;
             status.in_flight = 0;
-            status.problem = problem;
+            status.problem = shown_problem(status.problem.take(), problem);
         });
+    }
+}
+
+/// Returns the problem for the status. After a refusal by the leader, the next attempt reaches a
+/// follower, whose response must not hide the cause.
+fn shown_problem(former: Option<LinkProblem>, new: Option<LinkProblem>) -> Option<LinkProblem> {
+    match (former, new) {
+        (Some(former), Some(LinkProblem::NoLeader)) if former.needs_operator() => Some(former),
+        (_, new) => new,
     }
 }
 
 /// Number of leader hints that are followed without a pause. Nodes that name each other as the
 /// leader would otherwise cause a busy loop.
 pub(crate) const HINTS_WITHOUT_PAUSE_MAX: u32 = 3;
+
+#[cfg(test)]
+mod tests {
+    use LinkProblem::{Disconnected, NoLeader, NotAdmitted};
+
+    use super::*;
+
+    #[test]
+    fn a_follower_does_not_hide_the_refusal_of_its_leader() {
+        for (former, new, expected) in [
+            (NotAdmitted, NoLeader, NotAdmitted),
+            (NotAdmitted, Disconnected, Disconnected),
+            (Disconnected, NoLeader, NoLeader),
+        ] {
+            assert_eq!(shown_problem(Some(former), Some(new)), Some(expected));
+        }
+    }
+}

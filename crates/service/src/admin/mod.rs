@@ -8,6 +8,7 @@
 mod failover;
 mod members;
 mod monitor;
+mod no_leader;
 mod operator_event;
 mod policy_check;
 mod quorum;
@@ -99,7 +100,7 @@ impl Service {
                 match self.forward_administration(forwarded).await {
                     // The known leader does not respond. A status can also come from this node.
                     Err(_) if matches!(request, Administration::Status { .. }) => {
-                        return self.read_status(request);
+                        return self.read_status(request).await;
                     }
                     reply => from_leader_reply(reply?),
                 }
@@ -113,14 +114,23 @@ impl Service {
                 Err(Rejected::Refused(error)) => return Err(error),
                 // Without a leader, this node reports the status itself, so that operators see that
                 // there is no leader.
-                Err(Rejected::NotLeader)
-                    if request.is_read_only() && leadership.borrow().leader.is_none() =>
-                {
-                    return self.read_status(request);
+                Err(Rejected::NotLeader) if request.is_read_only() && !self.has_leader() => {
+                    return self.read_status(request).await;
                 }
-                Err(Rejected::NotLeader) => self.await_leader(&mut leadership, deadline).await?,
+                Err(Rejected::NotLeader) => {
+                    match self.await_leader(&mut leadership, deadline).await {
+                        Err(_) if request.is_read_only() => return self.read_status(request).await,
+                        waited => waited?,
+                    }
+                }
             }
         }
+    }
+
+    /// A node remembers its last leader, even if that has returned without its data.
+    fn has_leader(&self) -> bool {
+        let status = self.group().status();
+        status.leadership.leader.is_some() && (status.has_quorum || status.leadership.is_leader)
     }
 
     /// Executes the request on this node if it is the leader.
@@ -163,7 +173,9 @@ impl Service {
             }
             Administration::Status { .. }
             | Administration::Simulate(_)
-            | Administration::CheckPolicies => self.read_status(request).map_err(Rejected::from),
+            | Administration::CheckPolicies => {
+                self.read_status(request).await.map_err(Rejected::from)
+            }
         }?;
         // The forwarding node need not wait until it has applied this index if nothing has changed,
         // and cannot if it is the removed node.
@@ -188,10 +200,10 @@ impl Service {
         to_leader_reply(reply)
     }
 
-    fn read_status(&self, request: &Administration) -> Result<Response, ServiceError> {
+    async fn read_status(&self, request: &Administration) -> Result<Response, ServiceError> {
         match request {
             Administration::Status { key_set: None } => {
-                Ok(Response::Status(Box::new(self.region_status())))
+                Ok(Response::Status(Box::new(self.region_status().await)))
             }
             Administration::Status { key_set: Some(key_id) } => {
                 Ok(Response::KeySet(Box::new(self.key_set_status(key_id)?)))
@@ -276,6 +288,15 @@ fn from_leader_reply(reply: LeaderReply) -> Result<Executed, Rejected> {
         LeaderReply::Refused(error, _) => Err(Rejected::Refused(error)),
         LeaderReply::NotLeader => Err(Rejected::NotLeader),
     }
+}
+
+/// Returns a text such as `nodes 1, 2 and 3`; `None` if there are no nodes.
+fn node_list(nodes: impl Iterator<Item = NodeId>) -> Option<String> {
+    let numbers: Vec<String> = nodes.map(|node| node.to_string()).collect();
+    Some(match numbers.split_last()? {
+        (only, []) => format!("node {only}"),
+        (last, others) => format!("nodes {} and {last}", others.join(", ")),
+    })
 }
 
 fn no_leader() -> ServiceError {

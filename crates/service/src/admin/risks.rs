@@ -1,54 +1,241 @@
 //! Conditions under which one more failure could stop a Region or lose its data.
+//!
+//! Each [`Kind`] is a sentence in the status, and a series of the metric `risk`.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use meridian_admin_api::{Member, RegionStatus};
-use meridian_consensus::NodeId;
-use meridian_model::Timestamp;
+use meridian_consensus::{MemberStatus, NodeFacts, NodeId, SlotFacts};
+use meridian_model::Region;
 
-const HOUR_MS: u64 = 3_600_000;
-/// A daily backup may be a little late.
-const BACKUP_HOURS_MAX: u64 = 26;
+use crate::admin::node_list;
+
+/// The age of the last backup that is a risk without a schedule: a daily one may be a little late.
+const UNSCHEDULED_BACKUP_AGE_MAX: Duration = Duration::from_hours(26);
+/// A scheduled backup may be late by its interval, but at most by this time.
+const BACKUP_DELAY_MAX: Duration = Duration::from_hours(2);
+/// The time that writing a backup may take.
+const BACKUP_DURATION_MAX: Duration = Duration::from_mins(5);
 /// The leader sends ten heartbeats per second.
-const SILENCE_MS_MAX: u64 = 2_000;
+const SILENCE_MAX: Duration = Duration::from_secs(2);
 
-/// Returns one sentence for each risk. `configured` are the members in the configuration.
-pub(super) fn risks(
-    status: &RegionStatus,
-    configured: &BTreeSet<NodeId>,
-    now: Timestamp,
-) -> Vec<String> {
-    let mut risks = Vec::new();
-    let voters = status.nodes.iter().filter(|node| node.is_voter).count();
-    let working = status.nodes.iter().filter(|node| works(node)).count();
-    if voters == 1 {
-        risks.push("the Region has one node; without its disk, only a backup remains".to_owned());
-    } else if status.leader.is_some() && working <= voters / 2 + 1 {
-        risks.push(format!("{working} of {voters} nodes work; one more failure stops the Region"));
-    }
-    if !status.nodes.iter().map(|node| NodeId(node.node)).eq(configured.iter().copied()) {
-        let node = status.answered_by;
-        risks.push(format!("[[members]] of node {node} does not list the current nodes"));
-    }
-    let reports = status.nodes.iter().filter_map(|node| node.report.as_ref());
-    if reports.map(|it| (&it.version, it.format)).collect::<BTreeSet<_>>().len() > 1 {
-        risks.push("the nodes run different versions".to_owned());
-    }
-    match status.recovery.last_backup_at_ms.map(|at| now.as_millis().saturating_sub(at) / HOUR_MS) {
-        None => risks.push("the Region has no backup".to_owned()),
-        Some(hours @ BACKUP_HOURS_MAX..) => {
-            risks.push(format!("the last backup is {hours} hours old"));
+/// The inputs of the decision.
+pub(super) struct Situation<'a> {
+    /// The node that decides.
+    pub(super) node: NodeId,
+    pub(super) has_leader: bool,
+    pub(super) members: &'a [MemberStatus],
+    pub(super) is_changing_voters: bool,
+    /// The members in the configuration of `node`.
+    pub(super) configured: BTreeSet<NodeId>,
+    /// `None` if there is no backup.
+    pub(super) backup_age: Option<Duration>,
+    /// The Regions that have not admitted this one since its restore.
+    pub(super) awaited: BTreeSet<Region>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    OneNode,
+    NoSpareNode,
+    SealedNodes,
+    UnfinishedMemberChange,
+    OutdatedMembers,
+    MixedVersions,
+    NoBackup,
+    OldBackup,
+    FailingBackups,
+    NotAdmitted,
+    UnreadableRootKey,
+    OneSlot,
+    DependentSlots,
+    ClearRootKey,
+}
+
+impl Kind {
+    pub(super) const ALL: [Self; 14] = [
+        Self::OneNode,
+        Self::NoSpareNode,
+        Self::SealedNodes,
+        Self::UnfinishedMemberChange,
+        Self::OutdatedMembers,
+        Self::MixedVersions,
+        Self::NoBackup,
+        Self::OldBackup,
+        Self::FailingBackups,
+        Self::NotAdmitted,
+        Self::UnreadableRootKey,
+        Self::OneSlot,
+        Self::DependentSlots,
+        Self::ClearRootKey,
+    ];
+
+    /// The value of the label in the metric.
+    pub(super) const fn label(self) -> &'static str {
+        match self {
+            Self::OneNode => "one_node",
+            Self::NoSpareNode => "no_spare_node",
+            Self::SealedNodes => "sealed_nodes",
+            Self::UnfinishedMemberChange => "unfinished_member_change",
+            Self::OutdatedMembers => "outdated_members",
+            Self::MixedVersions => "mixed_versions",
+            Self::NoBackup => "no_backup",
+            Self::OldBackup => "old_backup",
+            Self::FailingBackups => "failing_backups",
+            Self::NotAdmitted => "not_admitted",
+            Self::UnreadableRootKey => "unreadable_root_key",
+            Self::OneSlot => "one_slot",
+            Self::DependentSlots => "dependent_slots",
+            Self::ClearRootKey => "clear_root_key",
         }
-        Some(_) => {}
     }
-    for region in &status.recovery.awaited {
-        risks.push(format!("shared data may be outdated until {region} has admitted this Region"));
+
+    /// Returns the sentence for the status if the Region has this risk.
+    pub(super) fn find(self, situation: &Situation<'_>) -> Option<String> {
+        match self {
+            Self::OneNode => (situation.voters() == 1)
+                .then(|| "the Region has one node; without its disk, only a backup remains".into()),
+            Self::NoSpareNode => no_spare_node(situation),
+            Self::SealedNodes => situation.nodes_with(|facts| facts.is_sealed).map(|nodes| {
+                format!("{nodes} cannot lead or serve requests until `meridian node unseal`")
+            }),
+            Self::UnfinishedMemberChange => unfinished_member_change(situation),
+            Self::OutdatedMembers => outdated_members(situation),
+            Self::MixedVersions => mixed_versions(situation),
+            Self::NoBackup => {
+                situation.backup_age.is_none().then(|| "the Region has no backup".into())
+            }
+            Self::OldBackup => old_backup(situation),
+            Self::FailingBackups => failing_backups(situation),
+            Self::NotAdmitted => not_admitted(situation),
+            Self::UnreadableRootKey => situation.slots_with(|it| it.count == 0).map(|nodes| {
+                format!("the root key file of {nodes} cannot be read, so a restart would fail")
+            }),
+            Self::OneSlot => situation.slots_with(|it| it.count == 1).map(|nodes| {
+                format!(
+                    "the root key of {nodes} has one slot; add another one with `meridian \
+                     deployment slot add`"
+                )
+            }),
+            Self::DependentSlots => dependent_slots(situation),
+            Self::ClearRootKey => clear_root_key(situation),
+        }
     }
-    risks
 }
 
-fn works(node: &Member) -> bool {
-    node.is_voter
-        && node.last_contact_ms.is_some_and(|silence| silence < SILENCE_MS_MAX)
-        && node.report.as_ref().is_none_or(|it| it.catching_up.is_none() && !it.has_diverged)
+impl Situation<'_> {
+    /// Returns one sentence for each risk.
+    pub(super) fn risks(&self) -> Vec<String> {
+        Kind::ALL.iter().filter_map(|kind| kind.find(self)).collect()
+    }
+
+    fn voters(&self) -> usize {
+        self.members.iter().filter(|member| member.is_voter).count()
+    }
+
+    fn facts(&self) -> impl Iterator<Item = (NodeId, &NodeFacts)> {
+        self.members.iter().filter_map(|member| Some((member.node, &member.report.as_ref()?.facts)))
+    }
+
+    /// Returns the names of the nodes to which `applies` applies; `None` if there are none.
+    fn nodes_with(&self, applies: impl Fn(&NodeFacts) -> bool) -> Option<String> {
+        node_list(self.facts().filter(|(_, facts)| applies(facts)).map(|(node, _)| node))
+    }
+
+    fn slots_with(&self, applies: impl Fn(SlotFacts) -> bool) -> Option<String> {
+        self.nodes_with(|facts| facts.slots.is_some_and(&applies))
+    }
 }
+
+fn no_spare_node(situation: &Situation<'_>) -> Option<String> {
+    let voters = situation.voters();
+    let working = situation.members.iter().filter(|member| works(member)).count();
+    (voters > 1 && situation.has_leader && working <= voters / 2 + 1)
+        .then(|| format!("{working} of {voters} nodes work; one more failure stops the Region"))
+}
+
+fn works(member: &MemberStatus) -> bool {
+    member.is_voter
+        && member.last_contact.is_some_and(|silence| silence < SILENCE_MAX)
+        && member.report.as_ref().is_none_or(|it| it.catching_up.is_none() && !it.has_diverged)
+}
+
+fn unfinished_member_change(situation: &Situation<'_>) -> Option<String> {
+    let learners = situation.members.iter().filter(|member| !member.is_voter);
+    let voters = situation.voters();
+    let sign = if let Some(nodes) = node_list(learners.map(|member| member.node)) {
+        format!("{nodes} cannot vote")
+    } else if situation.is_changing_voters {
+        "the former and the new voters must both agree".to_owned()
+    } else if voters > 2 && voters.is_multiple_of(2) {
+        format!("{voters} nodes survive no more failures than {}", voters - 1)
+    } else {
+        return None;
+    };
+    Some(format!(
+        "a change of members is not finished: {sign}; repeat the `meridian member` command"
+    ))
+}
+
+fn outdated_members(situation: &Situation<'_>) -> Option<String> {
+    let current = situation.members.iter().map(|member| member.node);
+    let node = situation.node;
+    (!situation.members.is_empty() && !current.eq(situation.configured.iter().copied()))
+        .then(|| format!("[[members]] of node {node} does not list the current nodes"))
+}
+
+fn mixed_versions(situation: &Situation<'_>) -> Option<String> {
+    let reports = situation.members.iter().filter_map(|member| member.report.as_ref());
+    let versions: BTreeSet<_> = reports.map(|it| (&it.facts.version, it.format)).collect();
+    (versions.len() > 1).then(|| "the nodes run different versions".to_owned())
+}
+
+fn old_backup(situation: &Situation<'_>) -> Option<String> {
+    let interval = situation.facts().filter_map(|(_, facts)| facts.backup_interval).min();
+    let age_max = interval.map_or(UNSCHEDULED_BACKUP_AGE_MAX, |interval| {
+        interval.saturating_add(interval.min(BACKUP_DELAY_MAX) + BACKUP_DURATION_MAX)
+    });
+    let minutes = situation.backup_age.filter(|age| *age >= age_max)?.as_secs() / 60;
+    Some(match minutes {
+        0..120 => format!("the last backup is {minutes} minutes old"),
+        _ => format!("the last backup is {} hours old", minutes / 60),
+    })
+}
+
+fn failing_backups(situation: &Situation<'_>) -> Option<String> {
+    let nodes = situation.nodes_with(|facts| facts.backup_failure.is_some())?;
+    let cause = situation.facts().find_map(|(_, facts)| facts.backup_failure.as_ref())?;
+    let cause = cause.replace(char::is_control, " ");
+    Some(format!("the scheduled backups of {nodes} fail: {cause}"))
+}
+
+fn not_admitted(situation: &Situation<'_>) -> Option<String> {
+    let regions: Vec<&str> = situation.awaited.iter().map(Region::as_str).collect();
+    let verb = if regions.len() == 1 { "has" } else { "have" };
+    (!regions.is_empty()).then(|| {
+        format!(
+            "shared data may be outdated until {} {verb} admitted this Region",
+            regions.join(", ")
+        )
+    })
+}
+
+fn dependent_slots(situation: &Situation<'_>) -> Option<String> {
+    let nodes = situation.slots_with(|slots| slots.count > 0 && !slots.is_independent)?;
+    Some(format!(
+        "every slot of the root key of {nodes} may depend on this cluster, so a stop of all nodes \
+         would lose all keys; add a passphrase or shares with `meridian deployment slot add`"
+    ))
+}
+
+fn clear_root_key(situation: &Situation<'_>) -> Option<String> {
+    let protected = situation.slots_with(|slots| slots.count > 0 && !slots.is_clear)?;
+    let clear = situation.slots_with(|slots| slots.is_clear)?;
+    Some(format!(
+        "the root key is protected on {protected}, but in clear on {clear}; copy the current \
+         root.key to all nodes"
+    ))
+}
+
+#[cfg(test)]
+mod tests;

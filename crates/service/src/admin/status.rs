@@ -9,26 +9,31 @@ use meridian_admin_api::{
     Health, IncomingLink, KeySetLag, KeySetStatus, LISTED_MAX, Lag, Link, Listed, Member,
     MemberReport, OutgoingLink, PendingPrimary, PendingVersion, RegionStatus, ReservedReplica,
 };
-use meridian_consensus::{GroupStatus, NodeReport};
+use meridian_consensus::{GroupStatus, NodeReport, Surveyed};
 use meridian_model::{ErrorCode, KeyId, KeyState, MultiRegionKeyType, ServiceError, Timestamp};
 use meridian_replication::{IncomingStatus, KeyLag, LinkStatus, OutgoingStatus};
 use meridian_state::{Epoch, KeyRecord, RegionState, ReplicaStatus};
 
 use crate::admin::failover::{lost_identity, lost_key_change};
+use crate::admin::no_leader;
 use crate::admin::quorum::quorum_status;
 use crate::admin::recovery::recovery_status;
-use crate::admin::risks::risks;
+use crate::admin::risks::Situation;
 use crate::node::Service;
 
 impl Service {
     /// Returns the status of the Region, according to this node.
-    pub(crate) fn region_status(&self) -> RegionStatus {
+    pub(crate) async fn region_status(&self) -> RegionStatus {
+        let mut group = self.group().status();
+        let no_leader =
+            if leader(&group).is_none() { Some(self.ask_members(&mut group).await) } else { None };
         let state = self.state();
-        let group = self.group().status();
         let mut status = RegionStatus {
             region: group.name.region.clone(),
+            cluster_id: self.replicator().map(|links| links.cluster_id().to_owned()),
             answered_by: group.name.node.0,
-            leader: group.leadership.leader.filter(|_| group.has_quorum).map(|node| node.0),
+            leader: leader(&group),
+            no_leader,
             term: group.leadership.term,
             identity_home: state.identities().regions().map(|regions| regions.home.clone()),
             deletions_held_until_ms: state
@@ -65,12 +70,47 @@ impl Service {
             format: Some(state.format()),
             recovery: recovery_status(&state),
             quorum: quorum_status(&state, self.now()),
-            risks: Vec::new(),
+            risks: self.situation(&group).risks(),
+            advice: self.advice(),
             asked_node: None,
         };
-        status.risks = risks(&status, &self.group().configured_members(), self.now());
         state.keys().for_each(|key| add_key(&mut status, &state, key));
         status
+    }
+
+    /// Completes `group` with the responses of its members, and returns why it has no leader.
+    async fn ask_members(&self, group: &mut GroupStatus) -> String {
+        let survey = self.group().survey().await;
+        for member in &mut group.members {
+            if let Some(Surveyed::Answers { report, .. }) = survey.get(&member.node) {
+                member.last_contact = Some(Duration::ZERO);
+                member.report = report.as_deref().cloned();
+            }
+        }
+        let voters = group.members.iter().filter(|member| member.is_voter);
+        no_leader::explain(group.name.node, &voters.map(|member| member.node).collect(), &survey)
+    }
+
+    /// Returns the facts from which risks follow.
+    pub(super) fn situation<'a>(&self, group: &'a GroupStatus) -> Situation<'a> {
+        let state = self.state();
+        Situation {
+            node: group.name.node,
+            has_leader: leader(group).is_some(),
+            members: &group.members,
+            is_changing_voters: group.is_changing_voters,
+            configured: self.group().configured_members(),
+            backup_age: state.last_backup().map(|backup| self.now().since(backup.at)),
+            awaited: state.last_restore().map(|it| it.awaited.clone()).unwrap_or_default(),
+        }
+    }
+
+    fn advice(&self) -> Vec<String> {
+        let is_advised =
+            self.cluster_regions().regions.len() > 1 && !self.requires_signed_promotions();
+        let text = "set [admin] require_approvals in every Region, so that no single Region can take \
+                    over the keys and identities of the others";
+        Vec::from_iter(is_advised.then(|| text.to_owned()))
     }
 
     /// Returns the status of the set `key_id`.
@@ -112,6 +152,10 @@ impl Service {
                 .collect(),
         })
     }
+}
+
+fn leader(group: &GroupStatus) -> Option<u64> {
+    group.leadership.leader.filter(|_| group.has_quorum).map(|node| node.0)
 }
 
 fn set_lag(lag: &KeyLag) -> KeySetLag {

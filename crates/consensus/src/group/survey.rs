@@ -1,0 +1,60 @@
+//! The nodes of a group without a leader, asked one by one.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+
+use crate::group::reports::NodeReport;
+use crate::group::{Group, bootstrap};
+use crate::names::NodeId;
+use crate::transport::peers::CallError;
+
+/// The response of one node to [`Group::survey`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Surveyed {
+    /// It does not respond.
+    Silent,
+    /// It does not count the asking node as a member of its group.
+    Refuses,
+    /// It responds.
+    Answers {
+        /// Term and index of its last entry; `None` if it has no log.
+        last: Option<(u64, u64)>,
+        /// Its report. Nodes of version 0.2.0 send none.
+        report: Option<Box<NodeReport>>,
+    },
+}
+
+impl Group {
+    /// Asks all nodes in the log and in the configuration, for at most a second. The result
+    /// includes this node.
+    pub async fn survey(&self) -> BTreeMap<NodeId, Surveyed> {
+        let core = self.core();
+        let ask = async |node: NodeId| (node, self.ask(node).await);
+        let others = join_all(core.known_peers().into_iter().map(ask)).await;
+        let last = bootstrap::last_entry(self.engine()).await.ok().flatten();
+        let own = Surveyed::Answers {
+            last: last.map(|id| (id.leader_id.term, id.index)),
+            report: Some(Box::new(core.report())),
+        };
+        others.into_iter().chain([(core.name.node, own)]).collect()
+    }
+
+    async fn ask(&self, node: NodeId) -> Surveyed {
+        let core = self.core();
+        let Ok(peer) = core.peer(node) else { return Surveyed::Silent };
+        match core.peers.describe(&peer).await {
+            Ok(reply) => {
+                let last = reply.last.unwrap_or_default(); // the first version does not send it
+                Surveyed::Answers {
+                    last: (!reply.is_new).then_some((last.term, last.index)),
+                    report: reply.report.map(NodeReport::from_wire).map(Box::new),
+                }
+            }
+            Err(CallError::Refused(status)) if status.code() == tonic::Code::PermissionDenied => {
+                Surveyed::Refuses
+            }
+            Err(_) => Surveyed::Silent,
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! The slots in the node's file of the root key, for the risks in the status. Operators replace the
+//! file while the node runs.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::Duration;
+
+use meridian_consensus::SlotFacts;
+use meridian_seals::{Cluster, SealFile};
+
+use crate::admin_handlers::NodeAdministrator;
+
+const INTERVAL: Duration = Duration::from_secs(2);
+/// A KMS that has not shown that it is another cluster is asked again after so many intervals.
+const INTERVALS_UNTIL_RECHECK: u32 = 15;
+
+/// The inode of a file, and the time of its last change.
+type Version = (u64, i64, i64);
+
+/// A version of the file, and what was found in it.
+struct Examined {
+    version: Option<Version>,
+    facts: SlotFacts,
+    age: u32,
+}
+
+impl NodeAdministrator {
+    /// Keeps the facts about the slots up to date, until the future is dropped.
+    pub(crate) async fn watch_slots(&self) {
+        // A slot `file` contains the root key, which a node that was sealed must not have in memory.
+        while self.service.readiness().is_sealed {
+            tokio::time::sleep(INTERVAL).await;
+        }
+        let mut known = None;
+        loop {
+            let path = self.seal.path().to_owned();
+            let cluster = Cluster {
+                id: self.replicator.cluster_id().to_owned(),
+                regions: self.service.cluster_regions().regions,
+            };
+            known = tokio::task::spawn_blocking(move || examine(&path, &cluster, known)).await.ok();
+            let slots = known.as_ref().map(|examined| examined.facts);
+            self.group.change_facts(|facts| facts.slots = slots);
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+}
+
+fn examine(path: &Path, cluster: &Cluster, known: Option<Examined>) -> Examined {
+    let version = version_of(path);
+    match known {
+        Some(known)
+            if known.version == version
+                && (known.facts.is_independent || known.age < INTERVALS_UNTIL_RECHECK) =>
+        {
+            Examined { age: known.age.saturating_add(1), ..known }
+        }
+        _ => Examined { version, facts: read(path, cluster), age: 0 },
+    }
+}
+
+fn version_of(path: &Path) -> Option<Version> {
+    let found = std::fs::metadata(path).ok()?;
+    Some((found.ino(), found.ctime(), found.ctime_nsec()))
+}
+
+fn read(path: &Path, cluster: &Cluster) -> SlotFacts {
+    match SealFile::read(path) {
+        Ok(file) => SlotFacts {
+            count: u32::try_from(file.slots().len()).unwrap_or(u32::MAX),
+            is_clear: file.is_clear(),
+            is_independent: file.is_independent_of(cluster),
+        },
+        Err(_) => SlotFacts { count: 0, is_clear: false, is_independent: false },
+    }
+}

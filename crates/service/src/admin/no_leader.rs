@@ -1,0 +1,161 @@
+//! The reason why a Region has no leader, and the remedy.
+//!
+//! Always true: `node recover` is advised without a condition only if every voter has answered.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use meridian_consensus::{NodeId, NodeReport, Surveyed};
+
+use crate::admin::node_list;
+
+/// A voter that has answered.
+#[derive(Clone, Copy)]
+struct Voter {
+    node: NodeId,
+    /// Term and index of its last entry.
+    last: Option<(u64, u64)>,
+    may_vote: bool,
+    may_lead: bool,
+    is_sealed: bool,
+}
+
+/// Returns the explanation for the node `own`. `voters` are those in its log.
+pub(super) fn explain(
+    own: NodeId,
+    voters: &BTreeSet<NodeId>,
+    survey: &BTreeMap<NodeId, Surveyed>,
+) -> String {
+    // A node without a log knows only the configured nodes.
+    let asked: BTreeSet<NodeId> =
+        if voters.is_empty() { survey.keys().copied().collect() } else { voters.clone() };
+    let with = |response: Surveyed| {
+        node_list(asked.iter().copied().filter(|node| survey.get(node) == Some(&response)))
+    };
+    let answered: Vec<Voter> =
+        asked.iter().filter_map(|node| voter(*node, survey.get(node)?)).collect();
+    let majority = asked.len() / 2 + 1;
+    if !asked.contains(&own) {
+        return NOT_A_VOTER.to_owned();
+    }
+    if answered.iter().filter(|voter| voter.may_vote).count() >= majority {
+        return with_majority(&answered, majority);
+    }
+    if let Some(nodes) = with(Surveyed::Refuses) {
+        return format!(
+            "this node is not in the group of {nodes}: it is new, or was removed, or the Region was \
+             restored or recovered. Ask `meridian status` there. To join that group, this node \
+             needs `meridian member add` there, after `meridian node reset` if it has data"
+        );
+    }
+    without_majority(&answered, with(Surveyed::Silent))
+}
+
+const NOT_A_VOTER: &str = "this node does not vote: it was removed, or is being added. Ask \
+                           `meridian status` at another node";
+
+fn voter(node: NodeId, response: &Surveyed) -> Option<Voter> {
+    let Surveyed::Answers { last, report } = response else { return None };
+    let has = |applies: fn(&NodeReport) -> bool| report.as_deref().is_some_and(applies);
+    let is_sealed = has(|report| report.facts.is_sealed);
+    let may_vote = last.is_some() && !has(|report| report.catching_up.is_some());
+    let may_lead = may_vote && !is_sealed && !has(|report| report.has_diverged);
+    Some(Voter { node, last: *last, may_vote, may_lead, is_sealed })
+}
+
+fn with_majority(answered: &[Voter], majority: usize) -> String {
+    // A node votes only for a candidate whose log is at least as new as its own.
+    let would_win = |candidate: &&Voter| {
+        let votes = answered.iter().filter(|voter| voter.may_vote && voter.last <= candidate.last);
+        candidate.may_vote && votes.count() >= majority
+    };
+    let candidates: Vec<&Voter> = answered.iter().filter(would_win).collect();
+    let sealed = node_list(candidates.iter().filter(|it| it.is_sealed).map(|it| it.node));
+    match sealed.filter(|_| candidates.iter().all(|candidate| !candidate.may_lead)) {
+        Some(nodes) => format!(
+            "only {nodes} could be elected, and a sealed node never leads. Run `meridian node \
+             unseal` there"
+        ),
+        None => "a majority of its nodes answers, so an election should end soon. If not, repair \
+                 the network between the nodes; do not run `meridian node recover`"
+            .to_owned(),
+    }
+}
+
+fn without_majority(answered: &[Voter], silent: Option<String>) -> String {
+    let with_data = answered.iter().filter(|voter| voter.last.is_some());
+    let best = with_data.max_by_key(|voter| (voter.last, voter.may_vote)).map(|voter| voter.node);
+    let behind = node_list(answered.iter().filter(|voter| !voter.may_vote).map(|voter| voter.node));
+    let behind = behind.map(|nodes| format!("{nodes} must copy the data from a leader"));
+    match (silent, best) {
+        (Some(silent), Some(best)) => format!(
+            "no majority of its nodes can vote: there is no response from {silent}{}. Start the \
+             nodes that are down, or repair the network. Only if their data is lost, run `meridian \
+             node recover` on node {best}",
+            behind.map(|behind| format!(", and {behind}")).unwrap_or_default()
+        ),
+        (Some(silent), None) => format!(
+            "no node that responds has data, and there is no response from {silent}. Start the \
+             nodes that are down: a new Region begins when all its nodes run"
+        ),
+        (None, Some(best)) => format!(
+            "no majority of its nodes can vote: {}. If this lasts, stop node {best} and run \
+             `meridian node recover` there",
+            behind.unwrap_or_default()
+        ),
+        (None, None) => {
+            "no node has data, so a new Region is about to begin. If it had data, stop \
+                         all nodes and run `meridian node restore` on one"
+                .to_owned()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Parses the responses of the nodes 1, 2 and so on. A number is the index of the last entry.
+    fn survey(responses: &[&str]) -> BTreeMap<NodeId, Surveyed> {
+        let response = |text: &&str| match *text {
+            "silent" => Surveyed::Silent,
+            "refuses" => Surveyed::Refuses,
+            text => {
+                let mut report = NodeReport::default();
+                report.facts.is_sealed = text.ends_with("sealed");
+                report.catching_up = (text == "empty").then(String::new);
+                let index = text.split(' ').next().and_then(|index| index.parse().ok());
+                Surveyed::Answers {
+                    last: index.map(|index| (1, index)),
+                    report: Some(report.into()),
+                }
+            }
+        };
+        (1..).map(NodeId).zip(responses.iter().map(response)).collect()
+    }
+
+    #[test]
+    fn each_cause_has_its_remedy() {
+        let three = &[1, 2, 3][..];
+        for (voters, responses, expected) in [
+            (&[1][..], &["5 sealed"][..], "only node 1 could be elected"),
+            (&[1], &["5 sealed", "refuses", "silent"], "only node 1 could be elected"),
+            (three, &["5", "6 sealed", "silent"], "only node 2 could be elected"),
+            (three, &["5 sealed", "5 sealed", "5 sealed"], "only nodes 1, 2 and 3 could"),
+            (three, &["5", "5 sealed", "silent"], "an election should end soon"),
+            (three, &["5", "6 sealed", "5"], "an election should end soon"),
+            (three, &["5", "silent", "silent"], "no response from nodes 2 and 3. Start"),
+            (three, &["5", "empty", "silent"], "node 3, and node 2 must copy"),
+            (three, &["5", "empty", "empty"], "If this lasts, stop node 1 and"),
+            (&[], &["empty", "7", "empty"], "If this lasts, stop node 2 and"),
+            (&[], &["empty", "silent", "empty"], "a new Region begins when all"),
+            (&[], &["empty", "empty", "empty"], "no node has data"),
+            (&[], &["empty", "refuses", "empty"], "not in the group of node 2"),
+            (three, &["5", "refuses", "refuses"], "not in the group of nodes 2 and 3"),
+            (&[2, 3], &["5", "refuses", "refuses"], "it was removed"),
+        ] {
+            let voters = voters.iter().copied().map(NodeId).collect();
+            let text = explain(NodeId(1), &voters, &survey(responses));
+            assert!(text.contains(expected), "{responses:?}: {text}");
+        }
+    }
+}
