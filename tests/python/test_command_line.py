@@ -74,11 +74,14 @@ def test_commands_for_a_local_cluster_give_json(dev, monkeypatch):
     assert value(*conformance, "--list")[0].keys() == {"topic", "name"}
     assert value(*conformance, "--clean") == {"removed": 0}
 
+    promote = [west, "region", "promote", "--from=us-east-1", "--dry-run"]
+    wait_until(lambda: "us-east-1 is connected" in run(*promote).stderr, "the warning")
+    assert "advice: set [admin] require_approvals" in meridian(east, "status")
     assert "stopped" in value(east, "region", "stop")["message"]
     preview = value(west, "region", "remove", "us-east-1", "--dry-run")
     assert (preview["isPeer"], preview["isIdentityHome"]) == (True, True)
     mistyped = run(west, "region", "promote", "--from=us-east-2", "--dry-run")
-    assert "no link to us-east-2" in mistyped.stderr
+    assert (mistyped.returncode, "no link to us-east-2" in mistyped.stderr) == (1, True)
     promoted = value(west, "cluster", "promote", f"--key-set={SEEDED}", "--yes", "--report")
     assert (promoted["promoted"], promoted["lostChanges"]["count"]) == (1, 0)
     assert value(west, "region", "lost-changes")["lostIdentities"]["count"] == 0

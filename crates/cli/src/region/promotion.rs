@@ -8,8 +8,9 @@ use meridian_admin::{
 };
 use meridian_admin_api::calls::GetStatus;
 use meridian_admin_api::{PromotedKey, PromotedKeys, RegionStatus};
-use meridian_model::Region;
+use meridian_model::{KeyState, Region};
 use meridian_state::Epoch;
+use meridian_state::records::promotion::PromoteRefusal;
 use meridian_system::SystemClock;
 use serde::Serialize;
 
@@ -96,7 +97,13 @@ impl Arguments {
             text += &status::lost_changes(&lost);
             report.lost = Some(lost);
         }
-        Output::new(&report, text)
+        let output = Output::new(&report, text)?;
+        if report.outcome.is_some_and(|outcome| {
+            has_failed(&outcome.keys, &self.region, !self.selection.key_id.is_empty())
+        }) {
+            return Ok(output.with_error("every key was refused"));
+        }
+        Ok(output)
     }
 
     async fn promote(
@@ -111,7 +118,7 @@ impl Arguments {
             PromotionEvent::Key(_) | PromotionEvent::IdentityHomeMoved(_) => {}
         };
         if let Some(lost) = &self.selection.from {
-            warn_if_unknown(&client.call(Some(&self.region), GetStatus).await?, lost);
+            check_lost_region(&client.call(Some(&self.region), GetStatus).await?, lost)?;
         }
         if self.dry_run {
             return Ok(meridian_admin::plan_promotion(client, promotion, progress).await?);
@@ -125,15 +132,33 @@ impl Arguments {
     }
 }
 
-/// No error, because a promotion may be repeated after the lost Region was removed.
-fn warn_if_unknown(status: &RegionStatus, lost: &Region) {
-    let is_peer = status.links.iter().any(|link| link.peer == *lost);
-    if !is_peer && !status.replicas_of.contains_key(lost) {
-        let region = &status.region;
+/// Refuses a Region that this one does not know, and warns about one that is not lost.
+fn check_lost_region(status: &RegionStatus, lost: &Region) -> Result<()> {
+    let region = &status.region;
+    let link = status.links.iter().find(|link| link.peer == *lost);
+    let has_role =
+        status.replicas_of.contains_key(lost) || status.identity_home.as_ref() == Some(lost);
+    // The node refuses its own Region with a better message.
+    ensure!(
+        link.is_some() || has_role || lost == region,
+        "{region} has no link to {lost}, and no replica of it; check --from"
+    );
+    if link.is_some_and(|link| link.outgoing.connected && link.incoming.connected) {
         print_stderr(&format!(
-            "{region} has no link to {lost}, and no replica of it; check --from.\n"
+            "Warning: {lost} is connected to {region}. Unless it was restored, move its keys with \
+             UpdatePrimaryRegion, which loses no changes.\n"
         ));
     }
+    Ok(())
+}
+
+/// Returns whether keys were selected, and none of them has its primary in `region` afterwards.
+/// Keys that are pending deletion need none, and count only if the operator has named them.
+fn has_failed(keys: &[PromotedKey], region: &Region, are_named: bool) -> bool {
+    let pending = Some(PromoteRefusal::WrongState(KeyState::PendingDeletion).to_string());
+    let mut wanted = keys.iter().filter(|key| are_named || key.refused != pending).peekable();
+    wanted.peek().is_some()
+        && wanted.all(|key| key.refused.is_some() && key.former.as_ref() != Some(region))
 }
 
 /// Only Regions that require signed promotions refuse one without a signature.
@@ -194,4 +219,34 @@ fn summary(outcome: &PromotionOutcome, region: &Region, dry_run: bool) -> String
         let _ = write!(text, "; {count} refused: {reason}");
     }
     text + "\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_promotion_fails_if_no_selected_key_is_a_primary_afterwards() {
+        let key = |former: &str, is_refused: bool| PromotedKey {
+            key_id: "mrk-1".to_owned(),
+            former: former.parse().ok(),
+            epoch: None,
+            refused: is_refused.then(String::new),
+            generation: None,
+        };
+        let (here, lost) = ("eu-west-1", "us-east-1");
+        for (keys, expected) in [
+            (vec![], false),
+            (vec![key(lost, false), key(lost, true)], false),
+            (vec![key(here, true)], false),
+            (vec![key(lost, true), key("", true)], true),
+        ] {
+            assert_eq!(has_failed(&keys, &here.parse().unwrap(), false), expected, "{keys:?}");
+        }
+        let refused = Some("the key is in the state PendingDeletion".to_owned());
+        let pending = [PromotedKey { refused, ..key(lost, true) }];
+        for are_named in [false, true] {
+            assert_eq!(has_failed(&pending, &here.parse().unwrap(), are_named), are_named);
+        }
+    }
 }

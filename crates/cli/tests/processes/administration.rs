@@ -15,7 +15,7 @@ use crate::ports::free_ports;
 use crate::process::{Ended, Process, wait_for};
 
 /// Runs `meridian` with `arguments`, and waits until it ends.
-fn meridian(arguments: &[&str]) -> Ended {
+pub fn meridian(arguments: &[&str]) -> Ended {
     Process::start("operator", arguments).wait_end()
 }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use crate::administration::{output_of, socket};
+use crate::administration::{meridian, output_of, socket};
 use crate::client::Client;
 use crate::cluster::{administrator, loopback, text};
 use crate::ports::free_ports;
@@ -176,8 +176,13 @@ fn only_an_operators_signature_lets_a_region_take_over() {
     let socket = socket(&data);
     let promote =
         ["cluster", "promote", "--region", HOME, "--from", LOST, "--yes", "--socket", &socket];
-    let refused = output_of(&promote);
-    assert!(refused.contains("1 refused: no operator has signed this"), "{refused}");
+    let refused = meridian(&promote);
+    assert_eq!(refused.code, Some(1), "{}", refused.stderr);
+    assert!(
+        refused.stdout.contains("1 refused: no operator has signed this"),
+        "{}",
+        refused.stdout
+    );
     let operator = text(&regions.folder.join("admin"));
     let signed = output_of(&[&promote[..], &["--operator", &operator]].concat());
     assert!(signed.contains(&format!("{key}: promoted in epoch 1.")), "{signed}");
