@@ -121,6 +121,10 @@ def test_mistakes_of_operators_are_named(
         own.cluster(
             "add-node", 2, f"--address={own.address(2)}", "--wait=0s", fails="does not vote"
         )
+        other = OwnDeployment(tmp_path / "other")
+        before = other.file("meridian.toml").read_text()
+        own.cluster("remove-node", 2, f"--directory={other.files}", fails="not the deployment of")
+        assert other.file("meridian.toml").read_text() == before
         assert len(own.status()["nodes"]) == 1
         own.cluster("admit-region", "eu-west-1", "--ticket=1-2", fails="not a ticket")
         assert "would forget" in own.cluster("remove-region", "eu-west-1", "--dry-run")

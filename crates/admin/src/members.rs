@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use meridian_admin_api::RegionStatus;
 use meridian_admin_api::calls::{AddNode, GetStatus, RemoveNode};
 use meridian_consensus::Joining;
 use meridian_model::Region;
@@ -47,6 +48,8 @@ pub enum MemberChange {
 pub struct MemberPlan {
     /// The Region.
     pub region: Region,
+    /// The name of its cluster, if the Region reports it.
+    pub cluster_id: Option<String>,
     /// The node that is added first.
     pub add: Option<NewNode>,
     /// The present address of that node, if it is a member with another address.
@@ -127,7 +130,8 @@ pub async fn plan_member_change(
     region: Option<&Region>,
     change: MemberChange,
 ) -> Result<MemberPlan, MemberError> {
-    plan(membership(client, region).await?, change)
+    let status = client.call(region, GetStatus).await?;
+    Ok(MemberPlan { cluster_id: status.cluster_id.clone(), ..plan(membership(status), change)? })
 }
 
 /// Executes a plan, and returns the nodes afterwards. Waits at most `wait` for a new node to vote.
@@ -148,7 +152,7 @@ pub async fn change_members(
     }
     if let Some(node) = plan.remove {
         // Read first, because the request may go to the node that is removed.
-        now = membership(client, Some(region)).await?;
+        now = membership(client.call(Some(region), GetStatus).await?);
         client.call(Some(region), RemoveNode { node }).await?;
         now.members.remove(&node);
         progress(MemberEvent::Removed { node, now: now.clone() });
@@ -164,7 +168,10 @@ fn plan(current: Membership, change: MemberChange) -> Result<MemberPlan, MemberE
         MemberChange::Replace { old, new } if old == new.node => {
             return Err(MemberError::SameNumber);
         }
-        MemberChange::Replace { old, .. } if !members.contains_key(&old) => {
+        // If the successor is a member, an earlier run may have removed the old node.
+        MemberChange::Replace { old, new }
+            if !members.contains_key(&old) && members.get(&new.node) != Some(&new.address) =>
+        {
             return Err(MemberError::NoSuchNode(old));
         }
         MemberChange::Replace { old, new } => (Some(new), Some(old)),
@@ -176,16 +183,19 @@ fn plan(current: Membership, change: MemberChange) -> Result<MemberPlan, MemberE
         }
         former_address = members.insert(*node, address.clone()).filter(|former| former != address);
     }
-    Ok(MemberPlan { region, add, former_address, remove, members_with_new: members })
+    Ok(MemberPlan {
+        region,
+        cluster_id: None,
+        add,
+        former_address,
+        remove,
+        members_with_new: members,
+    })
 }
 
-async fn membership(
-    client: &AdminClient,
-    region: Option<&Region>,
-) -> Result<Membership, ClientError> {
-    let status = client.call(region, GetStatus).await?;
+fn membership(status: RegionStatus) -> Membership {
     let members = status.nodes.into_iter().map(|member| (member.node, member.address)).collect();
-    Ok(Membership { region: status.region, members })
+    Membership { region: status.region, members }
 }
 
 async fn await_vote(
@@ -237,6 +247,12 @@ mod tests {
             (MemberChange::Add(new(2, "b:1")), Some(2), None, vec!["a:1", "b:1"]),
             (MemberChange::Add(new(2, "d:1")), Some(2), None, vec!["a:1", "d:1"]),
             (MemberChange::Remove(2), None, Some(2), vec!["a:1", "b:1"]),
+            (
+                MemberChange::Replace { old: 9, new: new(2, "b:1") },
+                Some(2),
+                Some(9),
+                vec!["a:1", "b:1"],
+            ),
             (replace, Some(3), Some(1), vec!["a:1", "b:1", "c:1"]),
         ] {
             let plan = plan_for_two_nodes(change).unwrap();

@@ -176,7 +176,7 @@ async fn execute(
     timeout: Duration,
     console: Console,
 ) -> Result<Output> {
-    let deployment = directory.map(Deployment::open).transpose()?;
+    let deployment = directory.map(|directory| open_deployment(directory, plan)).transpose()?;
     if let (Some(deployment), Some(NewNode { node, .. })) = (&deployment, &plan.add) {
         let folder = deployment.prepare_node(&plan.region, *node, &plan.members_with_new)?;
         let folder = folder.display();
@@ -192,6 +192,18 @@ async fn execute(
     let membership = change_members(&place.node.client()?, plan, timeout, progress).await?;
     written?;
     Output::new(&membership, NEXT_STEPS)
+}
+
+fn open_deployment(directory: &Path, plan: &MemberPlan) -> Result<Deployment> {
+    let deployment = Deployment::open(directory)?;
+    let cluster = deployment.cluster()?;
+    ensure!(
+        cluster.regions.contains(&plan.region)
+            && plan.cluster_id.as_ref().is_none_or(|id| *id == cluster.id),
+        "{} is not the deployment of the node that this command is connected to",
+        directory.display()
+    );
+    Ok(deployment)
 }
 
 fn write_members(directory: &Path, now: &Membership) -> Result<()> {
