@@ -14,8 +14,8 @@ import boto3
 import pytest
 
 from conftest import key_state, refused
-from local_cluster import wait_until
-from own_deployment import REGION, deployed, eventually, meridian, run
+from local_cluster import free_ports, wait_until
+from own_deployment import REGION, OwnDeployment, deployed, eventually, meridian, run
 
 XMLNS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 
@@ -271,3 +271,14 @@ def test_a_backup_that_its_bucket_does_not_list_does_not_count(tmp_path):
         own.await_output("cannot be read back: the list of backups lacks it")
         assert own.status()["recovery"]["lastBackupAtMs"] is None
         bucket.shutdown()
+
+
+def test_a_new_deployment_can_listen_for_operators(tmp_path):
+    address = f"127.0.9.1:{free_ports(1)}"
+    own = OwnDeployment(tmp_path, api=f"--admin-listen={address}")
+    own.spawn(1)
+    try:
+        status = ["status", f"--connect={address}", f"--operator={own.files}/admin"]
+        wait_until(lambda: run(*status).returncode == 0, "the status")
+    finally:
+        own.kill(1)

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use base64::Engine;
@@ -45,6 +46,8 @@ pub struct ClusterInit {
     pub passphrase: Option<SecretBytes>,
     /// True if forced changes need the signature of an operator.
     pub require_approvals: bool,
+    /// The address on which new nodes listen for operators.
+    pub admin_listen: Option<SocketAddr>,
     /// True if new nodes serve plain HTTP, to clients on their own machine.
     pub plain_http: bool,
     /// More hosts for the API certificates; `{region}` and `{node}` are replaced.
@@ -257,9 +260,7 @@ impl ClusterInit {
             let address = self.address_of(&member);
             let _ = write!(text, "\n[[members]]\nid = {}\naddress = \"{address}\"\n", member.node);
         }
-        if self.require_approvals {
-            text.push_str("\n[admin]\nrequire_approvals = true\n");
-        }
+        text.push_str(&self.admin_section());
         for other in self.regions.iter().filter(|other| *other != region) {
             let _ = write!(text, "\n[[peer_regions]]\nregion = \"{other}\"\nmembers = [\n");
             for peer in self.names_in(other) {
@@ -283,6 +284,13 @@ impl ClusterInit {
             );
         }
         text
+    }
+
+    fn admin_section(&self) -> String {
+        let listen = self.admin_listen.map(|address| format!("listen = \"{address}\"\n"));
+        let approvals = self.require_approvals.then(|| "require_approvals = true\n".to_owned());
+        let settings: String = listen.into_iter().chain(approvals).collect();
+        if settings.is_empty() { settings } else { format!("\n[admin]\n{settings}") }
     }
 
     /// Returns whether `region` is the home Region of identities.

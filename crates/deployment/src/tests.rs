@@ -28,6 +28,7 @@ fn settings(directory: &Path) -> ClusterInit {
         account: "000000000000".parse().unwrap(),
         owner: None,
         passphrase: None,
+        admin_listen: None,
         require_approvals: false,
         plain_http: false,
         api_names: Vec::new(),

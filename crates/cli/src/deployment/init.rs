@@ -1,6 +1,7 @@
 //! `meridian deployment init`
 
 use std::fmt::Write as _;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
@@ -43,6 +44,9 @@ pub(crate) struct Arguments {
     /// over keys or identities of another Region by force.
     #[arg(long, alias = "require-approvals")]
     require_signed_promotions: bool,
+    /// Address on which the nodes listen for operators with --connect, such as 0.0.0.0:7650.
+    #[arg(long, value_name = "IP:PORT")]
+    admin_listen: Option<SocketAddr>,
     /// Additional host for the API certificates, such as that of a load balancer, with the
     /// placeholders {region} and {node}; may be given several times.
     #[arg(long = "api-name", value_name = "HOST")]
@@ -87,6 +91,7 @@ pub(super) fn run(arguments: Arguments) -> Result<Output> {
         owner: arguments.owner,
         passphrase,
         require_approvals: arguments.require_signed_promotions,
+        admin_listen: arguments.admin_listen,
         plain_http: arguments.plain_http,
         api_names: arguments.api_names,
     };
