@@ -139,14 +139,20 @@ fn records_response(action: &str) -> bool {
 fn parameters(form: &Form) -> Option<Json> {
     let mut root = Node::default();
     let is_secret = |name: &str| matches!(name, "TokenCode" | "WebIdentityToken");
-    for (name, value) in form.parameters().filter(|(name, _)| !is_secret(name)) {
+    for (name, value) in form.parameters().filter(|(name, _)| !is_secret(name) && is_of_api(name)) {
         let node = name
             .split('.')
             .take(DEPTH_MAX)
             .fold(&mut root, |node, step| node.children.entry(step).or_default());
         node.value = Some(value);
     }
-    (!root.children.is_empty()).then(|| root.json(""))
+    (!root.children.is_empty()).then(|| root.members())
+}
+
+/// Returns false for a name that no action reads, and that could take the place of one in the
+/// record: `accessKeyId` that of `AccessKeyId`.
+fn is_of_api(name: &str) -> bool {
+    name.split('.').all(|step| step == "member" || !step.starts_with(|it: char| it.is_lowercase()))
 }
 
 /// Maximum depth of the tree. No parameter of an API has more than five levels.
@@ -159,21 +165,26 @@ struct Node<'a> {
 }
 
 impl Node<'_> {
-    /// Returns the value of the member `name`.
-    fn json(&self, name: &str) -> Json {
-        if self.children.is_empty() {
-            return scalar(name, self.value.unwrap_or_default());
-        }
+    /// Returns the value of the member `name`. A request can give one name both a text and members.
+    /// Both are returned then, so that neither hides the one that the action has read.
+    fn values(&self, name: &str) -> impl Iterator<Item = Json> {
+        let text = self.value.filter(|text| !text.is_empty() || self.children.is_empty());
+        let members = (!self.children.is_empty()).then(|| self.members());
+        text.map(|text| scalar(name, text)).into_iter().chain(members)
+    }
+
+    fn members(&self) -> Json {
         if let Some(items) = self.children.get("member").filter(|_| self.children.len() == 1) {
             let mut numbered: Vec<_> = items.children.iter().collect();
             numbered.sort_by_key(|(at, _)| at.parse::<u32>().unwrap_or(u32::MAX));
-            return numbered.into_iter().map(|(_, item)| item.json("")).collect();
+            return numbered.into_iter().flat_map(|(_, item)| item.values("")).collect();
         }
-        self.children
-            .iter()
-            .map(|(name, child)| (lower_first(name), child.json(name)))
-            .collect::<Map<_, _>>()
-            .into()
+        let mut members = Map::new();
+        for (name, child) in &self.children {
+            let own = lower_first(name);
+            members.extend([own.clone(), own + "."].into_iter().zip(child.values(name)));
+        }
+        members.into()
     }
 }
 
@@ -255,6 +266,15 @@ mod tests {
     }
 
     #[test]
+    fn no_other_parameter_takes_the_place_of_one_that_was_read() {
+        for other in ["accessKeyId=B", "AccessKeyId.AccessKeyId=B", "AccessKeyId.member.1=B"] {
+            let body = format!("Action=DeleteAccessKey&AccessKeyId=A&{other}");
+            let form = Form::parse(&[body.as_bytes()]).expect("a form");
+            assert_eq!(parameters(&form).expect("parameters")["accessKeyId"], "A", "{other}");
+        }
+    }
+
+    #[test]
     fn no_secret_is_recorded() {
         let key = Members::new()
             .text("AccessKeyId", "AKIA")
@@ -279,7 +299,7 @@ mod tests {
 
     #[test]
     fn a_hostile_name_of_a_parameter_is_recorded_shallowly() {
-        let body = format!("Action=A&{}=1", "a.".repeat(100_000));
+        let body = format!("Action=A&{}=1", "A.".repeat(100_000));
         let form = Form::parse(&[body.as_bytes()]).expect("a form");
         assert!(parameters(&form).expect("parameters").to_string().len() < 100);
     }
