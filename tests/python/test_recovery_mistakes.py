@@ -72,7 +72,7 @@ def test_a_restore_repeats_revocations_from_its_own_trail(tmp_path):
         missing = [(it["name"], it["resources"], it["objects"]) for it in plan["missingChanges"]]
         assert ("CreateUser", [], {"userName": "late"}) in missing
         assert ("EnableKey", [kept], {}) in missing
-        assert "Nodes without an audit trail of this time: 1." in meridian(
+        assert "Nodes without a complete audit trail of this time: 1." in meridian(
             *restore, "--dry-run", "--ignore-own-trail"
         )
         assert not list(own.file("data").glob("reset-*"))
@@ -93,6 +93,25 @@ def test_a_restore_repeats_revocations_from_its_own_trail(tmp_path):
         assert own.status()["quorum"]["size"] == 1
         with refused("AccessDeniedException"):
             kms.schedule_key_deletion(KeyId=protected)
+
+
+def test_the_configuration_lets_an_administrator_in_whose_new_access_key_is_lost(tmp_path):
+    with deployed(tmp_path) as own:
+        message, backup, iam = own.message(), own.backup("backup"), client(own, "iam")
+        iam.create_access_key(UserName="admin")
+        iam.delete_access_key(UserName="admin", AccessKeyId=own.access_key[0])
+        own.kill(1)
+        report = own.restore(backup, "--replace-data")
+        assert "000000000000:user/admin will have no active access key" in report
+        own.access_key = ["AKIAEMERGENCY0000001", "a secret only for this emergency"]
+        own.configure(
+            f'[[credentials]]\naccess_key_id = "{own.access_key[0]}"\naccount = "000000000000"\n'
+            f'secret_access_key = "{own.access_key[1]}"'
+        )
+        own.start(1)
+        key = client(own, "iam").create_access_key(UserName="admin")["AccessKey"]
+        own.access_key = [key["AccessKeyId"], key["SecretAccessKey"]]
+        own.assert_decrypts(message)
 
 
 def test_the_backups_of_a_region_that_started_empty_are_not_taken(tmp_path):

@@ -1,11 +1,11 @@
-//! The successful changes in a trail, which show what a restored Region lacks.
+//! The changes in a trail, which show what a restored Region lacks.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
-use meridian_model::{Region, Timestamp};
+use meridian_model::{Region, ServiceError, Timestamp};
 use serde_json::Value;
 
 use crate::files::{list_files, open_content};
@@ -13,13 +13,14 @@ use crate::record::iso_seconds;
 use crate::verify::LINE_BYTES_MAX;
 
 /// Members of requests and responses that name the object of a change, or its new value.
-const OBJECTS: [&str; 17] = [
+const OBJECTS: [&str; 18] = [
     "accessKeyId",
     "aliasName",
     "customKeyStoreId",
     "grantId",
     "groupName",
     "instanceProfileName",
+    "keyId",
     "keyMaterialId",
     "policyArn",
     "policyName",
@@ -64,6 +65,8 @@ pub struct Change {
     pub time: String,
     /// The event name.
     pub name: String,
+    /// False if the caller was told that the outcome is unknown. It may even have been refused.
+    pub is_certain: bool,
     /// The ARNs of its resources.
     pub resources: Vec<String>,
     /// The other objects, by the name of their member: `grantId`, `accessKeyId` and so on.
@@ -75,30 +78,58 @@ pub struct Change {
 pub struct Changes {
     /// The node that wrote the trail, such as `us-east-1/1`; `None` if its first line is damaged.
     pub node: Option<String>,
-    /// True if the trail began before that time.
+    /// True if the trail has records from before and after that time, and none is damaged.
     pub is_complete: bool,
     /// The changes, in the order of the trail.
     pub changes: Vec<Change>,
 }
 
 /// Returns the changes in `region` from the second of `since` on; `None` if `directory` has no
-/// trail. Skips damaged lines, because the trail may come from a damaged disk.
+/// trail. Skips damaged lines and files, because the trail may come from a damaged disk.
 ///
 /// # Errors
-/// If a file cannot be read.
+/// If the folder or its first file cannot be opened.
 pub fn since(directory: &Path, region: &Region, since: Timestamp) -> io::Result<Option<Changes>> {
     let files = list_files(directory)?;
     let Some(first) = files.first() else { return Ok(None) };
-    let start = iso_seconds(since);
-    let (node, began) = beginning(first)?;
-    let mut changes = Vec::new();
+    let (node, began) = beginning(open_content(first)?);
+    let mut scan =
+        Scan { region, start: iso_seconds(since), changes: Vec::new(), last: Vec::new() };
+    let mut is_intact = true;
     for file in files.iter().filter(|file| !is_closed_before(file, since)) {
-        let mut content = BufReader::new(open_content(file)?);
-        while let Some(line) = next_line(&mut content)? {
-            changes.extend(parse(&line, region).filter(|change| change.time >= start));
-        }
+        is_intact &= open_content(file).and_then(|content| scan.read(content)).unwrap_or(false);
     }
-    Ok(Some(Changes { node, is_complete: began.is_some_and(|began| began <= start), changes }))
+    let is_complete = is_intact
+        && began.is_some_and(|began| began <= scan.start)
+        && time_of(&scan.last).is_some_and(|ended| ended >= scan.start);
+    Ok(Some(Changes { node, is_complete, changes: scan.changes }))
+}
+
+struct Scan<'a> {
+    region: &'a Region,
+    start: String,
+    changes: Vec<Change>,
+    /// The last line with a record.
+    last: Vec<u8>,
+}
+
+impl Scan<'_> {
+    /// Returns whether all lines look like records.
+    fn read(&mut self, content: impl Read) -> io::Result<bool> {
+        let mut content = BufReader::new(content);
+        let mut is_intact = next_line(&mut content)?.is_some(); // the header
+        while let Some(line) = next_line(&mut content)? {
+            if line.starts_with(b"{\"sequence\":") && line.ends_with(b"}\n") {
+                let change = parse(&line, self.region);
+                self.changes.extend(change.filter(|change| change.time >= self.start));
+                self.last = line;
+            } else {
+                // The request of an unfinished last line was not answered.
+                is_intact &= !line.ends_with(b"\n");
+            }
+        }
+        Ok(is_intact)
+    }
 }
 
 fn next_line(content: &mut impl BufRead) -> io::Result<Option<Vec<u8>>> {
@@ -108,14 +139,15 @@ fn next_line(content: &mut impl BufRead) -> io::Result<Option<Vec<u8>>> {
 }
 
 /// Returns the node in the header of a file, and the time of its first record.
-fn beginning(file: &Path) -> io::Result<(Option<String>, Option<String>)> {
-    let mut content = BufReader::new(open_content(file)?);
-    let mut next = || {
-        let line = next_line(&mut content)?.unwrap_or_default();
-        io::Result::Ok(serde_json::from_slice::<Value>(&line).unwrap_or_default())
-    };
-    let node = text(&next()?["node"]);
-    Ok((node, text(&next()?["record"]["eventTime"])))
+fn beginning(content: impl Read) -> (Option<String>, Option<String>) {
+    let mut content = BufReader::new(content);
+    let mut next = || next_line(&mut content).ok().flatten().unwrap_or_default();
+    let header: Value = serde_json::from_slice(&next()).unwrap_or_default();
+    (text(&header["node"]), time_of(&next()))
+}
+
+fn time_of(line: &[u8]) -> Option<String> {
+    text(&serde_json::from_slice::<Value>(line).ok()?["record"]["eventTime"])
 }
 
 fn is_closed_before(file: &Path, since: Timestamp) -> bool {
@@ -131,29 +163,33 @@ fn parse(line: &[u8], region: &Region) -> Option<Change> {
     let line = str::from_utf8(line).ok().filter(|line| line.contains(r#""readOnly":false"#))?;
     let record = &serde_json::from_str::<Value>(line).ok()?["record"];
     let name = text(&record["eventName"])?;
+    let is_certain = record["errorCode"].is_null();
     let is_change = record["readOnly"] == false
-        && record["errorCode"].is_null()
+        && (is_certain || record["errorMessage"] == ServiceError::outcome_unknown().message)
         && record["awsRegion"] == region.as_str()
         && !WITHOUT_LASTING_EFFECT.contains(&name.as_str());
     let resources = record["resources"].as_array().into_iter().flatten();
+    let resources: Vec<String> = resources.filter_map(|resource| text(&resource["ARN"])).collect();
+    let objects = OBJECTS.into_iter().filter(|name| *name != "keyId" || resources.is_empty());
     is_change.then_some(Change {
         event: text(&record["sharedEventID"]).or_else(|| text(&record["eventID"]))?,
         time: text(&record["eventTime"])?,
         name,
-        resources: resources.filter_map(|resource| text(&resource["ARN"])).collect(),
-        objects: OBJECTS
-            .into_iter()
-            .filter_map(|name| Some((name, object(record, name)?)))
-            .collect(),
+        is_certain,
+        objects: objects.filter_map(|name| Some((name, object(record, name)?))).collect(),
+        resources,
     })
 }
 
 /// Finds a member in the request or the response, or in one of their members.
 fn object(record: &Value, name: &str) -> Option<String> {
     let parts = ["requestParameters", "additionalEventData", "responseElements"];
-    let parts = parts.into_iter().filter_map(|part| record[part].as_object());
-    let nested = parts.clone().flat_map(|part| part.values().filter_map(Value::as_object));
-    parts.chain(nested).find_map(|members| match members.get(name)? {
+    let own = parts.into_iter().filter_map(|part| record[part].as_object());
+    // Clients of IAM can add members of their own to a request.
+    let is_of_operator = record["eventSource"] == "meridian.internal";
+    let outer = &record[if is_of_operator { "requestParameters" } else { "responseElements" }];
+    let nested = outer.as_object().into_iter().flatten().filter_map(|(_, inner)| inner.as_object());
+    own.chain(nested).find_map(|members| match members.get(name)? {
         Value::Number(number) => Some(number.to_string()),
         other => text(other),
     })
@@ -191,6 +227,35 @@ mod tests {
         ] {
             let objects = change("Change", &members).unwrap().objects;
             assert_eq!(objects, [(expected.0, expected.1.to_owned())].into());
+        }
+    }
+
+    #[test]
+    fn a_request_with_an_unknown_outcome_is_an_uncertain_change() {
+        let message = ServiceError::outcome_unknown().message;
+        let members = json!({"errorCode": "KMSInternalException", "errorMessage": message});
+        assert!(!change("DisableKey", &members).unwrap().is_certain);
+    }
+
+    #[test]
+    fn only_an_intact_trail_around_the_time_is_complete() {
+        let line = |second: u8| {
+            let record = json!({"eventTime": format!("1970-01-01T00:00:0{second}Z")});
+            format!("{{\"sequence\":{second},\"record\":{record}}}\n")
+        };
+        for (lines, is_complete) in [
+            (line(1) + &line(3), true),
+            (line(1) + &line(3) + "{\"seq", true),
+            (line(1) + "damaged\n" + &line(3), false),
+            (line(1), false),
+            (line(3), false),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let content = format!("{{\"node\":\"us-east-1/1\"}}\n{lines}");
+            std::fs::write(folder.path().join(crate::files::file_name(1)), content).unwrap();
+            let region = "us-east-1".parse().unwrap();
+            let found = since(folder.path(), &region, Timestamp::from_millis(2_000)).unwrap();
+            assert_eq!(found.unwrap().is_complete, is_complete, "{lines}");
         }
     }
 

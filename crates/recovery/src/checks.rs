@@ -78,7 +78,7 @@ pub enum Refusal {
     /// The node with this number is the only voter.
     #[error(
         "node {0} is the only node of its Region: no other node has a copy of its data. If another \
-         node was restored instead of it, start that one first"
+         node was restored instead of it, add --force"
     )]
     OnlyNode(u64),
     /// All other voters run without data.
@@ -230,11 +230,8 @@ pub(crate) fn other_copy_may_exist(
     voters: &BTreeSet<NodeId>,
     running: &Running,
 ) -> Result<(), Refusal> {
-    let is_replaced = running.values().any(|data| *data == PeerData::OtherGroup);
     let mut others = voters.iter().filter(|node| **node != own).peekable();
-    if is_replaced {
-        Ok(())
-    } else if others.peek().is_none() {
+    if others.peek().is_none() {
         Err(Refusal::OnlyNode(own.0))
     } else if others.all(|node| running.get(node) == Some(&PeerData::Empty)) {
         Err(Refusal::LastCopy)

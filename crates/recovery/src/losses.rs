@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use meridian_audit::changes::{self, Change, Changes};
-use meridian_model::{Region, Timestamp};
+use meridian_model::{AccountId, Region, Timestamp, UniqueId};
 use meridian_state::RegionState;
+use meridian_state::records::identities::{AccessKeyRecord, AccessKeyStatus};
 use meridian_system::error_text::with_causes;
 use meridian_system::private_files::FileError;
 use serde::Serialize;
 
 use crate::Refusal;
 use crate::error::Result;
-use crate::repetitions::{self, Subject};
+use crate::repetitions::{self, Subject, Value};
 
 /// The audit trails to read.
 #[derive(Clone, Debug, Default)]
@@ -31,6 +32,10 @@ pub struct Losses {
     pub repeated: Vec<String>,
     /// The other changes, in the order of their times.
     pub missing_changes: Vec<MissingChange>,
+    /// The access keys that were deleted or deactivated. Other Regions may not know that.
+    pub revoked_access_keys: Vec<String>,
+    /// The users, and accounts with their root users, who have no active access key afterwards.
+    pub without_access_key: BTreeSet<String>,
     /// The nodes whose changes are unknown, because no trail of the whole time was read.
     pub nodes_without_trail: BTreeSet<u64>,
     /// The reason why the node's own trail was not read.
@@ -39,11 +44,14 @@ pub struct Losses {
 
 /// A change that an operator must repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct MissingChange {
     /// The time in whole seconds, ISO 8601.
     pub time: String,
     /// The event name.
     pub name: String,
+    /// False if its outcome is unknown.
+    pub is_certain: bool,
     /// The ARNs of its resources.
     pub resources: Vec<String>,
     /// Its other objects, by the name of their member.
@@ -76,7 +84,7 @@ impl Losses {
         }
         let changes: Vec<Vec<Change>> = read.into_iter().map(|trail| trail.changes).collect();
         let settled = losses.repeat(&changes, state, since);
-        losses.missing_changes = missing(changes, &settled, state);
+        losses.missing_changes = missing(changes, &settled);
         Ok(losses)
     }
 
@@ -88,7 +96,16 @@ impl Losses {
         at: Timestamp,
     ) -> BTreeSet<Subject> {
         let mut settled = BTreeSet::new();
-        for (subject, last) in repetitions::last_values(trails) {
+        let mut owners = BTreeSet::new();
+        for (subject, last) in repetitions::last_values(trails, self.nodes_without_trail.is_empty())
+        {
+            if let Subject::AccessKey(id) = &subject
+                && last.value != Value::Enabled
+            {
+                self.revoked_access_keys.push(id.to_string());
+                let key = state.identities().access_key(id.as_str()).filter(|key| is_active(key));
+                owners.extend(key.map(|key| (key.account, key.user.clone())));
+            }
             let mut is_settled = last.is_certain;
             for step in repetitions::steps(&subject, last.value) {
                 match meridian_state::repeat(state, &step, at) {
@@ -101,7 +118,31 @@ impl Losses {
                 settled.insert(subject);
             }
         }
+        let locked_out = owners
+            .iter()
+            .filter_map(|(account, user)| name_if_locked_out(state, *account, user.as_ref()));
+        self.without_access_key = locked_out.collect();
         settled
+    }
+}
+
+fn is_active(key: &AccessKeyRecord) -> bool {
+    key.status == AccessKeyStatus::Active
+}
+
+/// The successor of a revoked access key is lost if it was created after the backup.
+fn name_if_locked_out(
+    state: &RegionState,
+    account: AccountId,
+    user: Option<&UniqueId>,
+) -> Option<String> {
+    let identities = state.identities();
+    if identities.access_keys_of(account, user).any(|key| is_active(key)) {
+        return None;
+    }
+    match user {
+        Some(id) => Some(format!("{account}:user/{}", identities.user_by_id(id.as_str())?.name)),
+        None => Some(format!("{account}:root")),
     }
 }
 
@@ -120,25 +161,18 @@ fn node_of(trail: &Changes) -> Option<u64> {
     trail.node.as_ref()?.split_once('/')?.1.parse().ok()
 }
 
-fn missing(
-    trails: Vec<Vec<Change>>,
-    settled: &BTreeSet<Subject>,
-    state: &RegionState,
-) -> Vec<MissingChange> {
-    let is_present = |change: &Change| match repetitions::effect(change) {
-        Some((subject, _)) => settled.contains(&subject),
-        None => {
-            let key = repetitions::key_of(change).and_then(|key_id| state.key(key_id));
-            change.name == "CreateKey" && key.is_some()
-        }
+fn missing(trails: Vec<Vec<Change>>, settled: &BTreeSet<Subject>) -> Vec<MissingChange> {
+    let is_present = |change: &Change| {
+        repetitions::effect(change).is_some_and(|(subject, _)| settled.contains(&subject))
     };
     let mut events = BTreeSet::new();
     let mut changes: Vec<Change> = trails.into_iter().flatten().collect();
     changes.retain(|change| !is_present(change) && events.insert(change.event.clone()));
     changes.sort_by(|first, second| first.time.cmp(&second.time));
-    let listed = |Change { time, name, resources, objects, .. }| MissingChange {
+    let listed = |Change { time, name, is_certain, resources, objects, .. }| MissingChange {
         time,
         name,
+        is_certain,
         resources,
         objects,
     };

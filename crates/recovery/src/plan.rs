@@ -130,6 +130,7 @@ impl CheckedBackup {
         let Contents { summary, state, root_key, .. } = contents;
         let source = Source {
             state,
+            nodes: BTreeSet::from([summary.header.node]),
             log_index: summary.header.log_index,
             complete_until: Timestamp::from_millis(summary.header.at_ms),
             domain_keys,
@@ -167,6 +168,8 @@ pub(crate) struct Source {
     /// `None` for the data of the node.
     backup: Option<(Summary, OtherBackups)>,
     state: RegionState,
+    /// The nodes that the data shows to have been members.
+    nodes: BTreeSet<u64>,
     log_index: u64,
     complete_until: Timestamp,
     /// Empty if the root key stays the same.
@@ -178,6 +181,7 @@ impl Source {
     pub(crate) fn of_survivor(survivor: Survivor, node: u64) -> Self {
         Self {
             backup: None,
+            nodes: survivor.voters.into_keys().collect(),
             log_index: survivor.last.1,
             complete_until: survivor.state.clock(),
             state: survivor.state,
@@ -207,9 +211,10 @@ impl Plan {
         config: Option<&NodeConfig>,
         trails: &Trails,
     ) -> Result<Self> {
-        let Source { backup, mut state, log_index, complete_until, domain_keys, action } = source;
-        let nodes = config.iter().flat_map(|config| &config.members).map(|member| member.id);
-        let losses = Losses::find_and_repeat(trails, nodes.collect(), &mut state, complete_until)?;
+        let Source { backup, mut state, mut nodes, log_index, complete_until, domain_keys, action } =
+            source;
+        nodes.extend(config.iter().flat_map(|config| &config.members).map(|member| member.id));
+        let losses = Losses::find_and_repeat(trails, nodes, &mut state, complete_until)?;
         let (backup, other_backups) = backup.unzip();
         let pending = state.keys().filter(|key| key.state == KeyState::PendingDeletion);
         let preview = Preview {

@@ -4,7 +4,8 @@
 //! a key. Other changes are never repeated, because a trail has no signature, and the trail of
 //! another node may be missing.
 //!
-//! Records have whole seconds, so the order within one second is known only within one trail.
+//! Records have whole seconds, so the order within one second is known only within one trail. If
+//! there is any doubt whether a deletion was cancelled, the key is only disabled.
 
 use std::collections::BTreeMap;
 
@@ -30,6 +31,7 @@ pub(crate) enum Subject {
 pub(crate) enum Value {
     Enabled,
     Disabled,
+    Scheduled,
     Ended,
     Unprotected,
     Protected,
@@ -40,13 +42,14 @@ pub(crate) enum Value {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Last {
     pub(crate) value: Value,
-    /// False if trails disagree. The value is then the safest one.
+    /// False if trails disagree, or leave doubt. The value is then the safest one.
     pub(crate) is_certain: bool,
 }
 
-/// Returns the key among the resources of a change.
-pub(crate) fn key_of(change: &Change) -> Option<KeyId> {
-    change.resources.iter().find_map(|arn| arn.split_once(":key/")?.1.parse().ok())
+/// Returns the key of a change. A request with an unknown outcome has it only in its parameters.
+fn key_of(change: &Change) -> Option<KeyId> {
+    let mut names = change.resources.iter().chain(change.objects.get("keyId"));
+    names.find_map(|name| name.rsplit(":key/").next()?.parse().ok())
 }
 
 /// Returns the subject that a change sets, and its new value.
@@ -57,9 +60,11 @@ pub(crate) fn effect(change: &Change) -> Option<(Subject, Value)> {
         |value| Some((Subject::AccessKey(object("accessKeyId")?.parse().ok()?), value));
     let protection = |name, value| Some((Subject::Protection(object(name)?.parse().ok()?), value));
     match change.name.as_str() {
-        "EnableKey" => key(Value::Enabled),
+        // A deleted replica can be created again.
+        "EnableKey" | "CreateKey" => key(Value::Enabled),
         "DisableKey" | "CancelKeyDeletion" => key(Value::Disabled),
-        "ScheduleKeyDeletion" | "DeleteKey" => key(Value::Ended),
+        "ScheduleKeyDeletion" => key(Value::Scheduled),
+        "DeleteKey" => key(Value::Ended),
         "RevokeGrant" | "RetireGrant" => {
             Some((Subject::Grant(key_of(change)?, object("grantId")?.parse().ok()?), Value::Ended))
         }
@@ -75,35 +80,51 @@ pub(crate) fn effect(change: &Change) -> Option<(Subject, Value)> {
 }
 
 /// Returns the last value of each subject. Each trail has its changes in their order.
-pub(crate) fn last_values(trails: &[Vec<Change>]) -> BTreeMap<Subject, Last> {
+pub(crate) fn last_values(trails: &[Vec<Change>], has_all_trails: bool) -> BTreeMap<Subject, Last> {
     let mut candidates: BTreeMap<Subject, Vec<(&str, Value)>> = BTreeMap::new();
     for trail in trails {
-        let effects = trail.iter().filter_map(|change| {
-            effect(change).map(|(subject, value)| (subject, (change.time.as_str(), value)))
-        });
-        for (subject, last) in effects.collect::<BTreeMap<_, _>>() {
+        let certain = trail.iter().filter(|change| change.is_certain).filter_map(timed_effect);
+        for (subject, last) in certain.collect::<BTreeMap<_, _>>() {
             candidates.entry(subject).or_default().push(last);
         }
     }
+    let mut doubts: BTreeMap<Subject, Vec<(&str, Value)>> = BTreeMap::new();
+    let uncertain = trails.iter().flatten().filter(|change| !change.is_certain);
+    for (subject, doubt) in uncertain.filter_map(timed_effect) {
+        doubts.entry(subject).or_default().push(doubt);
+    }
     let decide = |(subject, found): (Subject, Vec<(&str, Value)>)| {
-        let last = choose(&subject, &found)?;
-        Some((subject, last))
+        let doubts = doubts.get(&subject).map_or(&[][..], Vec::as_slice);
+        Some((subject.clone(), choose(&subject, &found, doubts, has_all_trails)?))
     };
     candidates.into_iter().filter_map(decide).collect()
 }
 
-fn choose(subject: &Subject, candidates: &[(&str, Value)]) -> Option<Last> {
+fn timed_effect(change: &Change) -> Option<(Subject, (&str, Value))> {
+    effect(change).map(|(subject, value)| (subject, (change.time.as_str(), value)))
+}
+
+/// `doubts` are changes with an unknown outcome. They are never repeated.
+fn choose(
+    subject: &Subject,
+    candidates: &[(&str, Value)],
+    doubts: &[(&str, Value)],
+    has_all_trails: bool,
+) -> Option<Last> {
     let (time, strictest) = *candidates.iter().max()?;
-    let is_certain = candidates.iter().all(|(at, value)| *at != time || *value == strictest);
+    let agrees = |(at, value): &(&str, Value)| *at < time || *value == strictest;
+    let is_certain = candidates.iter().chain(doubts).all(agrees)
+        && (has_all_trails || strictest != Value::Scheduled);
     // A disabled key can be enabled or deleted later; a deleted one is lost.
-    let is_doubtful_key = !is_certain && matches!(subject, Subject::Key(_));
-    Some(Last { value: if is_doubtful_key { Value::Disabled } else { strictest }, is_certain })
+    let is_doubtful_deletion =
+        !is_certain && matches!(subject, Subject::Key(_)) && strictest > Value::Disabled;
+    Some(Last { value: if is_doubtful_deletion { Value::Disabled } else { strictest }, is_certain })
 }
 
 /// Returns the steps towards `value` that give nobody more access.
 pub(crate) fn steps(subject: &Subject, value: Value) -> Vec<Repetition> {
     match (subject.clone(), value) {
-        (Subject::Key(id), Value::Ended) => vec![Repetition::DeleteKey(id)],
+        (Subject::Key(id), Value::Scheduled | Value::Ended) => vec![Repetition::DeleteKey(id)],
         (Subject::Key(id), Value::Disabled) => {
             vec![Repetition::CancelDeletion(id), Repetition::DisableKey(id)]
         }
@@ -140,14 +161,15 @@ mod tests {
 
     const KEY: &str = "01234567-89ab-cdef-0123-456789abcdef";
 
-    /// Parses changes of one key, such as `1 DisableKey, 2 EnableKey`.
+    /// Parses changes of one key, such as `1 DisableKey, 2 EnableKey?`. The second is uncertain.
     fn trail(text: &str) -> Vec<Change> {
         let change = |text: &str| {
             let (second, name) = text.split_once(' ').unwrap();
             Change {
                 event: text.to_owned(),
                 time: format!("2026-01-01T00:00:0{second}Z"),
-                name: name.to_owned(),
+                name: name.trim_end_matches('?').to_owned(),
+                is_certain: !name.ends_with('?'),
                 resources: vec![format!("arn:aws:kms:us-east-1:111122223333:key/{KEY}")],
                 objects: [("protectKey", KEY.to_owned()), ("unprotectKey", KEY.to_owned())].into(),
             }
@@ -160,7 +182,11 @@ mod tests {
         for (trails, value, is_certain) in [
             (&["1 DisableKey"][..], Value::Disabled, true),
             (&["1 DisableKey, 1 EnableKey"], Value::Enabled, true),
-            (&["1 DisableKey, 1 ScheduleKeyDeletion"], Value::Ended, true),
+            (&["1 DisableKey, 1 ScheduleKeyDeletion"], Value::Scheduled, true),
+            (&["1 ScheduleKeyDeletion, 2 CancelKeyDeletion?"], Value::Disabled, false),
+            (&["1 CancelKeyDeletion?, 2 ScheduleKeyDeletion"], Value::Scheduled, true),
+            (&["1 EnableKey, 2 ScheduleKeyDeletion?"], Value::Enabled, false),
+            (&["1 DeleteKey, 2 CreateKey"], Value::Enabled, true),
             (&["1 ScheduleKeyDeletion, 1 CancelKeyDeletion"], Value::Disabled, true),
             (&["2 EnableKey", "1 DisableKey"], Value::Enabled, true),
             (&["2 CancelKeyDeletion", "1 ScheduleKeyDeletion"], Value::Disabled, true),
@@ -172,8 +198,19 @@ mod tests {
             (&["1 ProtectKey", "1 UnprotectKey"], Value::Protected, false),
         ] {
             let parsed: Vec<Vec<Change>> = trails.iter().copied().map(trail).collect();
-            let last: Vec<Last> = last_values(&parsed).into_values().collect();
+            let last: Vec<Last> = last_values(&parsed, true).into_values().collect();
             assert_eq!(last, [Last { value, is_certain }], "{trails:?}");
+        }
+    }
+
+    #[test]
+    fn a_missing_trail_may_have_the_cancellation() {
+        for (text, value, is_certain) in [
+            ("1 ScheduleKeyDeletion", Value::Disabled, false),
+            ("1 ScheduleKeyDeletion, 2 DeleteKey", Value::Ended, true),
+        ] {
+            let last: Vec<Last> = last_values(&[trail(text)], false).into_values().collect();
+            assert_eq!(last, [Last { value, is_certain }], "{text}");
         }
     }
 

@@ -11,11 +11,22 @@ use crate::execute::{LockedNode, running};
 use crate::owner::KeptOwner;
 use crate::{Refusal, checks};
 
-/// Moves the Raft data of a node aside, and returns its new folder.
+/// Moves the Raft data of a node aside, and returns its new folder. With `is_forced`, the node may
+/// have the only copy of its data.
 ///
 /// # Errors
 /// If no other node can have the data, or the node runs.
-pub async fn reset(config: &NodeConfig) -> Result<PathBuf> {
+pub async fn reset(config: &NodeConfig, is_forced: bool) -> Result<PathBuf> {
+    if !is_forced {
+        check_other_copy(config).await?;
+    }
+    let owner = KeptOwner::of(config);
+    let aside = meridian_storage::reset(&config.node.data_dir)?;
+    owner.restore()?;
+    Ok(aside)
+}
+
+async fn check_other_copy(config: &NodeConfig) -> Result<()> {
     let own = NodeId(config.node.id);
     // Without data, such a node would begin a new Region.
     if config.members.len() == 1 {
@@ -26,11 +37,7 @@ pub async fn reset(config: &NodeConfig) -> Result<PathBuf> {
         Some(survivor) => survivor.voters.keys().copied().map(NodeId).collect(),
         None => config.member_addresses().into_keys().collect(),
     };
-    checks::other_copy_may_exist(own, &voters, &running(config, survivor.as_ref()).await?)?;
-    let owner = KeptOwner::of(config);
-    let aside = meridian_storage::reset(&config.node.data_dir)?;
-    owner.restore()?;
-    Ok(aside)
+    Ok(checks::other_copy_may_exist(own, &voters, &running(config, survivor.as_ref()).await?)?)
 }
 
 /// Damage is the usual reason for a reset. The reset itself reports a missing or locked folder.

@@ -57,6 +57,9 @@ enum Command {
         /// Configuration of the node.
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
+        /// Reset it even if it has the only copy of its data, because another node was restored.
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         confirmation: Confirmation,
     },
@@ -74,8 +77,8 @@ impl Arguments {
             Some(Command::Reload(place)) => block_on(place.show(calls::Reload)),
             Some(Command::Restore(arguments)) => block_on(restore::restore(&arguments, console)),
             Some(Command::Recover(arguments)) => block_on(restore::recover(&arguments, console)),
-            Some(Command::Reset { config, confirmation }) => {
-                block_on(restore::reset(&config, confirmation))
+            Some(Command::Reset { config, force, confirmation }) => {
+                block_on(restore::reset(&config, force, confirmation))
             }
         }
     }

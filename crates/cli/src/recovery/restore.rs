@@ -95,14 +95,15 @@ async fn start(
     let preview = &group.preview().clone();
     let planned = Report { node: config.node.id, preview, started: None };
     let approved = group.check_approvals(&arguments.approvals.approval);
+    let plan = text::plan(preview, !config.peer_regions.is_empty());
     if arguments.dry_run {
-        let output = Output::new(&planned, text::plan(preview) + "Nothing was changed.\n")?;
+        let output = Output::new(&planned, plan + "Nothing was changed.\n")?;
         return Ok(match approved {
             Ok(_) => output,
             Err(error) => output.with_error(&with_causes(&error)),
         });
     }
-    console.note(&text::plan(preview));
+    console.note(&plan);
     let approved = approved?;
     arguments.confirmation.require("This node becomes the only node of the Region. Continue?")?;
     progress("Writing the data of the node");
@@ -134,14 +135,18 @@ fn next_steps(config: &NodeConfig, Started { former_data, ticket }: &Started) ->
     text
 }
 
-pub(crate) async fn reset(config: &Path, confirmation: Confirmation) -> Result<Output> {
+pub(crate) async fn reset(
+    config: &Path,
+    force: bool,
+    confirmation: Confirmation,
+) -> Result<Output> {
     let config = NodeConfig::load(config)?;
     confirmation.ask(&format!(
         "Node {} of {} will start without data, and needs a majority of the other nodes to get it \
          back. Reset it?",
         config.node.id, config.node.region
     ))?;
-    let aside = meridian_recovery::reset(&config).await?.display().to_string();
+    let aside = meridian_recovery::reset(&config, force).await?.display().to_string();
     let text = format!(
         "The Raft data was moved to {aside}. Start the node: it copies everything from the other \
          nodes, and then it votes again. Keep the folder until `meridian status` shows that.\n"

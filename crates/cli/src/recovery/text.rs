@@ -45,10 +45,11 @@ pub(super) fn source(preview: &Preview) -> String {
 }
 
 /// Returns the whole plan of a restore or recovery.
-pub(super) fn plan(preview: &Preview) -> String {
+pub(super) fn plan(preview: &Preview, has_other_regions: bool) -> String {
     let since = date_and_time(Timestamp::from_millis(preview.complete_until_ms));
     let mut text = format!("{}\nChanges after {since} may be missing.\n", source(preview));
     text += &losses(&preview.losses);
+    text += &access_keys(&preview.losses, has_other_regions);
     if preview.pending_deletions > 0 {
         let count = preview.pending_deletions;
         let _ = writeln!(text, "{count} keys are pending deletion, and wait for another 30 days.");
@@ -77,8 +78,9 @@ fn losses(losses: &Losses) -> String {
     if !nodes.is_empty() {
         let _ = writeln!(
             text,
-            "Nodes without an audit trail of this time: {}. Their changes are undone, also revoked \
-             access keys, grants and policies. Give their trails with --audit-trail.",
+            "Nodes without a complete audit trail of this time: {}. Their changes are undone, also \
+             revocations, and keys whose deletion they may have cancelled are only disabled. Give \
+             their trails with --audit-trail.",
             nodes.join(", ")
         );
     } else if text.is_empty() {
@@ -87,9 +89,30 @@ fn losses(losses: &Losses) -> String {
     text
 }
 
-fn missing(MissingChange { time, name, resources, objects }: &MissingChange) -> String {
+fn access_keys(losses: &Losses, has_other_regions: bool) -> String {
+    let mut text = String::new();
+    if has_other_regions && !losses.revoked_access_keys.is_empty() {
+        let _ = writeln!(
+            text,
+            "Other Regions may still have these revoked access keys; check the new home of \
+             identities: {}",
+            losses.revoked_access_keys.join(", ")
+        );
+    }
+    for owner in &losses.without_access_key {
+        let _ = writeln!(
+            text,
+            "Warning: {owner} will have no active access key. If no other administrator has one, \
+             add one to [[credentials]] of the nodes."
+        );
+    }
+    text
+}
+
+fn missing(MissingChange { time, name, is_certain, resources, objects }: &MissingChange) -> String {
     let objects = objects.iter().map(|(member, value)| format!("{member}={value}"));
-    let words = [time, name].into_iter().chain(resources).cloned().chain(objects);
+    let doubt = (!is_certain).then(|| "(outcome unknown)".to_owned());
+    let words = [time, name].into_iter().chain(resources).cloned().chain(objects).chain(doubt);
     words.collect::<Vec<_>>().join(" ")
 }
 
@@ -101,7 +124,10 @@ mod tests {
     fn only_complete_trails_give_the_all_clear() {
         assert_eq!(losses(&Losses::default()), "The audit trails of all nodes show none.\n");
         let text = losses(&Losses { nodes_without_trail: [2, 3].into(), ..Losses::default() });
-        assert!(text.starts_with("Nodes without an audit trail of this time: 2, 3."), "{text}");
+        assert!(
+            text.starts_with("Nodes without a complete audit trail of this time: 2, 3."),
+            "{text}"
+        );
     }
 
     #[test]
@@ -109,6 +135,7 @@ mod tests {
         let change = MissingChange {
             time: "T".to_owned(),
             name: "CreateUser".to_owned(),
+            is_certain: true,
             resources: Vec::new(),
             objects: [("userName", "a\n\u{1b}b".to_owned())].into(),
         };
