@@ -71,10 +71,13 @@ impl KmsKey {
 
     /// Returns whether it is certain that `wrapped` was not encrypted by `cluster`.
     pub(crate) async fn is_outside(&self, cluster: &Cluster, wrapped: &[u8]) -> bool {
-        let has_other_region = self.region().is_ok_and(|region| !cluster.regions.contains(&region));
-        has_other_region
-            || !has_own_format(wrapped)
-            || self.cluster_id().await.is_some_and(|id| id != cluster.id)
+        if !has_own_format(wrapped) {
+            return true;
+        }
+        match self.cluster_id().await {
+            Some(id) => id != cluster.id,
+            None => self.region().is_ok_and(|region| !cluster.regions.contains(&region)),
+        }
     }
 
     /// Returns `None` if the server does not answer, or has an earlier version.
