@@ -223,7 +223,7 @@ def test_the_status_names_the_reason_why_there_is_no_leader(tmp_path):
         own.spawn(leader)
         own.await_output(f"from node {third}, and node {leader} must copy the data", survivor)
         own.spawn(third)
-        own.await_output(f"stop node {survivor} and run `meridian node recover` there", leader)
+        own.await_output(f"all nodes, and run `meridian node recover` on node {survivor}", leader)
 
         own.kill(survivor)
         meridian("node", "reset", own.config(survivor), fails="the last copy")

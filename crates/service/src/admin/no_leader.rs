@@ -42,9 +42,9 @@ pub(super) fn explain(
     }
     if let Some(nodes) = with(Surveyed::Refuses) {
         return format!(
-            "this node is not in the group of {nodes}: it is new, or was removed, or the Region was \
-             restored or recovered. Ask `meridian status` there. To join that group, this node \
-             needs `meridian member add` there, after `meridian node reset` if it has data"
+            "this node is not in the group of {nodes}. If `meridian status` there shows a leader, \
+             this node is new or outdated: run `meridian member add` there, after `meridian node \
+             reset` here if it has data. If not, keep the data of this node, and start the others"
         );
     }
     without_majority(&answered, with(Surveyed::Silent))
@@ -98,8 +98,8 @@ fn without_majority(answered: &[Voter], silent: Option<String>) -> String {
              nodes that are down: a new Region begins when all its nodes run"
         ),
         (None, Some(best)) => format!(
-            "no majority of its nodes can vote: {}. If this lasts, stop node {best} and run \
-             `meridian node recover` there",
+            "no majority of its nodes can vote: {}. If this lasts, stop all nodes, and run \
+             `meridian node recover` on node {best}",
             behind.unwrap_or_default()
         ),
         (None, None) => {
@@ -145,8 +145,12 @@ mod tests {
             (three, &["5", "6 sealed", "5"], "an election should end soon"),
             (three, &["5", "silent", "silent"], "no response from nodes 2 and 3. Start"),
             (three, &["5", "empty", "silent"], "node 3, and node 2 must copy"),
-            (three, &["5", "empty", "empty"], "If this lasts, stop node 1 and"),
-            (&[], &["empty", "7", "empty"], "If this lasts, stop node 2 and"),
+            (
+                three,
+                &["5", "empty", "empty"],
+                "all nodes, and run `meridian node recover` on node 1",
+            ),
+            (&[], &["empty", "7", "empty"], "all nodes, and run `meridian node recover` on node 2"),
             (&[], &["empty", "silent", "empty"], "a new Region begins when all"),
             (&[], &["empty", "empty", "empty"], "no node has data"),
             (&[], &["empty", "refuses", "empty"], "not in the group of node 2"),

@@ -172,9 +172,7 @@ fn unfinished_member_change(situation: &Situation<'_>) -> Option<String> {
     } else {
         return None;
     };
-    Some(format!(
-        "a change of members is not finished: {sign}; repeat the `meridian member` command"
-    ))
+    Some(format!("{sign}; if a `meridian member` command was interrupted, repeat it"))
 }
 
 fn outdated_members(situation: &Situation<'_>) -> Option<String> {
