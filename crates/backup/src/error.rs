@@ -130,6 +130,9 @@ pub enum StoreError {
     /// The store has accepted a backup, but does not return it. It may still be there.
     #[error("the backup was sent, but cannot be read back")]
     Unverified(#[source] Box<Self>),
+    /// The new backup is stored, but an old one was not removed.
+    #[error("removing an old backup")]
+    NotRemoved(#[source] Box<Self>),
     /// The list of the store lacks a backup that it has accepted.
     #[error("the list of backups lacks it; a prefix must not begin with / or ./, or contain //")]
     NotListed,
@@ -158,6 +161,12 @@ pub enum StoreError {
 }
 
 impl StoreError {
+    /// Returns whether the store may have the new backup despite this error.
+    #[must_use]
+    pub const fn may_have_stored(&self) -> bool {
+        matches!(self, Self::Unverified(_) | Self::NotRemoved(_))
+    }
+
     /// Returns whether a file or object does not exist.
     pub(crate) fn is_not_found(&self) -> bool {
         matches!(self, Self::File(error) if error.source.kind() == io::ErrorKind::NotFound)

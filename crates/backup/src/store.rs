@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncSeekExt};
 
 use crate::bucket::{Bucket, BucketSection, PART_BYTES};
 use crate::names::{Name, last_of_other_histories};
-use crate::{Backup, Destination, Header, Parts, ReadError, StoreError, Summary};
+use crate::{Backup, BucketError, Destination, Header, Parts, ReadError, StoreError, Summary};
 
 /// More than the header and the sealed keys of a backup need.
 const HEAD_BYTES: usize = 64 << 10;
@@ -138,21 +138,29 @@ impl Store {
     /// with the newest.
     ///
     /// # Errors
-    /// Names the file or the request.
+    /// Names the first backup that cannot be read or removed. The others are still removed.
     pub async fn remove_expired(
         &self,
         expired: &[&Name],
         recipient: &str,
     ) -> Result<(), StoreError> {
         let mut covered = BTreeSet::from([recipient.to_owned()]);
+        let mut result = Ok(());
         for name in expired {
-            let header = self.intact_header(name).await?;
-            let is_last = header.is_some_and(|header| covered.insert(header.recovery_key));
-            if !is_last {
-                self.remove(name).await?;
-            }
+            result = result.and(self.remove_unless_last(name, &mut covered).await);
         }
-        Ok(())
+        result.map_err(|error| StoreError::NotRemoved(Box::new(error)))
+    }
+
+    /// `covered` has the recovery keys for which a newer backup exists.
+    async fn remove_unless_last(
+        &self,
+        name: &Name,
+        covered: &mut BTreeSet<String>,
+    ) -> Result<(), StoreError> {
+        let header = self.intact_header(name).await?;
+        let is_last = header.is_some_and(|header| covered.insert(header.recovery_key));
+        if is_last { Ok(()) } else { self.remove(name).await }
     }
 
     async fn remove(&self, name: &Name) -> Result<(), StoreError> {
@@ -170,9 +178,13 @@ impl Store {
     /// Returns `None` if the backup is damaged, or another node has removed it.
     async fn intact_header(&self, name: &Name) -> Result<Option<Header>, StoreError> {
         match self.header(name).await {
-            Err(StoreError::Invalid(
-                ReadError::NotABackup | ReadError::Incomplete | ReadError::Modified,
-            )) => Ok(None),
+            Err(
+                StoreError::Invalid(
+                    ReadError::NotABackup | ReadError::Incomplete | ReadError::Modified,
+                )
+                // The response for an empty object.
+                | StoreError::Bucket(BucketError::Refused { status: 416, .. }),
+            ) => Ok(None),
             Err(error) if error.is_not_found() => Ok(None),
             header => header.map(Some),
         }

@@ -140,4 +140,10 @@ async fn the_last_backup_for_a_recovery_key_is_kept() {
     let expired: Vec<&Name> = names.iter().rev().collect();
     store.remove_expired(&expired, &fingerprint(own.public())).await.unwrap();
     assert_eq!(store.list(&header().region).await.unwrap(), [names[2].clone()]);
+
+    // One that this version cannot read stays, and does not keep the others.
+    std::fs::write(folder.path().join(&names[3].text), b"MRD-BACK\x02").unwrap();
+    let removed = store.remove_expired(&expired, &fingerprint(other.public())).await;
+    assert!(removed.unwrap_err().may_have_stored());
+    assert_eq!(store.list(&header().region).await.unwrap(), [names[3].clone()]);
 }

@@ -80,9 +80,9 @@ impl NodeAdministrator {
             let delay = if self.group.is_established_leader() { Duration::ZERO } else { pause * 3 };
             let result = self.back_up_if_due(&store, interval + delay).await;
             self.report(&result);
-            // The store may have the backup. Further ones would fill it, or hide the failure.
+            // Further backups would fill the store, and a look at it would hide the failure.
             if result
-                .is_err_and(|error| matches!(error.downcast_ref(), Some(StoreError::Unverified(_))))
+                .is_err_and(|error| error.downcast_ref().is_some_and(StoreError::may_have_stored))
             {
                 tokio::time::sleep(interval).await;
             }
@@ -114,6 +114,6 @@ impl NodeAdministrator {
             tracing::warn!(%error, "the backup is complete, but the status does not show it");
         }
         let expired: Vec<&Name> = name.replaces(&stored, self.backup.keep).collect();
-        store.remove_expired(&expired, &recovery_key).await.context("removing an old backup")
+        Ok(store.remove_expired(&expired, &recovery_key).await?)
     }
 }
