@@ -3,6 +3,7 @@
 use meridian_admin_api::Response;
 use meridian_consensus::{MembershipError, NodeId};
 use meridian_model::{ErrorCode, ServiceError};
+use meridian_state::records::recovery::RECOVERY_FORMAT;
 
 use crate::admin::transfer_refused;
 use crate::changes::commit::Rejected;
@@ -10,7 +11,7 @@ use crate::node::Service;
 
 impl Service {
     pub(super) async fn add_node(&self, node: u64, address: &str) -> Result<Response, Rejected> {
-        self.require_recovery_format().await?;
+        self.require_format(RECOVERY_FORMAT).await?;
         let joining = self.group().add_member(NodeId(node), address.to_owned()).await;
         Ok(Response::Joining(joining.map_err(rejected)?))
     }

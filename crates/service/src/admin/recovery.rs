@@ -63,17 +63,16 @@ impl Service {
 
     /// Commits a command of [`RECOVERY_FORMAT`] that has no result.
     pub(super) async fn commit_for_operator(&self, op: Op) -> Result<Response, Rejected> {
-        self.require_recovery_format().await?;
+        self.require_format(RECOVERY_FORMAT).await?;
         self.commit(op).await?;
         Ok(Response::Done)
     }
 
     /// Waits briefly, because a new Region raises its format shortly after its start.
-    pub(super) async fn require_recovery_format(&self) -> Result<(), ServiceError> {
+    pub(super) async fn require_format(&self, format: u8) -> Result<(), ServiceError> {
         let mut applied = self.group().applied();
-        let raised = async {
-            while self.state().format() < RECOVERY_FORMAT && applied.changed().await.is_ok() {}
-        };
+        let raised =
+            async { while self.state().format() < format && applied.changed().await.is_ok() {} };
         tokio::time::timeout_at(read_deadline(), raised).await.map_err(|_| {
             let message = "Some nodes of the Region run an earlier version. Upgrade them first.";
             ServiceError::new(ErrorCode::UnsupportedOperation, message)

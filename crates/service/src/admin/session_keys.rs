@@ -21,11 +21,7 @@ impl Service {
                 format!("Session keys are renewed in {}, the home of identities.", regions.home);
             return Err(ServiceError::new(ErrorCode::Validation, message).into());
         }
-        if state.format() < SESSION_KEY_RENEWAL_FORMAT {
-            let message = "Some nodes of the Region run an earlier version, which cannot do this. \
-                           Upgrade them first.";
-            return Err(ServiceError::new(ErrorCode::UnsupportedOperation, message).into());
-        }
+        self.require_format(SESSION_KEY_RENEWAL_FORMAT).await?;
         self.ensure_domain_key().await?;
         let new = self.new_session_key()?;
         let session_key = new.id.to_string();
