@@ -104,7 +104,7 @@ pub enum Refusal {
         region: Region,
     },
     /// This folder has no audit trail.
-    #[error("{0} contains no audit trail")]
+    #[error("{0} contains no audit trail; that of a node is usually in `audit` of its data folder")]
     NoTrail(PathBuf),
     /// A trail belongs to another Region.
     #[error("{folder} is the audit trail of {}, which is in another Region", node.escape_debug())]
@@ -224,19 +224,30 @@ pub(crate) fn majority_is_lost(
     Ok(())
 }
 
+/// What the other nodes show about the data that a node is to give up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OtherCopy {
+    /// Another node runs and has data.
+    Seen,
+    /// Only nodes that do not respond can have data.
+    Possible,
+}
+
 /// Checks that another node may have the data that `own` is to give up.
-pub(crate) fn other_copy_may_exist(
+pub(crate) fn other_copy(
     own: NodeId,
     voters: &BTreeSet<NodeId>,
     running: &Running,
-) -> Result<(), Refusal> {
+) -> Result<OtherCopy, Refusal> {
     let mut others = voters.iter().filter(|node| **node != own).peekable();
     if others.peek().is_none() {
         Err(Refusal::OnlyNode(own.0))
     } else if others.all(|node| running.get(node) == Some(&PeerData::Empty)) {
         Err(Refusal::LastCopy)
+    } else if running.values().any(|data| *data != PeerData::Empty) {
+        Ok(OtherCopy::Seen)
     } else {
-        Ok(())
+        Ok(OtherCopy::Possible)
     }
 }
 

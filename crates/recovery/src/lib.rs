@@ -33,7 +33,7 @@ mod plan;
 mod repetitions;
 mod reset;
 
-pub use checks::Refusal;
+pub use checks::{OtherCopy, Refusal};
 pub use drill::{Drill, Drilled};
 pub use error::{Cause, RecoveryError};
 pub use execute::{NewGroup, Started};
@@ -42,4 +42,4 @@ pub use losses::{Losses, MissingChange, Trails};
 pub use opening::{BackupFile, Keys, SealOpener};
 pub use oversight::Approved;
 pub use plan::{BackupRequest, OtherBackups, Preview};
-pub use reset::reset;
+pub use reset::{check_reset, reset};

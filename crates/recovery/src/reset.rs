@@ -9,24 +9,24 @@ use meridian_storage::Survivor;
 use crate::error::Result;
 use crate::execute::{LockedNode, running};
 use crate::owner::KeptOwner;
-use crate::{Refusal, checks};
+use crate::{OtherCopy, Refusal, checks};
 
-/// Moves the Raft data of a node aside, and returns its new folder. With `is_forced`, the node may
-/// have the only copy of its data.
+/// Moves the Raft data of a node aside, and returns its new folder.
 ///
 /// # Errors
-/// If no other node can have the data, or the node runs.
-pub async fn reset(config: &NodeConfig, is_forced: bool) -> Result<PathBuf> {
-    if !is_forced {
-        check_other_copy(config).await?;
-    }
+/// If the node runs, or has no data.
+pub fn reset(config: &NodeConfig) -> Result<PathBuf> {
     let owner = KeptOwner::of(config);
     let aside = meridian_storage::reset(&config.node.data_dir)?;
     owner.restore()?;
     Ok(aside)
 }
 
-async fn check_other_copy(config: &NodeConfig) -> Result<()> {
+/// Asks the other nodes before a [`reset`].
+///
+/// # Errors
+/// If none of them can have the data.
+pub async fn check_reset(config: &NodeConfig) -> Result<OtherCopy> {
     let own = NodeId(config.node.id);
     // Without data, such a node would begin a new Region.
     if config.members.len() == 1 {
@@ -37,7 +37,7 @@ async fn check_other_copy(config: &NodeConfig) -> Result<()> {
         Some(survivor) => survivor.voters.keys().copied().map(NodeId).collect(),
         None => config.member_addresses().into_keys().collect(),
     };
-    Ok(checks::other_copy_may_exist(own, &voters, &running(config, survivor.as_ref()).await?)?)
+    Ok(checks::other_copy(own, &voters, &running(config, survivor.as_ref()).await?)?)
 }
 
 /// Damage is the usual reason for a reset. The reset itself reports a missing or locked folder.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use meridian_consensus::{NodeId, NodeName};
 use meridian_node::config::NodeConfig;
-use meridian_recovery::{NewGroup, Preview, Started, Trails};
+use meridian_recovery::{NewGroup, OtherCopy, Preview, Started, Trails};
 use meridian_system::error_text::with_causes;
 use serde::Serialize;
 use serde_json::json;
@@ -141,12 +141,17 @@ pub(crate) async fn reset(
     confirmation: Confirmation,
 ) -> Result<Output> {
     let config = NodeConfig::load(config)?;
-    confirmation.ask(&format!(
+    let question = format!(
         "Node {} of {} will start without data, and needs a majority of the other nodes to get it \
          back. Reset it?",
         config.node.id, config.node.region
-    ))?;
-    let aside = meridian_recovery::reset(&config, force).await?.display().to_string();
+    );
+    if force || meridian_recovery::check_reset(&config).await? == OtherCopy::Seen {
+        confirmation.ask(&question)?;
+    } else {
+        confirmation.require(&format!("No other node with data responds. {question}"))?;
+    }
+    let aside = meridian_recovery::reset(&config)?.display().to_string();
     let text = format!(
         "The Raft data was moved to {aside}. Start the node: it copies everything from the other \
          nodes, and then it votes again. Keep the folder until `meridian status` shows that.\n"

@@ -107,16 +107,16 @@ fn a_recovery_needs_a_lost_majority_and_the_newest_data() {
 fn a_reset_leaves_a_copy() {
     let three = &[1, 2, 3][..];
     for (voters, others, expected) in [
-        (three, &[][..], Ok(())),
-        (three, &[(2, Empty)], Ok(())),
-        (three, &[(2, Empty), (3, Until(1, 1))], Ok(())),
-        (three, &[(2, OtherGroup), (3, Empty)], Ok(())),
+        (three, &[][..], Ok(OtherCopy::Possible)),
+        (three, &[(2, Empty)], Ok(OtherCopy::Possible)),
+        (three, &[(2, Empty), (3, Until(1, 1))], Ok(OtherCopy::Seen)),
+        (three, &[(2, OtherGroup), (3, Empty)], Ok(OtherCopy::Seen)),
         (&[1], &[(2, OtherGroup)], Err(Refusal::OnlyNode(1))),
         (&[1], &[], Err(Refusal::OnlyNode(1))),
         (&[1], &[(2, Until(1, 1))], Err(Refusal::OnlyNode(1))),
         (three, &[(2, Empty), (3, Empty)], Err(Refusal::LastCopy)),
     ] {
-        let checked = other_copy_may_exist(NodeId(1), &nodes(voters), &running(others));
+        let checked = other_copy(NodeId(1), &nodes(voters), &running(others));
         assert_eq!(checked, expected, "{voters:?} {others:?}");
     }
 }
