@@ -219,6 +219,12 @@ def test_the_status_names_the_reason_why_there_is_no_leader(tmp_path):
         leader = own.status()["leader"]
         survivor, third = sorted({1, 2, 3} - {leader})
         own.assert_decrypts(message, survivor)
+        backup = own.backup("backup")
+        own.kms(third).disable_key(KeyId=message["KeyId"])
+        trail = own.file("data/audit", leader)
+        forwarded = '"eventName":"DisableKey","forwardedBy"'
+        wait_until(lambda: forwarded in next(trail.glob("*.jsonl")).read_text(), "the record")
+        shutil.copytree(trail, tmp_path / "trail")
         own.lose(third, leader)
         own.spawn(leader)
         own.await_output(f"from node {third}, and node {leader} must copy the data", survivor)
@@ -227,6 +233,9 @@ def test_the_status_names_the_reason_why_there_is_no_leader(tmp_path):
 
         own.kill(survivor)
         meridian("node", "reset", own.config(survivor), fails="the last copy")
+        restore = ["node", "restore", backup, own.config(survivor), own.recovery_key, "--dry-run"]
+        plan = meridian(*restore, "--replace-data", f"--audit-trail={tmp_path}/trail")
+        assert f"DisableKey forwardedBy={REGION}/{third} (outcome unknown)" in plan
         meridian("node", "recover", own.config(survivor), "--yes")
         own.start(survivor)
         own.await_output(f"this node is not in the group of node {survivor}", third)

@@ -12,11 +12,16 @@ use crate::files::{list_files, open_content};
 use crate::record::iso_seconds;
 use crate::verify::LINE_BYTES_MAX;
 
+/// The object of a change that the leader has executed for another node or Region. Only the trail
+/// there has the other objects and the outcome.
+pub const FORWARDED_BY: &str = "forwardedBy";
+
 /// Members of requests and responses that name the object of a change, or its new value.
-const OBJECTS: [&str; 18] = [
+const OBJECTS: [&str; 19] = [
     "accessKeyId",
     "aliasName",
     "customKeyStoreId",
+    FORWARDED_BY,
     "grantId",
     "groupName",
     "instanceProfileName",
@@ -35,8 +40,7 @@ const OBJECTS: [&str; 18] = [
 ];
 
 /// Events that concern one node or one request, and leave nothing that a restore could lose.
-const WITHOUT_LASTING_EFFECT: [&str; 15] = [
-    "AcceptForwardedRequest",
+const WITHOUT_LASTING_EFFECT: [&str; 14] = [
     "AddNode",
     "ApproveAction",
     "ApproveForcedChanges",
@@ -65,7 +69,7 @@ pub struct Change {
     pub time: String,
     /// The event name.
     pub name: String,
-    /// False if the caller was told that the outcome is unknown. It may even have been refused.
+    /// False if the record does not show the outcome. It may even have been refused.
     pub is_certain: bool,
     /// The ARNs of its resources.
     pub resources: Vec<String>,
@@ -162,7 +166,9 @@ fn parse(line: &[u8], region: &Region) -> Option<Change> {
     // Nearly all records are of cryptographic operations, and need not be parsed.
     let line = str::from_utf8(line).ok().filter(|line| line.contains(r#""readOnly":false"#))?;
     let record = &serde_json::from_str::<Value>(line).ok()?["record"];
-    let name = text(&record["eventName"])?;
+    let is_forwarded = record["eventName"] == "AcceptForwardedRequest";
+    let named = if is_forwarded { &record["requestParameters"] } else { record };
+    let name = text(&named["eventName"])?;
     let is_certain = record["errorCode"].is_null();
     let is_change = record["readOnly"] == false
         && (is_certain || record["errorMessage"] == ServiceError::outcome_unknown().message)
@@ -175,7 +181,7 @@ fn parse(line: &[u8], region: &Region) -> Option<Change> {
         event: text(&record["sharedEventID"]).or_else(|| text(&record["eventID"]))?,
         time: text(&record["eventTime"])?,
         name,
-        is_certain,
+        is_certain: is_certain && !is_forwarded,
         objects: objects.filter_map(|name| Some((name, object(record, name)?))).collect(),
         resources,
     })
@@ -235,6 +241,15 @@ mod tests {
         let message = ServiceError::outcome_unknown().message;
         let members = json!({"errorCode": "KMSInternalException", "errorMessage": message});
         assert!(!change("DisableKey", &members).unwrap().is_certain);
+    }
+
+    #[test]
+    fn a_forwarded_request_is_an_uncertain_change_of_its_node() {
+        let parameters = json!({"eventName": "RevokeGrant", "forwardedBy": "us-east-1/2"});
+        let found = change("AcceptForwardedRequest", &json!({"requestParameters": parameters}));
+        let Change { name, is_certain, objects, .. } = found.unwrap();
+        assert_eq!((name.as_str(), is_certain), ("RevokeGrant", false));
+        assert_eq!(objects[FORWARDED_BY], "us-east-1/2");
     }
 
     #[test]

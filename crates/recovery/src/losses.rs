@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use meridian_audit::changes::{self, Change, Changes};
+use meridian_audit::changes::{self, Change, Changes, FORWARDED_BY};
 use meridian_model::{AccountId, Region, Timestamp, UniqueId};
 use meridian_state::RegionState;
 use meridian_state::records::identities::{AccessKeyRecord, AccessKeyStatus};
@@ -82,7 +82,7 @@ impl Losses {
         for node in read.iter().filter(|trail| trail.is_complete).filter_map(node_of) {
             losses.nodes_without_trail.remove(&node);
         }
-        let changes: Vec<Vec<Change>> = read.into_iter().map(|trail| trail.changes).collect();
+        let changes = without_known_forwards(read, &region);
         let settled = losses.repeat(&changes, state, since);
         losses.missing_changes = missing(changes, &settled);
         Ok(losses)
@@ -155,6 +155,18 @@ fn read_trail(folder: &Path, region: &Region, since: Timestamp) -> Result<Option
         }
         _ => Ok(found),
     }
+}
+
+/// Returns the changes of each trail. A leader's records of forwarded requests stay only if they
+/// are the last evidence of them.
+fn without_known_forwards(trails: Vec<Changes>, region: &Region) -> Vec<Vec<Change>> {
+    let read: BTreeSet<String> = trails.iter().filter_map(|trail| trail.node.clone()).collect();
+    let own_nodes = format!("{region}/");
+    let is_needed = |change: &Change| {
+        let sender = change.objects.get(FORWARDED_BY);
+        sender.is_none_or(|sender| sender.starts_with(&own_nodes) && !read.contains(sender))
+    };
+    trails.into_iter().map(|trail| trail.changes.into_iter().filter(is_needed).collect()).collect()
 }
 
 fn node_of(trail: &Changes) -> Option<u64> {

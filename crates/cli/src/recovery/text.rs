@@ -78,9 +78,10 @@ fn losses(losses: &Losses) -> String {
     if !nodes.is_empty() {
         let _ = writeln!(
             text,
-            "Nodes without a complete audit trail of this time: {}. Their changes are undone, also \
-             revocations, and keys whose deletion they may have cancelled are only disabled. Give \
-             their trails with --audit-trail.",
+            "Nodes without a complete audit trail of this time: {}. Theirs is missing or damaged, \
+             or has no record before or after that time; give it with --audit-trail. Changes that \
+             are in no trail are undone, also revocations. As one of them may have cancelled a \
+             deletion, keys that were scheduled for it are only disabled.",
             nodes.join(", ")
         );
     } else if text.is_empty() {
