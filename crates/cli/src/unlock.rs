@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use meridian_admin::Passphrase;
 use meridian_crypto::RootKey;
 use meridian_deployment::{Cause, RootKeyOpener};
@@ -11,7 +11,10 @@ use meridian_node::config::SealSection;
 use meridian_node::seal;
 use meridian_recovery::SealOpener;
 use meridian_seals::{SealFile, Share, Unlock};
+use meridian_system::error_text::with_causes;
 use meridian_system::text_file;
+
+use crate::output::print_stderr;
 
 /// Without any of these, a command uses a slot that needs no operator, or asks for the passphrase.
 #[derive(Debug, clap::Args)]
@@ -37,16 +40,30 @@ impl UnlockArguments {
         if file.accepts(&shares) {
             return Ok(file.open(&shares)?);
         }
-        let passphrase = match passphrase_file.filter(|_| file.has_passphrase()) {
-            Some(path) => seal::read_passphrase(path)?,
-            None if file.accepts(&Unlock::Automatic) => return Ok(file.open(&Unlock::Automatic)?),
-            None if file.has_passphrase() => {
-                let typed = self.typed.get().cloned().map_or_else(seal::ask_passphrase, Ok)?;
-                self.typed.get_or_init(|| typed).clone()
+        let with =
+            |passphrase: Passphrase| Ok(file.open(&Unlock::Passphrase(passphrase.to_secret()))?);
+        if let Some(path) = passphrase_file.filter(|_| file.has_passphrase()) {
+            return with(seal::read_passphrase(path)?);
+        }
+        if file.accepts(&Unlock::Automatic) {
+            match file.open(&Unlock::Automatic) {
+                // A KMS or a token may be lost in the same disaster.
+                Err(error) if file.has_passphrase() => {
+                    print_stderr(&format!(
+                        "Trying the passphrase, after {}\n",
+                        with_causes(&error)
+                    ));
+                }
+                opened => return Ok(opened?),
             }
-            None => anyhow::bail!("give shares of this root key with --share-file"),
-        };
-        Ok(file.open(&Unlock::Passphrase(passphrase.to_secret()))?)
+        }
+        let outdated = if self.share_file.is_empty() { "" } else { "; the given ones are not" };
+        ensure!(file.has_passphrase(), "give shares of this root key with --share-file{outdated}");
+        if !self.share_file.is_empty() {
+            print_stderr("Trying the passphrase, because the shares belong to no usable slot\n");
+        }
+        let typed = self.typed.get().cloned().map_or_else(seal::ask_passphrase, Ok)?;
+        with(self.typed.get_or_init(|| typed).clone())
     }
 }
 
