@@ -51,7 +51,8 @@ fn examine(path: &Path, cluster: &Cluster, known: Option<Examined>) -> Examined 
     match known {
         Some(known)
             if known.version == version
-                && (known.facts.is_independent || known.age < INTERVALS_UNTIL_RECHECK) =>
+                && (known.facts.independent == known.facts.count
+                    || known.age < INTERVALS_UNTIL_RECHECK) =>
         {
             Examined { age: known.age.saturating_add(1), ..known }
         }
@@ -69,8 +70,8 @@ fn read(path: &Path, cluster: &Cluster) -> SlotFacts {
         Ok(file) => SlotFacts {
             count: u32::try_from(file.slots().len()).unwrap_or(u32::MAX),
             is_clear: file.is_clear(),
-            is_independent: file.is_independent_of(cluster),
+            independent: u32::try_from(file.count_independent_of(cluster)).unwrap_or(u32::MAX),
         },
-        Err(_) => SlotFacts { count: 0, is_clear: false, is_independent: false },
+        Err(_) => SlotFacts { count: 0, is_clear: false, independent: 0 },
     }
 }

@@ -126,14 +126,11 @@ impl SealFile {
         self.slots.values().any(Slot::is_clear)
     }
 
-    /// Returns whether a slot certainly opens while all nodes of `cluster` are sealed. May ask the
-    /// KMS of a slot for the name of its cluster.
+    /// Returns the number of slots that certainly open while all nodes of `cluster` are sealed. May
+    /// ask the KMS of a slot for the name of its cluster.
     #[must_use]
-    pub fn is_independent_of(&self, cluster: &Cluster) -> bool {
-        // Slots that need no request come first.
-        let (remote, local): (Vec<&Slot>, Vec<&Slot>) =
-            self.slots.values().partition(|slot| slot.accepts(&Unlock::Kms));
-        local.into_iter().chain(remote).any(|slot| slot.is_independent_of(cluster))
+    pub fn count_independent_of(&self, cluster: &Cluster) -> usize {
+        self.slots.values().filter(|slot| slot.is_independent_of(cluster)).count()
     }
 
     /// Returns whether a slot has a passphrase.

@@ -36,8 +36,8 @@ pub struct SlotFacts {
     pub count: u32,
     /// True if the file alone opens the root key.
     pub is_clear: bool,
-    /// True if a slot opens while all nodes of the cluster are sealed.
-    pub is_independent: bool,
+    /// The number of slots that open while all nodes of the cluster are sealed.
+    pub independent: u32,
 }
 
 /// The report of a node about itself.
@@ -87,8 +87,8 @@ impl NodeReport {
             certificate_expires_ms: self.facts.certificate_expires_at.map(Timestamp::as_millis),
             has_diverged: self.has_diverged,
             checksum: self.checksum.map(divergence::to_wire),
-            slots: self.facts.slots.map(|SlotFacts { count, is_clear, is_independent }| {
-                proto::SlotFacts { count, is_clear, is_independent }
+            slots: self.facts.slots.map(|SlotFacts { count, is_clear, independent }| {
+                proto::SlotFacts { count, is_clear, independent }
             }),
             backup_interval_seconds: self.facts.backup_interval.map(|interval| interval.as_secs()),
             backup_failure: self.facts.backup_failure.clone(),
@@ -101,8 +101,8 @@ impl NodeReport {
                 version: report.version,
                 is_sealed: report.is_sealed,
                 certificate_expires_at: report.certificate_expires_ms.map(Timestamp::from_millis),
-                slots: report.slots.map(|proto::SlotFacts { count, is_clear, is_independent }| {
-                    SlotFacts { count, is_clear, is_independent }
+                slots: report.slots.map(|proto::SlotFacts { count, is_clear, independent }| {
+                    SlotFacts { count, is_clear, independent }
                 }),
                 backup_interval: report.backup_interval_seconds.map(Duration::from_secs),
                 backup_failure: report.backup_failure,

@@ -74,13 +74,11 @@ fn a_slot_that_may_depend_on_the_cluster_does_not_count() {
     json["slots"]["kms"] =
         json!({"kind": "kms", "key": key, "wrapped": hex::encode("MRD"), "sealed": ""});
     let open = |rest: &SealFile| Ok(rest.open(&Unlock::Automatic)?);
-    let mut file = parse(&json).unwrap();
-    assert!(file.is_independent_of(&cluster()));
+    let file = parse(&json).unwrap();
+    assert_eq!(file.count_independent_of(&cluster()), 1);
     let refused = file.clone().without("file", &cluster(), open);
     assert!(matches!(refused, Err(SealError::OnlyIndependentSlot(_))));
-    assert!(file.clone().without("kms", &cluster(), open).is_ok());
-    file.slots.remove("file");
-    assert!(!file.is_independent_of(&cluster()));
+    assert!(file.without("kms", &cluster(), open).is_ok());
 }
 
 #[test]

@@ -111,10 +111,10 @@ impl Kind {
             Self::UnreadableRootKey => situation.slots_with(|it| it.count == 0).map(|nodes| {
                 format!("the root key file of {nodes} cannot be read, so a restart would fail")
             }),
-            Self::OneSlot => situation.slots_with(|it| it.count == 1).map(|nodes| {
+            Self::OneSlot => situation.slots_with(|it| it.independent == 1).map(|nodes| {
                 format!(
-                    "the root key of {nodes} has one slot; add another one with `meridian \
-                     deployment slot add`"
+                    "the root key of {nodes} has one slot that opens after a full stop; add another \
+                     one with `meridian deployment slot add`"
                 )
             }),
             Self::DependentSlots => dependent_slots(situation),
@@ -178,8 +178,14 @@ fn unfinished_member_change(situation: &Situation<'_>) -> Option<String> {
 fn outdated_members(situation: &Situation<'_>) -> Option<String> {
     let current = situation.members.iter().map(|member| member.node);
     let node = situation.node;
-    (!situation.members.is_empty() && !current.eq(situation.configured.iter().copied()))
-        .then(|| format!("[[members]] of node {node} does not list the current nodes"))
+    (!situation.members.is_empty() && !current.eq(situation.configured.iter().copied())).then(
+        || {
+            format!(
+                "[[members]] of node {node} does not list the current nodes; add the missing ones \
+             with `meridian member add`, or correct the list"
+            )
+        },
+    )
 }
 
 fn mixed_versions(situation: &Situation<'_>) -> Option<String> {
@@ -219,7 +225,7 @@ fn not_admitted(situation: &Situation<'_>) -> Option<String> {
 }
 
 fn dependent_slots(situation: &Situation<'_>) -> Option<String> {
-    let nodes = situation.slots_with(|slots| slots.count > 0 && !slots.is_independent)?;
+    let nodes = situation.slots_with(|slots| slots.count > 0 && slots.independent == 0)?;
     Some(format!(
         "every slot of the root key of {nodes} may depend on this cluster, so a stop of all nodes \
          would lose all keys; add a passphrase or shares with `meridian deployment slot add`"

@@ -4,7 +4,7 @@ use meridian_consensus::NodeReport;
 
 use super::*;
 
-const SAFE_SLOTS: SlotFacts = SlotFacts { count: 2, is_clear: false, is_independent: true };
+const SAFE_SLOTS: SlotFacts = SlotFacts { count: 2, is_clear: false, independent: 2 };
 
 fn member(node: u64) -> MemberStatus {
     let mut report = NodeReport::default();
@@ -50,7 +50,7 @@ fn risks_of_one_node() {
         (|it| facts(it).is_sealed = true, &[Kind::SealedNodes]),
         (|it| facts(it).version.push('1'), &[Kind::MixedVersions]),
         (|it| facts(it).backup_failure = Some("full".into()), &[Kind::FailingBackups]),
-        (|it| facts(it).slots = Some(SlotFacts { count: 1, ..SAFE_SLOTS }), &[Kind::OneSlot]),
+        (|it| facts(it).slots = Some(SlotFacts { independent: 1, ..SAFE_SLOTS }), &[Kind::OneSlot]),
         (
             |it| facts(it).slots = Some(SlotFacts { count: 0, ..SAFE_SLOTS }),
             &[Kind::UnreadableRootKey],
@@ -60,7 +60,7 @@ fn risks_of_one_node() {
             &[Kind::ClearRootKey],
         ),
         (
-            |it| facts(it).slots = Some(SlotFacts { is_independent: false, ..SAFE_SLOTS }),
+            |it| facts(it).slots = Some(SlotFacts { independent: 0, ..SAFE_SLOTS }),
             &[Kind::DependentSlots],
         ),
     ];
