@@ -1,4 +1,4 @@
-"""Measures the replacement of a node, a backup under load, and a restore. Needs MERIDIAN_BIN."""
+"""Measures a replaced node, a backup under load, a restore and a restart. Needs MERIDIAN_BIN."""
 
 import concurrent.futures
 import json
@@ -95,6 +95,15 @@ def measure_backups(own: OwnDeployment, key: str) -> None:
     print(f"memory: {before} MiB before, at most {memory_mib(own, 'VmHWM')} MiB")
 
 
+def measure_restart(own: OwnDeployment, message: Json) -> None:
+    own.processes[1].terminate()
+    own.processes[1].wait()
+    started = time.monotonic()
+    own.start(1)
+    own.assert_decrypts(message)
+    print(f"restart: {time.monotonic() - started:.1f} s")
+
+
 def main() -> None:
     with tempfile.TemporaryDirectory() as folder, deployed(pathlib.Path(folder)) as own:
         message = own.message()
@@ -104,6 +113,7 @@ def main() -> None:
         measure_restore(own, 1_000_000, message)
         await_idle(own)
         measure_backups(own, message["KeyId"])
+        measure_restart(own, message)
 
 
 if __name__ == "__main__":

@@ -15,6 +15,12 @@ use openraft::RaftSnapshotBuilder;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::TypeConfigExt;
 
+/// The allocator of the binary. That of glibc takes quadratic time to load a state into the heap
+/// that an earlier one has left.
+#[global_allocator]
+static ALLOCATOR: zeroizing_alloc::ZeroAlloc<mimalloc::MiMalloc> =
+    zeroizing_alloc::ZeroAlloc(mimalloc::MiMalloc);
+
 /// The maximum duration of a start with a million keys.
 const GOAL: Duration = Duration::from_secs(10);
 /// Keys per account: below the account's quota.
