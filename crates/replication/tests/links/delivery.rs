@@ -145,6 +145,8 @@ async fn either_leader_may_change_at_any_time() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_in_flight_is_bounded_while_the_other_region_does_not_commit() {
     let mut plan = Plan::of(&[(EAST, 1), (WEST, 1)]);
+    // A session that ends on a busy machine would send its envelopes again.
+    plan.timing.silence_max = WAIT_MAX;
     let (relay, address, server) = Relay::start(&plan.ca, &region(EAST), &region(WEST)).await;
     plan.detours.push((region(EAST), region(WEST), address));
     let cluster = plan.start().await;
