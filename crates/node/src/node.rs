@@ -260,9 +260,7 @@ fn register(
         monitor.register(registry);
     });
     metrics.register_for(Reader::Operator, |registry| {
-        let registry = node_registry(registry, name);
-        service.register_key_stores(registry);
-        monitor.register_risks(registry);
+        service.register_key_stores(node_registry(registry, name));
     });
     for reader in [Reader::Public, Reader::Operator] {
         metrics.register_for(reader, |registry| {

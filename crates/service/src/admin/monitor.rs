@@ -15,7 +15,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::admin::risks::Kind;
+use crate::admin::risks::{Kind, Situation};
 use crate::admin::state_log::{Observation, StateLog};
 use crate::admin::status::PendingCounts;
 use crate::node::{Service, WeakService};
@@ -43,12 +43,6 @@ impl Monitor {
     /// Adds the gauges of the node to `registry`.
     pub fn register(&self, registry: &mut Registry) {
         registry.register_collector(Box::new(self.clone()));
-    }
-
-    /// Adds the gauges of the Region's risks to `registry`. They show weak points, so clients must
-    /// not be able to read it.
-    pub fn register_risks(&self, registry: &mut Registry) {
-        registry.register_collector(Box::new(RiskGauges(Arc::clone(&self.service))));
     }
 
     /// Logs changes until the service is dropped.
@@ -112,25 +106,7 @@ impl Collector for Monitor {
         }
         if service.is_leader() {
             encode_region(&mut encoder, &service, self.pending())?;
-        }
-        Ok(())
-    }
-}
-
-/// One gauge for each kind of risk. Only the leader exports them.
-#[derive(Debug)]
-struct RiskGauges(Arc<WeakService>);
-
-impl Collector for RiskGauges {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let Some(service) = self.0.upgrade().filter(Service::is_leader) else { return Ok(()) };
-        let status = service.group().status();
-        let situation = service.situation(&status);
-        let help = "1 while the status shows a risk of this kind";
-        let mut family = encoder.encode_descriptor("risk", help, None, MetricType::Gauge)?;
-        for kind in Kind::ALL {
-            let value = i64::from(kind.find(&situation).is_some());
-            family.encode_family(&[("kind", kind.label())])?.encode_gauge(&value)?;
+            encode_risks(&mut encoder, &service.situation(&status))?;
         }
         Ok(())
     }
@@ -271,6 +247,16 @@ fn encode_region(
         ),
     ] {
         gauge(encoder, name, help, &i64::try_from(value).unwrap_or(i64::MAX))?;
+    }
+    Ok(())
+}
+
+fn encode_risks(encoder: &mut DescriptorEncoder<'_>, situation: &Situation<'_>) -> fmt::Result {
+    let help = "1 while the status shows a risk of this kind";
+    let mut family = encoder.encode_descriptor("risk", help, None, MetricType::Gauge)?;
+    for kind in Kind::ALL {
+        let value = i64::from(kind.find(situation).is_some());
+        family.encode_family(&[("kind", kind.label())])?.encode_gauge(&value)?;
     }
     Ok(())
 }
