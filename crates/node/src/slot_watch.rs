@@ -27,7 +27,7 @@ struct Examined {
 impl NodeAdministrator {
     /// Keeps the facts about the slots up to date, until the future is dropped.
     pub(crate) async fn watch_slots(&self) {
-        // A slot `file` contains the root key, which a node that was sealed must not have in memory.
+        // A slot `file` contains the root key, which a sealed node must not have in memory.
         while self.service.readiness().is_sealed {
             tokio::time::sleep(INTERVAL).await;
         }

@@ -42,8 +42,8 @@ enum Command {
     Reload(RegionConnection),
     /// Start a lost Region again from a backup, with a stopped node as its only node.
     ///
-    /// Changes after the backup are lost, unless other Regions have them. Those that took access away
-    /// are repeated from the audit trails. Restore only one node of a Region.
+    /// Changes after the backup are lost, unless other Regions have them. Those that took access
+    /// away are repeated from the audit trails. Restore only one node of a Region.
     Restore(Box<RestoreArguments>),
     /// Start a Region that has lost its majority again, from the data of a stopped node.
     ///

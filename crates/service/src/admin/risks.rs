@@ -113,8 +113,8 @@ impl Kind {
             }),
             Self::OneSlot => situation.slots_with(|it| it.independent == 1).map(|nodes| {
                 format!(
-                    "the root key of {nodes} has one slot that opens after a full stop; add another \
-                     one with `meridian deployment slot add`"
+                    "the root key of {nodes} has one slot that opens after a full stop; add \
+                     another one with `meridian deployment slot add`"
                 )
             }),
             Self::DependentSlots => dependent_slots(situation),

@@ -108,8 +108,8 @@ impl Service {
     fn advice(&self) -> Vec<String> {
         let is_advised =
             self.cluster_regions().regions.len() > 1 && !self.requires_signed_promotions();
-        let text = "set [admin] require_approvals in every Region, so that no single Region can take \
-                    over the keys and identities of the others";
+        let text = "set [admin] require_approvals in every Region, so that no single Region can \
+                    take over the keys and identities of the others";
         Vec::from_iter(is_advised.then(|| text.to_owned()))
     }
 
