@@ -189,6 +189,16 @@ def test_root_restores_a_node_of_another_user(tmp_path):
         own.restore(backup)
         assert owners() == {(1236, 1236)}
 
+        # The user of the node cannot get files of root through links.
+        foreign = tmp_path / "foreign"
+        foreign.mkdir()
+        for name in ("first", "second"):
+            (foreign / name).touch()
+        (data / "folder").symlink_to(foreign)
+        (data / "file").hardlink_to(foreign / "first")
+        own.restore(backup, "--replace-data")
+        assert {it.stat().st_uid for it in [foreign, *foreign.iterdir()]} == {0}
+
 
 @pytest.mark.skipif(not shutil.which("strace"), reason="install strace")
 def test_killed_commands_leave_no_clear_key_and_can_be_repeated(tmp_path):

@@ -1,12 +1,22 @@
 //! The owner of the files of a node, when root runs a command for a node of another user.
+//!
+//! That user can change the folder meanwhile. So files are opened without following links, and
+//! examined and changed through their descriptors.
 
-use std::fs::{self, Metadata};
-use std::io;
-use std::os::unix::fs::{MetadataExt, lchown};
+use std::fs;
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use meridian_node::config::NodeConfig;
 use meridian_system::private_files::FileError;
+use rustix::fs::{
+    AtFlags, Dir, FileType, Gid, Mode, OFlags, Uid, fchown, fstat, open, openat, statat,
+};
+use rustix::io::Result as SystemResult;
+
+/// Without `NONBLOCK`, a named pipe would stop the command.
+const READ: OFlags = OFlags::RDONLY.union(OFlags::NONBLOCK).union(OFlags::CLOEXEC);
 
 /// Gives the files that root creates in the folders of a node to the user of that node. This also
 /// happens when it is dropped, because a refused command has created the lock file.
@@ -33,9 +43,9 @@ impl KeptOwner {
 
     pub(crate) fn restore(&self) -> Result<(), FileError> {
         for (folder, owner) in self.folders.iter().filter(|(folder, _)| folder.exists()) {
-            // The folder itself may be a link to another disk.
-            fs::canonicalize(folder)
-                .and_then(|real| give(&real, *owner))
+            open_folder(folder, owner.0)
+                .and_then(|opened| give(&opened, *owner))
+                .map_err(std::io::Error::from)
                 .map_err(FileError::during("changing the owner of the files in", folder))?;
         }
         Ok(())
@@ -48,20 +58,37 @@ impl Drop for KeptOwner {
     }
 }
 
-fn give(path: &Path, (user, group): (u32, u32)) -> io::Result<()> {
-    let found = fs::symlink_metadata(path)?;
-    if path.ends_with("lost+found") {
-        return Ok(());
+/// The folder may be a link to another disk, but only to a folder of `user`.
+fn open_folder(folder: &Path, user: u32) -> SystemResult<OwnedFd> {
+    let opened = open(folder, READ, Mode::empty())?;
+    if fstat(&opened)?.st_uid == user {
+        return Ok(opened);
     }
-    if found.is_dir() {
-        for entry in fs::read_dir(path)? {
-            give(&entry?.path(), (user, group))?;
-        }
-    }
-    if is_made_by_root(&found) { lchown(path, Some(user), Some(group)) } else { Ok(()) }
+    open(folder, READ | OFlags::NOFOLLOW, Mode::empty())
 }
 
-/// Links are left alone: the user could have made them to get a file of root.
-fn is_made_by_root(found: &Metadata) -> bool {
-    found.uid() == 0 && (found.is_dir() || found.is_file() && found.nlink() == 1)
+/// Leaves files with several names alone: the user could have made one to get a file of root.
+fn give(opened: &OwnedFd, (user, group): (u32, u32)) -> SystemResult<()> {
+    let found = fstat(opened)?;
+    let kind = FileType::from_raw_mode(found.st_mode);
+    if kind.is_dir() {
+        give_entries(opened, (user, group))?;
+    }
+    if found.st_uid == 0 && (kind.is_dir() || kind.is_file() && found.st_nlink == 1) {
+        fchown(opened, Some(Uid::from_raw(user)), Some(Gid::from_raw(group)))?;
+    }
+    Ok(())
+}
+
+fn give_entries(folder: &OwnedFd, owner: (u32, u32)) -> SystemResult<()> {
+    for entry in Dir::read_from(folder)? {
+        let entry = entry?;
+        let name = entry.file_name();
+        let kind =
+            FileType::from_raw_mode(statat(folder, name, AtFlags::SYMLINK_NOFOLLOW)?.st_mode);
+        if (kind.is_dir() || kind.is_file()) && ![c".", c"..", c"lost+found"].contains(&name) {
+            give(&openat(folder, name, READ | OFlags::NOFOLLOW, Mode::empty())?, owner)?;
+        }
+    }
+    Ok(())
 }
