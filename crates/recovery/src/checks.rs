@@ -224,7 +224,7 @@ pub(crate) fn majority_is_lost(
     Ok(())
 }
 
-/// What the other nodes show about the data that a node is to give up.
+/// The evidence that another node has the data that a node is to give up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OtherCopy {
     /// Another node runs and has data.

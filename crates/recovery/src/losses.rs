@@ -24,7 +24,7 @@ pub struct Trails {
     pub own: Option<PathBuf>,
 }
 
-/// What the trails show, and what was done about it.
+/// The changes in the trails: those that are repeated, and those that are missing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Losses {
@@ -153,7 +153,7 @@ fn read_trail(folder: &Path, region: &Region, since: Timestamp) -> Result<Option
         Some(node) if node.split('/').next() != Some(region.as_str()) => {
             Err(Refusal::OtherTrail { folder: folder.to_owned(), node }.into())
         }
-        _ => Ok(found),
+        Some(_) | None => Ok(found),
     }
 }
 

@@ -111,7 +111,8 @@ pub(super) async fn run(arguments: &DrillArguments) -> Result<Output> {
 
 /// Copies a scheduled backup into `folder`, and returns its file.
 async fn fetch(arguments: &DrillArguments, config: &NodeConfig, folder: &Path) -> Result<PathBuf> {
-    let (store, region) = (backups::store(config)?, &config.node.region);
+    let store = backups::store(config)?;
+    let region = &config.node.region;
     let name = match store.choose(region, arguments.name.as_deref()).await {
         Err(StoreError::Emptier { newest, .. }) if arguments.source.allow_fewer_keys => {
             store.choose(region, Some(&newest)).await?

@@ -66,8 +66,12 @@ struct SourceArguments {
 impl SourceArguments {
     fn request(&self, file: &Path) -> Result<BackupRequest<'_>> {
         let (file, keys) = self.keys.begin(file)?;
-        let (is_new_cluster, allows_fewer_keys) = (self.new_cluster, self.allow_fewer_keys);
-        Ok(BackupRequest { file, keys, is_new_cluster, allows_fewer_keys })
+        Ok(BackupRequest {
+            file,
+            keys,
+            is_new_cluster: self.new_cluster,
+            allows_fewer_keys: self.allow_fewer_keys,
+        })
     }
 }
 

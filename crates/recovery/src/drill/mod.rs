@@ -83,7 +83,8 @@ impl Drill {
         let Self { plan, root_key, samples, .. } = self;
         let log_index = plan.log_index;
         let state = plan.into_state(SystemClock.now());
-        let (region, partition) = (state.region().clone(), state.partition());
+        let region = state.region().clone();
+        let partition = state.partition();
         StoppedNode::lock(folder, &region, 1)?.start_group(&state, log_index, "").await?;
         drop(state);
         let done = node::run(folder, region, partition, root_key, &samples).await;
