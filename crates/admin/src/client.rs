@@ -10,7 +10,7 @@ use http::header::HOST;
 use http::{Method, Request as HttpRequest, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::rt::TokioIo;
-use meridian_admin_api::{AdminRequest, Call, Refusal, Request};
+use meridian_admin_api::{AdminRequest, Administration, Call, Refusal, Request};
 use meridian_model::Region;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
@@ -37,6 +37,8 @@ pub enum NodeAddress {
 #[derive(Clone, Debug)]
 pub struct AdminClient {
     address: NodeAddress,
+    /// The Region that passes requests on to the others.
+    relay: Option<Region>,
 }
 
 /// Reasons why a request has no result.
@@ -66,7 +68,12 @@ impl AdminClient {
     /// Returns a client for the node at this address.
     #[must_use]
     pub const fn new(way: NodeAddress) -> Self {
-        Self { address: way }
+        Self { address: way, relay: None }
+    }
+
+    /// Returns a client whose requests for other Regions are passed on by `region`.
+    pub(crate) fn relayed_by(&self, region: Region) -> Self {
+        Self { relay: Some(region), ..self.clone() }
     }
 
     /// Sends a request, and decodes the response. `region` may be `None` if the node serves only
@@ -88,7 +95,13 @@ impl AdminClient {
         region: Option<&Region>,
         request: Request,
     ) -> Result<Answer, ClientError> {
-        let ask = AdminRequest { region: region.cloned(), request };
+        let ask = match (&self.relay, region, request) {
+            (Some(relay), Some(to), Request::Region(request)) if relay != to => {
+                let relayed = Administration::Relay { to: to.clone(), request: Box::new(request) };
+                AdminRequest { region: Some(relay.clone()), request: Request::Region(relayed) }
+            }
+            (_, region, request) => AdminRequest { region: region.cloned(), request },
+        };
         let body =
             serde_json::to_vec(&ask).expect("requests contain only strings, numbers and lists");
         let answered = match &self.address {

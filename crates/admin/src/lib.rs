@@ -6,8 +6,9 @@
 //! docs/adr/0019.
 //!
 //! [`AdminClient::call`] sends one request. Tasks that need several are functions: [`promote`],
-//! [`remove_region`], [`change_members`], [`region_statuses`] and [`back_up`]. They print nothing,
-//! report progress to a callback, and return a value that describes the whole result.
+//! [`admit`], [`FailingBack::run`], [`remove_region`], [`change_members`], [`region_statuses`] and
+//! [`back_up`]. They print nothing, report progress to a callback, and return a value that
+//! describes the whole result.
 //!
 //! Not here: the operations on a Region (`service`) and on a whole process (`node`). Both are
 //! called through [`Administrator`].
@@ -17,8 +18,11 @@
 //! cluster's authority, get a response.
 
 mod administrator;
+mod admission;
 mod backup;
 mod client;
+mod cluster;
+mod fail_back;
 mod listener;
 mod members;
 mod promotion;
@@ -27,8 +31,11 @@ mod status;
 pub mod tls;
 
 pub use administrator::{Administrator, Download};
+pub use admission::{Admission, admit, plan_admissions};
 pub use backup::{BackupError, BackupEvent, StoredBackup, back_up};
 pub use client::{AdminClient, ClientError, NodeAddress};
+pub use cluster::Cluster;
+pub use fail_back::{FailingBack, Returned};
 pub use listener::{AdminListener, SOCKET_FILE_NAME};
 pub use members::{
     MemberChange, MemberError, MemberEvent, MemberPlan, Membership, NewNode, change_members,

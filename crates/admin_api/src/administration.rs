@@ -6,8 +6,10 @@ use std::net::IpAddr;
 use meridian_model::Region;
 use meridian_replication::SignedAction;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use crate::failover::{PromotedKeys, SignedRoles};
+use crate::passphrase::Passphrase;
 use crate::policies::Simulation;
 
 /// The operator who sent a request, as authenticated by the listener.
@@ -99,15 +101,67 @@ pub enum Administration {
     ProtectKey(String),
     /// Ends that.
     UnprotectKey(String),
+    /// Removes all approvals of the action with this text.
+    WithdrawApprovals(String),
+    /// Makes this Region refuse all session tokens that were issued until now.
+    EndSessions,
+    /// Removes changes from the list of those that a restore has lost.
+    AcknowledgeMissingChanges {
+        /// The number of the last one.
+        through: u64,
+    },
+    /// Lets a superseded Region serve again.
+    Resume,
+    /// Hands the next page of promoted keys back to the Region from which they were taken.
+    FailBack {
+        /// That Region.
+        to: Region,
+        /// Continues after this key ID.
+        after: Option<String>,
+        /// Changes nothing, but reports which keys would be refused.
+        dry_run: bool,
+        /// Needed if another Region relays the request, and this one requires signatures.
+        approval: Option<SignedAction>,
+    },
+    /// Makes another Region the home of identities, without the loss of a change.
+    HandOverIdentityHome {
+        /// The new home.
+        to: Region,
+        /// An operator's signature for it.
+        signed: Option<SignedRoles>,
+    },
+    /// Gives a key the default key policy.
+    ResetKeyPolicy {
+        /// Its key ID.
+        key_id: String,
+    },
+    /// Replaces the recipient of backups by this public recovery key, in hexadecimal.
+    SetRecoveryKey(String),
+    /// Gives the tokens of a key store a known PIN.
+    SetKeyStorePin {
+        /// The key store.
+        custom_key_store_id: String,
+        /// The new PIN.
+        pin: Passphrase,
+    },
+    /// Passes a request on to another Region. That one executes only the steps of an admission or
+    /// of a fail-back, and checks them itself.
+    Relay {
+        /// The other Region.
+        to: Region,
+        /// The request.
+        request: Box<Administration>,
+    },
 }
 
 impl Administration {
     /// Returns true if the request changes nothing.
     #[must_use]
-    pub const fn is_read_only(&self) -> bool {
+    pub fn is_read_only(&self) -> bool {
         match self {
             Self::Status { .. } | Self::Simulate(_) | Self::CheckPolicies => true,
-            Self::Promote { dry_run, .. } => *dry_run,
+            Self::Promote { dry_run, .. } | Self::FailBack { dry_run, .. } => *dry_run,
+            Self::Relay { request, .. } => request.is_read_only(),
             _ => false,
         }
     }
@@ -133,6 +187,28 @@ impl Administration {
             Self::SetQuorum(_) => "SetQuorum",
             Self::ProtectKey(_) => "ProtectKey",
             Self::UnprotectKey(_) => "UnprotectKey",
+            Self::WithdrawApprovals(_) => "WithdrawApprovals",
+            Self::EndSessions => "EndSessions",
+            Self::AcknowledgeMissingChanges { .. } => "AcknowledgeMissingChanges",
+            Self::Resume => "ResumeRegion",
+            Self::FailBack { .. } => "FailBack",
+            Self::HandOverIdentityHome { .. } => "HandOverIdentityHome",
+            Self::ResetKeyPolicy { .. } => "ResetKeyPolicy",
+            Self::SetRecoveryKey(_) => "SetRecoveryKey",
+            Self::SetKeyStorePin { .. } => "SetKeyStorePin",
+            Self::Relay { .. } => "RelayRequest",
+        }
+    }
+
+    /// Returns the parameters for the audit trail, without secrets.
+    #[must_use]
+    pub fn audited_parameters(&self) -> Option<serde_json::Value> {
+        match self {
+            Self::SetKeyStorePin { custom_key_store_id, .. } => {
+                Some(json!({"customKeyStoreId": custom_key_store_id}))
+            }
+            Self::Relay { to, request } => Some(json!({"to": to, "request": request.event_name()})),
+            other => serde_json::to_value(other).ok(),
         }
     }
 }

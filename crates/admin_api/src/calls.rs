@@ -408,3 +408,161 @@ impl Call for UnprotectKey {
         Request::Region(Administration::UnprotectKey(self.key_id))
     }
 }
+
+/// Makes the node start again, as soon as no command holds its data folder.
+#[derive(Clone, Copy, Debug)]
+pub struct Restart;
+
+impl Call for Restart {
+    type Response = String;
+
+    fn into_request(self) -> Request {
+        Request::Restart
+    }
+}
+
+/// Removes all approvals of an action.
+#[derive(Clone, Debug)]
+pub struct WithdrawApprovals {
+    /// The text of the action.
+    pub action: String,
+}
+
+impl Call for WithdrawApprovals {
+    type Response = ();
+
+    fn into_request(self) -> Request {
+        let Self { action } = self;
+        Request::Region(Administration::WithdrawApprovals(action))
+    }
+}
+
+/// Makes the Region refuse all session tokens that were issued until now.
+#[derive(Clone, Copy, Debug)]
+pub struct EndSessions;
+
+impl Call for EndSessions {
+    type Response = ();
+
+    fn into_request(self) -> Request {
+        Request::Region(Administration::EndSessions)
+    }
+}
+
+/// Removes changes from the list of those that a restore has lost.
+#[derive(Clone, Debug)]
+pub struct AcknowledgeMissingChanges {
+    /// The number of the last one.
+    pub through: u64,
+}
+
+impl Call for AcknowledgeMissingChanges {
+    type Response = ();
+
+    fn into_request(self) -> Request {
+        let Self { through } = self;
+        Request::Region(Administration::AcknowledgeMissingChanges { through })
+    }
+}
+
+/// Lets a superseded Region serve again.
+#[derive(Clone, Copy, Debug)]
+pub struct Resume;
+
+impl Call for Resume {
+    type Response = ();
+
+    fn into_request(self) -> Request {
+        Request::Region(Administration::Resume)
+    }
+}
+
+/// Hands one page of promoted keys back.
+#[derive(Clone, Debug)]
+pub struct FailBack {
+    /// The Region from which they were taken.
+    pub to: Region,
+    /// Continues after this key ID.
+    pub after: Option<String>,
+    /// Changes nothing, but reports which keys would be refused.
+    pub dry_run: bool,
+    /// An operator's approval.
+    pub approval: Option<SignedAction>,
+}
+
+impl Call for FailBack {
+    type Response = PromotedPage;
+
+    fn into_request(self) -> Request {
+        let Self { to, after, dry_run, approval } = self;
+        Request::Region(Administration::FailBack { to, after, dry_run, approval })
+    }
+}
+
+/// Makes another Region the home of identities, without the loss of a change.
+#[derive(Clone, Debug)]
+pub struct HandOverIdentityHome {
+    /// The new home.
+    pub to: Region,
+    /// An operator's signature for it.
+    pub signed: Option<SignedRoles>,
+}
+
+impl Call for HandOverIdentityHome {
+    type Response = ();
+
+    fn into_request(self) -> Request {
+        let Self { to, signed } = self;
+        Request::Region(Administration::HandOverIdentityHome { to, signed })
+    }
+}
+
+/// Gives a key the default key policy.
+#[derive(Clone, Debug)]
+pub struct ResetKeyPolicy {
+    /// Its key ID.
+    pub key_id: String,
+}
+
+impl Call for ResetKeyPolicy {
+    type Response = ();
+
+    fn into_request(self) -> Request {
+        let Self { key_id } = self;
+        Request::Region(Administration::ResetKeyPolicy { key_id })
+    }
+}
+
+/// Replaces the recipient of backups.
+#[derive(Clone, Debug)]
+pub struct SetRecoveryKey {
+    /// The public recovery key, in hexadecimal.
+    pub key: String,
+}
+
+impl Call for SetRecoveryKey {
+    type Response = ();
+
+    fn into_request(self) -> Request {
+        let Self { key } = self;
+        Request::Region(Administration::SetRecoveryKey(key))
+    }
+}
+
+/// Gives the tokens of a key store a known PIN.
+#[derive(Clone, Debug)]
+pub struct SetKeyStorePin {
+    /// The key store.
+    pub custom_key_store_id: String,
+    /// The new PIN.
+    pub pin: Passphrase,
+}
+
+impl Call for SetKeyStorePin {
+    type Response = ();
+
+    fn into_request(self) -> Request {
+        let Self { custom_key_store_id, pin } = self;
+        Request::Region(Administration::SetKeyStorePin { custom_key_store_id, pin })
+    }
+}

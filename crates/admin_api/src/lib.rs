@@ -37,6 +37,6 @@ pub use request::{AdminRequest, REQUEST_BYTES_MAX, Request};
 pub use response::{Leader, Refusal, RenewedSessionKeys, Response};
 pub use status::{
     ActionStatus, Health, IncomingLink, KeySetLag, KeySetStatus, Lag, Link, Member, MemberReport,
-    OutgoingLink, PendingPrimary, PendingVersion, QuorumStatus, RecoveryStatus, RegionStatus,
-    ReservedReplica,
+    MissingChange, OutgoingLink, PendingPrimary, PendingVersion, QuorumStatus, RecoveryStatus,
+    RegionStatus, ReservedReplica, TakenOver,
 };

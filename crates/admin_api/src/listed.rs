@@ -30,3 +30,11 @@ impl<T> Listed<T> {
         }
     }
 }
+
+impl<T> Listed<T> {
+    /// Returns whether there are no items.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+}

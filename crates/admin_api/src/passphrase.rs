@@ -6,8 +6,8 @@ use meridian_crypto::SecretBytes;
 use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
-/// The passphrase or a share of a root key, as it is sent to a node.
-#[derive(Clone, Serialize, Deserialize, Zeroize, ZeroizeOnDrop)]
+/// The passphrase or a share of a root key, or the PIN of a token, as it is sent to a node.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, Zeroize, ZeroizeOnDrop)]
 #[serde(transparent)]
 pub struct Passphrase(String);
 

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::listed::Listed;
+
 /// The request to simulate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
@@ -100,6 +102,9 @@ pub struct PolicyCheck {
     pub refused: usize,
     /// The first refused documents, at most [`LISTED_MAX`](crate::LISTED_MAX).
     pub listed: Vec<RefusedPolicy>,
+    /// The ARNs of the keys whose policy nobody seems to be allowed to change.
+    #[serde(default, skip_serializing_if = "Listed::is_empty")]
+    pub locked_out: Listed<String>,
 }
 
 /// A stored document that would be refused.

@@ -53,4 +53,6 @@ pub enum Request {
         /// True if the backup contains the root key.
         with_root_key: bool,
     },
+    /// Makes the node start again, as soon as no command holds its data folder.
+    Restart,
 }

@@ -137,6 +137,12 @@ pub struct Link {
     pub incoming: IncomingLink,
     /// Results of the comparison of digests.
     pub health: Health,
+    /// The ticket with which the other Region was last admitted here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub admitted_ticket: Option<String>,
+    /// True if the other Region refuses this one until it is admitted there.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_admission: bool,
 }
 
 /// Agreement of two Regions, according to the digests that they compare.
@@ -304,6 +310,41 @@ pub struct RecoveryStatus {
     pub ticket: Option<String>,
     /// The Regions that have not sent their state since the restore.
     pub awaited: BTreeSet<Region>,
+    /// The fingerprint of the recovery key to which backups are encrypted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_key: Option<String>,
+    /// True if the Region serves no clients, because other nodes have newer data of it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_superseded: bool,
+    /// The nodes that join as soon as they run without data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub expected_nodes: Vec<u64>,
+    /// The changes that restores have lost, until an operator acknowledges them.
+    #[serde(default, skip_serializing_if = "Listed::is_empty")]
+    pub missing_changes: Listed<MissingChange>,
+    /// The roles that this Region has taken by force, by the Region that had them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub taken_over: BTreeMap<Region, TakenOver>,
+}
+
+/// A change that a restore has lost.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MissingChange {
+    /// Its position in the list.
+    pub number: u64,
+    /// Its time, name and objects.
+    pub description: String,
+}
+
+/// The roles that a fail-back would return to one Region.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TakenOver {
+    /// The number of primary keys.
+    pub keys: usize,
+    /// True for the home of identities.
+    pub identities: bool,
 }
 
 /// The rules for approvals in a Region, and the open requests.
@@ -316,6 +357,12 @@ pub struct QuorumStatus {
     pub requests: Listed<ActionStatus>,
     /// IDs of the keys whose deletion needs approval.
     pub protected_keys: Listed<String>,
+    /// True if the Region accepts a new primary or home only with the signature of an operator.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub requires_signatures: bool,
+    /// Other Regions in which shared keys have less protection, each with the difference.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub weaker_regions: BTreeMap<Region, String>,
 }
 
 /// An action that operators have approved.

@@ -40,7 +40,8 @@ const OBJECTS: [&str; 19] = [
 ];
 
 /// Events that concern one node or one request, and leave nothing that a restore could lose.
-const WITHOUT_LASTING_EFFECT: [&str; 14] = [
+const WITHOUT_LASTING_EFFECT: [&str; 18] = [
+    "AcknowledgeMissingChanges",
     "AddNode",
     "ApproveAction",
     "ApproveForcedChanges",
@@ -49,12 +50,15 @@ const WITHOUT_LASTING_EFFECT: [&str; 14] = [
     "DeleteAuditFiles",
     "RecordBackup",
     "RecoverRegion",
+    "RelayRequest",
     "ReloadConfiguration",
     "RemoveNode",
+    "RestartNode",
     "RestoreRegion",
     "Seal",
     "TransferLeader",
     "Unseal",
+    "WithdrawApprovals",
 ];
 
 /// Files are dated by the clock of the machine, and records by the time of the Region.

@@ -5,6 +5,7 @@ use std::io::Read;
 use std::path::Path;
 
 use meridian_crypto::backup::RecoveryKey;
+pub use meridian_crypto::backup::fingerprint;
 use meridian_crypto::{RandomError, TransportPublicKey};
 use meridian_system::private_files::FileError;
 use sha2::{Digest, Sha256};
@@ -15,12 +16,6 @@ use crate::KeyFileError;
 const PRIVATE: &str = "meridian-recovery-key-1-";
 const PUBLIC: &str = "meridian-recovery-public-1-";
 const FILE_BYTES_MAX: u64 = 64 << 10;
-
-/// Returns a short text that identifies a recovery key.
-#[must_use]
-pub fn fingerprint(key: &TransportPublicKey) -> String {
-    hex::encode(&Sha256::digest(key.as_bytes())[..16])
-}
 
 /// Generates a recovery key. Returns the texts of the private and of the public half.
 ///

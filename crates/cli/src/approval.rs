@@ -1,5 +1,6 @@
 //! `meridian approval`: irreversible actions that several operators must sign.
 
+use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -20,6 +21,13 @@ use crate::output::Output;
 pub(crate) enum Command {
     /// Sign an irreversible action as an operator.
     Sign(SignArguments),
+    /// Remove all approvals of an action from a Region.
+    Withdraw {
+        /// The action, as `meridian status` shows it.
+        action: Action,
+        #[command(flatten)]
+        place: RegionConnection,
+    },
     /// Set the number of operators who must approve irreversible actions in a Region.
     SetQuorum {
         /// The number; 0 for none.
@@ -59,14 +67,26 @@ impl Command {
     pub(crate) async fn run(self) -> Result<Output> {
         match self {
             Self::Sign(arguments) => sign(arguments).await,
+            Self::Withdraw { action, place } => {
+                let action = action.to_string();
+                let value = json!({"withdrawn": action});
+                place.call(calls::WithdrawApprovals { action }).await?;
+                Output::new(&value, "The approvals are withdrawn, and cannot be sent again.\n")
+            }
             Self::SetQuorum { size, place } => {
                 place.call(calls::SetQuorum { size }).await?;
-                Output::new(&json!({"size": size}), "The quorum is set.\n")
+                Output::new(
+                    &json!({"size": size}),
+                    format!("The quorum is set.\n{}", weaker(&place).await),
+                )
             }
             Self::ProtectKey(KeyArguments { key_id, place }) => {
                 let value = json!({"keyId": key_id, "isProtected": true});
                 place.call(calls::ProtectKey { key_id }).await?;
-                Output::new(&value, "Its deletion needs approval.\n")
+                Output::new(
+                    &value,
+                    format!("Its deletion needs approval.\n{}", weaker(&place).await),
+                )
             }
             Self::UnprotectKey(KeyArguments { key_id, place }) => {
                 let value = json!({"keyId": key_id, "isProtected": false});
@@ -100,4 +120,17 @@ async fn sign(SignArguments { action, valid_for, out, place }: SignArguments) ->
         &json!({"action": action.to_string(), "region": region, "untilMs": until.as_millis()}),
         format!("You have approved {action} in {region} until {}.\n", date_and_time(until)),
     )
+}
+
+/// Returns a warning for each other Region that protects shared keys less.
+async fn weaker(place: &RegionConnection) -> String {
+    let status = place.call(calls::GetStatus).await;
+    let mut text = String::new();
+    for (region, difference) in status.map(|it| it.quorum.weaker_regions).unwrap_or_default() {
+        let _ = writeln!(
+            text,
+            "Warning: {region} has the same keys with less protection: {difference}."
+        );
+    }
+    text
 }

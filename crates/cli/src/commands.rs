@@ -14,8 +14,8 @@ use meridian_xks_proxy::ProxyArguments;
 use crate::output::{Console, Output, print_error};
 use crate::process::block_on;
 use crate::{
-    approval, audit, clock, configuration, deployment, dev, health, kubernetes, measurements,
-    member, node, policy, recovery, region, servers, shell, status,
+    approval, audit, clock, configuration, deployment, dev, health, key_store, kubernetes,
+    measurements, member, node, policy, recovery, region, servers, shell, status,
 };
 
 /// A key management service that you run yourself, compatible with AWS KMS.
@@ -58,12 +58,15 @@ enum Command {
     /// List, add, remove and replace the nodes of a Region; transfer its leadership.
     #[command(subcommand)]
     Member(member::Command),
-    /// Fail over to a Region; admit or remove a Region; stop one in `meridian dev`.
+    /// Fail over and back; admit or remove a Region; stop one in `meridian dev`.
     #[command(subcommand)]
     Region(region::Command),
     /// Require and give the approval of several operators for irreversible actions.
     #[command(subcommand)]
     Approval(approval::Command),
+    /// Set the PIN of the HSMs of a custom key store.
+    #[command(subcommand)]
+    KeyStore(key_store::Command),
     /// Create, list, verify and try out backups; export keys from them.
     #[command(subcommand)]
     Backup(recovery::backups::Command),
@@ -121,6 +124,7 @@ fn execute(command: Command, console: Console) -> Result<Output> {
         Command::Member(command) => block_on(command.run(console)),
         Command::Region(command) => block_on(command.run(console)),
         Command::Approval(command) => block_on(command.run()),
+        Command::KeyStore(command) => block_on(command.run()),
         Command::Backup(command) => block_on(command.run()),
         Command::Deployment(command) => command.run(),
         Command::Kubernetes(command) => block_on(kubernetes::run(command, console)),

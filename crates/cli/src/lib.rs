@@ -13,6 +13,7 @@ mod connection;
 mod deployment;
 mod dev;
 mod health;
+mod key_store;
 mod kubernetes;
 mod measurements;
 mod member;

@@ -19,9 +19,8 @@ use crate::connection::RegionConnection;
 use crate::output::{Confirmation, Console, Output};
 use crate::status;
 
-const NEXT_STEPS: &str = "Check that [[members]] in this Region and [[peer_regions]] in the others \
-                          list the current nodes, and run `meridian node reload` where they have \
-                          changed.\n";
+const DONE: &str = "The other nodes and Regions learn the members by themselves. Only Regions of \
+                    version 0.2.0 need the new list in [[peer_regions]].\n";
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -191,7 +190,7 @@ async fn execute(
     };
     let membership = change_members(&place.node.client()?, plan, timeout, progress).await?;
     written?;
-    Output::new(&membership, NEXT_STEPS)
+    Output::new(&membership, DONE)
 }
 
 fn open_deployment(directory: &Path, plan: &MemberPlan) -> Result<Deployment> {

@@ -24,8 +24,15 @@ pub(crate) enum Command {
     /// Show the decision for a request, with the statements and grants that apply, and why others
     /// do not.
     Simulate(Box<SimulateArguments>),
-    /// List stored policies that would be refused if they were sent now.
+    /// List stored policies that would be refused now, and keys whose policy nobody can change.
     Check(RegionConnection),
+    /// Give a key the default key policy, because nobody can change its policy. Needs approval.
+    Reset {
+        /// The key ID.
+        key_id: String,
+        #[command(flatten)]
+        place: RegionConnection,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -77,6 +84,14 @@ impl Command {
     pub(crate) async fn run(self) -> Result<Output> {
         match self {
             Self::Simulate(arguments) => run_simulation(*arguments).await,
+            Self::Reset { key_id, place } => {
+                let value = serde_json::json!({"keyId": key_id});
+                place.call(calls::ResetKeyPolicy { key_id }).await?;
+                Output::new(
+                    &value,
+                    "The key has the default key policy, which lets IAM policies decide.\n",
+                )
+            }
             Self::Check(place) => check(&place).await,
         }
     }
@@ -94,6 +109,15 @@ async fn check(place: &RegionConnection) -> Result<Output> {
     }
     if check.listed.len() < check.refused {
         let _ = writeln!(text, "... and {} more", check.refused - check.listed.len());
+    }
+    if !check.locked_out.is_empty() {
+        let _ = writeln!(
+            text,
+            "Nobody can change the policies of {} keys, unless a condition allows it. `meridian \
+             policy reset` repairs them:\n{}",
+            check.locked_out.count,
+            check.locked_out.first.join("\n")
+        );
     }
     Output::new(&check, text)
 }

@@ -4,6 +4,8 @@
 //! Everybody who has the public half can encrypt. A tag under the root key therefore proves that a
 //! node of the Region has written the backup.
 
+use sha2::{Digest, Sha256};
+
 use crate::keys::material::secret_of;
 use crate::primitives::aead::{AeadKey, KEY_LEN, NONCE_LEN, NotAuthentic, TAG_LEN};
 use crate::primitives::labels;
@@ -13,6 +15,13 @@ use crate::{
     RandomError, RootKey, SealedEnvelope, Secret, SecretBytes, TransportError, TransportKeyPair,
     TransportPublicKey,
 };
+
+/// Returns a short text that identifies a recovery key.
+#[must_use]
+pub fn fingerprint(key: &TransportPublicKey) -> String {
+    let hash = Sha256::digest(key.as_bytes());
+    format!("{:032x}", u128::from_be_bytes(std::array::from_fn(|index| hash[index])))
+}
 
 /// The private key that opens backups. It is never on a node.
 #[derive(Debug)]

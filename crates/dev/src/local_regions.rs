@@ -53,6 +53,7 @@ impl Administrator for LocalRegions {
                 Ok(service.administer(operator, request).await?)
             }
             Request::VpcEndpoints => Ok(Response::VpcEndpoints(Vec::new())), // it has none
+            Request::Restart => Err(Refusal::invalid("Use `meridian region stop` and `start`.")),
             Request::Backup { .. } => Err(Refusal::invalid(
                 "A local cluster has no recovery key. Stop it, and copy its data folder.",
             )),

@@ -10,6 +10,9 @@ use zeroize::ZeroizeOnDrop;
 /// The command that starts an agent for this version of the protocol.
 pub const SERVE: &str = "serve-v1";
 
+/// Only an agent with this environment variable logs in while the token reports its last try.
+pub const USE_LAST_TRY: &str = "MERIDIAN_HSM_USE_LAST_TRY";
+
 /// Length of the tag at the end of a ciphertext.
 pub const TAG_LEN: usize = 16;
 

@@ -11,7 +11,7 @@ use cryptoki::slot::Slot;
 use cryptoki::types::AuthPin;
 
 use crate::keys::Keys;
-use crate::protocol::{Call, Fault, Output, Password, Reply};
+use crate::protocol::{Call, Fault, Output, Password, Reply, USE_LAST_TRY};
 
 pub(crate) struct Token {
     module: Pkcs11,
@@ -103,6 +103,12 @@ impl Token {
 
     fn log_in(&self, session: &Session, password: &Password) -> Reply {
         self.check(session)?;
+        let is_last_try = self.module.get_token_info(self.slot)?.user_pin_final_try();
+        if is_last_try && std::env::var_os(USE_LAST_TRY).is_none() {
+            let cause = "one more wrong PIN would lock the token, so none was tried; log in once \
+                         with the tool of its vendor";
+            return Err(Fault::Refused(cause.to_owned()));
+        }
         session.login(UserType::User, Some(&pin(password)))?;
         self.is_logged_in.store(true, Ordering::Relaxed);
         Ok(Output::Done)

@@ -84,6 +84,8 @@ pub struct ClusterSection {
     pub original_cluster_id: Option<String>,
     /// False if key stores cannot be created or connected with the cluster; true if left out.
     pub active: Option<bool>,
+    /// True if connecting replaces the PIN by a random one, as AWS KMS does; false if left out.
+    pub rotate_password: Option<bool>,
     /// False if new ciphertexts are not decrypted as a check; true if left out.
     pub verify_ciphertexts: Option<bool>,
     /// Sessions of each node with each token; 8 if left out.

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use meridian_identity::ClientCredentials;
+use meridian_model::ErrorCode;
 use meridian_model::key_stores::BackingKeys;
 use meridian_model::{AccountId, Clock, KeyStoreId, Operation, Region, ServiceError, Timestamp};
 use meridian_state::RegionState;
@@ -16,6 +17,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
 use crate::budget::Budget;
+use crate::hsm::TokenPlace;
 use crate::hsm::{self, Cluster, HsmClient, Passwords};
 use crate::metrics::{self, Observed, StoreMetrics};
 use crate::xks::client::{Signing, XksClient};
@@ -29,6 +31,8 @@ pub struct KeyStores {
     clock: Arc<dyn Clock>,
     runtime: Handle,
     backends: Mutex<Arc<Backends>>,
+    /// The tokens that seal the root key of this node.
+    seal_tokens: Mutex<Vec<TokenPlace>>,
     open: Mutex<BTreeMap<KeyStoreId, Arc<OpenStore>>>,
     /// Kept while the key store exists.
     metrics: Mutex<BTreeMap<(AccountId, KeyStoreId), Arc<StoreMetrics>>>,
@@ -75,7 +79,7 @@ impl KeyStores {
     pub fn new(backends: Arc<Backends>, region: Region, clock: Arc<dyn Clock>) -> Self {
         let (open, metrics) = Default::default();
         let (runtime, backends) = (Handle::current(), Mutex::new(backends));
-        Self { region, clock, runtime, backends, open, metrics }
+        Self { region, clock, runtime, backends, seal_tokens: Mutex::default(), open, metrics }
     }
 
     /// Replaces the configuration. Running requests end with the former one. Agents of unchanged
@@ -97,6 +101,27 @@ impl KeyStores {
     /// `CloudHsmClusterNotFoundException`.
     pub fn cluster(&self, account: AccountId, id: &str) -> Result<Arc<Cluster>, ServiceError> {
         lock(&self.backends).cluster(account, id)
+    }
+
+    /// Sets the tokens that seal the root key of this node.
+    pub fn set_seal_tokens(&self, tokens: Vec<TokenPlace>) {
+        *lock(&self.seal_tokens) = tokens;
+    }
+
+    /// Checks that no token of `cluster` seals the root key. Wrong passwords of a key store, or a
+    /// change of its password, would lock the seal.
+    ///
+    /// # Errors
+    /// `CloudHsmClusterInvalidConfigurationException`.
+    pub fn require_own_tokens(&self, cluster: &Cluster) -> Result<(), ServiceError> {
+        if !lock(&self.seal_tokens).iter().any(|token| cluster.has_token(token)) {
+            return Ok(());
+        }
+        let message = format!(
+            "A token of {} seals the root key of this Region. A key store needs tokens of its own.",
+            cluster.section.id
+        );
+        Err(ServiceError::new(ErrorCode::CloudHsmClusterInvalidConfiguration, message))
     }
 
     /// Returns a new client for the proxy of a key store.

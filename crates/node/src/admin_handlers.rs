@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::certificates::{CertificateFile, CertificateWatch};
 use crate::config::{BackupSection, SealSection, TlsSection};
+use crate::node::Ending;
 use crate::version::version;
 
 /// Handles the requests of operators for one node.
@@ -33,6 +34,8 @@ pub(crate) struct NodeAdministrator {
     pub(crate) shares: tokio::sync::Mutex<Vec<Share>>,
     /// Cancelled when an operator seals the node.
     pub(crate) sealing: CancellationToken,
+    /// Cancelled when an operator seals or restarts the node.
+    pub(crate) stopping: CancellationToken,
     /// Settings of backups.
     pub(crate) backup: BackupSection,
     /// Files of the Region's identity, whose private key may be sealed by the root key.
@@ -81,7 +84,13 @@ impl Administrator for NodeAdministrator {
                 // In an emergency, a failed audit trail must not keep the node unsealed.
                 let _ = self.record(&operator, "Seal", Ok(())).await;
                 self.sealing.cancel();
+                self.stopping.cancel();
                 Ok(Response::Message("The node starts again without its root key.".to_owned()))
+            }
+            Request::Restart => {
+                self.record(&operator, "RestartNode", Ok(())).await?;
+                self.stopping.cancel();
+                Ok(Response::Message("The node starts again.".to_owned()))
             }
             Request::Backup { .. } => Err(ServiceError::internal().into()), // see `download`
             Request::Reload => {
@@ -104,6 +113,11 @@ impl Administrator for NodeAdministrator {
 }
 
 impl NodeAdministrator {
+    /// Returns the reason for which an operator has stopped the node.
+    pub(crate) fn ending(&self) -> Ending {
+        if self.sealing.is_cancelled() { Ending::Sealed } else { Ending::Restarting }
+    }
+
     fn status(&self) -> NodeStatus {
         let readiness = self.service.readiness();
         let certificate = |file: CertificateFile| CertificateStatus {

@@ -10,7 +10,9 @@ use anyhow::{Context, Result, ensure};
 use meridian_admin_api::{Administration, Operator};
 use meridian_backup::names::Name;
 use meridian_backup::{Header, Parts, Store, StoreError, Writer, key_files};
+use meridian_crypto::TransportPublicKey;
 use meridian_model::Clock;
+use meridian_state::RegionState;
 
 use crate::admin_handlers::NodeAdministrator;
 use crate::config::BackupSection;
@@ -21,6 +23,8 @@ const CHECK_INTERVAL_MAX: Duration = Duration::from_mins(1);
 
 /// The cause of a failure is sent to the leader with every response.
 const CAUSE_CHARACTERS_MAX: usize = 400;
+/// Interval between two looks at the file of the recovery key.
+const KEY_FILE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Checks the files that scheduled backups need.
 pub(crate) fn check(section: &BackupSection) -> Result<()> {
@@ -36,13 +40,39 @@ pub(crate) fn check(section: &BackupSection) -> Result<()> {
 }
 
 impl NodeAdministrator {
-    /// Starts a backup. Only the configuration names its recipient, so an operator who lacks the
+    /// Reports the recovery key in the file of this node, until the future is dropped.
+    pub(crate) async fn watch_recovery_key(&self) {
+        loop {
+            let key = key_files::read_public(&self.backup.recovery_key).ok();
+            let fingerprint = key.as_ref().map(key_files::fingerprint);
+            self.group.change_facts(|facts| facts.recovery_key = fingerprint);
+            if let Some(key) = key {
+                self.service.adopt_recovery_key(&key).await;
+            }
+            tokio::time::sleep(KEY_FILE_INTERVAL).await;
+        }
+    }
+
+    /// Returns the recipient of the Region. A file with a key that the Region does not know yet wins,
+    /// because an operator may be replacing a stolen key on one node after the other.
+    fn recipient(&self, state: &RegionState) -> Result<TransportPublicKey> {
+        let in_file = key_files::read_public(&self.backup.recovery_key);
+        let is_new = in_file
+            .as_ref()
+            .is_ok_and(|key| !state.knows_recovery_key(&key_files::fingerprint(key)));
+        match state.recovery_recipient().filter(|_| !is_new) {
+            Some(stored) => Ok(TransportPublicKey::from_bytes(&stored.key)?),
+            None => in_file.context(
+                "[backup] recovery_key, which `meridian backup create-recovery-key` creates",
+            ),
+        }
+    }
+
+    /// Starts a backup. The request does not name its recipient, so an operator who lacks the
     /// recovery key cannot read it.
     pub(crate) async fn start_backup(&self, with_root_key: bool) -> Result<(Header, Parts)> {
-        let recipient = key_files::read_public(&self.backup.recovery_key).context(
-            "[backup] recovery_key, which `meridian backup create-recovery-key` creates",
-        )?;
         let source = self.service.backup_source().await?;
+        let recipient = self.recipient(&source.state)?;
         let root_key = source.ring.root_key_for_backup();
         let header = Header {
             incarnation: Some(source.state.incarnation().0),

@@ -449,6 +449,13 @@ pub enum ConfigError {
 }
 
 impl NodeConfig {
+    /// Returns the path of the socket for operators.
+    #[must_use]
+    pub fn admin_socket(&self) -> PathBuf {
+        let default = || self.node.data_dir.join(meridian_admin::SOCKET_FILE_NAME);
+        self.admin.socket.clone().unwrap_or_else(default)
+    }
+
     /// Reads `file` and the environment; relative paths become relative to the folder of the file.
     ///
     /// # Errors

@@ -204,5 +204,7 @@ fn readiness(name: &NodeName, service: &Service) -> NodeReadiness {
         leader_known: readiness.has_leader,
         fresh: readiness.is_fresh,
         recording: readiness.can_record,
+        superseded: readiness.is_superseded,
+        greeted: readiness.has_greeted,
     }
 }

@@ -9,6 +9,7 @@ pub mod config;
 pub mod endpoint;
 mod first_administrator;
 pub mod logging;
+pub mod maintenance;
 pub mod node;
 pub mod openid_issuers;
 mod process_gauges;

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use meridian_consensus::SlotFacts;
+use meridian_key_stores::hsm::TokenPlace;
 use meridian_seals::{Cluster, SealFile};
 
 use crate::admin_handlers::NodeAdministrator;
@@ -21,6 +22,7 @@ type Version = (u64, i64, i64);
 struct Examined {
     version: Option<Version>,
     facts: SlotFacts,
+    tokens: Vec<TokenPlace>,
     age: u32,
 }
 
@@ -41,6 +43,8 @@ impl NodeAdministrator {
             known = tokio::task::spawn_blocking(move || examine(&path, &cluster, known)).await.ok();
             let slots = known.as_ref().map(|examined| examined.facts);
             self.group.change_facts(|facts| facts.slots = slots);
+            let tokens = known.as_ref().map(|examined| examined.tokens.clone());
+            self.service.key_stores().set_seal_tokens(tokens.unwrap_or_default());
             tokio::time::sleep(INTERVAL).await;
         }
     }
@@ -56,7 +60,11 @@ fn examine(path: &Path, cluster: &Cluster, known: Option<Examined>) -> Examined 
         {
             Examined { age: known.age.saturating_add(1), ..known }
         }
-        _ => Examined { version, facts: read(path, cluster), age: 0 },
+        _ => {
+            let file = SealFile::read(path).ok();
+            let tokens = file.as_ref().map(SealFile::tokens).unwrap_or_default();
+            Examined { version, facts: facts_of(file.as_ref(), cluster), tokens, age: 0 }
+        }
     }
 }
 
@@ -65,13 +73,13 @@ fn version_of(path: &Path) -> Option<Version> {
     Some((found.ino(), found.ctime(), found.ctime_nsec()))
 }
 
-fn read(path: &Path, cluster: &Cluster) -> SlotFacts {
-    match SealFile::read(path) {
-        Ok(file) => SlotFacts {
+fn facts_of(file: Option<&SealFile>, cluster: &Cluster) -> SlotFacts {
+    match file {
+        Some(file) => SlotFacts {
             count: u32::try_from(file.slots().len()).unwrap_or(u32::MAX),
             is_clear: file.is_clear(),
             independent: u32::try_from(file.count_independent_of(cluster)).unwrap_or(u32::MAX),
         },
-        Err(_) => SlotFacts { count: 0, is_clear: false, independent: 0 },
+        None => SlotFacts { count: 0, is_clear: false, independent: 0 },
     }
 }

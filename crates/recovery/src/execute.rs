@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use meridian_consensus::{NodeId, NodeName, probe};
 use meridian_model::Clock;
 use meridian_node::config::NodeConfig;
-use meridian_storage::{StoppedNode, Survivor};
+use meridian_storage::{StoppedNode, StorageError, Survivor};
 use meridian_system::SystemClock;
 use serde::Serialize;
 
@@ -130,4 +130,11 @@ pub(crate) async fn running(config: &NodeConfig, survivor: Option<&Survivor>) ->
         stored.map(|(node, address)| (NodeId(*node), address.clone())).collect();
     addresses.extend(config.member_addresses());
     Ok(probe(config.peer_tls().map_err(RecoveryError::configuration)?, addresses).await)
+}
+
+/// Returns whether a process has the data of the node open.
+#[must_use]
+pub fn is_in_use(config: &NodeConfig) -> bool {
+    let locked = StoppedNode::lock(&config.node.data_dir, &config.node.region, config.node.id);
+    matches!(locked, Err(StorageError::InUse { .. }))
 }

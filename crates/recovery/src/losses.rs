@@ -1,12 +1,14 @@
 //! The changes that the data of a new group lacks, according to audit trails.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::path::{Path, PathBuf};
 
 use meridian_audit::changes::{self, Change, Changes, FORWARDED_BY};
-use meridian_model::{AccountId, Region, Timestamp, UniqueId};
+use meridian_model::{AccountId, Clock, Region, Timestamp, UniqueId};
 use meridian_state::RegionState;
 use meridian_state::records::identities::{AccessKeyRecord, AccessKeyStatus};
+use meridian_system::SystemClock;
 use meridian_system::error_text::with_causes;
 use meridian_system::private_files::FileError;
 use serde::Serialize;
@@ -32,7 +34,7 @@ pub struct Losses {
     pub repeated: Vec<String>,
     /// The other changes, in the order of their times.
     pub missing_changes: Vec<MissingChange>,
-    /// The access keys that were deleted or deactivated. Other Regions may not know that.
+    /// The access keys that were deleted or deactivated.
     pub revoked_access_keys: Vec<String>,
     /// The users, and accounts with their root users, who have no active access key afterwards.
     pub without_access_key: BTreeSet<String>,
@@ -58,7 +60,26 @@ pub struct MissingChange {
     pub objects: BTreeMap<&'static str, String>,
 }
 
+impl fmt::Display for MissingChange {
+    /// Text from a trail stays on one line.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { time, name, is_certain, resources, objects } = self;
+        let objects = objects.iter().map(|(member, value)| format!("{member}={value}"));
+        let doubt = (!is_certain).then(|| "(outcome unknown)".to_owned());
+        let words = [time, name].into_iter().chain(resources).cloned().chain(objects).chain(doubt);
+        write!(f, "{}", words.collect::<Vec<_>>().join(" ").escape_debug())
+    }
+}
+
 impl Losses {
+    /// Returns the lines that stay in the status until an operator acknowledges them.
+    pub(crate) fn descriptions(&self) -> Vec<String> {
+        let unknown = self.nodes_without_trail.iter().map(|node| {
+            format!("the changes through node {node}, if there were any: its trail is incomplete")
+        });
+        unknown.chain(self.missing_changes.iter().map(ToString::to_string)).collect()
+    }
+
     /// Reads the changes after `since`, and repeats in `state` those that take access away.
     pub(crate) fn find_and_repeat(
         trails: &Trails,
@@ -107,7 +128,7 @@ impl Losses {
                 owners.extend(key.map(|key| (key.account, key.user.clone())));
             }
             let mut is_settled = last.is_certain;
-            for step in repetitions::steps(&subject, last.value) {
+            for step in repetitions::steps(&subject, last.value, SystemClock.now()) {
                 match meridian_state::repeat(state, &step, at) {
                     Ok(true) => self.repeated.push(step.to_string()),
                     Ok(false) => {}

@@ -8,7 +8,7 @@ use meridian_model::{Clock, Region};
 use meridian_node::config::NodeConfig;
 use meridian_replication::SignedAction;
 use meridian_service::{Operator, OperatorEvent};
-use meridian_state::records::quorum::Action;
+use meridian_state::records::quorum::{Action, is_counted};
 use meridian_system::{SystemClock, text_file};
 use serde_json::{Value, json};
 
@@ -38,7 +38,7 @@ impl Approved {
         for file in files {
             let (operator, signed) = verify(file, &action, region, &authority)
                 .map_err(|source| RecoveryError::Approval { file: file.clone(), source })?;
-            operators.insert(operator);
+            operators.extend(Some(operator).filter(|name| is_counted(name, needed)));
             approvals.push(signed);
         }
         if operators.len() < needed {

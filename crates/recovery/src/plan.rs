@@ -1,6 +1,6 @@
 //! The state from which a new group starts. Making a plan changes no data.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use meridian_backup::{Contents, Header, Store, StoreError, Stored, Summary, names};
@@ -56,6 +56,8 @@ pub struct Preview {
     pub pending_deletions: usize,
     /// The number of operators who must approve.
     pub approvals_needed: usize,
+    /// The addresses of the nodes that join by themselves, as soon as they run without data.
+    pub expected_nodes: BTreeMap<u64, String>,
 }
 
 /// The scheduled backups in the store of the node.
@@ -131,6 +133,7 @@ impl CheckedBackup {
         let source = Source {
             state,
             nodes: BTreeSet::from([summary.header.node]),
+            voters: BTreeMap::new(),
             log_index: summary.header.log_index,
             complete_until: Timestamp::from_millis(summary.header.at_ms),
             domain_keys,
@@ -170,6 +173,8 @@ pub(crate) struct Source {
     state: RegionState,
     /// The nodes that the data shows to have been members.
     nodes: BTreeSet<u64>,
+    /// The addresses of the voters. A backup has none, because they may be gone for long.
+    voters: BTreeMap<u64, String>,
     log_index: u64,
     complete_until: Timestamp,
     /// Empty if the root key stays the same.
@@ -181,7 +186,12 @@ impl Source {
     pub(crate) fn of_survivor(survivor: Survivor, node: u64) -> Self {
         Self {
             backup: None,
-            nodes: survivor.voters.into_keys().collect(),
+            nodes: survivor.voters.keys().copied().collect(),
+            voters: survivor
+                .voters
+                .into_iter()
+                .chain(survivor.state.expected_nodes().cloned())
+                .collect(),
             log_index: survivor.last.1,
             complete_until: survivor.state.clock(),
             state: survivor.state,
@@ -201,6 +211,7 @@ pub(crate) struct Plan {
     state: RegionState,
     domain_keys: Vec<WrappedDomainKey>,
     peers: BTreeSet<Region>,
+    node: u64,
     grace: Duration,
 }
 
@@ -211,8 +222,16 @@ impl Plan {
         config: Option<&NodeConfig>,
         trails: &Trails,
     ) -> Result<Self> {
-        let Source { backup, mut state, mut nodes, log_index, complete_until, domain_keys, action } =
-            source;
+        let Source {
+            backup,
+            mut state,
+            mut nodes,
+            voters,
+            log_index,
+            complete_until,
+            domain_keys,
+            action,
+        } = source;
         nodes.extend(config.iter().flat_map(|config| &config.members).map(|member| member.id));
         let losses = Losses::find_and_repeat(trails, nodes, &mut state, complete_until)?;
         let (backup, other_backups) = backup.unzip();
@@ -226,21 +245,45 @@ impl Plan {
             losses,
             pending_deletions: pending.count(),
             approvals_needed: state.quorum_for(&action),
+            expected_nodes: config.map(|config| expected_nodes(config, voters)).unwrap_or_default(),
         };
         let peers = config.iter().flat_map(|config| &config.peer_regions);
         let peers = peers.map(|peer| peer.region.clone()).collect();
         let hours = config.map_or(DEFAULT_GRACE_HOURS, |it| it.consistency.deletion_grace_hours);
         let grace = Duration::from_hours(hours);
-        Ok(Self { preview, action, log_index, state, domain_keys, peers, grace })
+        let node = config.map_or(1, |config| config.node.id);
+        Ok(Self { preview, action, log_index, state, domain_keys, peers, node, grace })
     }
 
     /// Returns the first state of the group, which begins at `now`.
     pub(crate) fn into_state(self, now: Timestamp) -> RegionState {
-        let Self { preview, mut state, domain_keys, peers, grace, .. } = self;
+        let Self { preview, mut state, domain_keys, peers, node, grace, .. } = self;
         let complete_until = Timestamp::from_millis(preview.complete_until_ms);
         let deletions_held_until = now.plus(grace);
-        let plan = RestorePlan { now, complete_until, peers, deletions_held_until, domain_keys };
+        let plan = RestorePlan {
+            now,
+            complete_until,
+            peers,
+            deletions_held_until,
+            domain_keys,
+            node,
+            missing_changes: preview.losses.descriptions(),
+            expected_nodes: preview.expected_nodes,
+        };
         meridian_state::restore(&mut state, plan);
         state
     }
+}
+
+/// Returns the other voters of a surviving node, or else the other configured nodes. The
+/// configuration may name nodes that were replaced since.
+fn expected_nodes(config: &NodeConfig, mut voters: BTreeMap<u64, String>) -> BTreeMap<u64, String> {
+    let is_from_backup = voters.is_empty();
+    for member in &config.members {
+        if is_from_backup || voters.contains_key(&member.id) {
+            voters.insert(member.id, member.address.clone());
+        }
+    }
+    voters.remove(&config.node.id);
+    voters
 }

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use meridian_audit::changes::Change;
-use meridian_model::{AccessKeyId, GrantId, KeyId, KeyState};
+use meridian_model::{AccessKeyId, GrantId, KeyId, KeyState, Timestamp};
 use meridian_state::RegionState;
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::recovery::Repetition;
@@ -23,6 +23,7 @@ pub(crate) enum Subject {
     Grant(KeyId, GrantId),
     AccessKey(AccessKeyId),
     Sessions,
+    SessionsHere,
     Quorum,
 }
 
@@ -72,6 +73,7 @@ pub(crate) fn effect(change: &Change) -> Option<(Subject, Value)> {
         "UpdateAccessKey" if object("status")? == "Active" => access_key(Value::Enabled),
         "UpdateAccessKey" => access_key(Value::Disabled),
         "RenewSessionKeys" => Some((Subject::Sessions, Value::Ended)),
+        "EndSessions" => Some((Subject::SessionsHere, Value::Ended)),
         "SetQuorum" => Some((Subject::Quorum, Value::Size(object("setQuorum")?.parse().ok()?))),
         "ProtectKey" => protection("protectKey", Value::Protected),
         "UnprotectKey" => protection("unprotectKey", Value::Unprotected),
@@ -122,7 +124,7 @@ fn choose(
 }
 
 /// Returns the steps towards `value` that give nobody more access.
-pub(crate) fn steps(subject: &Subject, value: Value) -> Vec<Repetition> {
+pub(crate) fn steps(subject: &Subject, value: Value, now: Timestamp) -> Vec<Repetition> {
     match (subject.clone(), value) {
         (Subject::Key(id), Value::Scheduled | Value::Ended) => vec![Repetition::DeleteKey(id)],
         (Subject::Key(id), Value::Disabled) => {
@@ -134,6 +136,7 @@ pub(crate) fn steps(subject: &Subject, value: Value) -> Vec<Repetition> {
         (Subject::AccessKey(id), Value::Ended) => vec![Repetition::DeleteAccessKey(id)],
         (Subject::AccessKey(id), Value::Disabled) => vec![Repetition::DeactivateAccessKey(id)],
         (Subject::Sessions, _) => vec![Repetition::EndSessions],
+        (Subject::SessionsHere, _) => vec![Repetition::EndSessionsHere(now)],
         (Subject::Quorum, Value::Size(size)) => vec![Repetition::RaiseQuorum(size)],
         (Subject::Protection(_) | Subject::AccessKey(_) | Subject::Quorum, _) => Vec::new(),
     }
@@ -218,8 +221,10 @@ mod tests {
     fn no_step_gives_more_access() {
         let id: KeyId = KEY.parse().unwrap();
         let access_key = Subject::AccessKey("AKIAIOSFODNN7EXAMPLE".parse().unwrap());
-        assert_eq!(steps(&Subject::Key(id), Value::Enabled), [Repetition::CancelDeletion(id)]);
-        assert_eq!(steps(&Subject::Protection(id), Value::Unprotected), []);
+        let steps = |subject: &Subject, value| steps(subject, value, Timestamp::default());
+        let [key, protection] = [Subject::Key(id), Subject::Protection(id)];
+        assert_eq!(steps(&key, Value::Enabled), [Repetition::CancelDeletion(id)]);
+        assert_eq!(steps(&protection, Value::Unprotected), []);
         assert_eq!(steps(&access_key, Value::Enabled), []);
     }
 }

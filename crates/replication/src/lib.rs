@@ -37,6 +37,7 @@ pub use envelope::transport_keys;
 pub use envelope::transport_keys::TransportKeyLimits;
 pub use link::config::LinkTiming;
 pub use link::dialer::{InvalidAddress, PeerAddress};
+pub use link::introductions::Introduced;
 pub use link::metrics::LinkMetrics;
 pub use link::status::{
     IncomingStatus, LagSummary, LinkProblem, LinkStatus, OutgoingStatus, VersionRange,
@@ -48,6 +49,7 @@ pub use local::{
 pub use receive::receiver::LinkServer;
 pub use replicator::{PeersChanged, Replicator, ReplicatorConfig};
 pub use send::ask::AskError;
+pub use send::greeting::Greeting;
 pub use send::set_lag::KeyLag;
 pub use signatures::authority::{Authority, Certificates, RegionIdentity, ReloadError};
 pub use signatures::signed_action::{ActionError, SignedAction};

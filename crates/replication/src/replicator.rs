@@ -17,6 +17,7 @@ use crate::link::status::{IncomingStatus, LinkStatus, OutgoingStatus};
 use crate::local::{AskHandler, LocalRegion, MaterialResealer};
 use crate::receive::receiver::LinkServer;
 use crate::send::ask::{self, AskError};
+use crate::send::greeting::{self, Greeting};
 use crate::send::sender;
 use crate::send::set_lag::{self, KeyLag};
 use crate::signatures::authority::{Authority, Certificates, RegionIdentity, ReloadError};
@@ -99,11 +100,7 @@ impl Replicator {
             .map_err(ReloadError::Node)?;
         let authority = Authority(certificates.authority_pem.clone());
         self.site.set_credentials(Credentials { identity, authority });
-        for (peer, link) in self.site.links() {
-            // Running sessions keep their connection.
-            let nodes = PeerNodes::new(&self.site.tls, &peer, link.nodes().addresses());
-            link.set_nodes(nodes.expect("these addresses were accepted before"));
-        }
+        self.site.links().values().for_each(|link| link.forget_connections());
         Ok(())
     }
 
@@ -135,6 +132,23 @@ impl Replicator {
         within: Duration,
     ) -> Result<Bytes, AskError> {
         ask::ask(&self.site, region, question, within).await
+    }
+
+    /// Exchanges introductions with all nodes of another Region, and returns the first response of a
+    /// leader for which `is_wanted` is true. Can be called on any node, and takes at most 1.5 s.
+    pub async fn greet(
+        &self,
+        region: &Region,
+        is_wanted: impl Fn(&Greeting) -> bool + Send,
+    ) -> Option<Greeting> {
+        greeting::greet(&self.site, &*self.site.link(region)?, is_wanted).await
+    }
+
+    /// Makes the link to `region` connect now, if it is waiting for its next attempt.
+    pub fn wake(&self, region: &Region) {
+        if let Some(link) = self.site.link(region) {
+            link.wakeup.notify_one();
+        }
     }
 
     /// Returns the name of the cluster, which is part of all signed texts.
@@ -224,9 +238,7 @@ fn replace_links(
     let mut new = Vec::new();
     for (peer, nodes) in nodes.collect::<Result<Vec<_>, InvalidAddress>>()? {
         let link = if let Some(link) = before.get(&peer) {
-            if link.nodes().addresses() != nodes.addresses() {
-                link.set_nodes(nodes);
-            }
+            link.set_configured(nodes.addresses());
             Arc::clone(link)
         } else {
             let link = Arc::new(Link::new(

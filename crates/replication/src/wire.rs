@@ -74,6 +74,7 @@ impl Reason {
             Self::Sealed => "sealed",
             Self::Superseded => "superseded",
             Self::Unavailable => "unavailable",
+            Self::Group => "group",
         }
     }
 }

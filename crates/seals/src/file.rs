@@ -7,6 +7,7 @@ use std::path::Path;
 
 use meridian_crypto::RootKey;
 use meridian_crypto::passphrase::is_sealed_by_passphrase;
+use meridian_key_stores::hsm::TokenPlace;
 use meridian_storage::vault::FileSeal;
 use meridian_system::private_files::FileError;
 use serde::{Deserialize, Serialize};
@@ -118,6 +119,12 @@ impl SealFile {
     #[must_use]
     pub fn is_for(&self, root_key: &RootKey) -> bool {
         self.root_key == Some(root_key.fingerprint())
+    }
+
+    /// Returns the tokens of the slots.
+    #[must_use]
+    pub fn tokens(&self) -> Vec<TokenPlace> {
+        self.slots.values().filter_map(Slot::token).map(crate::Token::place).collect()
     }
 
     /// Returns whether the file alone opens the root key.

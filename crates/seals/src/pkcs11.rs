@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use meridian_crypto::random::random_bytes;
 use meridian_hsm_agent::protocol::{Call, Output, Password, Text};
-use meridian_key_stores::hsm::{Agent, AgentSetup, find_program};
+use meridian_key_stores::hsm::{Agent, AgentSetup, TokenPlace, find_program};
 use meridian_system::private_files::FileError;
 use meridian_system::text_file;
 use serde::{Deserialize, Serialize};
@@ -28,6 +28,10 @@ pub struct Token {
 }
 
 impl Token {
+    pub(crate) fn place(&self) -> TokenPlace {
+        let Self { module, environment, label, .. } = self.clone();
+        TokenPlace { module, environment, label }
+    }
     /// Generates a key in the token. Returns its ID (8 bytes), the IV (12), and the ciphertext.
     pub(crate) async fn encrypt(&self, key: &[u8]) -> Result<Vec<u8>, SlotError> {
         let agent = self.log_in().await?;
@@ -64,6 +68,7 @@ impl Token {
             token: &self.label,
             sessions: 1,
             timeout: Duration::from_secs(10),
+            may_use_last_try: false,
         };
         let agent = Agent::start_with(setup).map_err(SlotError::Token)?;
         agent.call(&Call::LogIn(pin)).await.map_err(SlotError::Token)?;

@@ -104,6 +104,13 @@ impl Slot {
         Self { kind: Kind::Passphrase, sealed: hex::encode(sealed) }
     }
 
+    pub(crate) fn token(&self) -> Option<&Token> {
+        match &self.kind {
+            Kind::Pkcs11 { token, .. } => Some(token),
+            Kind::File { .. } | Kind::Passphrase | Kind::Shamir { .. } | Kind::Kms { .. } => None,
+        }
+    }
+
     pub(crate) const fn is_clear(&self) -> bool {
         matches!(self.kind, Kind::File { .. })
     }

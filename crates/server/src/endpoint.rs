@@ -87,4 +87,8 @@ pub struct NodeReadiness {
     pub fresh: bool,
     /// True if the node can write its audit trail.
     pub recording: bool,
+    /// True if other nodes have newer data of the Region.
+    pub superseded: bool,
+    /// True if the node has tried to reach the other Regions since its start.
+    pub greeted: bool,
 }

@@ -3,6 +3,7 @@
 //! Not here: the operations, which other modules add to [`Service`].
 
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock, Weak};
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use crate::admin::protection::Comparisons;
 use crate::authorization::policy_cache::PolicyCache;
 use crate::credentials::cache::CredentialCache;
 use crate::issuer_keys::{IssuerKeys, NoIssuers};
@@ -151,6 +153,9 @@ struct Inner {
     credentials: CredentialCache,
     policy_cache: PolicyCache,
     refusal_rates: RefusalRates,
+    comparisons: Comparisons,
+    /// Set once the node has tried to reach the other Regions after its start.
+    has_greeted: AtomicBool,
     /// Permits for background requests to the home Region of identities.
     role_requests: Arc<Semaphore>,
     /// Runtime of the node.
@@ -165,7 +170,7 @@ impl fmt::Debug for Service {
 
 /// Readiness of a node, with the reason if it is not ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(clippy::struct_excessive_bools)] // four independent facts, shown one by one
+#[allow(clippy::struct_excessive_bools)] // independent facts, shown one by one
 pub struct Readiness {
     /// The node has no root key.
     pub is_sealed: bool,
@@ -175,13 +180,22 @@ pub struct Readiness {
     pub is_fresh: bool,
     /// Audit records can be written.
     pub can_record: bool,
+    /// Other nodes have newer data of the Region.
+    pub is_superseded: bool,
+    /// The node has tried to get the changes that other Regions made while it was down.
+    pub has_greeted: bool,
 }
 
 impl Readiness {
     /// Returns whether the node can handle every kind of request.
     #[must_use]
     pub const fn is_ready(self) -> bool {
-        !self.is_sealed && self.has_leader && self.is_fresh && self.can_record
+        !self.is_sealed
+            && self.has_leader
+            && self.is_fresh
+            && self.can_record
+            && !self.is_superseded
+            && self.has_greeted
     }
 }
 
@@ -222,6 +236,8 @@ impl Service {
             credentials: CredentialCache::new(),
             policy_cache: PolicyCache::new(),
             refusal_rates: RefusalRates::new(),
+            comparisons: Comparisons::default(),
+            has_greeted: AtomicBool::new(false),
             role_requests: Arc::new(Semaphore::new(ROLE_REQUESTS_MAX)),
             runtime: Handle::current(),
         }))
@@ -281,6 +297,8 @@ impl Service {
             has_leader: self.0.group.leadership().borrow().leader.is_some(),
             is_fresh: self.0.config.on_stale == OnStale::Serve || self.is_fresh(),
             can_record: self.0.trail.is_healthy(),
+            is_superseded: self.0.group.successor().is_some(),
+            has_greeted: self.0.has_greeted.load(Ordering::Acquire),
         }
     }
 
@@ -326,6 +344,14 @@ impl Service {
     /// Returns a permit for a request for a service-linked role; `None` if too many are running.
     pub(crate) fn role_request_permit(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.0.role_requests).try_acquire_owned().ok()
+    }
+
+    pub(crate) fn comparisons(&self) -> &Comparisons {
+        &self.0.comparisons
+    }
+
+    pub(crate) fn set_greeted(&self) {
+        self.0.has_greeted.store(true, Ordering::Release);
     }
 
     pub(crate) fn refusal_rates(&self) -> &RefusalRates {

@@ -75,6 +75,10 @@ impl AskHandler for Service {
         // The response is only a preliminary check. The state machine checks everything again when
         // it applies the message.
         self.group().read_barrier(read_deadline()).await.map_err(|_| CannotAnswer)?;
+        if let Some(answer) = self.answer_for_operator(from, &question).await {
+            return Ok(answer);
+        }
+        self.require_not_superseded().map_err(|_| CannotAnswer)?;
         Ok(self.handle_region_request(from, &question).await)
     }
 }

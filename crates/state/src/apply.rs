@@ -11,7 +11,7 @@ use crate::rules::key_sets::{
     delivery, digests, failover, membership, primary, resync, signed_promotions,
 };
 use crate::rules::{
-    aliases, clock, deletion, domain_keys, grants, identities, import, key_stores, keys,
+    aliases, clock, deletion, domain_keys, grants, groups, identities, import, key_stores, keys,
     managed_keys, policies, quorum, recovery, removal, repetition, rotation, schedule, tags, usage,
 };
 use crate::tables::region_state::RegionState;
@@ -91,7 +91,9 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
         Op::DeleteAlias { account, name } => aliases::delete(draft, *account, name),
         Op::TagResource { key_id, tags } => tags::tag(draft, *key_id, tags),
         Op::UntagResource { key_id, tag_keys } => tags::untag(draft, *key_id, tag_keys),
-        Op::PutKeyPolicy { key_id, policy } => policies::put(draft, *key_id, policy),
+        Op::PutKeyPolicy { key_id, policy } | Op::PutUncheckedKeyPolicy { key_id, policy } => {
+            policies::put(draft, *key_id, policy)
+        }
         Op::AddDomainKey(wrapped) => domain_keys::add(draft, wrapped),
         Op::Tick => Ok(schedule::tick(draft)),
         Op::ReserveReplica(reserve) => membership::reserve_replica(draft, reserve),
@@ -131,5 +133,14 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
         Op::RecordBackup(backup) => Ok(recovery::record_backup(draft, *backup)),
         Op::AdmitRegion { region, incarnation } => recovery::admit(draft, region, *incarnation),
         Op::Quorum(change) => quorum::apply(draft, change),
+        Op::Groups(change) => groups::apply(draft, change),
+        Op::EndSessions => Ok(identities::revocations::end_sessions(draft, draft.now)),
+        Op::HandOverIdentityHome { to } => identities::home::hand_over(draft, to),
+        Op::AcknowledgeMissingChanges { through } => {
+            Ok(recovery::acknowledge_missing(draft, *through))
+        }
+        Op::ResetKeyPolicy(key_id) => policies::reset(draft, *key_id),
+        Op::SetRecoveryRecipient(new) => Ok(recovery::set_recipient(draft, new)),
+        Op::AdoptRecoveryRecipient(new) => Ok(recovery::adopt_recipient(draft, new)),
     }
 }

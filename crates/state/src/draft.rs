@@ -13,6 +13,7 @@ use crate::records::keys::KeyRecord;
 use crate::records::links::LinkCursor;
 use crate::records::messages::Message;
 use crate::records::promotion::{Promotion, RemovedRegion};
+use crate::records::recovery::Incarnation;
 use crate::records::rows::{Change, IdentityRow, Row};
 use crate::tables::region_state::RegionState;
 
@@ -73,6 +74,11 @@ impl Draft<'_> {
     /// Returns the cursor of the link with `region`, including changes of this draft.
     pub(crate) fn cursor(&self, region: &Region) -> LinkCursor {
         self.cursors.get(region).cloned().unwrap_or_else(|| self.state.cursor(region))
+    }
+
+    /// Returns whether an operator has admitted `region` after a restore, also with this command.
+    pub(crate) fn has_admitted(&self, region: &Region) -> bool {
+        Incarnation::of_sequence(self.cursor(region).last_applied).0 > 0
     }
 
     pub(crate) fn put_cursor(&mut self, region: &Region, cursor: LinkCursor) {

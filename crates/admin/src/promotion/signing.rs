@@ -70,7 +70,7 @@ impl Signer<'_> {
         Ok(())
     }
 
-    fn sign(
+    pub(crate) fn sign(
         self,
         cluster_id: &str,
         region: &Region,

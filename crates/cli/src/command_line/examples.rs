@@ -18,7 +18,17 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("node reload", ""),
     ("node restore", "us-east-1.backup --config meridian.toml --recovery-key recovery.key"),
     ("node recover", "--config meridian.toml --audit-trail /var/lib/meridian/audit"),
+    ("node recover", "--config /etc/meridian/meridian.toml --restart"),
     ("node reset", "--config meridian.toml"),
+    ("region admit", ""),
+    ("region fail-back", "--to us-east-1"),
+    ("region acknowledge", ""),
+    ("region resume", ""),
+    ("region end-sessions", ""),
+    ("approval withdraw", "promote"),
+    ("policy reset", "1234abcd-12ab-34cd-56ef-1234567890ab"),
+    ("backup set-recovery-key", "recovery.pub"),
+    ("key-store set-pin", "cks-1234567890abcdef0 --pin-file pin.txt"),
     (
         "xks-proxy",
         "--tls-certificate proxy.pem --tls-key proxy.key --credential proxy.json \

@@ -11,7 +11,10 @@ use super::{examples, find, paths};
 pub(super) const GROUPS: [(&str, &[&str]); 6] = [
     ("Run", &["dev", "node", "xks-proxy", "kms-plugin", "hsm-agent"]),
     ("Inspect", &["status", "health", "audit", "policy", "config"]),
-    ("Operate", &["member", "region", "node seal", "node unseal", "node reload", "approval"]),
+    (
+        "Operate",
+        &["member", "region", "node seal", "node unseal", "node reload", "approval", "key-store"],
+    ),
     ("Recover", &["backup", "node restore", "node recover", "node reset"]),
     ("Prepare", &["deployment", "kubernetes", "completions", "man-pages"]),
     ("Test", &["bench", "conformance", "clock"]),

@@ -40,14 +40,14 @@ enum Command {
     Unseal(unsealing::Arguments),
     /// Make a node read its certificates and the addresses of other nodes again.
     Reload(RegionConnection),
-    /// Start a lost Region again from a backup, with a stopped node as its only node.
+    /// Start a lost Region again from a backup, on a stopped node.
     ///
     /// Changes after the backup are lost, unless other Regions have them. Those that took access
     /// away are repeated from the audit trails. Restore only one node of a Region.
     Restore(Box<RestoreArguments>),
-    /// Start a Region that has lost its majority again, from the data of a stopped node.
+    /// Start a Region that has lost its majority again, from the data of a surviving node.
     ///
-    /// That node becomes the only node of the Region. Changes that it had not received are lost.
+    /// Changes that this node had not received are lost. Nodes without data join by themselves.
     Recover(RecoverArguments),
     /// Move the damaged or outdated Raft data of a stopped node aside.
     ///
@@ -89,10 +89,12 @@ fn serve(file: PathBuf, console: Console) -> Result<Output> {
     start_log(console, config.log.format, &config.log.filter)?;
     // read now, because an upgrade may replace the file while the node runs
     let program = std::env::current_exe();
-    if block_on(node::run(config, file))? == node::Ending::Stopped {
-        return Ok(Output::none());
-    }
+    let seal = match block_on(node::run(config, file))? {
+        node::Ending::Stopped => return Ok(Output::none()),
+        node::Ending::Sealed => Some((seal::START_SEALED, "1")),
+        node::Ending::Restarting => None,
+    };
     let mut again = std::process::Command::new(program.context("finding this program")?);
-    Err(again.args(std::env::args_os().skip(1)).env(seal::START_SEALED, "1").exec())
-        .context("starting the sealed node")
+    Err(again.args(std::env::args_os().skip(1)).envs(seal).exec())
+        .context("starting the node again")
 }

@@ -69,6 +69,13 @@ pub(crate) enum Command {
         /// The new file for the private half.
         file: PathBuf,
     },
+    /// Encrypt all further backups of a Region to another recovery key. Run it on a node.
+    SetRecoveryKey {
+        /// The public half, with the ending .pub.
+        file: PathBuf,
+        #[command(flatten)]
+        place: RegionConnection,
+    },
 }
 
 /// The result of `backup verify`.
@@ -102,11 +109,13 @@ impl Command {
             Self::Verify { file, keys } => verify(&file, &keys),
             Self::Drill(arguments) => until_signal(Box::pin(drill::run(&arguments))).await,
             Self::ExportKey(arguments) => export::run(&arguments).await,
+            Self::SetRecoveryKey { file, place } => set_recovery_key(&file, &place).await,
             Self::CreateRecoveryKey { file } => {
                 let public = create_recovery_key(&file)?.display().to_string();
                 let private = file.display().to_string();
                 let text = format!(
-                    "Copy {public} to the nodes. Keep {private} off them, in two places.\n"
+                    "Give {public} to `meridian backup set-recovery-key` in each Region. Keep \
+                     {private} off the nodes, in two places.\n"
                 );
                 Output::new(&json!({"private": private, "public": public}), text)
             }
@@ -180,4 +189,17 @@ pub(super) async fn fetch(config: &NodeConfig, name: &Name, file: &Path) -> Resu
     progress(&format!("Fetching {}", name.text));
     let fetched = store(config)?.fetch(name, destination(file).await?).await;
     fetched.with_context(|| format!("fetching {}", name.text))
+}
+
+async fn set_recovery_key(file: &Path, place: &RegionConnection) -> Result<Output> {
+    let key = meridian_backup::key_files::read_public(file)?;
+    let fingerprint = meridian_backup::key_files::fingerprint(&key);
+    place
+        .call(meridian_admin_api::calls::SetRecoveryKey { key: hex::encode(key.as_bytes()) })
+        .await?;
+    let text = format!(
+        "Backups of this Region are encrypted to the recovery key {fingerprint} from now on. \
+         Write one, and keep the former key for the older ones.\n"
+    );
+    Output::new(&serde_json::json!({"recoveryKey": fingerprint}), text)
 }

@@ -2,10 +2,14 @@
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
+use meridian_admin::{AdminClient, NodeAddress};
+use meridian_admin_api::calls;
 use meridian_consensus::{NodeId, NodeName};
 use meridian_node::config::NodeConfig;
+use meridian_node::maintenance::Maintenance;
 use meridian_recovery::{NewGroup, OtherCopy, Preview, Started, Trails};
 use meridian_system::error_text::with_causes;
 use serde::Serialize;
@@ -14,9 +18,21 @@ use serde_json::json;
 use super::{Approvals, SourceArguments, text};
 use crate::output::{Confirmation, Console, Output, progress};
 
+/// Time in which a node ends its requests and closes its data.
+const STOP_TIME: Duration = Duration::from_mins(1);
+
 #[derive(Debug, clap::Args)]
 pub(crate) struct RecoverArguments {
-    /// Configuration of the stopped node.
+    /// Stop the node if it runs, and let it start again afterwards, as after any restart.
+    #[arg(long)]
+    restart: bool,
+    #[command(flatten)]
+    node: NodeArguments,
+}
+
+#[derive(Debug, clap::Args)]
+struct NodeArguments {
+    /// Configuration of the node.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
     /// Folder with the audit trail of another node of the Region; give it for each node. Changes in
@@ -43,7 +59,7 @@ pub(crate) struct RestoreArguments {
     #[arg(long)]
     replace_data: bool,
     #[command(flatten)]
-    node: RecoverArguments,
+    node: NodeArguments,
     #[command(flatten)]
     source: SourceArguments,
 }
@@ -59,7 +75,7 @@ struct Report<'a> {
     started: Option<&'a Started>,
 }
 
-impl RecoverArguments {
+impl NodeArguments {
     fn trails(&self, config: &NodeConfig) -> Trails {
         let name = NodeName { region: config.node.region.clone(), node: NodeId(config.node.id) };
         let own = config.audit.trail(&name, &config.node.data_dir).directory;
@@ -75,21 +91,48 @@ pub(crate) async fn restore(arguments: &RestoreArguments, console: Console) -> R
         trails.own = None; // that of another cluster than the backup's
     }
     let group = NewGroup::restore(&config, request, arguments.replace_data, &trails).await?;
-    start(group, &arguments.node, &config, console).await
+    start(group, &arguments.node, &config, false, console).await
 }
 
 pub(crate) async fn recover(arguments: &RecoverArguments, console: Console) -> Result<Output> {
-    let config = NodeConfig::load(&arguments.config)?;
+    let RecoverArguments { restart, node } = arguments;
+    let config = NodeConfig::load(&node.config)?;
+    let client = AdminClient::new(NodeAddress::Socket(config.admin_socket()));
+    let is_running = client.call(None, calls::ListRegions).await.is_ok();
+    ensure!(
+        *restart || !is_running,
+        "the node runs, and its data is in use; stop it, or add --restart"
+    );
+    let _maintenance = if is_running { Some(pause(&client, &config).await?) } else { None };
     progress("Reading the data of this node");
-    let group = NewGroup::recover(&config, &arguments.trails(&config)).await?;
-    start(group, arguments, &config, console).await
+    let group = NewGroup::recover(&config, &node.trails(&config)).await?;
+    start(group, node, &config, is_running, console).await
+}
+
+/// Makes a running node close its data, and wait until the result is dropped.
+async fn pause(client: &AdminClient, config: &NodeConfig) -> Result<Maintenance> {
+    let status = client.call(None, calls::GetStatus).await?;
+    if let Some(leader) = status.leader.filter(|_| status.nodes.len() > 1) {
+        anyhow::bail!("node {leader} leads a majority, so the Region needs no recovery");
+    }
+    let folder = &config.node.data_dir;
+    let maintenance =
+        Maintenance::begin(folder).with_context(|| format!("locking {}", folder.display()))?;
+    progress("Stopping the node");
+    client.call(None, calls::Restart).await?;
+    let started = Instant::now();
+    while meridian_recovery::is_in_use(config) && started.elapsed() < STOP_TIME {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    Ok(maintenance)
 }
 
 /// Shows the plan, asks, and executes it.
 async fn start(
     group: NewGroup<'_>,
-    arguments: &RecoverArguments,
+    arguments: &NodeArguments,
     config: &NodeConfig,
+    starts_itself: bool,
     console: Console,
 ) -> Result<Output> {
     let preview = &group.preview().clone();
@@ -108,29 +151,40 @@ async fn start(
     arguments.confirmation.require("This node becomes the only node of the Region. Continue?")?;
     progress("Writing the data of the node");
     let started = group.start(approved).await?;
-    Output::new(&Report { started: Some(&started), ..planned }, next_steps(config, &started))
+    let text = next_steps(config, preview, &started, starts_itself);
+    Output::new(&Report { started: Some(&started), ..planned }, text)
 }
 
-fn next_steps(config: &NodeConfig, Started { former_data, ticket }: &Started) -> String {
+fn next_steps(
+    config: &NodeConfig,
+    preview: &Preview,
+    started: &Started,
+    starts_itself: bool,
+) -> String {
     let mut text = String::new();
-    if let Some(folder) = former_data {
+    if let Some(folder) = &started.former_data {
         let _ = writeln!(text, "The former Raft data was moved to {}.", folder.display());
     }
-    let others: Vec<_> =
-        config.members.iter().filter(|member| member.id != config.node.id).collect();
-    text.push_str("\nStart this node.\n");
-    if !others.is_empty() {
-        text.push_str(
-            "Do not restore the other nodes. Start them without Raft data, and add them:\n",
+    text.push_str(if starts_itself {
+        "\nThis node starts again.\n"
+    } else {
+        "\nStart this node.\n"
+    });
+    if !preview.expected_nodes.is_empty() {
+        let nodes: Vec<String> = preview.expected_nodes.keys().map(u64::to_string).collect();
+        let _ = writeln!(
+            text,
+            "Do not restore the other nodes ({}). Start them without Raft data, and they join.",
+            nodes.join(", ")
         );
     }
-    for other in others {
-        let _ = writeln!(text, "  meridian member add {} --address {}", other.id, other.address);
-    }
-    let region = &config.node.region;
-    for peer in &config.peer_regions {
-        let peer = &peer.region;
-        let _ = writeln!(text, "In {peer}:\n  meridian region admit {region} --ticket {ticket}");
+    if !config.peer_regions.is_empty() {
+        let _ = writeln!(
+            text,
+            "Then run `meridian region admit` once, in any Region. To admit it in one Region \
+             only, run there:\n  meridian region admit {} --ticket {}",
+            config.node.region, started.ticket
+        );
     }
     text
 }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use meridian_backup::{Header, Summary};
 use meridian_model::Timestamp;
-use meridian_recovery::{Losses, MissingChange, OtherBackups, Preview};
+use meridian_recovery::{Losses, OtherBackups, Preview};
 use meridian_system::time_text::date_and_time;
 
 /// Returns the description of a backup.
@@ -68,7 +68,7 @@ fn losses(losses: &Losses) -> String {
     if !losses.missing_changes.is_empty() {
         text.push_str("Not repeated; make these changes again if you need them:\n");
         for change in &losses.missing_changes {
-            let _ = writeln!(text, "- {}", missing(change).escape_debug());
+            let _ = writeln!(text, "- {change}");
         }
     }
     if let Some(problem) = &losses.own_trail_problem {
@@ -95,8 +95,8 @@ fn access_keys(losses: &Losses, has_other_regions: bool) -> String {
     if has_other_regions && !losses.revoked_access_keys.is_empty() {
         let _ = writeln!(
             text,
-            "Other Regions may still have these revoked access keys; check the new home of \
-             identities: {}",
+            "Deletions of access keys reach the other Regions, but deactivations may not; check \
+             these in the new home of identities: {}",
             losses.revoked_access_keys.join(", ")
         );
     }
@@ -110,15 +110,10 @@ fn access_keys(losses: &Losses, has_other_regions: bool) -> String {
     text
 }
 
-fn missing(MissingChange { time, name, is_certain, resources, objects }: &MissingChange) -> String {
-    let objects = objects.iter().map(|(member, value)| format!("{member}={value}"));
-    let doubt = (!is_certain).then(|| "(outcome unknown)".to_owned());
-    let words = [time, name].into_iter().chain(resources).cloned().chain(objects).chain(doubt);
-    words.collect::<Vec<_>>().join(" ")
-}
-
 #[cfg(test)]
 mod tests {
+    use meridian_recovery::MissingChange;
+
     use super::*;
 
     #[test]

@@ -1,9 +1,14 @@
 //! `meridian region`: failover, and other changes of a whole Region.
 
+mod admission;
+mod fail_back;
 mod promotion;
 mod removal;
 
-use anyhow::Result;
+use std::fmt::Write as _;
+
+use anyhow::{Result, bail, ensure};
+use meridian_admin::Cluster;
 use meridian_admin_api::calls;
 use meridian_model::Region;
 use serde_json::json;
@@ -11,6 +16,8 @@ use serde_json::json;
 use crate::connection::RegionConnection;
 use crate::output::{Confirmation, Console, Output};
 use crate::status;
+
+const NEEDS_OPERATOR: &str = "a Region requires the signature of an operator; give --operator";
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -22,13 +29,28 @@ pub(crate) enum Command {
     Promote(promotion::Arguments),
     /// List the changes of a Region that promotions in other Regions have overridden.
     LostChanges(RegionConnection),
-    /// Link this Region again with a Region that was restored or recovered.
-    Admit {
-        /// The restored Region.
-        restored: Region,
-        /// The ticket that `node restore` or `node recover` has printed.
-        #[arg(long)]
-        ticket: String,
+    /// Link a Region that was restored or recovered with all others again.
+    ///
+    /// Other Regions first take over its primary keys and, if it was their home, the identities,
+    /// because its data may be outdated. Run it once, in any Region. It can be repeated.
+    Admit(admission::Arguments),
+    /// Return the roles that promotions have taken from a Region. No change is lost.
+    ///
+    /// Run it once, in any Region. It can be repeated.
+    FailBack(fail_back::Arguments),
+    /// Show the changes that a restore has lost, and remove them from the status.
+    Acknowledge {
+        #[command(flatten)]
+        confirmation: Confirmation,
+        #[command(flatten)]
+        place: RegionConnection,
+    },
+    /// Let nodes serve again that have stopped because other nodes seemed to have newer data.
+    ///
+    /// Use it only if the restore or recovery on those other nodes was a mistake.
+    Resume {
+        #[command(flatten)]
+        confirmation: Confirmation,
         #[command(flatten)]
         place: RegionConnection,
     },
@@ -39,6 +61,15 @@ pub(crate) enum Command {
     Remove(removal::Arguments),
     /// Invalidate all temporary credentials, because a key for session tokens may have been stolen.
     RenewSessionKeys {
+        #[command(flatten)]
+        confirmation: Confirmation,
+        #[command(flatten)]
+        place: RegionConnection,
+    },
+    /// Make one Region refuse all temporary credentials that were issued until now.
+    ///
+    /// Unlike `renew-session-keys`, it works while the home Region of identities is down.
+    EndSessions {
         #[command(flatten)]
         confirmation: Confirmation,
         #[command(flatten)]
@@ -58,12 +89,17 @@ impl Command {
                 let lost = meridian_admin::lost_changes(&node.client()?, region.as_ref()).await?;
                 Output::new(&lost, status::lost_changes(&lost))
             }
-            Self::Admit { restored, ticket, place } => {
-                place.call(calls::AdmitRegion { restored: restored.clone(), ticket }).await?;
-                Output::new(
-                    &json!({"admitted": restored}),
-                    format!("{restored} is admitted, and gets the shared data of this Region.\n"),
-                )
+            Self::Admit(arguments) => arguments.run(console).await,
+            Self::FailBack(arguments) => arguments.run().await,
+            Self::Acknowledge { confirmation, place } => {
+                acknowledge(&place, confirmation, console).await
+            }
+            Self::Resume { confirmation, place } => resume(&place, confirmation).await,
+            Self::EndSessions { confirmation, place } => {
+                confirmation
+                    .ask("This ends all sessions of roles and users in one Region. End them?")?;
+                place.call(calls::EndSessions).await?;
+                Output::new(&json!({}), "This Region refuses earlier temporary credentials.\n")
             }
             Self::Remove(arguments) => arguments.run().await,
             Self::RenewSessionKeys { confirmation, place } => {
@@ -80,4 +116,50 @@ impl Command {
             Self::Start(place) => place.show(calls::StartRegion).await,
         }
     }
+}
+
+/// Removes only the changes that it has shown.
+async fn acknowledge(
+    place: &RegionConnection,
+    confirmation: Confirmation,
+    console: Console,
+) -> Result<Output> {
+    let missing = place.call(calls::GetStatus).await?.recovery.missing_changes;
+    let Some(last) = missing.first.last() else {
+        return Output::new(&missing, "No changes are listed as missing.\n");
+    };
+    let mut lines = String::new();
+    for change in &missing.first {
+        let _ = writeln!(lines, "- {}", change.description);
+    }
+    console.note(&lines);
+    confirmation.ask("Have you repeated those that you need?")?;
+    place.call(calls::AcknowledgeMissingChanges { through: last.number }).await?;
+    let text = match missing.count - missing.first.len() {
+        0 => "These changes are acknowledged.\n".to_owned(),
+        more => format!("These changes are acknowledged. Repeat the command for {more} more.\n"),
+    };
+    Output::new(&missing, text)
+}
+
+async fn resume(place: &RegionConnection, confirmation: Confirmation) -> Result<Output> {
+    let status = place.call(calls::GetStatus).await?;
+    ensure!(status.recovery.is_superseded, "these nodes serve {} already", status.region);
+    confirmation.require(&format!(
+        "These nodes will serve {} with {} keys, and without the changes on the other nodes, such \
+         as revocations. Resume?",
+        status.region, status.keys
+    ))?;
+    place.call(calls::Resume).await?;
+    let text = "These nodes serve again. If another Region has admitted the other nodes, recover \
+                one of these with `meridian node recover`.\n";
+    Output::new(&json!({"resumed": status.region}), text)
+}
+
+fn require_available(cluster: &Cluster, region: &Region) -> Result<()> {
+    if let Some(reason) = cluster.unavailable.get(region) {
+        bail!("{region} is not available: {reason}");
+    }
+    ensure!(cluster.statuses.contains_key(region), "{region} is not a Region of this cluster");
+    Ok(())
 }

@@ -3,7 +3,9 @@
 use std::fmt::Write as _;
 
 use meridian_admin::LostChanges;
-use meridian_admin_api::{Link, Listed, LostIdentity, LostKeyChange, NodeStatus, RegionStatus};
+use meridian_admin_api::{
+    Link, Listed, LostIdentity, LostKeyChange, NodeStatus, RegionStatus, TakenOver,
+};
 use meridian_model::{Region, Timestamp};
 use meridian_node::certificates::WARN_BEFORE;
 use meridian_state::Epoch;
@@ -136,6 +138,16 @@ fn safety(text: &mut String, status: &RegionStatus) {
     let RegionStatus { recovery, quorum, .. } = status;
     if let Some((until, ticket)) = recovery.restored_until_ms.zip(recovery.ticket.as_ref()) {
         let _ = writeln!(text, "  restored to the state of {}, ticket {ticket}", time(until));
+    }
+    listed(text, "changes that a restore has lost", &recovery.missing_changes, |change| {
+        change.description.clone()
+    });
+    for node in &recovery.expected_nodes {
+        let _ = writeln!(text, "  node {node} joins as soon as it runs without data");
+    }
+    for (region, TakenOver { keys, identities }) in &recovery.taken_over {
+        let home = if *identities { " and the identities" } else { "" };
+        let _ = writeln!(text, "  taken over from {region}: {keys} primary keys{home}");
     }
     if quorum.size > 0 {
         let _ = writeln!(text, "  approvals for an irreversible action: {}", quorum.size);

@@ -44,6 +44,8 @@ pub(crate) struct Core {
     pub(crate) storage: StorageHandle,
     /// Held while the clock of the state is corrected.
     pub(crate) correcting: tokio::sync::Mutex<()>,
+    /// Held during a step of a change of the members, because the engine refuses a second one.
+    pub(crate) changing_members: tokio::sync::Mutex<()>,
     /// True while this leader sends no entries or heartbeats: see [`crate::group::check_quorum`].
     pub(crate) is_silent: AtomicBool,
     /// Set once, right after the engine was built and before it runs.

@@ -58,6 +58,7 @@ impl Group {
         node: NodeId,
         address: String,
     ) -> Result<Joining, MembershipError> {
+        let _changing = self.core().changing_members.lock().await;
         let members = self.status().members;
         let Some(member) = members.iter().find(|member| member.node == node) else {
             if members.len() >= MEMBERS_MAX {
@@ -152,6 +153,7 @@ impl Group {
     /// # Errors
     /// [`MembershipError`].
     pub async fn remove_member(&self, node: NodeId) -> Result<(), MembershipError> {
+        let _changing = self.core().changing_members.lock().await;
         self.await_majority_without(node).await?;
         let members = BTreeSet::from([node.0]);
         let change = ChangeMembers::RemoveVoters(members.clone());

@@ -13,6 +13,7 @@ pub(crate) mod forwarder;
 pub(crate) mod leader_tasks;
 pub(crate) mod membership;
 pub(crate) mod network;
+mod other_groups;
 pub(crate) mod raft_service;
 pub(crate) mod reports;
 pub(crate) mod shared_requests;
@@ -199,7 +200,7 @@ impl Group {
                 config.tls,
                 config.faults,
                 config.members,
-                OwnIncarnation(Some(handle.reader().clone())),
+                OwnIncarnation::new(Some(handle.reader().clone())),
             ),
             discovery: Discovery::default(),
             freshness: Freshness::new(new_run()),
@@ -209,6 +210,7 @@ impl Group {
             divergence: Divergence::default(),
             suspensions: Suspensions::new(),
             correcting: tokio::sync::Mutex::default(),
+            changing_members: tokio::sync::Mutex::default(),
             storage: handle,
             is_silent: AtomicBool::new(false),
             engine: OnceLock::new(),
@@ -245,6 +247,7 @@ impl Group {
             core,
         }));
         tokio::spawn(leader_tasks::run(group.clone()));
+        tokio::spawn(other_groups::add_expected_nodes(group.clone()));
         group
     }
 

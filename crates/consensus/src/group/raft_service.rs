@@ -53,7 +53,9 @@ impl RaftService {
             .ok_or_else(|| Status::unauthenticated("the peer did not identify itself"))?
             .name
             .clone();
-        self.core.peers.incarnation.check(request)?;
+        if name.region == self.core.name.region {
+            self.core.peers.incarnation.check(name.node, request)?;
+        }
         if self.core.is_member(&name) {
             Ok(name)
         } else {

@@ -27,6 +27,8 @@ pub struct NodeFacts {
     pub backup_interval: Option<Duration>,
     /// The reason why its last scheduled backup has failed.
     pub backup_failure: Option<String>,
+    /// The fingerprint of the public recovery key in its file.
+    pub recovery_key: Option<String>,
 }
 
 /// The slots in a node's file of the root key.
@@ -92,6 +94,7 @@ impl NodeReport {
             }),
             backup_interval_seconds: self.facts.backup_interval.map(|interval| interval.as_secs()),
             backup_failure: self.facts.backup_failure.clone(),
+            recovery_key: self.facts.recovery_key.clone(),
         }
     }
 
@@ -106,6 +109,7 @@ impl NodeReport {
                 }),
                 backup_interval: report.backup_interval_seconds.map(Duration::from_secs),
                 backup_failure: report.backup_failure,
+                recovery_key: report.recovery_key,
             },
             format: u8::try_from(report.format).unwrap_or(u8::MAX),
             catching_up: Some(report.catching_up).filter(|reason| !reason.is_empty()),

@@ -219,7 +219,7 @@ impl Peers {
         let own = self.own_name();
         let guarded = async {
             self.faults.pass(own, to).await.map_err(|_| CallError::Cut)?;
-            let answer = call.await?;
+            let answer = call.await.inspect_err(|it| self.incarnation.on_refusal(to.node, it))?;
             self.faults.pass(to, own).await.map_err(|_| CallError::Cut)?;
             Ok(answer.into_inner())
         };

@@ -19,6 +19,8 @@ impl SignatureDomain {
 
     /// An operator's approval of an action that needs a quorum.
     pub const ACTION: Self = Self("meridian signature: operator action v1");
+    /// The name of a Raft group of a Region.
+    pub const GROUP: Self = Self("meridian signature: group of a region v1");
 
     /// The text of the label.
     #[must_use]

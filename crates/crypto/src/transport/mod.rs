@@ -10,6 +10,7 @@
 //!
 //! Always true: an envelope can be opened only with exactly the binding it was sealed with.
 
+pub mod possession;
 pub mod region_identity;
 pub mod secret;
 

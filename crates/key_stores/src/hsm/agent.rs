@@ -80,6 +80,8 @@ pub struct AgentSetup<'a> {
     pub sessions: u8,
     /// Time limit of a call.
     pub timeout: Duration,
+    /// True if a login may use the last try that the token allows.
+    pub may_use_last_try: bool,
 }
 
 /// A running agent. Dropping it ends the process.
@@ -100,7 +102,11 @@ struct Waiting {
 }
 
 impl Agent {
-    pub(super) fn start(cluster: &Cluster, hsm: &HsmSection) -> Result<Self, Fault> {
+    pub(super) fn start(
+        cluster: &Cluster,
+        hsm: &HsmSection,
+        may_use_last_try: bool,
+    ) -> Result<Self, Fault> {
         Self::start_with(AgentSetup {
             program: &cluster.program,
             module: &cluster.section.module,
@@ -108,6 +114,7 @@ impl Agent {
             token: &hsm.token,
             sessions: cluster.sessions(),
             timeout: cluster.timeout(),
+            may_use_last_try,
         })
     }
 
@@ -181,6 +188,7 @@ fn spawn(setup: AgentSetup<'_>) -> io::Result<(UnixStream, Process)> {
         .args([setup.token, &setup.sessions.to_string()])
         .env_clear() // the environment of the node may contain secrets
         .envs(setup.environment)
+        .envs(setup.may_use_last_try.then_some((protocol::USE_LAST_TRY, "1")))
         .stdin(OwnedFd::from(theirs))
         .stdout(Stdio::null())
         .process_group(0) // Ctrl-C must not interrupt a module that writes to its token

@@ -1,6 +1,6 @@
 //! An HSM cluster of the configuration.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::{NonZeroU8, NonZeroU16};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,6 +17,17 @@ use crate::hsm::agent::{Agent, find_program};
 
 /// As in AWS CloudHSM.
 const HSMS_MAX: usize = 28;
+
+/// The settings with which a module finds a token.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TokenPlace {
+    /// The PKCS#11 module.
+    pub module: PathBuf,
+    /// Environment variables of the module.
+    pub environment: BTreeMap<String, String>,
+    /// The label of the token.
+    pub label: String,
+}
 
 /// A cluster whose settings are checked.
 #[derive(Debug, PartialEq, Eq)]
@@ -63,6 +74,22 @@ impl Cluster {
         }
     }
 
+    /// Returns whether connecting replaces the password by a random one.
+    #[must_use]
+    pub fn rotates_password(&self) -> bool {
+        self.section.rotate_password == Some(true)
+    }
+
+    /// Returns whether `token` is one of the cluster, as far as the settings show.
+    pub(crate) fn has_token(&self, token: &TokenPlace) -> bool {
+        let resolved = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let differs =
+            |(name, value)| self.section.environment.get(name).is_some_and(|own| own != value);
+        self.section.hsms.iter().any(|hsm| hsm.token == token.label)
+            && resolved(&self.section.module) == resolved(&token.module)
+            && !token.environment.iter().any(differs)
+    }
+
     /// Returns whether `pem` is the trust anchor of the cluster.
     #[must_use]
     pub fn has_trust_anchor(&self, pem: &str) -> bool {
@@ -74,7 +101,7 @@ impl Cluster {
     /// # Errors
     /// `CloudHsmClusterInvalidConfigurationException`.
     pub async fn probe(&self) -> Result<(), ServiceError> {
-        let check = async |hsm| Agent::start(self, hsm)?.call(&Call::Check).await;
+        let check = async |hsm| Agent::start(self, hsm, false)?.call(&Call::Check).await;
         let replies = join_all(self.section.hsms.iter().map(check)).await;
         let present =
             self.section.hsms.iter().zip(replies).filter_map(|(hsm, reply)| match reply {

@@ -12,10 +12,10 @@ mod supervisor;
 
 pub use agent::{Agent, AgentSetup, find_program};
 pub use client::HsmClient;
-pub use cluster::Cluster;
+pub use cluster::{Cluster, TokenPlace};
 use meridian_hsm_agent::protocol::Fault;
 use meridian_model::{ErrorCode, ServiceError};
-pub use passwords::{Login, Passwords};
+pub use passwords::{Login, Passwords, RotationError};
 
 pub(crate) fn unreachable_cluster() -> ServiceError {
     let message = "KMS cannot communicate with your CloudHSM cluster. This might be a transient \

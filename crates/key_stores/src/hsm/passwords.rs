@@ -34,17 +34,18 @@ impl Passwords {
     }
 
     /// Starts an agent and logs in, with the more likely password first. Also returns whether the
-    /// token has the new password.
+    /// token has the new password. Only a login that somebody has requested uses the last try.
     pub(super) async fn log_in(
         &self,
         cluster: &Cluster,
         hsm: &HsmSection,
+        is_requested: bool,
     ) -> Result<(Agent, bool), Fault> {
         let mut candidates = vec![(&self.current, false)];
         if let Some((next, tokens)) = &self.next {
             candidates.insert(usize::from(!tokens.contains(&hsm.token)), (next, true));
         }
-        let agent = Agent::start(cluster, hsm)?;
+        let agent = Agent::start(cluster, hsm, is_requested)?;
         for (secret, is_new) in candidates {
             match agent.call(&Call::LogIn(password(secret))).await {
                 Err(Fault::WrongPassword) => {}
@@ -57,6 +58,15 @@ impl Passwords {
 
 fn password(secret: &SecretBytes) -> Password {
     Password(String::from_utf8_lossy(secret.expose()).into_owned())
+}
+
+/// Reasons why the tokens did not all get the new password.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RotationError {
+    /// The first token has refused it, so all tokens have the former one.
+    Refused,
+    /// A token has failed. It may have either password.
+    Failed(Code),
 }
 
 /// The logins of the leader while it connects a key store.
@@ -73,7 +83,7 @@ impl<'a> Login<'a> {
     /// If no token is present, or one refuses the login.
     pub async fn begin(cluster: &'a Cluster, passwords: &Passwords) -> Result<Self, Code> {
         let hsms = &cluster.section.hsms;
-        let logins = join_all(hsms.iter().map(|hsm| passwords.log_in(cluster, hsm))).await;
+        let logins = join_all(hsms.iter().map(|hsm| passwords.log_in(cluster, hsm, true))).await;
         let mut tokens = Vec::new();
         for (hsm, login) in hsms.iter().zip(logins) {
             match login.inspect_err(|fault| cluster.log(hsm, fault)) {
@@ -93,19 +103,30 @@ impl<'a> Login<'a> {
     /// labels if other tokens were absent, and `None` if the rotation is complete.
     ///
     /// # Errors
-    /// If a token fails. It may then have either password.
-    pub async fn rotate(self, passwords: &Passwords) -> Result<Option<BTreeSet<String>>, Code> {
-        let (next, _) = passwords.next.as_ref().ok_or(Code::InternalError)?;
+    /// [`RotationError`]
+    pub async fn rotate(
+        self,
+        passwords: &Passwords,
+    ) -> Result<Option<BTreeSet<String>>, RotationError> {
+        let (next, _) =
+            passwords.next.as_ref().ok_or(RotationError::Failed(Code::InternalError))?;
         let change = Call::ChangePassword(password(&passwords.current), password(next));
+        let is_complete = self.tokens.len() == self.cluster.section.hsms.len();
+        let had_none = is_complete && self.tokens.iter().all(|(_, _, is_rotated)| !is_rotated);
         let mut rotated = BTreeSet::new();
         for (hsm, agent, is_rotated) in &self.tokens {
             if !is_rotated && let Err(fault) = agent.call(&change).await {
                 self.cluster.log(hsm, &fault);
-                return Err(connection_code(&fault));
+                let is_refused =
+                    had_none && rotated.is_empty() && matches!(fault, Fault::Refused(_));
+                return Err(if is_refused {
+                    RotationError::Refused
+                } else {
+                    RotationError::Failed(connection_code(&fault))
+                });
             }
             rotated.insert(hsm.token.clone());
         }
-        let is_complete = self.tokens.len() == self.cluster.section.hsms.len();
         Ok((!is_complete).then_some(rotated))
     }
 }

@@ -34,7 +34,7 @@ impl Supervisor {
         let mut pause = PAUSE_MIN;
         loop {
             let started = Instant::now();
-            let fault = match self.passwords.log_in(&self.cluster, &self.hsm).await {
+            let fault = match self.passwords.log_in(&self.cluster, &self.hsm, false).await {
                 Ok((agent, _)) => self.watch(Arc::new(agent)).await,
                 Err(fault) => fault,
             };

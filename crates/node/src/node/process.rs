@@ -19,9 +19,9 @@ use crate::api_tls::ApiCertificate;
 use crate::certificates::{self, CertificateWatch};
 use crate::config::{AdministratorSection, NodeConfig};
 use crate::endpoint::{IdentityCredentials, RegionEndpoint};
-use crate::first_administrator;
 use crate::process_gauges::{self, ProcessGauges};
 use crate::reloading::Reloader;
+use crate::{first_administrator, maintenance};
 
 use super::setup::{credentials, limits, setup};
 use super::sockets::{AdminSockets, ClientSockets};
@@ -35,6 +35,8 @@ pub enum Ending {
     /// An operator has sealed it. The caller starts the program again, with
     /// [`crate::seal::START_SEALED`], so that no secret remains in memory.
     Sealed,
+    /// An operator has restarted it. The caller starts the program again.
+    Restarting,
 }
 
 /// Runs the node with the configuration from `file` until a signal stops it.
@@ -43,7 +45,20 @@ pub enum Ending {
 /// Returns an error if the node cannot be started, or if it stops by itself.
 pub async fn run(config: NodeConfig, file: PathBuf) -> Result<Ending> {
     let mut termination = Termination::listen()?;
-    let mut hangups = signal(SignalKind::hangup()).context("listening for SIGHUP")?;
+    let hangups = signal(SignalKind::hangup()).context("listening for SIGHUP")?;
+    tokio::select! {
+        () = termination.requested() => return Ok(Ending::Stopped),
+        () = maintenance::await_end(&config.node.data_dir) => {}
+    }
+    serve(config, file, termination, hangups).await
+}
+
+async fn serve(
+    config: NodeConfig,
+    file: PathBuf,
+    mut termination: Termination,
+    mut hangups: Signal,
+) -> Result<Ending> {
     let metrics = Metrics::new();
     let certificates = CertificateWatch::new(certificates::read(&config)?);
     let (tls, api_certificate) = tls_for_clients(&config)?.unzip();
@@ -84,6 +99,7 @@ pub async fn run(config: NodeConfig, file: PathBuf) -> Result<Ending> {
         seal: config.seal,
         shares: tokio::sync::Mutex::default(),
         sealing: CancellationToken::new(),
+        stopping: CancellationToken::new(),
         backup: config.backup,
         tls_files: config.tls,
         certificates: certificates.clone(),
@@ -105,10 +121,10 @@ pub async fn run(config: NodeConfig, file: PathBuf) -> Result<Ending> {
     let _reports = watch_process(&metrics, &node, &administrator, config.administrator);
     tracing::info!(node = %node.name(), "serving");
     let running = reloader.run_until_stopped(&mut termination, &mut hangups, &mut reloads);
-    let stopped = administrator.sealing.run_until_cancelled(running).await;
+    let stopped = administrator.stopping.run_until_cancelled(running).await;
     stop.cancel();
     shut_down(serving, node, key_workers).await;
-    let Some(failure) = stopped else { return Ok(Ending::Sealed) };
+    let Some(failure) = stopped else { return Ok(administrator.ending()) };
     failure.map_or(Ok(Ending::Stopped), |why| Err(anyhow!("the node stopped by itself: {why}")))
 }
 
@@ -204,6 +220,8 @@ fn watch_process(
     reports.spawn(process_gauges::report_unlocked_memory());
     let watched = Arc::clone(process);
     reports.spawn(async move { watched.watch_slots().await });
+    let watched = Arc::clone(process);
+    reports.spawn(async move { watched.watch_recovery_key().await });
     let process = Arc::clone(process);
     reports.spawn(async move {
         process.await_kms().await;

@@ -26,11 +26,7 @@ pub(super) struct AdminSockets {
 
 impl AdminSockets {
     pub(super) async fn bind(config: &NodeConfig) -> Result<Self> {
-        let socket = config
-            .admin
-            .socket
-            .clone()
-            .unwrap_or_else(|| config.node.data_dir.join(meridian_admin::SOCKET_FILE_NAME));
+        let socket = config.admin_socket();
         let network = match config.admin.listen {
             Some(address) => {
                 let own = certified(&config.tls.certificate, &config.tls.key)?;

@@ -16,6 +16,7 @@ use meridian_crypto::{
 };
 use meridian_model::{Region, Timestamp};
 use meridian_state::OutboxRow;
+use meridian_state::records::groups::GroupId;
 use meridian_state::records::identity_messages::SecretReference;
 use meridian_state::records::messages::{MaterialReference, Message};
 
@@ -23,7 +24,7 @@ use crate::wire;
 
 /// Newest version of the message encoding. Each message is encoded in the oldest version that
 /// contains it, so that Regions with an older build can read all messages that they know.
-pub const MESSAGE_FORMAT: u8 = 7;
+pub const MESSAGE_FORMAT: u8 = 11;
 
 /// Reason why bytes cannot be decoded as a message.
 #[derive(Debug, thiserror::Error)]
@@ -118,6 +119,22 @@ pub(crate) fn transport_key_text(
         .field(&key.public_key)
         .field(&key.valid_for_ms.to_be_bytes())
         .0
+}
+
+/// Returns the text that a Region signs to name one of its groups.
+pub(crate) fn group_text(cluster_id: &str, region: &Region, group: GroupId) -> Vec<u8> {
+    SignedText(Vec::new())
+        .field(cluster_id.as_bytes())
+        .field(region.as_str().as_bytes())
+        .field(&group.incarnation.0.to_be_bytes())
+        .field(&group.founder.to_be_bytes())
+        .field(&group.began_at.as_millis().to_be_bytes())
+        .0
+}
+
+/// Returns the context of the proof in envelope `sequence` that the sender has key material.
+pub(crate) fn proof_context(route: &Route, sequence: u64) -> Vec<u8> {
+    SignedText::for_route(route).field(&sequence.to_be_bytes()).0
 }
 
 /// Returns the binding that the material of envelope `sequence` is sealed for.
@@ -251,7 +268,7 @@ mod tests {
         let bytes = encode_message(&message);
         assert_eq!(decode_message(&bytes).expect("encoded by this build"), message);
         assert!(matches!(decode_message(&[]), Err(MessageError::Empty)));
-        assert!(matches!(decode_message(&[9, 1, 2]), Err(MessageError::UnknownVersion(9))));
+        assert!(matches!(decode_message(&[99, 1, 2]), Err(MessageError::UnknownVersion(99))));
         assert!(matches!(decode_message(&[MESSAGE_FORMAT, 250]), Err(MessageError::Damaged(_))));
         let longer = [&bytes[..], &[0]].concat();
         assert!(matches!(decode_message(&longer), Err(MessageError::Damaged(_))));

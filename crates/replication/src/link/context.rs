@@ -2,17 +2,18 @@
 //! credentials.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
 use meridian_consensus::tls::PeerTls;
 use meridian_consensus::{FaultGate, NodeId, NodeName};
 use meridian_model::{Clock, Region};
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::envelope::Route;
 use crate::link::config::{LinkTiming, ReplicatorConfig};
-use crate::link::dialer::PeerNodes;
+use crate::link::dialer::{PeerAddress, PeerNodes, with_learned};
 use crate::link::fencing::SessionFence;
 use crate::link::log::LinkLog;
 use crate::link::metrics::{DirectionMetrics, LinkLabels, LinkMetrics};
@@ -58,11 +59,21 @@ pub(crate) struct Link {
     pub(crate) active_session: SessionFence,
     /// The last known leader of that Region.
     leader_hint: Mutex<Option<NodeId>>,
-    nodes: RwLock<Arc<PeerNodes>>,
+    nodes: Mutex<KnownNodes>,
+    /// Ends the pause before the next attempt to connect.
+    pub(crate) wakeup: Notify,
     /// Cancelled when the node stops or the other Region is removed.
     pub(crate) stop: CancellationToken,
     /// All tasks of this link.
     pub(crate) tasks: TaskTracker,
+}
+
+/// The addresses of the nodes of another Region.
+struct KnownNodes {
+    configured: Vec<PeerAddress>,
+    /// From the last introduction. Its group may be one that waits for its admission.
+    announced: Option<BTreeMap<u64, String>>,
+    connected: Option<Arc<PeerNodes>>,
 }
 
 impl Link {
@@ -86,20 +97,33 @@ impl Link {
             log: LinkLog::default(),
             active_session: SessionFence::default(),
             leader_hint: Mutex::new(None),
-            nodes: RwLock::new(Arc::new(nodes)),
+            nodes: Mutex::new(KnownNodes {
+                configured: nodes.addresses().to_vec(),
+                announced: None,
+                connected: Some(Arc::new(nodes)),
+            }),
+            wakeup: Notify::new(),
             stop,
             tasks: TaskTracker::new(),
         }
     }
 
-    /// Returns the nodes of the other Region, as currently configured.
-    pub(crate) fn nodes(&self) -> Arc<PeerNodes> {
-        Arc::clone(&self.nodes.read().expect("nothing panics while it holds the lock"))
+    /// Sets the configured addresses for new sessions and requests.
+    pub(crate) fn set_configured(&self, addresses: &[PeerAddress]) {
+        self.known_nodes().configured = addresses.to_vec();
     }
 
-    /// Sets the nodes for new sessions and requests.
-    pub(crate) fn set_nodes(&self, nodes: PeerNodes) {
-        *self.nodes.write().expect("nothing panics while it holds the lock") = Arc::new(nodes);
+    pub(crate) fn set_announced_members(&self, members: &BTreeMap<u64, String>) {
+        self.known_nodes().announced = Some(members.clone());
+    }
+
+    /// Makes new sessions and requests use new connections. Running sessions keep theirs.
+    pub(crate) fn forget_connections(&self) {
+        self.known_nodes().connected = None;
+    }
+
+    fn known_nodes(&self) -> MutexGuard<'_, KnownNodes> {
+        self.nodes.lock().expect("nothing panics while it holds the lock")
     }
 
     /// Stops all tasks of this link and waits until they have ended.
@@ -155,6 +179,24 @@ impl LinkContext {
 
     pub(crate) fn link(&self, peer: &Region) -> Option<Arc<Link>> {
         self.links.read().expect("nothing panics while it holds the lock").get(peer).cloned()
+    }
+
+    /// Returns the nodes of the other Region of `link`: the configured ones, and those that it has
+    /// reported.
+    pub(crate) fn nodes_of(&self, link: &Link) -> Arc<PeerNodes> {
+        let state = self.local.state();
+        let mut known = link.known_nodes();
+        let mut learned = state.peer_members(&link.peer).cloned().unwrap_or_default();
+        if let Some(announced) = &known.announced {
+            learned.extend(state.peer_members_after(&link.peer, announced));
+        }
+        let addresses = with_learned(&known.configured, &learned);
+        known.connected.take_if(|nodes| nodes.addresses() != addresses);
+        let connect = || {
+            let nodes = PeerNodes::new(&self.tls, &link.peer, &addresses);
+            Arc::new(nodes.expect("only the name of a Region can be invalid, and it was accepted"))
+        };
+        Arc::clone(known.connected.get_or_insert_with(connect))
     }
 
     /// Returns the current links, ordered by the name of the Region.

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use meridian_consensus::tls::PeerTls;
 use meridian_consensus::{NodeId, NodeName};
 use meridian_model::Region;
+use meridian_state::records::groups::PeerMember;
 use tonic::transport::Channel;
 
 use crate::wire;
@@ -21,11 +22,18 @@ pub struct PeerAddress {
     pub address: String,
 }
 
-/// The nodes of one other Region.
+/// The nodes of one other Region. A node that has moved has two addresses.
 pub(crate) struct PeerNodes {
-    region: Region,
     addresses: Vec<PeerAddress>,
-    channels: BTreeMap<NodeId, Channel>,
+    /// One for each address.
+    nodes: Vec<PeerNode>,
+}
+
+/// A node at one address.
+#[derive(Clone)]
+pub(crate) struct PeerNode {
+    pub(crate) name: NodeName,
+    channel: Channel,
 }
 
 impl PeerNodes {
@@ -35,38 +43,57 @@ impl PeerNodes {
         region: &Region,
         addresses: &[PeerAddress],
     ) -> Result<Self, InvalidAddress> {
-        let mut channels = BTreeMap::new();
-        for PeerAddress { node, address } in addresses {
+        let connect = |PeerAddress { node, address }: &PeerAddress| {
             let name = NodeName { region: region.clone(), node: *node };
-            let channel = meridian_consensus::connect(tls, &name, address.clone())
-                .map_err(|source| InvalidAddress { name, address: address.clone(), source })?;
-            channels.insert(*node, channel);
-        }
-        Ok(Self { region: region.clone(), addresses: addresses.to_vec(), channels })
+            match meridian_consensus::connect(tls, &name, address.clone()) {
+                Ok(channel) => Ok(PeerNode { name, channel }),
+                Err(source) => Err(InvalidAddress { name, address: address.clone(), source }),
+            }
+        };
+        let nodes = addresses.iter().map(connect).collect::<Result<_, _>>()?;
+        Ok(Self { addresses: addresses.to_vec(), nodes })
     }
 
-    /// Returns the configured addresses.
     pub(crate) fn addresses(&self) -> &[PeerAddress] {
         &self.addresses
     }
 
-    /// Returns the node for the next attempt: `hint` if it is configured, otherwise each node in
-    /// turn. `None` if no nodes are configured.
-    pub(crate) fn choose(&self, hint: Option<NodeId>, attempt: u32) -> Option<NodeName> {
-        let index =
-            usize::try_from(attempt).unwrap_or_default().checked_rem(self.addresses.len())?;
-        let node = hint
-            .filter(|hint| self.channels.contains_key(hint))
-            .unwrap_or(self.addresses[index].node);
-        Some(NodeName { region: self.region.clone(), node })
+    pub(crate) fn all(&self) -> &[PeerNode] {
+        &self.nodes
     }
 
-    /// Returns a client of `node`. It connects when it is first used.
-    pub(crate) fn client(&self, node: NodeId) -> Option<LinkClient> {
-        let channel = self.channels.get(&node)?.clone();
-        let limit = wire::ASK_BYTES_MAX + ASK_OVERHEAD_BYTES;
-        Some(LinkClient::new(channel).max_decoding_message_size(limit))
+    /// Returns the node for the next attempt: `hint` if it is known, otherwise each node in turn.
+    /// `None` if there are no nodes.
+    pub(crate) fn choose(&self, hint: Option<NodeId>, attempt: u32) -> Option<&PeerNode> {
+        // The last address of a node is the newest one.
+        let hinted = self.nodes.iter().rfind(|node| Some(node.name.node) == hint);
+        let index = usize::try_from(attempt).unwrap_or_default().checked_rem(self.nodes.len())?;
+        hinted.or(self.nodes.get(index))
     }
+}
+
+impl PeerNode {
+    /// Returns a client of the node. It connects when it is first used.
+    pub(crate) fn client(&self) -> LinkClient {
+        let limit = wire::ASK_BYTES_MAX + ASK_OVERHEAD_BYTES;
+        LinkClient::new(self.channel.clone()).max_decoding_message_size(limit)
+    }
+}
+
+/// Returns the configured addresses, followed by those of the nodes that are new or have moved.
+pub(crate) fn with_learned(
+    configured: &[PeerAddress],
+    learned: &BTreeMap<u64, PeerMember>,
+) -> Vec<PeerAddress> {
+    let mut all = configured.to_vec();
+    for (node, PeerMember { address, has_moved }) in learned {
+        let new = PeerAddress { node: NodeId(*node), address: address.clone() };
+        let is_unknown = configured.iter().all(|known| known.node != new.node);
+        if is_unknown || (*has_moved && !configured.contains(&new)) {
+            all.push(new);
+        }
+    }
+    all
 }
 
 /// gRPC client of one node of another Region.
@@ -87,3 +114,22 @@ pub struct InvalidAddress {
 
 /// Additional bytes on the wire for the largest request or response.
 pub(crate) const ASK_OVERHEAD_BYTES: usize = 1024;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_configured_address_stays_the_only_one_until_its_node_moves() {
+        let at = |node, address: &str| PeerAddress { node: NodeId(node), address: address.into() };
+        let member = |address: &str, has_moved| PeerMember { address: address.into(), has_moved };
+        let configured = [at(1, "gateway:1"), at(2, "b:1"), at(3, "c:1")];
+        let learned = [
+            (1, member("a:1", false)),
+            (2, member("e:1", true)),
+            (3, member("c:1", true)),
+            (4, member("d:1", false)),
+        ];
+        assert_eq!(with_learned(&configured, &learned.into())[3..], [at(2, "e:1"), at(4, "d:1")]);
+    }
+}

@@ -8,6 +8,7 @@ pub(crate) mod dialer;
 pub(crate) mod fault_gate;
 pub(crate) mod fencing;
 pub(crate) mod gauges;
+pub(crate) mod introductions;
 pub(crate) mod log;
 pub mod metrics;
 pub(crate) mod readings;

@@ -182,8 +182,20 @@ pub enum LinkProblem {
         sent: u64,
     },
     /// This Region was restored, and no operator has admitted it in the other Region.
-    #[error("this Region was restored; run `meridian region admit` in the other Region")]
+    #[error("this Region was restored; run `meridian region admit`")]
     NotAdmitted,
+    /// The other Region was restored, and no operator has admitted it here.
+    #[error("the other Region was restored, or has lost its data; see `meridian status` there")]
+    PeerNotAdmitted,
+    /// The nodes of the other Region have older data than those with which this Region was linked.
+    #[error("the other Region runs without its data, or with outdated data; restore it")]
+    PeerSuperseded,
+    /// Another group of this Region has superseded this one.
+    #[error("this Region runs without its data, or with outdated data")]
+    Superseded,
+    /// The other Region has applied another message with the number of a waiting one.
+    #[error("this Region runs on a copy of older data; recover it with `meridian node recover`")]
+    RolledBack,
     /// This node cannot sign or generate random bytes.
     #[error("the operating system's random number generator failed")]
     NoRandomness,
@@ -199,7 +211,8 @@ pub(crate) struct LinkStatusWatch {
 
 impl LinkProblem {
     /// Returns whether an operator has to solve the problem.
-    pub(crate) const fn needs_operator(&self) -> bool {
+    #[must_use]
+    pub const fn needs_operator(&self) -> bool {
         match self {
             Self::Disconnected | Self::Silent | Self::NoLeader => false,
             Self::Refused(reason) => !matches!(
@@ -216,6 +229,10 @@ impl LinkProblem {
             | Self::PeerLostState { .. }
             | Self::LostState { .. }
             | Self::NotAdmitted
+            | Self::PeerNotAdmitted
+            | Self::PeerSuperseded
+            | Self::Superseded
+            | Self::RolledBack
             | Self::NoRandomness => true,
         }
     }

@@ -1,10 +1,12 @@
 //! The [`LocalRegion`] of a node: its Raft group.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use meridian_consensus::{Group, Leadership};
+use meridian_state::records::groups::GroupId;
 use meridian_state::{Command, Outcome, RegionState};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -43,5 +45,17 @@ impl LocalRegion for Group {
 
     async fn read_barrier(&self, within: Duration) -> Result<(), NotCurrent> {
         Self::read_barrier(self, Instant::now() + within).await.map_err(|_| NotCurrent)
+    }
+
+    fn members(&self) -> BTreeMap<u64, String> {
+        self.status().members.into_iter().map(|member| (member.node.0, member.address)).collect()
+    }
+
+    fn note_group(&self, group: GroupId) {
+        Self::note_group(self, group);
+    }
+
+    fn is_superseded(&self) -> bool {
+        self.successor().is_some()
     }
 }

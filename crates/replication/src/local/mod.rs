@@ -6,6 +6,7 @@
 
 pub(crate) mod group;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use bytes::Bytes;
 use meridian_consensus::{Leadership, NodeId};
 use meridian_crypto::{MaterialBinding, SealedMaterial, SealedSecret, SecretBytes};
 use meridian_model::Region;
+use meridian_state::records::groups::GroupId;
 use meridian_state::records::identity_messages::SecretReference;
 use meridian_state::{Command, Outcome, RegionState};
 use tokio::sync::watch;
@@ -41,6 +43,15 @@ pub trait LocalRegion: Send + Sync {
     /// # Errors
     /// If this could not be confirmed `within` the given time.
     async fn read_barrier(&self, within: Duration) -> Result<(), NotCurrent>;
+
+    /// Returns the addresses of the nodes of the Region, by their numbers.
+    fn members(&self) -> BTreeMap<u64, String>;
+
+    /// Records that another group of this Region exists.
+    fn note_group(&self, group: GroupId);
+
+    /// Returns whether another group of this Region has superseded this one.
+    fn is_superseded(&self) -> bool;
 }
 
 /// Error of [`LocalRegion::propose`].

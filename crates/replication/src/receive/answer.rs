@@ -5,7 +5,7 @@ use std::sync::Arc;
 use meridian_consensus::NodeName;
 use tonic::Status;
 
-use crate::link::context::LinkContext;
+use crate::link::context::{Link, LinkContext};
 use crate::wire::{self, ask_reply};
 
 /// Handles a request of the node `peer`.
@@ -37,4 +37,26 @@ pub(crate) async fn handle_request(
     };
     let passed = site.gate.pass(&site.name, peer).await;
     passed.map_err(|_| Status::unavailable("cut")).map(|()| wire::AskReply { body: Some(body) })
+}
+
+/// Responds to the greeting of the node `peer`, whose Region has just shown that it runs.
+pub(crate) async fn handle_greeting(
+    site: &LinkContext,
+    link: &Link,
+    peer: &NodeName,
+    request: &wire::GreetRequest,
+) -> Result<wire::GreetReply, Status> {
+    if request.cluster_id != site.cluster_id {
+        return Err(Status::permission_denied("the node belongs to another cluster"));
+    }
+    site.meet(link, request.introduction.as_ref())
+        .map_err(|_| Status::invalid_argument("the introduction is not valid"))?;
+    link.wakeup.notify_one();
+    let leads = site.is_leader()
+        && !site.local.is_superseded()
+        && site.local.read_barrier(site.timing.connect).await.is_ok();
+    let last_sent = site.local.state().cursor(&link.peer).last_sent;
+    let reply = wire::GreetReply { introduction: site.introduce(&link.peer), leads, last_sent };
+    let passed = site.gate.pass(&site.name, peer).await;
+    passed.map_err(|_| Status::unavailable("cut")).map(|()| reply)
 }

@@ -15,6 +15,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::envelope::MESSAGE_FORMAT;
 use crate::envelope::transport_keys::TransportKeys;
 use crate::link::context::{Credentials, Link, LinkContext};
+use crate::link::introductions::Introduced;
 use crate::link::status::{LinkProblem, VersionRange};
 use crate::receive::answer;
 use crate::receive::session::{Frames, ReceiverSession, SessionEnd, SessionKeys};
@@ -59,6 +60,17 @@ impl wire::link_server::Link for LinkServer {
     ) -> Result<Response<wire::AskReply>, Status> {
         let peer = self.peer(&request)?;
         answer::handle_request(&self.site, &peer, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn greet(
+        &self,
+        request: Request<wire::GreetRequest>,
+    ) -> Result<Response<wire::GreetReply>, Status> {
+        let peer = self.peer(&request)?;
+        let link = self.site.link(&peer.region).ok_or_else(no_link)?;
+        answer::handle_greeting(&self.site, &link, &peer, request.get_ref())
+            .await
+            .map(Response::new)
     }
 }
 
@@ -109,7 +121,7 @@ pub(crate) async fn serve(
     if let SessionEnd::Refused { reason, .. } = ended {
         link.count_refusal(reason);
     }
-    if let Some(frame) = ended.last_frame() {
+    if let Some(frame) = ended.last_frame(|| site.introduce(&link.peer)) {
         // The sender may have closed the stream.
         let _ = tokio::time::timeout(site.timing.silence_max, out.send(frame)).await;
     }
@@ -143,22 +155,25 @@ async fn accept_session<'a>(
     let Credentials { identity, authority } = site.credentials();
     let identity = identity.ok_or_else(|| SessionEnd::refused(Reason::Unavailable))?;
     let verifier = check_hello(site, link, &authority, &hello)?;
-    if !site.is_leader() {
+    let theirs = site.meet(link, hello.introduction.as_ref()).map_err(SessionEnd::refused)?;
+    // A new leader may not have applied everything that its predecessor acknowledged. The cursor in
+    // the Welcome must not be lower than that.
+    if !site.is_leader() || site.local.read_barrier(site.timing.connect).await.is_err() {
         return Err(SessionEnd::NotLeader(site.known_leader()));
     }
+    // First, because a group that is not accepted must not end the session of the accepted one.
+    check_group(site, link, theirs.as_ref()).await?;
     let Some(superseded) = link.active_session.take_over(hello.term) else {
         return Err(SessionEnd::refused(Reason::Superseded));
     };
     let guard = superseded.clone().drop_guard();
-    // A new leader may not have applied everything that its predecessor acknowledged. The cursor in
-    // the Welcome must not be lower than that.
-    if site.local.read_barrier(site.timing.connect).await.is_err() {
-        return Err(SessionEnd::NotLeader(site.known_leader()));
-    }
     if !wait_until_can_seal(site).await {
         return Err(SessionEnd::NotLeader(site.known_leader()));
     }
-    let last_applied = site.local.state().cursor(&peer.region).last_applied;
+    link.set_leader_hint(Some(peer.node));
+    link.wakeup.notify_one();
+    let cursor = site.local.state().cursor(&peer.region);
+    let last_applied = cursor.last_applied;
     let route = site.route_from(&peer.region);
     let version = hello.version_max.min(wire::VERSION_MAX);
     let keys = TransportKeys::new(version, site.timing.transport_keys, std::time::Instant::now())
@@ -172,6 +187,8 @@ async fn accept_session<'a>(
         transport_key: Some(transport_key),
         region_certificate: identity.certificate.clone(),
         message_format: MESSAGE_FORMAT.into(),
+        introduction: site.introduce(&link.peer),
+        last_applied_committed_at_ms: Some(cursor.last_applied_committed_at.as_millis()),
     };
     out.send(LinkFrame::new(welcome)).await.map_err(|_| SessionEnd::Closed)?;
     guard.disarm();
@@ -186,7 +203,21 @@ async fn accept_session<'a>(
         own,
         last_applied,
         superseded,
+        theirs,
     ))
+}
+
+async fn check_group(
+    site: &LinkContext,
+    link: &Link,
+    theirs: Option<&Introduced>,
+) -> Result<(), SessionEnd> {
+    site.follow_if_newer(theirs).await;
+    site.check_groups(&link.peer, theirs).map_err(|problem| {
+        link.log.refused(&link.peer, &problem.to_string());
+        link.status_watch.incoming.send_modify(|status| status.problem = Some(problem));
+        SessionEnd::OtherGroup
+    })
 }
 
 fn check_hello(

@@ -16,10 +16,12 @@ use futures::stream::BoxStream;
 use futures::stream::FuturesOrdered;
 use futures::{FutureExt, StreamExt};
 use meridian_consensus::NodeId;
+use meridian_crypto::transport::possession;
 use meridian_crypto::{RegionVerifier, SealedMaterial, SealedSecret};
 use meridian_model::Timestamp;
 use meridian_state::records::identity_messages::{IdentityMessage, SecretReference};
 use meridian_state::records::messages::{Delivered, MaterialReference, Message};
+use meridian_state::records::recovery::Incarnation;
 use meridian_state::records::signed_promotions::SignedPromotion;
 use meridian_state::{Command, Op};
 use tokio::sync::mpsc;
@@ -28,6 +30,7 @@ use tokio_util::sync::CancellationToken;
 use crate::envelope::transport_keys::{OpenError, TransportKeys};
 use crate::envelope::{self, Route};
 use crate::link::context::{Link, LinkContext};
+use crate::link::introductions::Introduced;
 use crate::local::{ProposeError, ResealError};
 use crate::signatures::authority::RegionIdentity;
 use crate::signatures::signed_promotions;
@@ -42,6 +45,8 @@ pub(crate) type Frames = BoxStream<'static, Result<LinkFrame, tonic::Status>>;
 pub(crate) enum SessionEnd {
     /// This node refused the session or an envelope.
     Refused { reason: Reason, sequence: u64 },
+    /// The two groups do not accept each other.
+    OtherGroup,
     /// This node is not, or no longer, the leader.
     NotLeader(Option<NodeId>),
     /// The sender closed the stream, or the connection broke.
@@ -58,14 +63,25 @@ impl SessionEnd {
     }
 
     /// Returns the last frame to the sender, which contains the reason.
-    pub(crate) fn last_frame(&self) -> Option<LinkFrame> {
+    pub(crate) fn last_frame(
+        &self,
+        introduce: impl FnOnce() -> Option<wire::Introduction>,
+    ) -> Option<LinkFrame> {
+        let refused = |reason: Reason, sequence, introduction| {
+            let reason = reason.into();
+            let version_min = wire::VERSION_MIN;
+            let version_max = wire::VERSION_MAX;
+            Some(LinkFrame::new(wire::Refused {
+                reason,
+                sequence,
+                version_min,
+                version_max,
+                introduction,
+            }))
+        };
         match self {
-            Self::Refused { reason, sequence } => Some(LinkFrame::new(wire::Refused {
-                reason: (*reason).into(),
-                sequence: *sequence,
-                version_min: wire::VERSION_MIN,
-                version_max: wire::VERSION_MAX,
-            })),
+            Self::Refused { reason, sequence } => refused(*reason, *sequence, None),
+            Self::OtherGroup => refused(Reason::Group, 0, introduce()),
             Self::NotLeader(leader) => {
                 Some(LinkFrame::new(wire::NotLeader { leader: leader.map_or(0, |node| node.0) }))
             }
@@ -82,6 +98,8 @@ enum Step {
     /// A heartbeat. All messages that the other Region committed before this time precede it in the
     /// pipeline.
     CompleteAsOf(Timestamp),
+    /// The proposal of news about the other group has ended.
+    Stored,
 }
 
 /// Identity and keys of this Region for one session.
@@ -106,6 +124,8 @@ pub(crate) struct ReceiverSession<'a> {
     last_applied: u64,
     pipeline: FuturesOrdered<BoxFuture<'a, Step>>,
     superseded: CancellationToken,
+    /// The group of the sender.
+    theirs: Option<Introduced>,
 }
 
 impl<'a> ReceiverSession<'a> {
@@ -120,6 +140,7 @@ impl<'a> ReceiverSession<'a> {
         own: SessionKeys,
         last_applied: u64,
         superseded: CancellationToken,
+        theirs: Option<Introduced>,
     ) -> Self {
         let expected = last_applied + 1;
         let pipeline = FuturesOrdered::new();
@@ -135,6 +156,7 @@ impl<'a> ReceiverSession<'a> {
             last_applied,
             pipeline,
             superseded,
+            theirs,
         }
     }
 
@@ -191,9 +213,11 @@ impl<'a> ReceiverSession<'a> {
     }
 
     async fn receive_frame(&mut self, frame: LinkFrame) -> Result<(), SessionEnd> {
+        self.check_group()?;
         match frame.body {
             Some(Body::Envelope(envelope)) => self.receive_envelope(&envelope).await,
             Some(Body::Heartbeat(heartbeat)) => {
+                self.store_news(heartbeat.introduction.as_ref())?;
                 if heartbeat.complete_as_of_ms != 0 {
                     let as_of = Timestamp::from_millis(heartbeat.complete_as_of_ms);
                     self.pipeline.push_back(std::future::ready(Step::CompleteAsOf(as_of)).boxed());
@@ -202,6 +226,28 @@ impl<'a> ReceiverSession<'a> {
             }
             _ => Err(SessionEnd::refused(Reason::Protocol)),
         }
+    }
+
+    /// Ends the session once an operator has admitted another group of the sender's Region.
+    fn check_group(&self) -> Result<(), SessionEnd> {
+        self.site
+            .check_same_group(&self.route.from, self.theirs.as_ref())
+            .map_err(|_| SessionEnd::OtherGroup)
+    }
+
+    /// Stores the group and the members of the sender, unless the state has them. A heartbeat shows
+    /// that the sender has accepted the Welcome.
+    fn store_news(&mut self, introduction: Option<&wire::Introduction>) -> Result<(), SessionEnd> {
+        if let Some(new) = self.site.meet(self.link, introduction).map_err(SessionEnd::refused)? {
+            self.theirs = Some(new);
+        }
+        let theirs = self.theirs.as_ref().filter(|_| self.site.local.state().has_safeguards());
+        for op in theirs.map(|theirs| self.site.news_in(theirs)).unwrap_or_default() {
+            // After a failure, the next heartbeat finds the same news.
+            let proposed = self.site.local.propose(Command { at: self.site.clock.now(), op });
+            self.pipeline.push_back(proposed.map(|_| Step::Stored).boxed());
+        }
+        Ok(())
     }
 
     async fn receive_envelope(&mut self, envelope: &wire::Envelope) -> Result<(), SessionEnd> {
@@ -275,6 +321,9 @@ impl<'a> ReceiverSession<'a> {
             (Message::SignedPromotion(promotion), None) => {
                 Ok(Delivered::Plain(self.verify_signed_promotion(promotion)))
             }
+            (Message::Rejoin { reference, proof }, None) => {
+                Ok(Delivered::Plain(self.verify_possession(reference, &proof, envelope.sequence)))
+            }
             // Includes messages about material that the sender has deleted: they only advance the
             // cursor.
             (message, None) => Ok(Delivered::Plain(message)),
@@ -297,6 +346,26 @@ impl<'a> ReceiverSession<'a> {
             "a signed promotion is not valid and was ignored"
         );
         Message::NOTHING
+    }
+
+    /// Returns the request to rejoin a set if the sender has the same key material as this Region.
+    /// Otherwise returns a message without effect.
+    fn verify_possession(
+        &self,
+        reference: MaterialReference,
+        proof: &[u8],
+        sequence: u64,
+    ) -> Message {
+        let context = envelope::proof_context(&self.route, sequence);
+        let own = self
+            .site
+            .resealer
+            .open(&self.site.local.state(), &envelope::material_binding(&reference));
+        if own.is_ok_and(|own| possession::verify(&own, &context, proof)) {
+            Message::Rejoin { reference, proof: Vec::new() }
+        } else {
+            Message::NOTHING
+        }
     }
 
     /// Opens material with the transport key and seals it with a domain key. The material is in
@@ -358,6 +427,7 @@ impl<'a> ReceiverSession<'a> {
     fn complete_step(&mut self, step: Step) -> Result<(), SessionEnd> {
         let as_of = match step {
             Step::CompleteAsOf(as_of) => as_of,
+            Step::Stored => return Ok(()),
             Step::Proposed { result: Err(ProposeError::NotLeader { leader }), .. } => {
                 return Err(SessionEnd::NotLeader(leader));
             }
@@ -366,6 +436,11 @@ impl<'a> ReceiverSession<'a> {
             }
             Step::Proposed { sequence, committed_at, result: Ok(()) } => {
                 let applied = self.site.local.state().cursor(&self.route.from).last_applied;
+                // After an admission, the cursor is beyond all messages of the former group.
+                self.check_group()?;
+                if Incarnation::of_sequence(applied) > Incarnation::of_sequence(sequence) {
+                    return Err(SessionEnd::OtherGroup);
+                }
                 if applied < sequence {
                     // An earlier proposal was lost, so the state machine has ignored this message.
                     return Err(SessionEnd::Refused { reason: Reason::Unavailable, sequence });

@@ -4,13 +4,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use meridian_consensus::{NodeId, NodeName};
+use meridian_consensus::NodeId;
 use meridian_model::Region;
 use tokio::time::Instant;
 
 use crate::link::backoff::Backoff;
 use crate::link::context::LinkContext;
-use crate::link::dialer::PeerNodes;
+use crate::link::dialer::PeerNode;
 use crate::send::sender::HINTS_WITHOUT_PAUSE_MAX;
 use crate::wire::{self, ask_reply};
 
@@ -52,11 +52,11 @@ pub(crate) async fn ask(
         let mut hints = 0_u32;
         for attempt in 0_u32.. {
             let hint = link.leader_hint();
-            let nodes = link.nodes();
+            let nodes = site.nodes_of(&link);
             let Some(node) = nodes.choose(hint, attempt) else { break };
-            match ask_node(site, &nodes, &node, question.clone()).await {
+            match ask_node(site, node, question.clone()).await {
                 Some(ask_reply::Body::Answer(answer)) => {
-                    link.set_leader_hint(Some(node.node));
+                    link.set_leader_hint(Some(node.name.node));
                     return Some(answer);
                 }
                 Some(ask_reply::Body::NotLeader(wire::NotLeader { leader })) => {
@@ -79,12 +79,8 @@ pub(crate) async fn ask(
 }
 
 /// Returns the response of `node`; `None` if there is none.
-async fn ask_node(
-    site: &LinkContext,
-    nodes: &PeerNodes,
-    node: &NodeName,
-    question: Bytes,
-) -> Option<ask_reply::Body> {
+async fn ask_node(site: &LinkContext, peer: &PeerNode, question: Bytes) -> Option<ask_reply::Body> {
+    let node = &peer.name;
     site.gate.pass(&site.name, node).await.ok()?;
     let request = wire::AskRequest {
         from: site.region().to_string(),
@@ -92,7 +88,7 @@ async fn ask_node(
         cluster_id: site.cluster_id.clone(),
         question,
     };
-    let mut client = nodes.client(node.node)?;
+    let mut client = peer.client();
     match tokio::time::timeout(site.timing.connect, client.ask(request)).await {
         Ok(Ok(reply)) => reply.into_inner().body,
         Ok(Err(status)) => {

@@ -2,6 +2,8 @@
 //! them. `set_lag` tells what is not acknowledged yet, and `ask` sends single requests.
 
 pub(crate) mod ask;
+pub(crate) mod greeting;
+mod handshake;
 pub(crate) mod maintenance;
 pub(crate) mod sender;
 pub(crate) mod session;

@@ -80,15 +80,16 @@ impl LinkTask<'_> {
         // Other nodes may still name this node as the leader. Such hints are ignored.
         let mut failed_node = None;
         loop {
-            let nodes = link.nodes();
-            let Some(node) = nodes.choose(link.leader_hint(), attempt) else {
+            let nodes = site.nodes_of(link);
+            let Some(peer) = nodes.choose(link.leader_hint(), attempt) else {
                 if self.pause().await {
                     return;
                 }
                 continue;
             };
             attempt = attempt.wrapping_add(1);
-            let ended = session::run(site, &nodes, link, &node, self.term, &self.stop).await;
+            let node = &peer.name;
+            let ended = session::run(site, link, peer, self.term, &self.stop).await;
             self.record_session_end(&ended);
             let at_once = match ended {
                 SessionEnd::Stopped => return,
@@ -119,10 +120,15 @@ impl LinkTask<'_> {
     /// Waits before the next attempt. Returns true if the link was stopped meanwhile.
     async fn pause(&mut self) -> bool {
         let pause = self.backoff.next_pause();
+        // Two Regions that wake each other must not do so in a busy loop.
+        let shortest = tokio::time::sleep(self.site.timing.backoff_min);
+        let woken = async { tokio::join!(shortest, self.link.wakeup.notified()) };
         tokio::select! {
-            () = self.stop.cancelled() => true,
-            () = tokio::time::sleep(pause) => false,
+            () = self.stop.cancelled() => return true,
+            () = tokio::time::sleep(pause) => {}
+            _ = woken => self.backoff.reset(),
         }
+        false
     }
 
     fn record_session_end(&self, ended: &SessionEnd) {

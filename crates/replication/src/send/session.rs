@@ -8,6 +8,7 @@
 //! Always true: rows are sent in order, starting after the last message that the other Region has
 //! applied. There are no gaps, except before the first page of a resync.
 
+use std::collections::BTreeMap;
 use std::collections::VecDeque;
 use std::future::Future;
 use std::pin::Pin;
@@ -15,10 +16,12 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::StreamExt;
-use meridian_consensus::{NodeId, NodeName};
+use meridian_consensus::NodeId;
 use meridian_crypto::RegionVerifier;
 use meridian_crypto::random::random_bytes;
+use meridian_crypto::transport::possession;
 use meridian_model::{KeyId, Timestamp};
+use meridian_state::records::groups::Introduction;
 use meridian_state::records::identity_messages::{IdentityMessage, SecretReference};
 use meridian_state::records::messages::Message;
 use meridian_state::{Command, Op, OutboxRow, RegionState};
@@ -31,11 +34,15 @@ use tonic::Streaming;
 use crate::envelope::transport_keys::OfferedKey;
 use crate::envelope::{self, MESSAGE_FORMAT, Route};
 use crate::link::context::{Credentials, Link, LinkContext};
-use crate::link::dialer::{LinkClient, PeerNodes};
-use crate::link::status::{LinkProblem, VersionRange};
+use crate::link::dialer::{LinkClient, PeerNode};
+use crate::link::introductions::Introduced;
+use crate::link::status::LinkProblem;
 use crate::local::{ProposeError, ResealError};
+use crate::send::handshake::{
+    check_cursor, check_group, check_last_applied, check_welcome, refusal, welcome_in,
+};
 use crate::send::set_lag::{self, key_of};
-use crate::signatures::authority::{Authority, RegionIdentity};
+use crate::signatures::authority::RegionIdentity;
 use crate::wire::link_frame::Body;
 use crate::wire::{self, LinkFrame, Reason, SESSION_ID_LEN, decode_leader};
 
@@ -59,17 +66,17 @@ impl From<LinkProblem> for SessionEnd {
 /// Runs one session with `node`.
 pub(crate) async fn run(
     site: &LinkContext,
-    nodes: &PeerNodes,
     link: &Link,
-    node: &NodeName,
+    peer: &PeerNode,
     term: u64,
     stop: &CancellationToken,
 ) -> SessionEnd {
+    let node = &peer.name;
     let begun = tokio::select! {
         () = stop.cancelled() => return SessionEnd::Stopped,
         begun = tokio::time::timeout(
             site.timing.connect,
-            SenderSession::begin(site, nodes, link, node, term),
+            SenderSession::begin(site, link, peer, term),
         ) => begun,
     };
     let mut session = match begun {
@@ -125,6 +132,10 @@ struct SenderSession<'a> {
     peer_reads: u8,
     /// Sequence number of the message that waits because the other Region cannot read its format.
     unreadable_sequence: Option<u64>,
+    /// The group of the other Region.
+    theirs: Option<Introduced>,
+    /// The last introduction in a heartbeat, and the members in it.
+    introduced: Option<(Introduction, BTreeMap<u64, String>)>,
     /// Envelopes that are not yet acknowledged, oldest first.
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
@@ -143,11 +154,14 @@ impl<'a> SenderSession<'a> {
     /// Connects and performs the handshake.
     async fn begin(
         site: &'a LinkContext,
-        nodes: &PeerNodes,
         link: &'a Link,
-        node: &NodeName,
+        peer: &PeerNode,
         term: u64,
     ) -> Result<Self, SessionEnd> {
+        let node = &peer.name;
+        if site.local.is_superseded() {
+            return Err(LinkProblem::Superseded.into());
+        }
         let session = Bytes::from(
             random_bytes::<SESSION_ID_LEN>().map_err(|_| LinkProblem::NoRandomness)?.to_vec(),
         );
@@ -165,6 +179,7 @@ impl<'a> SenderSession<'a> {
             session: session.clone(),
             region_certificate: identity.certificate.clone(),
             message_format: MESSAGE_FORMAT.into(),
+            introduction: site.introduce(&link.peer),
         });
         out.try_send(hello).map_err(|_| LinkProblem::Disconnected)?;
         let gated = crate::link::fault_gate::pass_through_gate(
@@ -174,20 +189,14 @@ impl<'a> SenderSession<'a> {
             node.clone(),
         )
         .filter_map(|passed| std::future::ready(passed.ok()));
-        let mut client = nodes.client(node.node).ok_or(LinkProblem::Disconnected)?;
+        let mut client = peer.client();
         let mut frames = client.exchange(gated).await.map_err(disconnected)?.into_inner();
         let first = frames.message().await.map_err(disconnected)?.and_then(|frame| frame.body);
-        let welcome = match first {
-            Some(Body::Welcome(welcome)) => welcome,
-            Some(Body::NotLeader(not_leader)) => {
-                return Err(SessionEnd::NotLeader(decode_leader(not_leader.leader)));
-            }
-            Some(Body::Refused(refused)) => return Err(refusal(&refused).into()),
-            Some(_) => return Err(LinkProblem::PeerProtocol("no Welcome after Hello").into()),
-            None => return Err(LinkProblem::Disconnected.into()),
-        };
+        let welcome = welcome_in(site, link, first).await?;
         let (verifier, offered) = check_welcome(&authority, &route, &session, &welcome)?;
+        let theirs = check_group(site, link, welcome.introduction.as_ref()).await?;
         check_cursor(site, &route, welcome.last_applied).await?;
+        check_last_applied(&site.local.state(), &route, &welcome)?;
         Ok(Self {
             site,
             link,
@@ -202,6 +211,9 @@ impl<'a> SenderSession<'a> {
             version: welcome.version,
             peer_reads: wire::decode_message_format(welcome.message_format),
             unreadable_sequence: None,
+
+            theirs,
+            introduced: None,
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
             last_sent: welcome.last_applied,
@@ -265,6 +277,8 @@ impl<'a> SenderSession<'a> {
             return Ok(());
         }
         let state = self.site.local.state();
+        // After the state was read: an admission makes these rows those for another group.
+        self.site.check_same_group(&self.route.to, self.theirs.as_ref())?;
         for row in state.outbox_after(&self.route.to, self.last_sent) {
             if !has_room(self.in_flight.len(), self.in_flight_bytes) {
                 break;
@@ -283,6 +297,8 @@ impl<'a> SenderSession<'a> {
             let placeholder = is_withheld
                 .then(|| OutboxRow { message: Message::NOTHING, ..OutboxRow::clone(row) });
             let row = placeholder.as_ref().unwrap_or(row);
+            let proven = self.with_proof(&state, row);
+            let row = proven.as_ref().unwrap_or(row);
             if row.message.format() > self.peer_reads {
                 self.report_unreadable(row);
                 break;
@@ -310,6 +326,16 @@ impl<'a> SenderSession<'a> {
         }
         self.update_status();
         Ok(())
+    }
+
+    /// Returns a request to rejoin a set, with the proof that this Region has the key material.
+    fn with_proof(&self, state: &RegionState, row: &OutboxRow) -> Option<OutboxRow> {
+        let Message::Rejoin { reference, .. } = row.message else { return None };
+        let material =
+            self.site.resealer.open(state, &envelope::material_binding(&reference)).ok()?;
+        let context = envelope::proof_context(&self.route, row.sequence);
+        let proof = possession::prove(&material, &context).to_vec();
+        Some(OutboxRow { message: Message::Rejoin { reference, proof }, ..row.clone() })
     }
 
     /// Reports that `row` and all later rows wait until the other Region is upgraded. The upgrade
@@ -491,10 +517,19 @@ impl<'a> SenderSession<'a> {
         self.heartbeats += 1;
         self.heartbeat_sent_at = Instant::now();
         let complete_as_of_ms = if all_sent { now.as_millis() } else { 0 };
-        let heartbeat = wire::Heartbeat { number: self.heartbeats, complete_as_of_ms };
+        let facts =
+            state.introduction_for(&self.route.to).map(|it| (it, self.site.local.members()));
+        let introduction =
+            (facts != self.introduced).then(|| self.site.introduce(&self.route.to)).flatten();
+        let heartbeat =
+            wire::Heartbeat { number: self.heartbeats, complete_as_of_ms, introduction };
         match self.out.try_send(LinkFrame::new(heartbeat)) {
+            Ok(()) => {
+                self.introduced = facts;
+                Ok(())
+            }
             // If the queue is full, other frames are on their way and no heartbeat is needed.
-            Ok(()) | Err(mpsc::error::TrySendError::Full(_)) => Ok(()),
+            Err(mpsc::error::TrySendError::Full(_)) => Ok(()),
             Err(mpsc::error::TrySendError::Closed(_)) => Err(LinkProblem::Disconnected.into()),
         }
     }
@@ -547,59 +582,6 @@ impl<'a> SenderSession<'a> {
 
 /// A pending proposal that removes acknowledged rows from the outbox.
 type Proposal<'a> = Pin<Box<dyn Future<Output = Result<(), ProposeError>> + Send + 'a>>;
-
-/// Returns the [`LinkProblem`] for a refusal by the other Region.
-fn refusal(refused: &wire::Refused) -> LinkProblem {
-    match refused.reason() {
-        Reason::Version => {
-            let theirs = VersionRange { min: refused.version_min, max: refused.version_max };
-            LinkProblem::NoCommonVersion { theirs }
-        }
-        reason => LinkProblem::Refused(reason),
-    }
-}
-
-/// Verifies the certificate and the transport key in the Welcome. The key's signature covers the
-/// session ID, so a recorded Welcome is not accepted in another session.
-fn check_welcome(
-    authority: &Authority,
-    route: &Route,
-    session: &[u8],
-    welcome: &wire::Welcome,
-) -> Result<(RegionVerifier, OfferedKey), LinkProblem> {
-    if !(wire::VERSION_MIN..=wire::VERSION_MAX).contains(&welcome.version) {
-        return Err(LinkProblem::PeerProtocol("a protocol version that was not offered"));
-    }
-    let verifier = authority
-        .verifier_of(&route.to, &welcome.region_certificate)
-        .map_err(|_| LinkProblem::PeerProtocol("a certificate that is not valid for its Region"))?;
-    let offer =
-        welcome.transport_key.as_ref().ok_or(LinkProblem::PeerProtocol("no transport key"))?;
-    let offered =
-        OfferedKey::verified(welcome.version, offer, &verifier, route, session, Instant::now())
-            .ok_or(LinkProblem::PeerProtocol(
-                "a transport key without a valid signature of its Region",
-            ))?;
-    Ok((verifier, offered))
-}
-
-/// Checks that this Region has sent all messages up to `applied`, the last one that the other
-/// Region has applied. Otherwise this Region has lost state.
-async fn check_cursor(site: &LinkContext, route: &Route, applied: u64) -> Result<(), LinkProblem> {
-    let state = site.local.state();
-    let last_sent = state.cursor(&route.to).last_sent;
-    let base = state.incarnation().sequence_base();
-    if applied < base && last_sent >= base {
-        return Err(LinkProblem::NotAdmitted);
-    }
-    if last_sent >= applied {
-        return Ok(());
-    }
-    // A new leader may not have applied all commands of its predecessor yet.
-    site.local.read_barrier(site.timing.connect).await.map_err(|_| LinkProblem::Disconnected)?;
-    let sent = site.local.state().cursor(&route.to).last_sent;
-    if sent >= applied { Ok(()) } else { Err(LinkProblem::LostState { applied, sent }) }
-}
 
 #[allow(clippy::needless_pass_by_value)] // passed to `map_err`
 fn disconnected(status: tonic::Status) -> SessionEnd {

@@ -113,7 +113,7 @@ async fn the_leader_with_the_higher_term_is_served() {
     let older = Hello { term: 5, ..impostor.hello() };
     let mut session = impostor.open(LinkFrame::new(older)).await.expect("connected");
     assert_eq!(session.refusal().await, Some(Reason::Superseded));
-    first.send(LinkFrame::new(Heartbeat { number: 1, complete_as_of_ms: 0 })).await;
+    first.send(LinkFrame::new(Heartbeat { number: 1, ..Heartbeat::default() })).await;
     assert!(matches!(first.next().await, Some(Body::HeartbeatAck(_))));
 
     let (second, ..) = impostor.welcome().await;

@@ -59,6 +59,7 @@ impl Impostor {
             session: vec![5; 16].into(),
             region_certificate: self.identity.cert_pem.clone().into(),
             message_format: 0,
+            introduction: None,
         }
     }
 

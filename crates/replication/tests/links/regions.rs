@@ -26,6 +26,7 @@ use meridian_replication::{
     ResealError,
 };
 use meridian_state::records::command::{CreateKey, NewMaterial, ReserveReplica};
+use meridian_state::records::groups::GroupId;
 use meridian_state::records::identities::SessionKeyRecord;
 use meridian_state::records::identity_messages::SecretReference;
 use meridian_state::{Command, Op, Outcome, RegionState, apply};
@@ -65,6 +66,7 @@ pub(crate) struct RegionLog {
     pub(crate) commit_takes: Mutex<Duration>,
     /// Lock that commits proposals in the order in which they were made.
     order: tokio::sync::Mutex<()>,
+    met: Mutex<Option<GroupId>>,
 }
 
 impl RegionLog {
@@ -75,6 +77,7 @@ impl RegionLog {
             held: watch::Sender::new(false),
             commit_takes: Mutex::new(Duration::ZERO),
             order: tokio::sync::Mutex::default(),
+            met: Mutex::default(),
         })
     }
 
@@ -128,6 +131,17 @@ pub(crate) struct NodeView {
 
 #[async_trait]
 impl LocalRegion for NodeView {
+    fn members(&self) -> BTreeMap<u64, String> {
+        BTreeMap::new()
+    }
+
+    fn note_group(&self, group: GroupId) {
+        self.log.met.lock().expect("not poisoned").replace(group);
+    }
+
+    fn is_superseded(&self) -> bool {
+        self.log.state().successor(*self.log.met.lock().expect("not poisoned")).is_some()
+    }
     fn state(&self) -> Arc<RegionState> {
         self.log.state()
     }

@@ -126,7 +126,7 @@ impl Shared {
         self.tamper_answers.lock().expect("not poisoned")(frame);
         self.seen.lock().expect("not poisoned").push(frame.encode_to_vec());
         if let Some(Body::Refused(refused)) = &frame.body {
-            self.refusals.send_modify(|refusals| refusals.push(*refused));
+            self.refusals.send_modify(|refusals| refusals.push(refused.clone()));
         }
     }
 }
@@ -156,5 +156,12 @@ impl wire::link_server::Link for Relay {
 
     async fn ask(&self, request: Request<AskRequest>) -> Result<Response<AskReply>, Status> {
         self.client().await.ask(request.into_inner()).await
+    }
+
+    async fn greet(
+        &self,
+        request: Request<wire::GreetRequest>,
+    ) -> Result<Response<wire::GreetReply>, Status> {
+        self.client().await.greet(request.into_inner()).await
     }
 }

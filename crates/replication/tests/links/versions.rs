@@ -58,7 +58,13 @@ async fn both_sides_say_that_they_have_no_version_in_common() {
             if matches!(frame.body, Some(Body::Welcome(_))) {
                 let VersionRange { min: version_min, max: version_max } = theirs;
                 let reason = Reason::Version.into();
-                *frame = LinkFrame::new(Refused { reason, sequence: 0, version_min, version_max });
+                *frame = LinkFrame::new(Refused {
+                    reason,
+                    sequence: 0,
+                    version_min,
+                    version_max,
+                    introduction: None,
+                });
             }
         });
         let east = middle.cluster.region(EAST);

@@ -152,6 +152,8 @@ impl Endpoint for TestEndpoint {
             leader_known: true,
             fresh: true,
             recording: true,
+            superseded: false,
+            greeted: true,
         }]
     }
 }

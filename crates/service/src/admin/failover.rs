@@ -12,6 +12,7 @@ use meridian_state::quotas::PROMOTIONS_PER_COMMAND;
 use meridian_state::records::command::Promote;
 use meridian_state::records::lost_changes::{LostChange, LostIdentityChange};
 use meridian_state::records::promotion::Promotion;
+use meridian_state::records::signed_promotions::Role;
 use meridian_state::rules::identities::session_keys::SESSION_KEY_RENEWAL_FORMAT;
 use meridian_state::{CommandResult, Epoch, MultiRegion, Op, RegionState};
 
@@ -30,6 +31,9 @@ impl Service {
         let state = self.state();
         let after = after.map(parse_key_id).transpose()?;
         let (page, next) = next_page(&state, keys, after)?;
+        if let Some(key_id) = page.first() {
+            self.require_newest_data(Role::Primary(*key_id)).await?;
+        }
         let promotions: Vec<Promotion> = if dry_run {
             // 0 means "no epoch", because epochs start at 1.
             let simulated = |key_id: &KeyId| Promotion {
@@ -60,6 +64,9 @@ impl Service {
     /// Makes this Region the home of identities.
     pub(super) async fn move_identity_home(&self) -> Result<Response, Rejected> {
         let home = self.state().region().clone();
+        if !self.state().identities().is_home(&home) {
+            self.require_newest_data(Role::IdentityHome).await?;
+        }
         self.commit(Op::MoveIdentityHome { to: home.clone() }).await?;
         Ok(Response::IdentityHome(IdentityHome { home }))
     }

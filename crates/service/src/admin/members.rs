@@ -3,6 +3,7 @@
 use meridian_admin_api::Response;
 use meridian_consensus::{MembershipError, NodeId};
 use meridian_model::{ErrorCode, ServiceError};
+use meridian_state::records::groups::GroupChange;
 use meridian_state::records::recovery::RECOVERY_FORMAT;
 
 use crate::admin::transfer_refused;
@@ -17,9 +18,14 @@ impl Service {
     }
 
     pub(super) async fn remove_node(&self, node: u64) -> Result<Response, Rejected> {
+        let is_expected = self.state().expected_nodes().any(|(expected, _)| *expected == node);
+        if is_expected {
+            self.commit(GroupChange::ForgetExpectedNode(node).into()).await?;
+        }
         let node = NodeId(node);
         if self.group().status().members.iter().all(|member| member.node != node) {
-            return Err(rejected(MembershipError::Refused(format!("there is no node {node}"))));
+            let unknown = || rejected(MembershipError::Refused(format!("there is no node {node}")));
+            return is_expected.then_some(Response::Done).ok_or_else(unknown);
         }
         if node == self.group().name().node {
             self.group().transfer_leadership(None).await.map_err(transfer_refused)?;

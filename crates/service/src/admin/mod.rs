@@ -5,19 +5,26 @@
 //! send every request. Any node accepts them and forwards to the leader what only the leader can
 //! do. Every request is recorded in the audit trail, refused ones too.
 
+mod admission;
+mod fail_back;
 mod failover;
+mod key_store_pin;
 mod members;
 mod monitor;
 mod no_leader;
 mod operator_event;
 mod policy_check;
+pub(crate) mod protection;
 mod quorum;
 mod recovery;
+mod recovery_key;
+pub(crate) mod relay;
 mod risks;
 mod session_keys;
 mod signed_promotions;
 mod state_log;
 mod status;
+mod supersession;
 
 use meridian_admin_api::{Administration, Leader, Operator, Response};
 use meridian_audit::{JsonText, UserIdentity};
@@ -88,6 +95,9 @@ impl Service {
         if let Administration::CheckPolicies = request {
             return Ok(Response::PolicyCheck(self.check_policies().await?));
         }
+        if let Administration::Relay { to, request } = request {
+            return self.relay(operator, to, request).await;
+        }
         let deadline = Instant::now() + LEADER_DEADLINE;
         loop {
             let mut leadership = self.group().leadership();
@@ -142,7 +152,25 @@ impl Service {
         if !self.is_leader() {
             return Err(Rejected::NotLeader);
         }
-        let response = match request {
+        let needs_service = !request.is_read_only()
+            && !matches!(request, Administration::Resume | Administration::ApproveAction(_));
+        if needs_service {
+            self.require_not_superseded()?;
+        }
+        let response = self.execute_request(operator, request).await?;
+        // The forwarding node need not wait until it has applied this index if nothing has changed,
+        // and cannot if it is the removed node.
+        let is_removal = matches!(request, Administration::RemoveNode { .. });
+        let log_index = if request.is_read_only() || is_removal { 0 } else { self.applied_index() };
+        Ok(Executed { response, log_index })
+    }
+
+    async fn execute_request(
+        &self,
+        operator: &Operator,
+        request: &Administration,
+    ) -> Result<Response, Rejected> {
+        match request {
             Administration::TransferLeader { to } => {
                 self.transfer_leader(*to).await.map_err(Rejected::from)
             }
@@ -150,7 +178,7 @@ impl Service {
                 self.promote(operator, keys, after.as_deref(), *dry_run).await
             }
             Administration::StoreSignedPromotion(signed) => {
-                self.store_signed_promotion(signed).await
+                self.store_signed_promotion(&self.group().name().region, signed).await
             }
             Administration::MoveIdentityHome => self.move_identity_home().await,
             Administration::RemoveRegion { lost } => self.remove_region(lost).await,
@@ -163,25 +191,40 @@ impl Service {
             }
             Administration::ApproveAction(signed) => self.approve_action(signed).await,
             Administration::SetQuorum(size) => {
-                self.commit_for_operator(Op::Quorum(QuorumChange::SetSize(*size))).await
+                self.change_quorum(QuorumChange::SetSize(*size)).await
             }
             Administration::ProtectKey(key_id) => {
-                self.change_protection(key_id, QuorumChange::Protect).await
+                self.change_quorum(QuorumChange::Protect(quorum::parse_key_id(key_id)?)).await
             }
             Administration::UnprotectKey(key_id) => {
-                self.change_protection(key_id, QuorumChange::Unprotect).await
+                self.change_quorum(QuorumChange::Unprotect(quorum::parse_key_id(key_id)?)).await
+            }
+            Administration::WithdrawApprovals(action) => self.withdraw_approvals(action).await,
+            Administration::EndSessions => self.commit_for_operator(Op::EndSessions).await,
+            Administration::AcknowledgeMissingChanges { through } => {
+                self.commit_for_operator(Op::AcknowledgeMissingChanges { through: *through }).await
+            }
+            Administration::Resume => self.resume().await,
+            Administration::FailBack { to, after, dry_run, .. } => {
+                self.fail_back(to, after.as_deref(), *dry_run).await
+            }
+            Administration::HandOverIdentityHome { to, signed } => {
+                self.hand_over_identity_home(to, signed.as_ref()).await
+            }
+            Administration::ResetKeyPolicy { key_id } => {
+                self.commit_for_operator(Op::ResetKeyPolicy(quorum::parse_key_id(key_id)?)).await
+            }
+            Administration::SetRecoveryKey(key) => self.set_recovery_key(operator, key).await,
+            Administration::SetKeyStorePin { custom_key_store_id, pin } => {
+                self.set_key_store_pin(custom_key_store_id, pin).await
             }
             Administration::Status { .. }
             | Administration::Simulate(_)
-            | Administration::CheckPolicies => {
+            | Administration::CheckPolicies
+            | Administration::Relay { .. } => {
                 self.read_status(request).await.map_err(Rejected::from)
             }
-        }?;
-        // The forwarding node need not wait until it has applied this index if nothing has changed,
-        // and cannot if it is the removed node.
-        let is_removal = matches!(request, Administration::RemoveNode { .. });
-        let log_index = if request.is_read_only() || is_removal { 0 } else { self.applied_index() };
-        Ok(Executed { response, log_index })
+        }
     }
 
     /// Executes a request that the node `from` forwarded. That node has authenticated the operator.
@@ -239,8 +282,7 @@ impl Service {
         request: &Administration,
         error: Option<&ServiceError>,
     ) -> Result<(), ServiceError> {
-        let parameters =
-            serde_json::to_value(request).ok().map(|value| JsonText::from_value(&value));
+        let parameters = request.audited_parameters().map(|value| JsonText::from_value(&value));
         self.record_operator(
             operator,
             request.event_name(),
@@ -314,4 +356,8 @@ fn transfer_refused(error: TransferError) -> ServiceError {
         TransferError::NotLeader | TransferError::Timeout => ErrorCode::ServiceUnavailable,
     };
     ServiceError::new(code, format!("Leadership was not handed over: {error}."))
+}
+
+fn invalid(message: impl Into<String>) -> ServiceError {
+    ServiceError::new(ErrorCode::Validation, message)
 }

@@ -1,13 +1,15 @@
 //! Search for stored policies that the current validation rules would refuse. They were stored by
-//! an earlier version with less strict rules.
+//! an earlier version with less strict rules. Also for keys whose policy nobody can change.
 
 use std::sync::Arc;
 
-use meridian_admin_api::{LISTED_MAX, PolicyCheck, RefusedPolicy};
+use meridian_admin_api::{LISTED_MAX, PolicyCheck, RefusedPolicy, Simulation};
 use meridian_model::ServiceError;
-use meridian_policy::Policy;
-use meridian_state::RegionState;
+use meridian_policy::{Policy, PolicyKind};
+use meridian_state::{KeyRecord, RegionState};
 
+use crate::authorization::principals::unpin_principals;
+use crate::authorization::simulation::simulate;
 use crate::node::Service;
 
 impl Service {
@@ -32,7 +34,31 @@ fn check(state: &Arc<RegionState>) -> PolicyCheck {
             });
         }
     }
+    for key in state.keys().filter(|key| is_locked_out(state, key)) {
+        check.locked_out.add(|| state.key_arn(key).to_string());
+    }
     check
+}
+
+/// Returns whether neither the account nor a principal in the key policy may change that policy.
+/// Conditions on the request count as not met.
+fn is_locked_out(state: &Arc<RegionState>, key: &KeyRecord) -> bool {
+    let Some(stored) = state.policy(key.key_id).filter(|_| !state.is_managed_key(key.key_id))
+    else {
+        return false;
+    };
+    let policy = Policy::parse_stored(&unpin_principals(state, stored), PolicyKind::Key);
+    let root = format!("arn:{}:iam::{}:root", state.partition(), key.account);
+    let may_change = |principal: &str| {
+        let simulation = Simulation {
+            principal: principal.to_owned(),
+            action: "kms:PutKeyPolicy".to_owned(),
+            key: Some(state.key_arn(key).to_string()),
+            ..Simulation::default()
+        };
+        simulate(state, &simulation, state.clock()).is_ok_and(|simulated| simulated.allowed)
+    };
+    !may_change(&root) && !policy.named_arns().any(may_change)
 }
 
 #[cfg(test)]

@@ -1,13 +1,13 @@
-//! Requests about backups and restored Regions.
+//! Requests about backups, and the status of backups and restores.
 
 use std::sync::Arc;
 
-use meridian_admin_api::{RecoveryStatus, Response};
-use meridian_model::{ErrorCode, Region, ServiceError, Timestamp};
-use meridian_state::records::recovery::{Incarnation, LastBackup, RECOVERY_FORMAT};
+use meridian_admin_api::{LISTED_MAX, Listed, MissingChange, RecoveryStatus, Response};
+use meridian_model::{ErrorCode, ServiceError, Timestamp};
+use meridian_state::records::recovery::LastBackup;
 use meridian_state::{Op, RegionState};
 
-use crate::admin::no_leader;
+use crate::admin::{fail_back, no_leader};
 use crate::changes::commit::Rejected;
 use crate::key_ring::KeyRing;
 use crate::node::{Service, read_deadline};
@@ -48,22 +48,9 @@ impl Service {
         self.commit_for_operator(Op::RecordBackup(LastBackup { at, node })).await
     }
 
-    pub(super) async fn admit_region(
-        &self,
-        region: &Region,
-        ticket: &str,
-    ) -> Result<Response, Rejected> {
-        let incarnation = Incarnation::from_ticket(ticket, region).ok_or_else(|| {
-            let message =
-                format!("This is not a ticket of {region}; `meridian status` shows it there.");
-            ServiceError::new(ErrorCode::Validation, message)
-        })?;
-        self.commit_for_operator(Op::AdmitRegion { region: region.clone(), incarnation }).await
-    }
-
-    /// Commits a command of [`RECOVERY_FORMAT`] that has no result.
+    /// Commits a command that has no result, once all nodes can read it.
     pub(super) async fn commit_for_operator(&self, op: Op) -> Result<Response, Rejected> {
-        self.require_format(RECOVERY_FORMAT).await?;
+        self.require_format(op.format()).await?;
         self.commit(op).await?;
         Ok(Response::Done)
     }
@@ -80,7 +67,11 @@ impl Service {
     }
 }
 
-pub(super) fn recovery_status(state: &RegionState) -> RecoveryStatus {
+pub(super) fn recovery_status(state: &RegionState, is_superseded: bool) -> RecoveryStatus {
+    let missing = |(number, text): &(u64, String)| MissingChange {
+        number: *number,
+        description: text.clone(),
+    };
     let (backup, restore) = (state.last_backup(), state.last_restore());
     RecoveryStatus {
         last_backup_at_ms: backup.map(|backup| backup.at.as_millis()),
@@ -88,5 +79,13 @@ pub(super) fn recovery_status(state: &RegionState) -> RecoveryStatus {
         restored_until_ms: restore.map(|restore| restore.complete_until.as_millis()),
         ticket: restore.map(|restore| restore.incarnation.ticket(state.region())),
         awaited: restore.map(|restore| restore.awaited.clone()).unwrap_or_default(),
+        recovery_key: state.recovery_recipient().map(|recipient| recipient.fingerprint.clone()),
+        is_superseded,
+        expected_nodes: state.expected_nodes().map(|(node, _)| *node).collect(),
+        missing_changes: Listed {
+            count: state.missing_changes().len(),
+            first: state.missing_changes().take(LISTED_MAX).map(missing).collect(),
+        },
+        taken_over: fail_back::taken_over(state),
     }
 }

@@ -2,12 +2,15 @@
 //!
 //! Each [`Kind`] is a sentence in the status, and a series of the metric `risk`.
 
+mod findings;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use meridian_consensus::{MemberStatus, NodeFacts, NodeId, SlotFacts};
 use meridian_model::Region;
 
+pub(super) use self::findings::Findings;
 use crate::admin::node_list;
 
 /// The age of the last backup that is a risk without a schedule: a daily one may be a little late.
@@ -32,10 +35,20 @@ pub(super) struct Situation<'a> {
     pub(super) backup_age: Option<Duration>,
     /// The Regions that have not admitted this one since its restore.
     pub(super) awaited: BTreeSet<Region>,
+    pub(super) found: Findings,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
+    Superseded,
+    OutdatedNodes,
+    MissingChanges,
+    TwoPrimaries,
+    NoPrimary,
+    UnknownReplicas,
+    WeakerRegions,
+    OtherRecoveryKey,
+    BlockedLinks,
     OneNode,
     NoSpareNode,
     SealedNodes,
@@ -53,7 +66,16 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 14] = [
+    pub(super) const ALL: [Self; 23] = [
+        Self::Superseded,
+        Self::OutdatedNodes,
+        Self::MissingChanges,
+        Self::TwoPrimaries,
+        Self::NoPrimary,
+        Self::UnknownReplicas,
+        Self::WeakerRegions,
+        Self::OtherRecoveryKey,
+        Self::BlockedLinks,
         Self::OneNode,
         Self::NoSpareNode,
         Self::SealedNodes,
@@ -73,6 +95,15 @@ impl Kind {
     /// The value of the label in the metric.
     pub(super) const fn label(self) -> &'static str {
         match self {
+            Self::Superseded => "superseded",
+            Self::OutdatedNodes => "outdated_nodes",
+            Self::MissingChanges => "missing_changes",
+            Self::TwoPrimaries => "two_primaries",
+            Self::NoPrimary => "no_primary",
+            Self::UnknownReplicas => "unknown_replicas",
+            Self::WeakerRegions => "weaker_regions",
+            Self::OtherRecoveryKey => "other_recovery_key",
+            Self::BlockedLinks => "blocked_links",
             Self::OneNode => "one_node",
             Self::NoSpareNode => "no_spare_node",
             Self::SealedNodes => "sealed_nodes",
@@ -93,6 +124,15 @@ impl Kind {
     /// Returns the sentence for the status if the Region has this risk.
     pub(super) fn find(self, situation: &Situation<'_>) -> Option<String> {
         match self {
+            Self::Superseded => situation.found.superseded(),
+            Self::OutdatedNodes => situation.found.outdated_nodes(),
+            Self::MissingChanges => situation.found.missing_changes(),
+            Self::TwoPrimaries => situation.found.two_primaries(),
+            Self::NoPrimary => situation.found.no_primary(),
+            Self::UnknownReplicas => situation.found.unknown_replicas(),
+            Self::WeakerRegions => situation.found.weaker_regions(),
+            Self::OtherRecoveryKey => situation.found.other_recovery_key(),
+            Self::BlockedLinks => situation.found.blocked_links(),
             Self::OneNode => (situation.voters() == 1)
                 .then(|| "the Region has one node; without its disk, only a backup remains".into()),
             Self::NoSpareNode => no_spare_node(situation),
@@ -175,17 +215,16 @@ fn unfinished_member_change(situation: &Situation<'_>) -> Option<String> {
     Some(format!("{sign}; if a `meridian member` command was interrupted, repeat it"))
 }
 
+/// The configuration only has the first addresses. But a node that lost its disk would begin a new
+/// Region if it knew none of the others.
 fn outdated_members(situation: &Situation<'_>) -> Option<String> {
-    let current = situation.members.iter().map(|member| member.node);
     let node = situation.node;
-    (!situation.members.is_empty() && !current.eq(situation.configured.iter().copied())).then(
-        || {
-            format!(
-                "[[members]] of node {node} does not list the current nodes; add the missing ones \
-             with `meridian member add`, or correct the list"
-            )
-        },
-    )
+    let mut others = situation.members.iter().map(|it| it.node).filter(|it| *it != node).peekable();
+    let knows_none =
+        others.peek().is_some() && others.all(|it| !situation.configured.contains(&it));
+    knows_none.then(|| {
+        format!("[[members]] of node {node} lists none of the other nodes; correct the list")
+    })
 }
 
 fn mixed_versions(situation: &Situation<'_>) -> Option<String> {
@@ -218,7 +257,8 @@ fn not_admitted(situation: &Situation<'_>) -> Option<String> {
     let verb = if regions.len() == 1 { "has" } else { "have" };
     (!regions.is_empty()).then(|| {
         format!(
-            "shared data may be outdated until {} {verb} admitted this Region",
+            "shared data may be outdated until {} {verb} admitted this Region; run `meridian \
+             region admit`",
             regions.join(", ")
         )
     })

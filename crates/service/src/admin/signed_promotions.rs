@@ -11,6 +11,7 @@ use meridian_state::records::signed_promotions::{
 use meridian_state::{Op, RegionState};
 
 use crate::admin::failover::parse_key_id;
+use crate::admin::invalid;
 use crate::changes::commit::Rejected;
 use crate::node::Service;
 
@@ -22,9 +23,10 @@ impl Service {
         Some(Signing { cluster_id: replicator.cluster_id().to_owned(), identity_home_generation })
     }
 
-    /// Stores the signatures of a promotion. One invalid signature refuses the whole request.
+    /// Stores the signatures for a promotion of `region`. One invalid signature refuses all.
     pub(super) async fn store_signed_promotion(
         &self,
+        region: &Region,
         signed_roles: &SignedRoles,
     ) -> Result<Response, Rejected> {
         let state = self.state();
@@ -36,7 +38,7 @@ impl Service {
                                signatures of operators.";
                 ServiceError::new(ErrorCode::UnsupportedOperation, message)
             })?;
-        let promotions = signed_promotions(signed_roles, state.region())?;
+        let promotions = signed_promotions(signed_roles, region)?;
         for promotion in &promotions {
             replicator.check_signed_promotion(promotion).map_err(|error| {
                 let error = &error as &dyn std::error::Error;
@@ -93,8 +95,4 @@ fn decode_base64(text: &str) -> Result<Vec<u8>, ServiceError> {
     STANDARD
         .decode(text)
         .map_err(|_| invalid("Certificates and signatures are given in base64.".to_owned()))
-}
-
-fn invalid(message: String) -> ServiceError {
-    ServiceError::new(ErrorCode::Validation, message)
 }

@@ -2,23 +2,25 @@
 //!
 //! Every node can report it. The leader's report is preferred, because only the leader has links.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use meridian_admin_api::{
     Health, IncomingLink, KeySetLag, KeySetStatus, LISTED_MAX, Lag, Link, Listed, Member,
     MemberReport, OutgoingLink, PendingPrimary, PendingVersion, RegionStatus, ReservedReplica,
 };
-use meridian_consensus::{GroupStatus, NodeReport, Surveyed};
+use meridian_consensus::{GroupStatus, MemberStatus, NodeReport, Surveyed};
 use meridian_model::{ErrorCode, KeyId, KeyState, MultiRegionKeyType, ServiceError, Timestamp};
-use meridian_replication::{IncomingStatus, KeyLag, LinkStatus, OutgoingStatus};
+use meridian_replication::{
+    IncomingStatus, KeyLag, LinkProblem, LinkStatus, OutgoingStatus, Replicator,
+};
 use meridian_state::{Epoch, KeyRecord, RegionState, ReplicaStatus};
 
 use crate::admin::failover::{lost_identity, lost_key_change};
 use crate::admin::no_leader;
 use crate::admin::quorum::quorum_status;
 use crate::admin::recovery::recovery_status;
-use crate::admin::risks::Situation;
+use crate::admin::risks::{Findings, Situation};
 use crate::node::Service;
 
 impl Service {
@@ -68,8 +70,8 @@ impl Service {
                     .collect(),
             },
             format: Some(state.format()),
-            recovery: recovery_status(&state),
-            quorum: quorum_status(&state, self.now()),
+            recovery: recovery_status(&state, self.group().successor().is_some()),
+            quorum: quorum_status(&state, self.now(), self.comparisons().weaker_regions()),
             risks: self.situation(&group).risks(),
             advice: self.advice(),
             asked_node: None,
@@ -102,6 +104,35 @@ impl Service {
             configured: self.group().configured_members(),
             backup_age: state.last_backup().map(|backup| self.now().since(backup.at)),
             awaited: state.last_restore().map(|it| it.awaited.clone()).unwrap_or_default(),
+            found: self.findings(&state, group),
+        }
+    }
+
+    fn findings(&self, state: &RegionState, group: &GroupStatus) -> Findings {
+        let has_other_recovery_key = |member: &&MemberStatus| {
+            let own = member.report.as_ref().and_then(|report| report.facts.recovery_key.as_ref());
+            own.is_some_and(|own| !state.knows_recovery_key(own))
+        };
+        let with_unknown_key: Vec<_> =
+            group.members.iter().filter(has_other_recovery_key).map(|it| it.node).collect();
+        // If all nodes have the same new key, the leader is about to store it.
+        let files =
+            group.members.iter().filter_map(|it| it.report.as_ref()?.facts.recovery_key.as_ref());
+        let are_files_equal = files.collect::<BTreeSet<_>>().len() <= 1;
+        let links = self.replicator().map(Replicator::status).unwrap_or_default();
+        let is_blocked = |link: &LinkStatus| {
+            let problem = link.outgoing.problem.as_ref();
+            problem.is_some_and(LinkProblem::needs_operator) && !state.awaits(&link.peer)
+        };
+        Findings {
+            successor: self.group().successor(),
+            is_restored: state.last_restore().is_some(),
+            nodes_of_other_groups: self.group().nodes_of_other_groups(),
+            missing_changes: state.missing_changes().len(),
+            disputes: state.disputes().cloned().collect(),
+            weaker_regions: self.comparisons().weaker_regions(),
+            other_recovery_key: if are_files_equal { Vec::new() } else { with_unknown_key },
+            blocked_links: links.into_iter().filter(is_blocked).map(|link| link.peer).collect(),
         }
     }
 
@@ -229,7 +260,7 @@ fn pending_version(state: &RegionState, key: &KeyRecord) -> Option<PendingVersio
 
 fn members(group: &GroupStatus) -> Vec<Member> {
     let behind = |matched: u64| group.last_log_index.saturating_sub(matched);
-    let member = |member: &meridian_consensus::MemberStatus| Member {
+    let member = |member: &MemberStatus| Member {
         node: member.node.0,
         address: member.address.clone(),
         is_voter: member.is_voter,
@@ -245,7 +276,10 @@ fn members(group: &GroupStatus) -> Vec<Member> {
 
 fn link(state: &RegionState, status: &LinkStatus) -> Link {
     let health = state.link_health(&status.peer);
+    let admitted = state.peer_group(&status.peer).map(|signed| signed.group.incarnation);
     Link {
+        needs_admission: status.outgoing.problem == Some(LinkProblem::NotAdmitted),
+        admitted_ticket: admitted.filter(|it| it.0 > 0).map(|it| it.ticket(&status.peer)),
         health: Health {
             compared: health.compared,
             differing_keys: health.differing_keys,

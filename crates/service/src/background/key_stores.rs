@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use meridian_crypto::identity_secret::generate_password;
 use meridian_key_stores::Client;
-use meridian_key_stores::hsm::{Login, Passwords};
+use meridian_key_stores::hsm::{Login, Passwords, RotationError};
 use meridian_model::{
     ConnectionErrorCodeType as Code, KeyArn, KeyStoreId, Operation, ServiceError,
 };
@@ -147,13 +147,25 @@ impl Service {
             return Ok(KeyStoreChange::Failed(Code::UserLockedOut));
         }
         let passwords = Passwords::open(backend, &self.unsealer(store.id))?;
-        let rotated = match Login::begin(&cluster, &passwords).await {
-            Ok(login) => login.rotate(&self.begin_rotation(store).await?).await,
-            Err(code) => Err(code),
+        let is_unfinished = backend.rotation.is_some();
+        // A key store that shares a token with a seal must not change the PIN of that seal.
+        let may_rotate = self.key_stores().require_own_tokens(&cluster).is_ok();
+        let login = match Login::begin(&cluster, &passwords).await {
+            Ok(login) => login,
+            Err(code) => return Ok(KeyStoreChange::Failed(code)),
         };
-        Ok(rotated.map_or_else(KeyStoreChange::Failed, |partly_rotated| {
-            KeyStoreChange::Connected { partly_rotated }
-        }))
+        if !(is_unfinished || (cluster.rotates_password() && may_rotate)) {
+            return Ok(KeyStoreChange::Connected { partly_rotated: None });
+        }
+        let may_give_up = !cluster.rotates_password() && self.state().has_safeguards();
+        Ok(match login.rotate(&self.begin_rotation(store).await?).await {
+            Ok(partly_rotated) => KeyStoreChange::Connected { partly_rotated },
+            Err(RotationError::Refused) if may_give_up => {
+                KeyStoreChange::ConnectedWithFormerPassword
+            }
+            Err(RotationError::Refused) => KeyStoreChange::Failed(Code::InternalError),
+            Err(RotationError::Failed(code)) => KeyStoreChange::Failed(code),
+        })
     }
 
     /// Commits a new password. Returns those of the state, where an unfinished rotation wins.

@@ -1,5 +1,6 @@
 //! Background work of a node: due deletions and rotations, last uses of keys, key stores, events.
 
+mod greetings;
 mod immediate;
 mod key_stores;
 pub(crate) mod scheduler;

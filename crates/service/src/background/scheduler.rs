@@ -40,7 +40,13 @@ const EVENTS_PER_ROUND: usize = 100;
 impl Service {
     /// Runs the scheduled work until the future is dropped.
     pub async fn run_schedule(&self) {
-        tokio::join!(self.run_due_work(), self.run_usage_flush(), self.run_key_stores());
+        tokio::join!(
+            self.run_due_work(),
+            self.run_usage_flush(),
+            self.run_key_stores(),
+            self.greet_at_start(),
+            self.run_comparisons()
+        );
     }
 
     async fn run_due_work(&self) {
@@ -73,8 +79,14 @@ impl Service {
     }
 
     async fn do_due_work(&self) -> Result<(), Rejected> {
+        if self.record_successor().await? {
+            return Ok(());
+        }
         self.ensure_domain_key().await?;
         self.ensure_regions().await?;
+        if self.state().action_requests().next().is_some() {
+            self.ensure_authorities().await?;
+        }
         self.ensure_signed_promotion_rule().await?;
         self.ensure_session_key().await?;
         self.ensure_administrator().await?;

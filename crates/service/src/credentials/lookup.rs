@@ -91,7 +91,11 @@ impl Lookup<'_> {
             Some(key) => key,
             None => self.read_token(id, token)?,
         };
-        let expires_at = key.caller.session.as_ref().map(|session| session.expires_at);
+        let session = key.caller.session.as_ref();
+        if session.is_some_and(|session| self.state.has_ended_session(session.issued_at)) {
+            return Err(CredentialFault::Unrecognized);
+        }
+        let expires_at = session.map(|session| session.expires_at);
         if expires_at.is_some_and(|at| self.now < at) {
             return Ok(key);
         }

@@ -115,6 +115,7 @@ impl Service {
         audit_context: &mut AuditContext,
     ) -> Result<Executed, ServiceError> {
         self.ring()?; // a sealed node refuses every request
+        self.require_not_superseded()?;
         self.check_trail()?;
         service_calls::check_operation(&context.caller, request.operation())?;
         if self.needs_managed_key(context, request) {

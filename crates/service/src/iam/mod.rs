@@ -18,7 +18,7 @@
 //! | [`audit_records`] | audit records |
 //!
 //! Every node serves reads and STS. Changes are made by the leader of the home Region of
-//! identities, and the links replicate them to the other Regions.
+//! identities, and the links replicate them to the other Regions. Any Region deletes access keys.
 
 mod account;
 mod administrator;
@@ -91,6 +91,7 @@ impl Service {
         form: &Form,
     ) -> Result<ActionOutput, QueryError> {
         self.ring()?; // a sealed node refuses every request
+        self.require_not_superseded()?;
         self.check_trail()?;
         let call = QueryCall::read(service, form);
         if let Err(error) = &call
@@ -124,6 +125,7 @@ impl Service {
         audit_context: &mut AuditContext,
     ) -> Result<ActionOutput, ServiceError> {
         if !call.is_read_only() {
+            require_home(&self.state(), &call.request)?;
             return self.change_identities(context, form, audit_context).await;
         }
         self.await_current_state().await?;
@@ -138,15 +140,13 @@ impl Service {
         Authority::new(self.state(), context, self.now())
     }
 
-    /// Changes identities through the leader of this Region. Refuses the change if this Region is
-    /// not their home.
+    /// Changes identities through the leader of this Region.
     async fn change_identities(
         &self,
         context: &CallContext,
         form: &Form,
         audit_context: &mut AuditContext,
     ) -> Result<ActionOutput, ServiceError> {
-        require_home(&self.state())?;
         let body = self.change(context, ChangeRequest::Identities(form), audit_context).await?;
         postcard::from_bytes(&body).map_err(|error| {
             tracing::error!(
@@ -222,15 +222,21 @@ fn require_format(state: &RegionState, format: u8) -> Result<(), ServiceError> {
     Err(ServiceError::new(ErrorCode::ServiceUnavailable, message))
 }
 
-/// Refuses changes outside of the home Region of identities.
-fn require_home(state: &Arc<RegionState>) -> Result<(), ServiceError> {
+/// Refuses changes outside of the home Region of identities, except the deletion of an access key.
+fn require_home(state: &Arc<RegionState>, request: &IamRequest) -> Result<(), ServiceError> {
+    let works_anywhere =
+        matches!(request, IamRequest::DeleteAccessKey { .. }) && state.has_safeguards();
     match state.identities().regions() {
+        Some(_) if works_anywhere => Ok(()),
         Some(regions) if regions.home == *state.region() => Ok(()),
         Some(regions) => {
             let home = &regions.home;
+            let is_deactivation =
+                matches!(request, IamRequest::UpdateAccessKey { is_active: false, .. });
+            let hint = if is_deactivation { " DeleteAccessKey works in every Region." } else { "" };
             let message = format!(
                 "Identities are changed in the Region {home} only. Send the request to an \
-                 endpoint there."
+                 endpoint there.{hint}"
             );
             Err(ServiceError::new(ErrorCode::UnsupportedOperation, message))
         }

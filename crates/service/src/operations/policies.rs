@@ -43,10 +43,16 @@ pub(crate) fn put(
     check_name(request.policy_name.as_deref())?;
     check_principals(&access.state, &Policy::parse(&request.policy, PolicyKind::Key)?)?;
     let policy = principals::pin_principals(&access.state, &request.policy);
-    if request.bypass_policy_lockout_safety_check != Some(true) {
+    let is_unchecked = request.bypass_policy_lockout_safety_check == Some(true);
+    if !is_unchecked {
         access.check_lockout_of(&key, &Policy::parse_stored(&policy, PolicyKind::Key))?;
     }
-    let op = Op::PutKeyPolicy { key_id: key.key_id, policy };
+    let key_id = key.key_id;
+    let op = if is_unchecked && access.state.is_protected(key_id) && access.state.has_safeguards() {
+        Op::PutUncheckedKeyPolicy { key_id, policy }
+    } else {
+        Op::PutKeyPolicy { key_id, policy }
+    };
     Ok(Plan::new(op, |_, _| PutKeyPolicyResponse {}))
 }
 

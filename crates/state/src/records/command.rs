@@ -10,17 +10,20 @@ use meridian_model::{
 use meridian_policy::GrantTerms;
 use serde::{Deserialize, Serialize};
 
+use crate::records::groups::GroupChange;
 use crate::records::identity_changes::IdentityChange;
-use crate::records::key_stores::{KEY_STORE_FORMAT, KeyStoreCommand};
+use crate::records::key_stores::KeyStoreCommand;
 use crate::records::messages::Delivered;
 use crate::records::quorum::QuorumChange;
-use crate::records::recovery::{Incarnation, LastBackup, RECOVERY_FORMAT};
+use crate::records::recovery::{
+    Incarnation, LastBackup, RECOVERY_FORMAT, RecoveryRecipient, SAFEGUARD_FORMAT,
+};
 use crate::records::signed_promotions::SignedPromotion;
 use crate::records::usage::UsageRecord;
 
 /// The newest version of the encoding of commands. Each command is encoded in the oldest version
 /// that supports it, so that nodes of an earlier build can read every command that they know.
-pub const COMMAND_FORMAT: u8 = 10;
+pub const COMMAND_FORMAT: u8 = 11;
 
 /// Reason why bytes cannot be decoded as a command or a row.
 #[derive(Debug, thiserror::Error)]
@@ -244,6 +247,33 @@ pub enum Op {
     },
     /// Changes approvals, or the rules for them.
     Quorum(QuorumChange),
+    /// Changes the knowledge about the groups of this Region or of another one.
+    Groups(Box<GroupChange>),
+    /// Refuses all session tokens that were issued until now, in this Region.
+    EndSessions,
+    /// Makes another Region the home of identities, without the loss of a change.
+    HandOverIdentityHome {
+        /// The new home.
+        to: Region,
+    },
+    /// Removes changes from the list of those that a restore has lost.
+    AcknowledgeMissingChanges {
+        /// The number of the last one.
+        through: u64,
+    },
+    /// Gives a key the default key policy again.
+    ResetKeyPolicy(KeyId),
+    /// Replaces the policy of a protected key without the lockout safety check.
+    PutUncheckedKeyPolicy {
+        /// The key.
+        key_id: KeyId,
+        /// The document, verbatim.
+        policy: String,
+    },
+    /// Replaces the recipient of backups on the request of an operator.
+    SetRecoveryRecipient(Box<RecoveryRecipient>),
+    /// Replaces the recipient of backups by the one in the files of all nodes.
+    AdoptRecoveryRecipient(Box<RecoveryRecipient>),
 }
 
 impl From<KeyStoreCommand> for Op {
@@ -252,9 +282,16 @@ impl From<KeyStoreCommand> for Op {
     }
 }
 
+impl From<GroupChange> for Op {
+    fn from(change: GroupChange) -> Self {
+        Self::Groups(Box::new(change))
+    }
+}
+
 impl Op {
     /// Returns the version of the encoding that introduced this operation.
-    fn format(&self) -> u8 {
+    #[must_use]
+    pub fn format(&self) -> u8 {
         match self {
             Self::CreateKey(_)
             | Self::UpdateKeyDescription { .. }
@@ -291,8 +328,17 @@ impl Op {
             Self::SetClock { .. } | Self::RaiseFormat(_) => 5,
             Self::KeepSignedPromotions(_) | Self::RequireSignedPromotions(_) => 6,
             Self::CreateManagedKey(_) => 7,
-            Self::KeyStore(_) => KEY_STORE_FORMAT,
-            Self::RecordBackup(_) | Self::AdmitRegion { .. } | Self::Quorum(_) => RECOVERY_FORMAT,
+            Self::KeyStore(command) => command.change.format(),
+            Self::RecordBackup(_) | Self::AdmitRegion { .. } => RECOVERY_FORMAT,
+            Self::Quorum(change) => change.format(),
+            Self::Groups(_)
+            | Self::EndSessions
+            | Self::HandOverIdentityHome { .. }
+            | Self::AcknowledgeMissingChanges { .. }
+            | Self::ResetKeyPolicy(_)
+            | Self::PutUncheckedKeyPolicy { .. }
+            | Self::SetRecoveryRecipient(_)
+            | Self::AdoptRecoveryRecipient(_) => SAFEGUARD_FORMAT,
         }
     }
 }

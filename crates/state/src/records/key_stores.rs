@@ -10,6 +10,7 @@ use meridian_model::{
 use serde::{Deserialize, Serialize};
 
 use crate::records::command::CreateKey;
+use crate::records::recovery::SAFEGUARD_FORMAT;
 
 /// The version of the encodings that introduced key stores.
 pub const KEY_STORE_FORMAT: u8 = 8;
@@ -271,4 +272,28 @@ pub enum KeyStoreChange {
     CreateKey(CreateKey, BackingKey),
     /// Removes a [`DeletedHsmKey`] after its audit record was written.
     ForgetKey(KeyId),
+    /// Connects a connected key store again, and gives its tokens this password.
+    SetPassword(SealedSecret),
+    /// Ends connecting with success, after the tokens have refused the new password.
+    ConnectedWithFormerPassword,
+}
+
+impl KeyStoreChange {
+    /// Returns the version of the encoding that introduced this change.
+    pub(crate) const fn format(&self) -> u8 {
+        match self {
+            Self::Create { .. }
+            | Self::Update { .. }
+            | Self::Delete
+            | Self::Connect { .. }
+            | Self::BeginRotation(_)
+            | Self::Connected { .. }
+            | Self::Failed(_)
+            | Self::Disconnect
+            | Self::Disconnected
+            | Self::CreateKey(..)
+            | Self::ForgetKey(_) => KEY_STORE_FORMAT,
+            Self::SetPassword(_) | Self::ConnectedWithFormerPassword => SAFEGUARD_FORMAT,
+        }
+    }
 }

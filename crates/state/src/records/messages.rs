@@ -20,6 +20,8 @@ use crate::records::keys::{
     AutomaticRotation, MultiRegion, PendingRotation, ReplicaStatus, Rotated,
 };
 use crate::records::lost_changes::{LostChange, LostIdentity};
+use crate::records::recovery::SAFEGUARD_FORMAT;
+use crate::records::revocations::Revocation;
 use crate::records::signed_promotions::{SIGNED_PROMOTION_FORMAT, SignedPromotion};
 
 impl Membership {
@@ -202,6 +204,16 @@ pub enum Message {
     SignedPromotion(Box<SignedPromotion>),
     /// Request for the Region of the primary of this key.
     WhoLeads(KeyId),
+    /// Deleted access keys. The message also shows that the sender reads such messages, so it may
+    /// be empty.
+    Revoked(Vec<Revocation>),
+    /// Request of a restored Region to make its key a replica of the set again.
+    Rejoin {
+        /// A version of the material that the sender has.
+        reference: MaterialReference,
+        /// Shows that the sender has it. The link adds it, and removes it after the check.
+        proof: Vec<u8>,
+    },
 }
 
 /// A message as it is applied: as [`Message`], but with the sealed material or secret.
@@ -275,6 +287,7 @@ impl Message {
             | Self::IdentityRefused(_)
             | Self::IdentityLost(_) => 4,
             Self::SignedPromotion(_) | Self::WhoLeads(_) => SIGNED_PROMOTION_FORMAT,
+            Self::Revoked(_) | Self::Rejoin { .. } => SAFEGUARD_FORMAT,
         }
     }
 }
@@ -282,7 +295,7 @@ impl Message {
 impl Message {
     /// Returns whether this message is replaced by [`Message::NOTHING`] for a Region that reads
     /// formats up to `reads`, so that the messages after it do not have to wait. Such a Region does
-    /// not use signed promotions, and it requests all identities after its upgrade.
+    /// not use signed promotions, and it gets all identities and revocations after its upgrade.
     #[must_use]
     pub fn is_withheld_from(&self, reads: u8) -> bool {
         self.format() >= SIGNED_PROMOTION_FORMAT && self.format() > reads

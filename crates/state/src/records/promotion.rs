@@ -1,6 +1,7 @@
 //! Results of promoting keys and of removing a Region.
 
-use meridian_model::{KeyId, KeyState};
+use meridian_model::{KeyId, KeyState, Region};
+use serde::{Deserialize, Serialize};
 
 /// Result for one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,4 +44,28 @@ pub struct RemovedRegion {
     pub remaining: bool,
     /// Replicas whose primary is in the removed Region, at most 10,000.
     pub orphans: Vec<KeyId>,
+}
+
+/// A Region that disagrees with this one about the primary of a key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Dispute {
+    /// The key.
+    pub key_id: KeyId,
+    /// The other Region.
+    pub region: Region,
+    /// The epoch of its primary.
+    pub epoch: u64,
+    /// The disagreement.
+    pub kind: DisputeKind,
+}
+
+/// Kinds of disagreement. New variants go to the end: the position is part of the encoding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DisputeKind {
+    /// Both have the primary, and this Region has not accepted the newer claim of the other one.
+    SecondPrimary,
+    /// The other Region lacks the primary that this one takes it to have.
+    MissingPrimary,
+    /// The primary in the other Region does not know the replica here.
+    UnknownReplica,
 }

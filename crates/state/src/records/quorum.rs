@@ -1,15 +1,27 @@
 //! Irreversible actions, and their approval by a quorum of operators.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use meridian_model::{KeyId, Region, Timestamp};
+use meridian_model::{KeyId, KeyStoreId, Region, Timestamp};
 use serde::{Deserialize, Serialize};
+
+use crate::records::recovery::{RECOVERY_FORMAT, SAFEGUARD_FORMAT};
 
 /// Longest time for which an approval is valid.
 pub const VALIDITY_MAX: Duration = Duration::from_hours(24);
+
+/// The name in the certificate that a deployment creates for all its operators.
+pub const SHARED_OPERATOR: &str = "admin";
+
+/// Returns whether the approval of `operator` counts if `needed` operators must approve. Any of
+/// them could have signed with the shared certificate as well.
+#[must_use]
+pub fn is_counted(operator: &str, needed: usize) -> bool {
+    needed < 2 || operator != SHARED_OPERATOR
+}
 
 /// An action that needs approval. Operators sign its text form.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +42,18 @@ pub enum Action {
     Restore(String),
     /// The export of a key for the public key with this fingerprint.
     ExportKey(KeyId, String),
+    /// The default key policy for a key.
+    ResetPolicy(KeyId),
+    /// `PutKeyPolicy` without the lockout safety check for a protected key.
+    BypassLockout(KeyId),
+    /// The recovery key with this fingerprint as the recipient of backups.
+    SetRecoveryKey(String),
+    /// A known password for the tokens of a key store.
+    SetPin(KeyStoreId),
+    /// The service of a group that another one has superseded.
+    Resume,
+    /// The return of the roles that were taken over from this Region.
+    FailBack(Region),
 }
 
 impl fmt::Display for Action {
@@ -43,6 +67,12 @@ impl fmt::Display for Action {
             Self::Recover(node) => write!(f, "recover:{node}"),
             Self::Restore(checksum) => write!(f, "restore:{checksum}"),
             Self::ExportKey(key_id, receiver) => write!(f, "export-key:{key_id}:{receiver}"),
+            Self::ResetPolicy(key_id) => write!(f, "reset-policy:{key_id}"),
+            Self::BypassLockout(key_id) => write!(f, "bypass-lockout:{key_id}"),
+            Self::SetRecoveryKey(fingerprint) => write!(f, "set-recovery-key:{fingerprint}"),
+            Self::SetPin(store) => write!(f, "set-pin:{store}"),
+            Self::Resume => f.write_str("resume"),
+            Self::FailBack(region) => write!(f, "fail-back:{region}"),
         }
     }
 }
@@ -56,10 +86,7 @@ impl FromStr for Action {
     type Err = UnknownAction;
 
     fn from_str(text: &str) -> Result<Self, UnknownAction> {
-        let hash = |text: &str| {
-            let is_hash = text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-            is_hash.then(|| text.to_ascii_lowercase())
-        };
+        let hash = |text: &str| hexadecimal(text, 64);
         let action = match text.splitn(3, ':').collect::<Vec<_>>()[..] {
             ["promote"] => Some(Self::Promote),
             ["remove-region", region] => region.parse().ok().map(Self::RemoveRegion),
@@ -73,10 +100,21 @@ impl FromStr for Action {
                 .ok()
                 .zip(hash(receiver))
                 .map(|(key_id, to)| Self::ExportKey(key_id, to)),
+            ["reset-policy", key_id] => key_id.parse().ok().map(Self::ResetPolicy),
+            ["bypass-lockout", key_id] => key_id.parse().ok().map(Self::BypassLockout),
+            ["set-recovery-key", key] => hexadecimal(key, 32).map(Self::SetRecoveryKey),
+            ["set-pin", store] => store.parse().ok().map(Self::SetPin),
+            ["resume"] => Some(Self::Resume),
+            ["fail-back", region] => region.parse().ok().map(Self::FailBack),
             _ => None,
         };
         action.ok_or(UnknownAction)
     }
+}
+
+fn hexadecimal(text: &str, digits: usize) -> Option<String> {
+    let is_valid = text.len() == digits && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_valid.then(|| text.to_ascii_lowercase())
 }
 
 /// An action that at least one operator has approved.
@@ -114,4 +152,20 @@ pub enum QuorumChange {
     Protect(KeyId),
     /// Ends that.
     Unprotect(KeyId),
+    /// Removes all approvals of the action with this text.
+    Withdraw(String),
+    /// Stores the fingerprints of the trusted authorities. All approvals end if one is gone.
+    SetAuthorities(BTreeSet<String>),
+}
+
+impl QuorumChange {
+    /// Returns the version of the encoding that introduced this change.
+    pub(crate) const fn format(&self) -> u8 {
+        match self {
+            Self::Approve { .. } | Self::SetSize(_) | Self::Protect(_) | Self::Unprotect(_) => {
+                RECOVERY_FORMAT
+            }
+            Self::Withdraw(_) | Self::SetAuthorities(_) => SAFEGUARD_FORMAT,
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Rows about backups and restores.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use meridian_crypto::WrappedDomainKey;
@@ -9,6 +9,10 @@ use serde::{Deserialize, Serialize};
 
 /// The version of the encodings that introduced backups, restores and quorums.
 pub const RECOVERY_FORMAT: u8 = 9;
+
+/// The version of the encodings that introduced revocations, the names of groups, and the other
+/// safeguards against mistakes of operators.
+pub const SAFEGUARD_FORMAT: u8 = 11;
 
 /// Distinguishes the Raft groups that a Region has had: 0 for the first one, otherwise the time of
 /// the restore in seconds since 1970.
@@ -75,6 +79,12 @@ pub struct RestorePlan {
     pub deletions_held_until: Timestamp,
     /// All domain keys under another root key; empty if the root key stays the same.
     pub domain_keys: Vec<WrappedDomainKey>,
+    /// The first node of the new group.
+    pub node: u64,
+    /// The addresses of the other nodes, which join as soon as they run without data.
+    pub expected_nodes: BTreeMap<u64, String>,
+    /// Descriptions of the changes that the new group lacks.
+    pub missing_changes: Vec<String>,
 }
 
 /// A change that a backup lacks, and that its restore repeats: the input of [`crate::repeat`].
@@ -95,6 +105,8 @@ pub enum Repetition {
     DeactivateAccessKey(AccessKeyId),
     /// Removes the keys of session tokens. The home of identities makes a new one.
     EndSessions,
+    /// Refuses the session tokens that were issued until this time, in this Region.
+    EndSessionsHere(Timestamp),
     /// Sets the quorum of operators, unless it is higher.
     RaiseQuorum(u8),
     /// Makes the deletion of a key need approval.
@@ -115,6 +127,9 @@ impl fmt::Display for Repetition {
             Self::DeleteAccessKey(id) => write!(f, "the access key {id} is deleted"),
             Self::DeactivateAccessKey(id) => write!(f, "the access key {id} is inactive"),
             Self::EndSessions => f.write_str("all temporary credentials are invalid"),
+            Self::EndSessionsHere(_) => {
+                f.write_str("this Region refuses the sessions that were ended")
+            }
             Self::RaiseQuorum(size) => write!(f, "irreversible actions need {size} approvals"),
             Self::ProtectKey(key_id) => write!(f, "the key {key_id} is protected"),
         }
@@ -128,4 +143,15 @@ pub struct LastBackup {
     pub at: Timestamp,
     /// The node that wrote it.
     pub node: u64,
+}
+
+/// The public key to which backups are encrypted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoveryRecipient {
+    /// The public half of the recovery key.
+    pub key: Vec<u8>,
+    /// Its fingerprint.
+    pub fingerprint: String,
+    /// The fingerprints of the keys that it has replaced. Files with one of them are not used.
+    pub replaced: BTreeSet<String>,
 }

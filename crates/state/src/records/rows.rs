@@ -3,6 +3,7 @@
 //! The types are made from the list of tables ([`crate::records::table_list`]). A value starts with
 //! the version of its encoding. The form of an id never changes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use meridian_crypto::{DomainKeyId, SessionKeyId, WrappedDomainKey};
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::records::command::DecodeError;
 use crate::records::grants::GrantRecord;
+use crate::records::groups::{GroupId, PeerGroup, PeerMembers, Successor};
 use crate::records::identities::{
     AccessKeyRecord, AccountAliasRecord, ClusterRegions, ForcedHome, GroupRecord,
     InstanceProfileRecord, ManagedPolicyRecord, OidcProviderRecord, PolicyVersionRecord,
@@ -25,16 +27,18 @@ use crate::records::keys::{
 };
 use crate::records::links::{LinkCursor, LinkHealth, OutboxRow};
 use crate::records::lost_changes::{LostChange, LostIdentityChange, PrimacyNote};
+use crate::records::promotion::Dispute;
 use crate::records::quorum::ActionRequest;
-use crate::records::recovery::{LastBackup, Restore};
+use crate::records::recovery::{LastBackup, RecoveryRecipient, Restore};
 use crate::records::resync::ResyncProgress;
+use crate::records::revocations::Revocation;
 use crate::records::signed_promotions::{Role, SignedPromotions};
 use crate::records::table_list::{identity_tables, region_tables};
 use crate::records::usage::UsageRecord;
 
 /// The newest version of the encoding of rows. Each row is written in the oldest version that has
 /// it.
-pub const ROW_FORMAT: u8 = 10;
+pub const ROW_FORMAT: u8 = 11;
 
 /// One changed row, for a storage engine.
 #[derive(Clone, Debug, PartialEq, Eq)]

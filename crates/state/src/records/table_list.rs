@@ -171,6 +171,50 @@ macro_rules! region_tables {
             47 UsedApprovals(Arc<ActionRequest>), version |_| 10,
                 id (action: String) = |row| row.action.clone(),
                 in used_approvals: OrdMap<String, Arc<ActionRequest>>;
+            /// A deleted access key.
+            48 Revocation(Revocation), version |_| 11,
+                id (id: AccessKeyId) = |row| row.id.clone(),
+                in revocations: RevocationTable;
+            /// Present for another Region that reads revocations.
+            49 RevocationReader(Region), version |_| 11,
+                id (region: Region) = Region::clone,
+                in revocation_readers: OrdSet<Region>;
+            /// Session tokens that were issued until this time are refused.
+            50 SessionsEnded(Timestamp), version |_| 11, in sessions_ended: Option<Timestamp>;
+            /// The name of this Raft group.
+            51 OwnGroup(GroupId), version |_| 11, in own_group: Option<GroupId>;
+            /// The accepted group of another Region.
+            52 PeerGroup(Arc<PeerGroup>), version |_| 11,
+                id (region: Region) = |row| row.region.clone(),
+                in peer_groups: OrdMap<Region, Arc<PeerGroup>>;
+            /// A group of this Region that has superseded this one.
+            53 Successor(Successor), version |_| 11, in successor: Option<Successor>;
+            /// The nodes of another Region.
+            54 PeerMembers(Arc<PeerMembers>), version |_| 11,
+                id (region: Region) = |row| row.region.clone(),
+                in peer_members: OrdMap<Region, Arc<PeerMembers>>;
+            /// Number and address of a node that has not joined since the restore.
+            55 ExpectedNode((u64, String)), version |_| 11,
+                id (node: u64) = |row| row.0,
+                in expected_nodes: OrdMap<u64, (u64, String)>;
+            /// A disagreement about the primary of a key.
+            56 Dispute(Dispute), version |_| 11,
+                id (key_id: KeyId) = |row| row.key_id,
+                in disputes: OrdMap<KeyId, Dispute>;
+            /// A role that this Region has taken by force, and the Region that had it.
+            57 FormerOwner((Role, Region)), version |_| 11,
+                id (role: Role) = |row| row.0,
+                in former_owners: OrdMap<Role, (Role, Region)>;
+            /// Number and description of a change that a restore has lost.
+            58 MissingChange((u64, String)), version |_| 11,
+                id (number: u64) = |row| row.0,
+                in missing_changes: OrdMap<u64, (u64, String)>;
+            /// The recipient of backups.
+            59 RecoveryRecipient(Arc<RecoveryRecipient>), version |_| 11,
+                in recovery_recipient: Option<Arc<RecoveryRecipient>>;
+            /// Fingerprints of the authorities under which the stored approvals were verified.
+            60 Authorities(BTreeSet<String>), version |_| 11,
+                in authorities: Option<BTreeSet<String>>;
         }
     };
 }

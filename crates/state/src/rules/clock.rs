@@ -11,8 +11,10 @@ use meridian_model::Timestamp;
 
 use crate::draft::{CommandResult, Draft};
 use crate::records::command::Op;
+use crate::records::recovery::SAFEGUARD_FORMAT;
 use crate::records::rows::{Change, Row, RowId};
-use crate::rules::identities::messages;
+use crate::rules::groups;
+use crate::rules::identities::{messages, revocations};
 use crate::tables::region_state::RegionState;
 
 /// The version of the encodings that introduced [`Op::SetClock`].
@@ -34,6 +36,11 @@ pub(crate) fn raise_format(draft: &mut Draft<'_>, format: u8) -> CommandResult {
     if format > draft.state.format() {
         draft.put(Row::Format(format));
         messages::request_withheld(draft, format);
+    }
+    let state = draft.state;
+    if format >= SAFEGUARD_FORMAT && !state.has_safeguards() {
+        groups::name_this_group(draft);
+        state.other_regions().for_each(|region| revocations::send_all(draft, region));
     }
     CommandResult::Nothing
 }

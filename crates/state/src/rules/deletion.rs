@@ -65,6 +65,7 @@ pub(crate) fn delete(draft: &mut Draft<'_>, key_id: KeyId) {
     }
     draft.forget_signed_promotions(key_id);
     draft.record_rotation_received(key_id);
+    draft.forget_role(key_id);
     rows.push(RowId::Key(key_id));
     draft.changes.extend(rows.into_iter().map(Change::Delete));
     let here = draft.state.region().clone();

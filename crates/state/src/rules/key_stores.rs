@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use meridian_crypto::SealedSecret;
-use meridian_model::{ConnectionErrorCodeType, ConnectionStateType as State, ServiceError};
+use meridian_model::{
+    ConnectionErrorCodeType, ConnectionStateType as State, ErrorCode, ServiceError,
+};
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::quotas::KEY_STORES_PER_ACCOUNT;
@@ -47,6 +49,10 @@ pub(crate) fn apply(draft: &mut Draft<'_>, command: &KeyStoreCommand) -> Outcome
         }
         KeyStoreChange::Connected { partly_rotated } => {
             connected(fenced(State::Connecting)?, partly_rotated.as_ref())
+        }
+        KeyStoreChange::SetPassword(password) => set_password(fenced(State::Connected)?, password)?,
+        KeyStoreChange::ConnectedWithFormerPassword => {
+            connected(without_rotation(fenced(State::Connecting)?), None)
         }
         KeyStoreChange::Failed(code) => failed(fenced(State::Connecting)?, *code),
         KeyStoreChange::Disconnect => disconnect(current()?)?,
@@ -154,6 +160,24 @@ fn begin_rotation(mut store: KeyStoreRecord, password: &SealedSecret) -> KeyStor
     if let Backend::Hsm(hsm) = &mut store.backend {
         let new = PasswordRotation { password: password.clone(), tokens: BTreeSet::new() };
         hsm.rotation.get_or_insert(new);
+    }
+    store
+}
+
+/// The leader changes the password of the tokens while it connects.
+fn set_password(store: KeyStoreRecord, password: &SealedSecret) -> Changed {
+    if !matches!(&store.backend, Backend::Hsm(hsm) if hsm.rotation.is_none()) {
+        let message = "This is not a key store with HSMs, or a token lacks its last password. \
+                       Connect it again while all tokens are present.";
+        return Err(ServiceError::new(ErrorCode::Validation, message));
+    }
+    let connecting = Connection::Connecting { request_id: String::new() };
+    Ok(enter(begin_rotation(store, password), connecting))
+}
+
+fn without_rotation(mut store: KeyStoreRecord) -> KeyStoreRecord {
+    if let Backend::Hsm(hsm) = &mut store.backend {
+        hsm.rotation = None;
     }
     store
 }

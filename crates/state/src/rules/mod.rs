@@ -7,6 +7,7 @@ pub mod clock;
 pub(crate) mod deletion;
 pub(crate) mod domain_keys;
 pub mod grants;
+pub(crate) mod groups;
 pub mod identities;
 pub(crate) mod import;
 pub mod key_sets;

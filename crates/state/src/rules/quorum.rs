@@ -1,11 +1,14 @@
 //! Approval of irreversible actions by a quorum of operators.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use meridian_model::{ErrorCode, ServiceError, Timestamp};
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::command::Op;
+use crate::records::groups::GroupChange;
+use crate::records::key_stores::KeyStoreChange;
 use crate::records::quorum::{Action, ActionRequest, QuorumChange};
 use crate::records::rows::{Change, Row, RowId};
 use crate::tables::region_state::RegionState;
@@ -36,7 +39,20 @@ fn action_of(state: &RegionState, op: &Op) -> Option<Action> {
         }
         Op::Quorum(QuorumChange::Unprotect(key_id)) => Some(Action::UnprotectKey(*key_id)),
         Op::Quorum(QuorumChange::SetSize(size)) => Some(Action::SetQuorum(*size)),
-        Op::Quorum(QuorumChange::Approve { .. } | QuorumChange::Protect(_))
+        Op::ResetKeyPolicy(key_id) => Some(Action::ResetPolicy(*key_id)),
+        Op::PutUncheckedKeyPolicy { key_id, .. } => {
+            state.is_protected(*key_id).then_some(Action::BypassLockout(*key_id))
+        }
+        Op::SetRecoveryRecipient(new) => Some(Action::SetRecoveryKey(new.fingerprint.clone())),
+        Op::KeyStore(command) => matches!(command.change, KeyStoreChange::SetPassword(_))
+            .then_some(Action::SetPin(command.id)),
+        Op::Groups(change) => matches!(**change, GroupChange::Resume(_)).then_some(Action::Resume),
+        Op::Quorum(
+            QuorumChange::Approve { .. }
+            | QuorumChange::Protect(_)
+            | QuorumChange::Withdraw(_)
+            | QuorumChange::SetAuthorities(_),
+        )
         | Op::CreateKey(_)
         | Op::UpdateKeyDescription { .. }
         | Op::EnableKey(_)
@@ -70,7 +86,10 @@ fn action_of(state: &RegionState, op: &Op) -> Option<Action> {
         | Op::KeepSignedPromotions(_)
         | Op::RequireSignedPromotions(_)
         | Op::CreateManagedKey(_)
-        | Op::KeyStore(_)
+        | Op::EndSessions
+        | Op::HandOverIdentityHome { .. }
+        | Op::AcknowledgeMissingChanges { .. }
+        | Op::AdoptRecoveryRecipient(_)
         | Op::RecordBackup(_)
         | Op::AdmitRegion { .. } => None,
     }
@@ -111,8 +130,25 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &QuorumChange) -> Outcome {
             draft.key(*key_id)?;
             draft.changes.push(Change::Delete(RowId::ProtectedKey(*key_id)));
         }
+        QuorumChange::Withdraw(action) => {
+            if draft.state.action_request(action).is_none() {
+                let message = format!("No operator has approved {action}.");
+                return Err(ServiceError::new(ErrorCode::NotFound, message));
+            }
+            use_approvals(draft, action);
+        }
+        QuorumChange::SetAuthorities(trusted) => set_authorities(draft, trusted),
     }
     Ok(CommandResult::Nothing)
+}
+
+/// An authority is replaced because its certificates must no longer count.
+fn set_authorities(draft: &mut Draft<'_>, trusted: &BTreeSet<String>) {
+    if draft.state.authorities().is_some_and(|former| !former.is_subset(trusted)) {
+        let actions = draft.state.action_requests().map(|request| request.action.clone());
+        draft.changes.extend(actions.map(RowId::ActionRequest).map(Change::Delete));
+    }
+    draft.put(Row::Authorities(trusted.clone()));
 }
 
 /// Stores an approval, and removes expired ones.

@@ -7,25 +7,34 @@
 //! Always true: a restored Region changes no shared property of a key before it has the state of
 //! all other Regions.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_model::{ErrorCode, KeyState, Region, ServiceError};
 
 use crate::draft::{CommandResult, Draft, Outcome};
+use crate::quotas::MISSING_CHANGES;
 use crate::records::command::Op;
+use crate::records::groups::GroupId;
 use crate::records::links::LinkCursor;
-use crate::records::recovery::{Incarnation, LastBackup, RECOVERY_FORMAT, Restore, RestorePlan};
+use crate::records::recovery::{
+    Incarnation, LastBackup, RecoveryRecipient, Restore, RestorePlan, SAFEGUARD_FORMAT,
+};
 use crate::records::rows::{Change, Meta, Row, RowId};
 use crate::rules::key_sets::resync;
-use crate::rules::{clock, deletion};
+use crate::rules::{clock, deletion, groups};
 
 /// The longest waiting period of a deletion.
 pub(super) const WINDOW_DAYS: u32 = 30;
+/// Characters in the description of a missing change.
+const DESCRIPTION_MAX: usize = 2_000;
+/// So many fingerprints of former recovery keys fit into a row.
+const REPLACED_KEYS_MAX: usize = 1_000;
 
 /// Begins a new incarnation. (model: `restore`)
 pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
     let state = draft.state;
-    let incarnation = state.incarnation().next(plan.now);
+    let incarnation = state.newest_incarnation().next(plan.now);
     for region in state.linked_regions().chain(&plan.peers) {
         resync::drop_outbox(draft, region);
         draft.changes.push(Change::Delete(RowId::Resync(region.clone())));
@@ -34,6 +43,7 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
             draft.put_cursor(region, LinkCursor { last_sent, ..state.cursor(region) });
         } else {
             draft.changes.push(Change::Delete(RowId::Cursor(region.clone())));
+            groups::forget(draft, region);
         }
     }
     // The owner may have cancelled the deletion after the backup.
@@ -43,15 +53,69 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
     for request in state.action_requests() {
         draft.changes.push(Change::Delete(RowId::ActionRequest(request.action.clone())));
     }
+    if !plan.domain_keys.is_empty() {
+        // A new cluster has a recovery key of its own.
+        draft.changes.push(Change::Delete(RowId::RecoveryRecipient));
+    }
     for wrapped in plan.domain_keys {
         draft.put(Row::DomainKey(Arc::new(wrapped)));
     }
     clock::set_clock(draft, plan.deletions_held_until);
     draft.changes.push(Change::Delete(RowId::LastBackup));
     draft.put(Row::Meta(Meta { clock: plan.now }));
-    draft.put(Row::Format(state.format().max(RECOVERY_FORMAT)));
+    draft.put(Row::Format(state.format().max(SAFEGUARD_FORMAT)));
+    let began_at = state.began_at(plan.now);
+    draft.put(Row::OwnGroup(GroupId { incarnation, founder: plan.node, began_at }));
+    draft.changes.push(Change::Delete(RowId::Successor));
+    expect_nodes(draft, plan.expected_nodes);
+    list_missing(draft, plan.missing_changes);
     let complete_until = plan.complete_until;
     draft.put(Row::Restore(Restore { incarnation, complete_until, awaited: plan.peers }));
+}
+
+fn expect_nodes(draft: &mut Draft<'_>, nodes: BTreeMap<u64, String>) {
+    let former = draft.state.expected_nodes().map(|(node, _)| RowId::ExpectedNode(*node));
+    draft.changes.extend(former.map(Change::Delete));
+    draft.changes.extend(nodes.into_iter().map(Row::ExpectedNode).map(Change::Put));
+}
+
+/// Adds to the changes that no operator has acknowledged.
+fn list_missing(draft: &mut Draft<'_>, mut changes: Vec<String>) {
+    if changes.len() > MISSING_CHANGES {
+        let more = changes.split_off(MISSING_CHANGES).len();
+        changes.push(format!("{more} further changes; see the audit trails"));
+    }
+    let first = draft.state.missing_changes().last().map_or(1, |(number, _)| number + 1);
+    for (number, text) in (first..).zip(changes) {
+        draft.put(Row::MissingChange((number, text.chars().take(DESCRIPTION_MAX).collect())));
+    }
+}
+
+pub(crate) fn acknowledge_missing(draft: &mut Draft<'_>, through: u64) -> CommandResult {
+    let numbers = draft.state.missing_changes().map(|(number, _)| *number);
+    let rows = numbers.take_while(|number| *number <= through).map(RowId::MissingChange);
+    draft.changes.extend(rows.map(Change::Delete));
+    CommandResult::Nothing
+}
+
+/// Replaces the recipient of backups, and remembers the former ones.
+pub(crate) fn set_recipient(draft: &mut Draft<'_>, new: &RecoveryRecipient) -> CommandResult {
+    let mut row = new.clone();
+    if let Some(former) = draft.state.recovery_recipient() {
+        row.replaced.extend(former.replaced.iter().take(REPLACED_KEYS_MAX).cloned());
+        row.replaced.insert(former.fingerprint.clone());
+    }
+    row.replaced.remove(&new.fingerprint);
+    draft.put(Row::RecoveryRecipient(Arc::new(row)));
+    CommandResult::Nothing
+}
+
+/// Takes the recipient from the files of the nodes, unless an operator has replaced it.
+pub(crate) fn adopt_recipient(draft: &mut Draft<'_>, new: &RecoveryRecipient) -> CommandResult {
+    if draft.state.knows_recovery_key(&new.fingerprint) {
+        return CommandResult::Nothing;
+    }
+    set_recipient(draft, new)
 }
 
 /// Refuses a change of shared properties that may be outdated here.
@@ -96,7 +160,15 @@ pub(crate) fn check(draft: &Draft<'_>, op: &Op) -> Result<(), ServiceError> {
         | Op::KeyStore(_)
         | Op::RecordBackup(_)
         | Op::AdmitRegion { .. }
-        | Op::Quorum(_) => return Ok(()),
+        | Op::Quorum(_)
+        | Op::Groups(_)
+        | Op::EndSessions
+        | Op::HandOverIdentityHome { .. }
+        | Op::AcknowledgeMissingChanges { .. }
+        | Op::ResetKeyPolicy(_)
+        | Op::PutUncheckedKeyPolicy { .. }
+        | Op::SetRecoveryRecipient(_)
+        | Op::AdoptRecoveryRecipient(_) => return Ok(()),
     };
     if !draft.state.may_be_outdated(key_id) {
         return Ok(());
@@ -106,22 +178,43 @@ pub(crate) fn check(draft: &Draft<'_>, op: &Op) -> Result<(), ServiceError> {
     Err(ServiceError::new(ErrorCode::KmsInvalidState, message))
 }
 
-/// Accepts the messages of a restored Region from now on, and sends it the state of this one.
-/// Repeating the command changes nothing. (model: `admit`)
+/// Admits a restored Region that does not name its group, because it has nodes of an earlier
+/// version. Repeating the command changes nothing.
 pub(crate) fn admit(draft: &mut Draft<'_>, region: &Region, incarnation: Incarnation) -> Outcome {
+    require_other_region(draft, region)?;
+    let known = Incarnation::of_sequence(draft.cursor(region).last_applied);
+    if known > incarnation {
+        return Err(later_restore(region));
+    }
+    if known < incarnation {
+        accept(draft, region, incarnation)?;
+    }
+    Ok(CommandResult::Nothing)
+}
+
+pub(super) fn later_restore(region: &Region) -> ServiceError {
+    let message = format!("A later restore of {region} was admitted already.");
+    ServiceError::new(ErrorCode::Validation, message)
+}
+
+fn require_other_region(draft: &Draft<'_>, region: &Region) -> Result<(), ServiceError> {
+    if region != draft.state.region() && draft.state.is_region(region) {
+        return Ok(());
+    }
+    let message = format!("{region} is not another Region of this cluster.");
+    Err(ServiceError::new(ErrorCode::Validation, message))
+}
+
+/// Accepts the messages of a restored Region from now on, and sends it the state of this one.
+/// (model: `admit`)
+pub(super) fn accept(
+    draft: &mut Draft<'_>,
+    region: &Region,
+    numbering: Incarnation,
+) -> Result<(), ServiceError> {
+    require_other_region(draft, region)?;
     let state = draft.state;
     let invalid = |message: String| Err(ServiceError::new(ErrorCode::Validation, message));
-    if region == state.region() || !state.is_region(region) {
-        return invalid(format!("{region} is not another Region of this cluster."));
-    }
-    let cursor = state.cursor(region);
-    let known = Incarnation::of_sequence(cursor.last_applied);
-    if known == incarnation {
-        return Ok(CommandResult::Nothing);
-    }
-    if known > incarnation {
-        return invalid(format!("A later restore of {region} was admitted already."));
-    }
     let replicas = state.promotable(Some(region), None);
     let replicas = replicas.filter(|key| state.can_promote(key.key_id).is_ok()).count();
     if replicas > 0 {
@@ -140,9 +233,11 @@ pub(crate) fn admit(draft: &mut Draft<'_>, region: &Region, incarnation: Incarna
             state.region()
         ));
     }
-    draft.put_cursor(region, LinkCursor { last_applied: incarnation.sequence_base(), ..cursor });
+    let last_applied = numbering.sequence_base();
+    draft.put_cursor(region, LinkCursor { last_applied, ..state.cursor(region) });
+    groups::forget(draft, region);
     resync::restart(draft, region);
-    Ok(CommandResult::Nothing)
+    Ok(())
 }
 
 pub(crate) fn record_backup(draft: &mut Draft<'_>, backup: LastBackup) -> CommandResult {

@@ -13,6 +13,7 @@ use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::identities::ClusterRegions;
 use crate::records::promotion::RemovedRegion;
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
+use crate::rules::groups;
 use crate::rules::key_sets::membership::remove_replica;
 use crate::rules::key_sets::resync::stop_awaiting;
 
@@ -64,6 +65,10 @@ fn forget(draft: &mut Draft<'_>, region: &Region, known: Option<&Arc<ClusterRegi
     rows.push(RowId::LinkHealth(region.clone()));
     rows.extend(state.resync(region).map(|_| RowId::Resync(region.clone())));
     draft.changes.extend(rows.into_iter().map(Change::Delete));
+    groups::forget(draft, region);
+    if state.peer_members(region).is_some() {
+        draft.changes.push(Change::Delete(RowId::PeerMembers(region.clone())));
+    }
     if let Some(known) = known.filter(|known| known.regions.contains(region)) {
         let mut remaining = ClusterRegions::clone(known);
         remaining.regions.remove(region);

@@ -10,7 +10,9 @@ use meridian_model::{AccessKeyId, KeyId, KeyState, ServiceError};
 use crate::draft::Draft;
 use crate::records::identities::{AccessKeyRecord, AccessKeyStatus};
 use crate::records::recovery::Repetition;
+use crate::records::revocations::Revocation;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
+use crate::rules::identities::revocations;
 use crate::rules::recovery::WINDOW_DAYS;
 use crate::rules::{deletion, grants, keys};
 
@@ -40,6 +42,8 @@ pub(crate) fn repeat(draft: &mut Draft<'_>, repetition: &Repetition) -> Result<(
             }
         }
         Repetition::DeleteAccessKey(ref id) => {
+            // Another Region may have the access key, even if the backup lacks it.
+            revocations::keep(draft, &[Revocation { at: draft.now, id: id.clone() }]);
             if state.identities().access_key(id.as_str()).is_some() {
                 delete_identity(draft, IdentityRowId::AccessKey(id.clone()));
             }
@@ -49,6 +53,9 @@ pub(crate) fn repeat(draft: &mut Draft<'_>, repetition: &Repetition) -> Result<(
             for key in state.identities().session_keys() {
                 delete_identity(draft, IdentityRowId::SessionKey(key.id));
             }
+        }
+        Repetition::EndSessionsHere(until) => {
+            revocations::end_sessions(draft, until);
         }
         Repetition::RaiseQuorum(size) => {
             if size > state.quorum() {

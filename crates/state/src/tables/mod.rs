@@ -4,6 +4,7 @@
 
 mod grant_index;
 pub mod grants;
+mod groups;
 pub mod identities;
 mod imported_material;
 mod key_stores;
@@ -12,6 +13,7 @@ pub(crate) mod promotion;
 mod quorum;
 mod recovery;
 pub mod region_state;
+mod revocations;
 pub(crate) mod rotation;
 pub mod schedule;
 mod signed_promotions;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use meridian_model::{KeyId, KeyState, MultiRegionKeyType, Region};
 
 use crate::records::keys::{KeyRecord, MultiRegion};
-use crate::records::promotion::PromoteRefusal;
+use crate::records::promotion::{Dispute, DisputeKind, PromoteRefusal};
+use crate::records::signed_promotions::Role;
 use crate::tables::region_state::RegionState;
 
 impl RegionState {
@@ -24,6 +25,38 @@ impl RegionState {
                 .as_ref()
                 .is_some_and(|set| &set.primary != self.region() && is_selected(set))
         })
+    }
+
+    /// Returns the disagreements about primaries that no later change has ended.
+    pub fn disputes(&self) -> impl Iterator<Item = &Dispute> {
+        let is_open = |dispute: &Dispute, set: &MultiRegion| {
+            let theirs = (dispute.epoch, &dispute.region);
+            let own = (set.epoch, &set.primary);
+            match dispute.kind {
+                DisputeKind::SecondPrimary => &set.primary == self.region() && theirs > own,
+                DisputeKind::MissingPrimary => theirs == own,
+                DisputeKind::UnknownReplica => dispute.region == set.primary,
+            }
+        };
+        self.tables.disputes.values().filter(move |dispute| {
+            let set = self.key(dispute.key_id).and_then(|key| key.multi_region.as_ref());
+            self.is_region(&dispute.region) && set.is_some_and(|set| is_open(dispute, set))
+        })
+    }
+
+    pub(crate) fn dispute(&self, key_id: KeyId) -> Option<&Dispute> {
+        self.tables.disputes.get(&key_id)
+    }
+
+    /// Returns the Region from which this one has taken a role by force.
+    #[must_use]
+    pub fn former_owner(&self, role: Role) -> Option<&Region> {
+        self.tables.former_owners.get(&role).map(|(_, region)| region)
+    }
+
+    /// Returns the roles that this Region has taken by force, each with the Region that had it.
+    pub fn former_owners(&self) -> impl Iterator<Item = &(Role, Region)> {
+        self.tables.former_owners.values()
     }
 
     /// Checks that a key can be promoted.

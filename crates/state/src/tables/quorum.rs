@@ -1,11 +1,12 @@
 //! Queries about the approval of irreversible actions.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use meridian_model::{ErrorCode, KeyId, ServiceError, Timestamp};
 
-use crate::records::quorum::{Action, ActionRequest};
+use crate::records::quorum::{Action, ActionRequest, is_counted};
 use crate::tables::region_state::RegionState;
 
 impl RegionState {
@@ -21,8 +22,19 @@ impl RegionState {
         let least = match action {
             // proves that so many operators exist
             Action::SetQuorum(size) => *size,
-            Action::DeleteKey(_) | Action::UnprotectKey(_) | Action::ExportKey(..) => 1,
-            _ => 0,
+            Action::DeleteKey(_)
+            | Action::UnprotectKey(_)
+            | Action::ExportKey(..)
+            | Action::ResetPolicy(_)
+            | Action::BypassLockout(_)
+            | Action::SetPin(_) => 1,
+            Action::Promote
+            | Action::RemoveRegion(_)
+            | Action::Recover(_)
+            | Action::Restore(_)
+            | Action::SetRecoveryKey(_)
+            | Action::Resume
+            | Action::FailBack(_) => 0,
         };
         self.quorum().max(least).into()
     }
@@ -44,6 +56,12 @@ impl RegionState {
         self.tables.protected_keys.contains(&key_id)
     }
 
+    /// Returns the fingerprints of the authorities under which the approvals were verified.
+    #[must_use]
+    pub fn authorities(&self) -> Option<&BTreeSet<String>> {
+        self.tables.authorities.as_ref()
+    }
+
     pub(crate) fn action_request(&self, action: &str) -> Option<&Arc<ActionRequest>> {
         self.tables.action_requests.get(action)
     }
@@ -59,14 +77,21 @@ impl RegionState {
         now: Timestamp,
     ) -> Result<(), ServiceError> {
         let request = self.action_request(&action.to_string());
-        let given = request.map_or(0, |request| request.operators(now).count());
         let needed = self.quorum_for(action);
+        let operators = || request.into_iter().flat_map(|request| request.operators(now));
+        let given =
+            operators().filter(|name| !self.has_safeguards() || is_counted(name, needed)).count();
         if given >= needed {
             return Ok(());
         }
+        let shared = if given < operators().count() {
+            " The shared operator admin does not count."
+        } else {
+            ""
+        };
         let message = format!(
-            "This action has {given} of {needed} approvals. Operators approve it with `meridian \
-             approval sign {action} --region {} --operator FOLDER`.",
+            "This action has {given} of {needed} approvals.{shared} Operators approve it with \
+             `meridian approval sign {action} --region {} --operator FOLDER`.",
             self.region()
         );
         Err(ServiceError::new(ErrorCode::AccessDenied, message))

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use meridian_crypto::WrappedDomainKey;
 use meridian_model::{KeyId, OriginType, Region};
 
-use crate::records::recovery::{Incarnation, LastBackup, Restore};
+use crate::records::recovery::{
+    Incarnation, LastBackup, RecoveryRecipient, Restore, SAFEGUARD_FORMAT,
+};
 use crate::tables::region_state::RegionState;
 
 impl RegionState {
@@ -25,6 +27,32 @@ impl RegionState {
     #[must_use]
     pub fn last_backup(&self) -> Option<LastBackup> {
         self.tables.last_backup
+    }
+
+    /// Returns whether commands follow the rules of [`SAFEGUARD_FORMAT`].
+    #[must_use]
+    pub fn has_safeguards(&self) -> bool {
+        self.format() >= SAFEGUARD_FORMAT
+    }
+
+    /// Returns the recipient of backups, once the Region has stored one.
+    #[must_use]
+    pub fn recovery_recipient(&self) -> Option<&RecoveryRecipient> {
+        self.tables.recovery_recipient.as_deref()
+    }
+
+    /// Returns whether the recovery key with this fingerprint is the recipient of backups, or was.
+    #[must_use]
+    pub fn knows_recovery_key(&self, fingerprint: &str) -> bool {
+        self.recovery_recipient()
+            .is_some_and(|it| it.fingerprint == fingerprint || it.replaced.contains(fingerprint))
+    }
+
+    /// Returns numbers and descriptions of the changes that restores have lost, until an operator
+    /// acknowledges them.
+    #[must_use]
+    pub fn missing_changes(&self) -> impl ExactSizeIterator<Item = &(u64, String)> {
+        self.tables.missing_changes.values()
     }
 
     /// Returns all domain keys.
@@ -50,7 +78,8 @@ impl RegionState {
     }
 
     /// Returns whether this Region was restored, and `region` has not sent its state yet.
-    pub(crate) fn awaits(&self, region: &Region) -> bool {
+    #[must_use]
+    pub fn awaits(&self, region: &Region) -> bool {
         self.last_restore().is_some_and(|restore| restore.awaited.contains(region))
     }
 

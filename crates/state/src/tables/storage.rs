@@ -3,6 +3,7 @@
 //!
 //! A snapshot consists of the rows of every table, so that no table can be missing in it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
@@ -13,6 +14,7 @@ use meridian_model::{
 };
 
 use crate::records::grants::GrantRecord;
+use crate::records::groups::{GroupId, PeerGroup, PeerMembers, Successor};
 use crate::records::identities::{
     AccessKeyRecord, AccountAliasRecord, ClusterRegions, ForcedHome, GroupRecord,
     InstanceProfileRecord, ManagedPolicyRecord, OidcProviderRecord, PolicyVersionRecord,
@@ -24,9 +26,11 @@ use crate::records::keys::{
 };
 use crate::records::links::{LinkCursor, LinkHealth, OutboxRow};
 use crate::records::lost_changes::{LostChange, LostIdentityChange, PrimacyNote};
+use crate::records::promotion::Dispute;
 use crate::records::quorum::ActionRequest;
-use crate::records::recovery::{LastBackup, Restore};
+use crate::records::recovery::{LastBackup, RecoveryRecipient, Restore};
 use crate::records::resync::ResyncProgress;
+use crate::records::revocations::Revocation;
 use crate::records::rows::{IdentityRow, IdentityRowId, Meta, Row, RowId};
 use crate::records::signed_promotions::{Role, SignedPromotions};
 use crate::records::table_list::{identity_tables, region_tables};
@@ -35,6 +39,7 @@ use crate::tables::grants::GrantTable;
 use crate::tables::identities::IdentityTable;
 use crate::tables::key_stores::StoreKeyTable;
 use crate::tables::keys::{AliasTable, DomainKeyTable, KeyTable};
+use crate::tables::revocations::RevocationTable;
 
 /// Rows of one table, in the order of their ids.
 pub(crate) type Rows<'a, R> = Box<dyn Iterator<Item = R> + Send + 'a>;

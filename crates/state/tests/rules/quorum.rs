@@ -1,10 +1,14 @@
 //! Approvals by a quorum of operators, and the encodings of version 9.
 
+use meridian_model::Partition;
 use meridian_model::time::days;
 use meridian_model::{ErrorCode, KeyId, Timestamp};
 use meridian_state::records::quorum::QuorumChange;
+use meridian_state::records::recovery::Restore;
 use meridian_state::records::recovery::{Incarnation, LastBackup};
+use meridian_state::records::rows::Row;
 use meridian_state::{Command, Op, apply};
+use meridian_state::{LinkCursor, RegionState};
 
 use crate::golden_files::{assert_commands, assert_rows, state_after};
 use crate::world::{EU, SOUTH, US, World, creation, material, promotion, region};
@@ -57,8 +61,18 @@ fn commands_and_rows_of_version_9_are_read_and_written() {
         approval("promote", "ann", at),
     ]
     .map(|op| Command { at, op });
-    let mut state = state_after(&[]);
-    meridian_state::restore(&mut state, crate::recovery::plan(US, at));
+    // The rows that a restore of that version wrote.
+    let incarnation = Incarnation::default().next(at);
+    let awaited = crate::recovery::plan(US, at).peers;
+    let cursor = LinkCursor { last_sent: incarnation.sequence_base(), ..LinkCursor::default() };
+    let mut rows: Vec<Row> =
+        awaited.iter().map(|peer| Row::Cursor((peer.clone(), cursor.clone()))).collect();
+    rows.extend([
+        Row::Format(9),
+        Row::Restore(Restore { incarnation, complete_until: at, awaited }),
+    ]);
+    let rows = rows.iter().map(|row| (row.id().encode(), row.encode()));
+    let mut state = RegionState::from_rows(region(US), Partition::Aws, rows).unwrap();
     for command in &commands {
         apply(&mut state, command).outcome.unwrap();
     }

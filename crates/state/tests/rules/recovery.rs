@@ -17,6 +17,9 @@ pub(crate) fn plan(name: &str, now: Timestamp) -> RestorePlan {
         peers,
         deletions_held_until: now,
         domain_keys: Vec::new(),
+        node: 1,
+        expected_nodes: [].into(),
+        missing_changes: Vec::new(),
     }
 }
 

@@ -29,6 +29,7 @@ fn situation(members: &[MemberStatus]) -> Situation<'_> {
         configured: members.iter().map(|member| member.node).collect(),
         backup_age: Some(Duration::ZERO),
         awaited: BTreeSet::new(),
+        found: Findings::default(),
     }
 }
 
@@ -89,6 +90,27 @@ fn risks_of_the_region() {
     ] {
         assert_eq!(kinds(&situation), [expected]);
     }
+}
+
+#[test]
+fn replaced_nodes_in_the_configuration_are_no_risk() {
+    let members = [1, 2, 4].map(member);
+    let configured = [1, 2, 3].map(NodeId).into();
+    assert_eq!(kinds(&Situation { configured, ..situation(&members) }), []);
+}
+
+#[test]
+fn a_superseded_region_names_only_that_cause() {
+    let members = [1, 2, 3].map(member);
+    let found = |successor| Findings {
+        successor,
+        nodes_of_other_groups: vec![NodeId(4)],
+        blocked_links: vec!["eu-west-1".parse().unwrap()],
+        ..Findings::default()
+    };
+    let of = |successor| kinds(&Situation { found: found(successor), ..situation(&members) });
+    assert_eq!(of(None), [Kind::OutdatedNodes, Kind::BlockedLinks]);
+    assert_eq!(of(Some(meridian_state::records::groups::GroupId::default())), [Kind::Superseded]);
 }
 
 #[test]

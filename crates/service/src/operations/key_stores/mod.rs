@@ -210,7 +210,11 @@ impl Service {
         let (operation, context) = (access.request().operation(), access.context());
         match backend {
             Backend::Hsm(hsm) => {
-                self.key_stores().cluster(account, &hsm.cluster_id)?.probe().await?;
+                let cluster = self.key_stores().cluster(account, &hsm.cluster_id)?;
+                if operation == Operation::CreateCustomKeyStore {
+                    self.key_stores().require_own_tokens(&cluster)?;
+                }
+                cluster.probe().await?;
             }
             Backend::Xks(xks) => {
                 let client = self.key_stores().xks_client(account, id, xks, &self.unsealer(id));

@@ -10,7 +10,7 @@ use crate::records::identities::{AccessKeyRecord, AccessKeyStatus};
 use crate::records::identity_changes::NewAccessKey;
 use crate::records::identity_messages::IdentityMessage;
 use crate::records::rows::{IdentityRow, IdentityRowId, Row};
-use crate::rules::identities::refusals;
+use crate::rules::identities::{refusals, revocations};
 
 pub(super) fn create(draft: &mut Draft<'_>, new: &NewAccessKey) -> Outcome {
     let identities = draft.state.identities();
@@ -26,6 +26,9 @@ pub(super) fn create(draft: &mut Draft<'_>, new: &NewAccessKey) -> Outcome {
 
 /// Stores a new key. The caller has checked the quota.
 pub(super) fn put_new(draft: &mut Draft<'_>, new: &NewAccessKey) -> Outcome {
+    if draft.state.is_revoked(&new.id) {
+        return Ok(CommandResult::Nothing); // the configured key of a first administrator
+    }
     let row = AccessKeyRecord {
         id: new.id.clone(),
         account: new.account,
@@ -63,7 +66,11 @@ pub(super) fn delete(
     id: &AccessKeyId,
 ) -> Outcome {
     find(draft, account, user, id)?;
-    draft.delete_identity(IdentityRowId::AccessKey(id.clone()));
+    if draft.state.has_safeguards() {
+        revocations::revoke(draft, id);
+    } else {
+        draft.delete_identity(IdentityRowId::AccessKey(id.clone()));
+    }
     Ok(CommandResult::Nothing)
 }
 

@@ -1,4 +1,4 @@
-//! Forced move of the home of identities, because its Region is lost.
+//! Moves of the home of identities: by force, because its Region is lost, and back again.
 //!
 //! Each forced move has a higher generation. After the first one, the home in the configuration of
 //! a leader is ignored. The new home announces itself to all Regions and sends them all identities.
@@ -38,11 +38,40 @@ pub(crate) fn move_here(draft: &mut Draft<'_>, to: &Region) -> Outcome {
     let row = Arc::new(ClusterRegions { home: here.clone(), regions: known.regions.clone() });
     draft.put(Row::ForcedHome(forced.clone()));
     draft.put(Row::Identity(IdentityRow::Regions(Arc::clone(&row))));
+    draft.record_former_owner(Role::IdentityHome, &known.home);
     for region in known.regions.iter().filter(|region| **region != here) {
         draft.send_home(region, &forced);
         resync::begin_as_new_home(draft, region);
     }
     Ok(CommandResult::Identity(IdentityRow::Regions(row)))
+}
+
+/// Makes `to` the home. The announcement follows all changes on the link, so none is lost.
+pub(crate) fn hand_over(draft: &mut Draft<'_>, to: &Region) -> Outcome {
+    let state = draft.state;
+    let invalid = |message: String| Err(ServiceError::new(ErrorCode::Validation, message));
+    let Some(known) = state.identities().regions().filter(|it| it.home == *state.region()) else {
+        return invalid(format!("{} is not the home of identities.", state.region()));
+    };
+    if !state.reads_revocations(to) || state.resync(to).is_some() || state.awaits(to) {
+        return invalid(format!(
+            "{to} does not have all identities yet, or runs an earlier version."
+        ));
+    }
+    let forced = ForcedHome { generation: state.next_home_generation(), home: to.clone() };
+    if !state.may_take_over(Role::IdentityHome, forced.generation, to) {
+        let message =
+            "This Region requires an operator's signature to move the home of identities.";
+        return Err(ServiceError::new(ErrorCode::AccessDenied, message));
+    }
+    let row = ClusterRegions { home: to.clone(), regions: known.regions.clone() };
+    draft.put(Row::ForcedHome(forced.clone()));
+    draft.put(Row::Identity(IdentityRow::Regions(Arc::new(row))));
+    draft.forget_former_owner(Role::IdentityHome);
+    for region in state.other_regions() {
+        draft.send_home(region, &forced);
+    }
+    Ok(CommandResult::Nothing)
 }
 
 /// Applies the announcement of a new home.
@@ -60,6 +89,15 @@ pub(crate) fn moved(draft: &mut Draft<'_>, from: &Region, forced: &ForcedHome) {
     };
     let row = ClusterRegions { home: forced.home.clone(), regions: known.regions.clone() };
     draft.put(Row::Identity(IdentityRow::Regions(Arc::new(row))));
+    draft.forget_former_owner(Role::IdentityHome);
+    let state = draft.state;
+    if here == forced.home && state.has_safeguards() {
+        // Other Regions may get this announcement before the last changes of the former home.
+        for region in state.other_regions() {
+            draft.send_home(region, forced);
+            resync::begin_as_new_home(draft, region);
+        }
+    }
     // The new home sends all identities without a request. They have to be requested if a third
     // Region has sent the announcement.
     if *from != forced.home && here != forced.home {

@@ -188,6 +188,9 @@ pub(crate) fn receive_secret(
     reference: &SecretReference,
     sealed: &SealedSecret,
 ) {
+    if matches!(reference, SecretReference::AccessKey { id, .. } if draft.state.is_revoked(id)) {
+        return;
+    }
     if may_be_home(draft.state, from) {
         draft.put(Row::Identity(reference.row(sealed)));
     } else {

@@ -8,7 +8,8 @@
 //! |---|---|
 //! | `entities`, `policies`, `access_keys`, `session_keys`, `regions` | changes |
 //! | `instance_profiles`, `account_aliases`, `oidc_providers` | changes |
-//! | [`home`] | moving the home by force |
+//! | [`home`] | moving the home |
+//! | `revocations` | deletions of access keys, which work in every Region |
 //! | [`lost`] | lost changes of a former home |
 //! | [`messages`] | replication to the other Regions |
 //! | [`refusals`] | errors, with the messages of IAM |
@@ -30,6 +31,7 @@ mod oidc_providers;
 mod policies;
 pub mod refusals;
 mod regions;
+pub(crate) mod revocations;
 pub mod session_keys;
 
 use meridian_model::ServiceError;
@@ -45,7 +47,13 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
     if let IdentityChange::SetRegions { home, regions } = change {
         return Ok(regions::set(draft, home, regions));
     }
-    regions::require_home(draft.state)?;
+    let is_deletion = matches!(change, IdentityChange::DeleteAccessKey { .. });
+    match regions::require_home(draft.state) {
+        Err(_) if is_deletion && draft.state.has_safeguards() => {
+            revocations::require_readers(draft.state)?;
+        }
+        checked => checked?,
+    }
     match change {
         IdentityChange::SetRegions { .. } => Ok(CommandResult::Nothing), // done above
         IdentityChange::CreateUser(new) => entities::create_user(draft, new),

@@ -10,6 +10,7 @@ use crate::records::identities::ClusterRegions;
 use crate::records::identity_messages::IdentityMessage;
 use crate::records::messages::Message;
 use crate::records::rows::{IdentityRow, Row};
+use crate::rules::identities::revocations;
 use crate::rules::key_sets::resync;
 use crate::tables::region_state::RegionState;
 
@@ -48,6 +49,12 @@ pub(super) fn set(
         return CommandResult::Nothing;
     }
     draft.put(Row::Identity(IdentityRow::Regions(Arc::clone(&row))));
+    let is_new = |region: &&Region| known.as_ref().is_none_or(|it| !it.regions.contains(*region));
+    if draft.state.has_safeguards() {
+        for region in regions.iter().filter(is_new).filter(|region| **region != here) {
+            revocations::send_all(draft, region);
+        }
+    }
     if here != *home {
         if is_new_home {
             draft.send_identity(home, IdentityMessage::Ask);

@@ -12,7 +12,7 @@ use crate::records::messages::{Delivered, Message};
 use crate::records::rows::{Change, RowId};
 use crate::rules::identities;
 use crate::rules::key_sets::{
-    digests, fencing, membership, primary, resync, shared_rotation, signed_promotions,
+    digests, fencing, membership, primary, rejoining, resync, shared_rotation, signed_promotions,
 };
 
 /// Applies message number `sequence` of `from`, if it is the next one.
@@ -48,6 +48,7 @@ pub(crate) fn apply_message(
 }
 
 /// Applies a message without material or secret.
+#[allow(clippy::too_many_lines)] // one arm for each message
 fn receive(draft: &mut Draft<'_>, from: &Region, message: &Message) {
     match message {
         Message::CreateReplica(replica) => {
@@ -58,6 +59,7 @@ fn receive(draft: &mut Draft<'_>, from: &Region, message: &Message) {
         }
         Message::SetMembership(membership) => membership::set_membership(draft, from, membership),
         Message::ReplicaCreated(key_id) => {
+            rejoining::report_missing(draft, from, *key_id);
             membership::on_first_epoch_answer(draft, from, *key_id, None);
         }
         // A replica is refused only while it is reserved. During that time, only a forced failover
@@ -78,15 +80,20 @@ fn receive(draft: &mut Draft<'_>, from: &Region, message: &Message) {
         }
         Message::PrimaryChanged(membership) => primary::on_primary_changed(draft, from, membership),
         Message::ReplicaMissing { key_id, epoch } => {
+            rejoining::note_missing(draft, from, *key_id);
             membership::replica_missing(draft, from, *key_id, *epoch);
         }
-        Message::ReplicaAnswer(answer) => membership::replica_answered(draft, from, answer),
+        Message::ReplicaAnswer(answer) => {
+            rejoining::report_missing(draft, from, answer.key_id);
+            membership::replica_answered(draft, from, answer);
+        }
         Message::MemberUnknown { key_id, region, hops } => {
             if signed_promotions::may_report_members(draft.state, *key_id, from) {
                 fencing::member_unknown(draft, *key_id, region, *hops);
             }
         }
         Message::WhoLeads(key_id) => {
+            rejoining::report_missing(draft, from, *key_id);
             signed_promotions::report_current_primary(draft, from, *key_id);
         }
         Message::SignedPromotion(promotion) => {
@@ -107,6 +114,8 @@ fn receive(draft: &mut Draft<'_>, from: &Region, message: &Message) {
         }
         Message::Identity(message) => identities::messages::receive(draft, from, message),
         Message::IdentityRefused(lost) => identities::lost::record_lost_identity(draft, lost),
+        Message::Revoked(revocations) => identities::revocations::receive(draft, from, revocations),
+        Message::Rejoin { reference, .. } => rejoining::receive(draft, from, reference),
         // Never delivered like this: material is delivered sealed, and events stay in their Region.
         Message::TransferMaterial(_)
         | Message::KeyDeleted { .. }

@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_model::{KeyId, Region};
+use meridian_model::{KeyId, KeyState, Region};
 
 use crate::draft::{CommandResult, Draft};
 use crate::records::digests::{Differences, Digest, Divergence, KeyDigest};
@@ -23,6 +23,7 @@ use crate::records::keys::{KeyRecord, MultiRegion, ReplicaStatus, created};
 use crate::records::links::LinkHealth;
 use crate::records::messages::{Holdings, Message, membership};
 use crate::records::rows::Row;
+use crate::rules::key_sets::rejoining;
 use crate::rules::key_sets::resync::send_key;
 use crate::tables::region_state::RegionState;
 use crate::tables::sums::{bucket_of, buckets, digest, identities, newer_identities};
@@ -95,7 +96,11 @@ pub(crate) fn compare(draft: &mut Draft<'_>, from: &Region, expected: &Digest) {
     let is_behind = state.outbox_for(from).nth(BACKLOG_MAX).is_some();
     if !differing.is_empty() && !is_behind {
         report_membership(draft, from, &differing);
+        ask_restored_primary(draft, from, &differing);
         draft.send(from, Message::Differs(Differences::Buckets(differing)));
+    }
+    if !is_behind {
+        rejoining::repeat_requests(draft, from);
     }
     let is_home = state.identities().regions().is_some_and(|known| known.home == *from);
     if is_home && expected.identities.is_some_and(|expected| expected != identities(state)) {
@@ -139,6 +144,19 @@ fn report_membership(draft: &mut Draft<'_>, primary: &Region, buckets: &[u8]) {
             primary,
             Message::MemberUnknown { key_id: key.key_id, region: here.clone(), hops: 0 },
         );
+    }
+}
+
+/// Asks for the keys that may differ. After a restore, the primary may lack a key or its replica,
+/// and then sends no digest of it.
+fn ask_restored_primary(draft: &mut Draft<'_>, primary: &Region, buckets: &[u8]) {
+    if !rejoining::follows_restore(draft, primary) {
+        return;
+    }
+    let keys = replicas_of(draft.state, primary).map(|(key, _)| key.key_id);
+    let differs = |key_id: &KeyId| buckets.binary_search(&bucket_of(*key_id)).is_ok();
+    for key_id in keys.filter(differs).take(KEYS_PER_MESSAGE) {
+        draft.send(primary, Message::WhoLeads(key_id));
     }
 }
 
@@ -200,6 +218,9 @@ pub(crate) fn compare_keys(draft: &mut Draft<'_>, from: &Region, expected: &[Key
         let is_older = (*epoch, from) < (set.epoch, &set.primary);
         if is_older {
             announce_primary(draft, from, key, set, *epoch);
+            if key.state != KeyState::Updating && rejoining::follows_restore(draft, from) {
+                rejoining::note_missing(draft, from, *key_id);
+            }
         }
         if !is_older && !set.missing_materials.is_empty() {
             // Not an error: a former primary may still be sending them, or may have dropped them.
@@ -231,7 +252,9 @@ fn announce_primary(
 ) {
     let is_forced = Epoch(set.epoch).generation() > Epoch(epoch).generation();
     let is_third = &set.primary != former && &set.primary != draft.state.region();
-    if is_forced && is_third && draft.state.has_rules_of_format_5() {
+    // Nothing else is sent to a Region that is not a member.
+    let is_outsider = draft.state.has_safeguards() && set.regions().all(|region| region != former);
+    if is_outsider || (is_forced && is_third && draft.state.has_rules_of_format_5()) {
         draft.send_signed_promotions(former, key.key_id, set.epoch);
         draft.send(former, Message::PrimaryChanged(membership(key.key_id, set)));
     }

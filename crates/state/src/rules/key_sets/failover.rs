@@ -20,6 +20,7 @@ use crate::records::epoch::Epoch;
 use crate::records::keys::{KeyRecord, MultiRegion, ReplicaStatus};
 use crate::records::messages::{ForcedPrimary, Message};
 use crate::records::promotion::{PromoteRefusal, Promotion};
+use crate::records::rows::{Change, Row, RowId};
 use crate::records::signed_promotions::Role;
 use crate::rules::import::state_after_updating;
 use crate::rules::key_sets::membership::ask_to_join;
@@ -72,8 +73,36 @@ fn promote_key(
         ask_to_join(draft, &promoted, region);
     }
     announce_role(draft, &promoted);
+    draft.record_former_owner(Role::Primary(key_id), &former);
     let event =
         ForcedPrimary { account: key.account, key_id, former, epoch, request: request.to_vec() };
     draft.send(&here, Message::PrimaryForced(event));
     Ok(epoch)
+}
+
+impl Draft<'_> {
+    /// Records that this Region has taken a role from `former`, so that it can be returned.
+    pub(crate) fn record_former_owner(&mut self, role: Role, former: &Region) {
+        if self.state.has_safeguards() {
+            self.put(Row::FormerOwner((role, former.clone())));
+        }
+    }
+
+    pub(crate) fn forget_former_owner(&mut self, role: Role) {
+        if self.state.former_owner(role).is_some() {
+            self.changes.push(Change::Delete(RowId::FormerOwner(role)));
+        }
+    }
+
+    /// Removes the rows about the former role of a key.
+    pub(crate) fn forget_role(&mut self, key_id: KeyId) {
+        self.forget_former_owner(Role::Primary(key_id));
+        self.forget_dispute(key_id);
+    }
+
+    pub(crate) fn forget_dispute(&mut self, key_id: KeyId) {
+        if self.state.dispute(key_id).is_some() {
+            self.changes.push(Change::Delete(RowId::Dispute(key_id)));
+        }
+    }
 }

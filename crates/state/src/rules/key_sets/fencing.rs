@@ -25,6 +25,7 @@ use crate::records::messages::{MaterialReference, Membership, Message, SharedRot
 use crate::records::rows::{Change, Row, RowId};
 use crate::rules::import::{state_after_updating, state_without_deletion};
 use crate::rules::key_sets::membership::ask_to_join;
+use crate::rules::key_sets::rejoining::follows_restore;
 use crate::rules::key_sets::shared_rotation;
 use crate::rules::rotation::put_version;
 use crate::tables::rotation::rotation_of;
@@ -39,6 +40,7 @@ pub(crate) fn follow(draft: &mut Draft<'_>, key: &KeyRecord, announced: &Members
     let missing_materials = set.missing_materials.clone();
     let multi_region = Some(MultiRegion { missing_materials, ..MultiRegion::from(announced) });
     let followed = KeyRecord { multi_region, ..key.clone() };
+    draft.forget_role(key.key_id);
     // A primary that has not handed over its role has lost it by force.
     let is_forced = announced.is_forced_over(set) || &set.primary == draft.state.region();
     // After a forced failover, a primary may not know the replicas that a lost primary had
@@ -201,7 +203,7 @@ pub(crate) fn version_found(
     let Some(set) = &key.multi_region else { return };
     let is_primary = &set.primary == draft.state.region() && set.epoch == reference.epoch;
     let is_member = set.replicas.get(from) == Some(&ReplicaStatus::Created)
-        && Epoch(set.epoch).generation() > 0;
+        && (Epoch(set.epoch).generation() > 0 || follows_restore(draft, from));
     let has_room = draft.state.versions_of(key.key_id).count() < VERSIONS_FOUND;
     let known =
         draft.state.version(key.key_id, reference.material_id).and_then(|version| version.rotation);
@@ -237,16 +239,25 @@ pub(crate) fn member_unknown(draft: &mut Draft<'_>, key_id: KeyId, region: &Regi
         return;
     }
     match set.replicas.get(region) {
-        _ if region == here => return,
-        Some(ReplicaStatus::Created) => return,
+        _ if region == here => {}
+        Some(ReplicaStatus::Created) => {}
         // Its refusal may be on the way, sent before the replica was created.
-        Some(ReplicaStatus::Reserved) => return ask_to_join(draft, key, region),
-        None => {}
+        Some(ReplicaStatus::Reserved) => ask_to_join(draft, key, region),
+        None => add_member(draft, key, set, region),
     }
+}
+
+/// Reserves a replica in `region` for the primary `key`, and asks it to join the set.
+pub(crate) fn add_member(
+    draft: &mut Draft<'_>,
+    key: &KeyRecord,
+    set: &MultiRegion,
+    region: &Region,
+) {
     let mut extended = set.clone();
     extended.replicas.insert(region.clone(), ReplicaStatus::Reserved);
     extended.version += 1;
-    let mut changed = KeyRecord { multi_region: Some(extended), ..KeyRecord::clone(key) };
+    let mut changed = KeyRecord { multi_region: Some(extended), ..key.clone() };
     // A primary is deleted only after its replicas.
     if let (KeyState::PendingDeletion, Some(deletion)) = (key.state, key.deletion) {
         changed.state = KeyState::PendingReplicaDeletion;

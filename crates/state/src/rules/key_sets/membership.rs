@@ -29,7 +29,7 @@ use crate::rules::import::state_after_updating;
 use crate::rules::key_sets::fencing::follow;
 use crate::rules::key_sets::resync::send_key;
 use crate::rules::key_sets::signed_promotions::{is_accepted, request_current_primary};
-use crate::rules::key_sets::{fencing, primary, shared_rotation};
+use crate::rules::key_sets::{fencing, primary, rejoining, shared_rotation};
 use crate::rules::key_states::Requirement;
 use crate::tables::region_state::RegionState;
 
@@ -177,10 +177,18 @@ pub(crate) fn join_set(
     let Some(set) = key.multi_region.as_ref().filter(|_| is_alike) else {
         return answer(draft, from, announced, Some(ErrorCode::AlreadyExists));
     };
+    if rejoining::is_set_back(draft, key, from, announced) {
+        rejoining::note_missing(draft, from, key_id);
+        if rejoining::is_abandoned(draft, key, from) {
+            answer(draft, from, announced, Some(ErrorCode::NotFound));
+        }
+        return;
+    }
     let is_newer = announced.is_newer_than(set);
     let is_current = set.epoch == announced.epoch && &set.primary == from;
     if &announced.primary != from || !(is_newer || is_current) {
-        return; // from a lost primary; its successor announces the set
+        // It is from a lost primary; its successor announces the set.
+        return rejoining::correct_outsider(draft, key, announced);
     }
     if !is_accepted(draft.state, key, from, announced) {
         return request_current_primary(draft, key, announced);
@@ -475,6 +483,7 @@ pub(crate) fn replica_missing(draft: &mut Draft<'_>, from: &Region, key_id: KeyI
 /// Records that the replica in `from` was deleted or never created, and announces this to every
 /// Region of the set.
 pub(crate) fn remove_replica(draft: &mut Draft<'_>, from: &Region, key_id: KeyId) {
+    rejoining::announce_to_outsiders(draft, from, key_id);
     change_membership(draft, key_id, Some(from), |set| set.replicas.remove(from).is_some());
 }
 

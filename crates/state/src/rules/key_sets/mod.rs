@@ -9,6 +9,7 @@
 //! | [`failover`], [`fencing`] | forced change of the primary, and its effects |
 //! | [`signed_promotions`] | Regions that may announce changes of a set |
 //! | [`digests`], [`resync`] | comparison and repair of replicas |
+//! | [`rejoining`] | keys of a restored Region that their sets do not know |
 //!
 //! The modules use each other: a change of the primary, for example, ends a rotation.
 
@@ -18,6 +19,7 @@ pub(crate) mod failover;
 pub(crate) mod fencing;
 pub mod membership;
 pub mod primary;
+pub(crate) mod rejoining;
 pub(crate) mod resync;
 pub(crate) mod shared_rotation;
 pub(crate) mod signed_promotions;

@@ -21,8 +21,10 @@ use crate::records::epoch::Epoch;
 use crate::records::keys::{KeyRecord, MultiRegion, ReplicaStatus, created};
 use crate::records::lost_changes::PrimacyNote;
 use crate::records::messages::{HandOver, Membership, Message, NewPrimary, membership};
+use crate::rules::deletion;
 use crate::rules::import::state_after_updating;
 use crate::rules::key_sets::fencing::{follow, member_unknown};
+use crate::rules::key_sets::rejoining;
 use crate::rules::key_sets::shared_rotation::{is_complete, record_synchronized, take_over};
 use crate::rules::key_sets::signed_promotions::{
     is_accepted, request_current_primary, request_resync,
@@ -235,7 +237,26 @@ pub(crate) fn on_primary_changed(draft: &mut Draft<'_>, from: &Region, announced
         let answer = Message::ReplicaMissing { key_id: announced.key_id, epoch: announced.epoch };
         return draft.send(from, answer);
     };
+    if rejoining::is_set_back(draft, key, from, announced) {
+        return rejoining::note_missing(draft, from, key.key_id);
+    }
+    rejoining::settle(draft, key, from, announced);
+    let is_outside = !announced.replicas.contains_key(draft.state.region());
+    let is_new_primary = |set: &MultiRegion| {
+        &announced.primary == from
+            && announced.is_newer_than(set)
+            && is_accepted(draft.state, key, from, announced)
+    };
+    let is_by_primary =
+        key.multi_region.iter().any(|set| &set.primary == from || is_new_primary(set));
+    if is_outside && is_by_primary && rejoining::is_abandoned(draft, key, from) {
+        return deletion::delete(draft, key.key_id);
+    }
     follow_announcement(draft, from, key, announced);
+    let is_member = key.multi_region.iter().flat_map(MultiRegion::regions).any(|it| it == from);
+    if is_outside && (is_member || is_accepted(draft.state, key, from, announced)) {
+        rejoining::request(draft, key, &announced.primary);
+    }
 }
 
 /// Applies an announced membership, if it is newer. If this Region has offered its role to the
@@ -260,9 +281,10 @@ pub(crate) fn follow_announcement(
     // set, because no other Region can take over the role.
     let is_authority = &set.primary == draft.state.region() && Epoch(set.epoch).generation() == 0;
     if is_authority && !set.replicas.contains_key(from) && !draft.state.awaits(from) {
-        return;
+        return rejoining::note_second_primary(draft, key, announced);
     }
-    let is_newer = announced.is_newer_than(set);
+    let is_newer =
+        announced.is_newer_than(set) || rejoining::is_correction(draft, key, from, announced);
     if !is_newer && !is_offer_accepted(key, set, announced) {
         // The sender acts as the primary, but the current primary may not know it. Without this
         // report, the sender would never receive the current membership.

@@ -4,10 +4,10 @@
 //! Messages that a Region has not applied for a very long time are dropped ([`trim`]). The next
 //! message of that link is [`Message::Resync`], the only one that the receiver accepts after a gap.
 //! It is followed by everything that the state contains for the receiver: identities, if their home
-//! is here, and each key. These messages are sent in pages, each after most of the previous one has
-//! been acknowledged. The progress is stored in a row, so that a new leader can continue. The
-//! receiver starts a resynchronization in the other direction as well, because messages that it
-//! waits for may have been dropped.
+//! is here, revocations, and each key. These messages are sent in pages, each after most of the
+//! previous one has been acknowledged. The progress is stored in a row, so that a new leader can
+//! continue. The receiver starts a resynchronization in the other direction as well, because
+//! messages that it waits for may have been dropped.
 //!
 //! Always true: a repeated message has no further effect.
 
@@ -20,13 +20,15 @@ use crate::draft::{CommandResult, Draft};
 use crate::records::keys::{KeyRecord, MultiRegion, ReplicaStatus, created};
 use crate::records::links::LinkHealth;
 use crate::records::messages::{HandOver, Holdings, Message, SharedRotation, membership};
-use crate::records::recovery::{Incarnation, RECOVERY_FORMAT};
+use crate::records::recovery::RECOVERY_FORMAT;
 use crate::records::resync::{IdentityPart, RemainingKeys, ResyncProgress};
 use crate::records::rows::{Change, Row, RowId};
-use crate::rules::identities::messages;
+use crate::rules::deletion;
+use crate::rules::identities::{messages, revocations};
 use crate::rules::key_sets::fencing::is_rotatable;
 use crate::rules::key_sets::membership::{answer, ask_to_join, send_materials};
 use crate::rules::key_sets::primary::exchange;
+use crate::rules::key_sets::rejoining;
 use crate::rules::key_sets::shared_rotation::{confirm, join, shared_rotation};
 use crate::tables::rotation::rotation_of;
 use crate::tables::sums::named_versions;
@@ -149,8 +151,7 @@ fn send_page(draft: &mut Draft<'_>, mut progress: ResyncProgress) {
     }
     let is_done = progress.identities.is_none() && progress.keys.is_none();
     if is_done {
-        let is_restored = Incarnation::of_sequence(draft.cursor(&to).last_applied).0 > 0;
-        if is_restored && draft.state.format() >= RECOVERY_FORMAT {
+        if draft.has_admitted(&to) && draft.state.format() >= RECOVERY_FORMAT {
             draft.send(&to, Message::Resync { page: Message::LAST_PAGE });
         }
         if draft.state.resync(&to).is_some() {
@@ -178,6 +179,9 @@ fn send_keys(
         RemainingKeys::After(key_id) => Some(key_id),
     };
     let state = draft.state;
+    if after.is_none() && state.has_safeguards() {
+        revocations::send_all(draft, to);
+    }
     let mut last = None;
     for (reads, key) in state.keys_after(after).enumerate() {
         if reads == PAGE_KEYS || draft.cursor(to).last_sent - before >= PAGE_MESSAGES {
@@ -204,7 +208,7 @@ pub(crate) fn send_key(draft: &mut Draft<'_>, key: &KeyRecord, to: &Region) {
                 join(draft, key, to);
             }
             Some(ReplicaStatus::Created) => send_key_as_primary(draft, key, set, to),
-            None => {}
+            None => rejoining::announce(draft, key, set, to),
         }
     } else if &set.primary == to {
         if key.state == KeyState::Updating {
@@ -225,7 +229,23 @@ pub(crate) fn send_key(draft: &mut Draft<'_>, key: &KeyRecord, to: &Region) {
         if let Some(pending) = draft.state.pending_version(key.key_id) {
             confirm(draft, key, pending);
         }
+    } else if key.state == KeyState::Updating {
+        rejoining::announce(draft, key, &before_hand_over(set, draft.state.region()), to);
+    } else {
+        // The role may be on its way to a Region that has sent its keys already.
+        rejoining::announce(draft, key, set, to);
     }
+}
+
+/// Returns the set as it was before `former` offered its role.
+fn before_hand_over(set: &MultiRegion, former: &Region) -> MultiRegion {
+    let mut before = MultiRegion {
+        epoch: set.epoch.saturating_sub(1),
+        version: set.version.saturating_sub(1),
+        ..set.clone()
+    };
+    exchange(&mut before, former, &set.primary);
+    before
 }
 
 fn send_key_as_primary(draft: &mut Draft<'_>, key: &KeyRecord, set: &MultiRegion, to: &Region) {
@@ -250,12 +270,7 @@ fn send_key_as_former_primary(
     set: &MultiRegion,
     to: &Region,
 ) {
-    let mut former = MultiRegion {
-        epoch: set.epoch.saturating_sub(1),
-        version: set.version.saturating_sub(1),
-        ..set.clone()
-    };
-    exchange(&mut former, &draft.state.region().clone(), to);
+    let former = before_hand_over(set, draft.state.region());
     draft.send_signed_promotions(to, key.key_id, former.epoch);
     draft.send(to, Message::PrimaryChanged(membership(key.key_id, &former)));
     if is_rotatable(key) {
@@ -289,6 +304,10 @@ pub(crate) fn holds(draft: &mut Draft<'_>, from: &Region, held: &Holdings) {
     let Some(key) = draft.state.key(held.key_id) else { return };
     let is_by_primary = |set: &&MultiRegion| &set.primary == from && set.epoch == held.epoch;
     let Some(set) = key.multi_region.as_ref().filter(is_by_primary) else { return };
+    let is_lost = |id: &KeyMaterialId| !held.materials.contains(id);
+    if set.missing_materials.iter().any(is_lost) && rejoining::is_abandoned(draft, key, from) {
+        return deletion::delete(draft, key.key_id);
+    }
     let named = named_versions(draft.state, key);
     let is_named = |id: &KeyMaterialId| named.contains(id) || set.missing_materials.contains(id);
     let is_here = |id: &KeyMaterialId| draft.state.material(key.key_id, *id).is_some();

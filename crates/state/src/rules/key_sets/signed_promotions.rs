@@ -19,6 +19,8 @@ use crate::records::epoch::Epoch;
 use crate::records::identities::ForcedHome;
 use crate::records::keys::KeyRecord;
 use crate::records::messages::{Membership, Message, membership};
+use crate::rules::key_sets::rejoining;
+
 use crate::records::rows::{Change, Row, RowId};
 use crate::records::signed_promotions::{Role, SignedPromotion, SignedPromotions};
 use crate::rules::key_sets::fencing::is_rotatable;
@@ -95,8 +97,9 @@ pub(crate) fn request_current_primary(
 ) {
     let state = draft.state;
     let Some(set) = key.multi_region.as_ref().filter(|set| announced.is_newer_than(set)) else {
-        return;
+        return rejoining::correct_outsider(draft, key, announced);
     };
+    rejoining::note_second_primary(draft, key, announced);
     let generation = Epoch(announced.epoch).generation();
     let promoted = || state.promoted(Role::Primary(key.key_id), generation);
     // Only Regions whose answer will be accepted, so that no answer causes another question.
@@ -117,7 +120,8 @@ pub(crate) fn report_current_primary(draft: &mut Draft<'_>, from: &Region, key_i
         return;
     };
     let Some(set) = &key.multi_region else { return };
-    if &set.primary == draft.state.region() {
+    let is_outsider = draft.state.has_safeguards() && !set.replicas.contains_key(from);
+    if &set.primary == draft.state.region() && !is_outsider {
         return send_key(draft, key, from);
     }
     draft.send_signed_promotions(from, key_id, set.epoch);

@@ -1,0 +1,101 @@
+//! All Regions of a cluster, reached through one node.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use meridian_admin_api::RegionStatus;
+use meridian_admin_api::calls::{GetStatus, ListRegions};
+use meridian_model::Region;
+use tokio::time::Instant;
+
+use crate::client::{AdminClient, ClientError};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The Regions, with their status at one moment.
+#[derive(Debug)]
+pub struct Cluster {
+    pub(crate) client: AdminClient,
+    /// The Region of the node.
+    pub(crate) entry: Region,
+    /// The Regions that have responded with a leader.
+    pub statuses: BTreeMap<Region, RegionStatus>,
+    /// The other Regions, each with the reason.
+    pub unavailable: BTreeMap<Region, String>,
+}
+
+impl Cluster {
+    /// Asks `region`, or the first Region of the node, and through it all others.
+    ///
+    /// # Errors
+    /// If that Region does not respond.
+    pub async fn survey(
+        client: &AdminClient,
+        region: Option<&Region>,
+    ) -> Result<Self, ClientError> {
+        let first = match region {
+            Some(region) => Some(region.clone()),
+            None => client.call(None, ListRegions).await?.into_iter().next(),
+        };
+        let own = client.call(first.as_ref(), GetStatus).await?;
+        let entry = own.region.clone();
+        let client = client.relayed_by(entry.clone());
+        let ask = async |peer: Region| (peer.clone(), client.call(Some(&peer), GetStatus).await);
+        let others = join_all(own.links.iter().map(|link| link.peer.clone()).map(ask)).await;
+        let mut statuses = BTreeMap::new();
+        let mut unavailable = BTreeMap::new();
+        for (region, answer) in others.into_iter().chain([(entry.clone(), Ok(own))]) {
+            match answer.map_err(|error| error.to_string()).and_then(serving) {
+                Ok(status) => drop(statuses.insert(region, status)),
+                Err(reason) => drop(unavailable.insert(region, reason)),
+            }
+        }
+        Ok(Self { client, entry, statuses, unavailable })
+    }
+
+    /// Returns whether a Region accepts a new primary only with the signature of an operator.
+    #[must_use]
+    pub fn requires_signatures(&self) -> bool {
+        self.statuses.values().any(|status| status.quorum.requires_signatures)
+    }
+
+    /// Returns the status of `region` as soon as `is_done`, or the last one after `wait`.
+    pub(crate) async fn await_status(
+        &self,
+        region: &Region,
+        wait: Duration,
+        is_done: impl Fn(&RegionStatus) -> bool,
+    ) -> Result<RegionStatus, ClientError> {
+        let started = Instant::now();
+        loop {
+            let status = self.client.call(Some(region), GetStatus).await?;
+            if is_done(&status) || started.elapsed() >= wait {
+                return Ok(status);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits until the Regions that are connected with `region` have applied its messages.
+    pub(crate) async fn await_delivery(
+        &self,
+        region: &Region,
+        wait: Duration,
+    ) -> Result<RegionStatus, ClientError> {
+        let is_delivered = |status: &RegionStatus| {
+            status.links.iter().all(|link| link.outbox == 0 || !link.outgoing.connected)
+        };
+        self.await_status(region, wait, is_delivered).await
+    }
+}
+
+fn serving(status: RegionStatus) -> Result<RegionStatus, String> {
+    if status.leader.is_none() {
+        Err("it has no leader".to_owned())
+    } else if status.recovery.is_superseded {
+        Err("its nodes lack its current data".to_owned())
+    } else {
+        Ok(status)
+    }
+}

@@ -1,0 +1,143 @@
+//! The return of all roles that other Regions have taken from one Region by force.
+//!
+//! The roles are handed over, so no change is lost, and the whole fail-back can be repeated.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use meridian_admin_api::calls::{FailBack, HandOverIdentityHome};
+use meridian_admin_api::{PromotedPage, RegionStatus, TakenOver};
+use meridian_model::Region;
+use meridian_replication::SignedAction;
+use meridian_state::records::quorum::Action;
+use meridian_state::records::signed_promotions::Role;
+use serde::Serialize;
+
+use crate::cluster::Cluster;
+use crate::promotion::{Signer, SigningError};
+
+/// Time for which the command waits until the roles have arrived.
+const HAND_OVER_TIME: Duration = Duration::from_mins(1);
+/// Validity of the approval for one request.
+const APPROVAL_TIME: Duration = Duration::from_mins(10);
+
+/// The roles that one Region has returned, or would return.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Returned {
+    /// The Region.
+    pub region: Region,
+    /// The number of primary keys.
+    pub keys: usize,
+    /// True for the home of identities.
+    pub identities: bool,
+    /// The keys that stay, each with the reason.
+    pub refused: BTreeMap<String, String>,
+    /// The reason why other roles stay.
+    pub problem: Option<String>,
+}
+
+/// One fail-back.
+#[derive(Clone, Copy, Debug)]
+pub struct FailingBack<'a> {
+    /// The Regions.
+    pub cluster: &'a Cluster,
+    /// The Region that gets its roles back.
+    pub to: &'a Region,
+    /// The operator, if one signs.
+    pub signer: Option<Signer<'a>>,
+    /// True if nothing is changed.
+    pub dry_run: bool,
+}
+
+impl FailingBack<'_> {
+    /// Returns the result for each Region that has roles of the former one.
+    pub async fn run(self) -> Vec<Returned> {
+        let mut results = Vec::new();
+        for (region, status) in &self.cluster.statuses {
+            let Some(taken) = status.recovery.taken_over.get(self.to) else { continue };
+            let mut returned = Returned {
+                region: region.clone(),
+                keys: 0,
+                identities: false,
+                refused: BTreeMap::new(),
+                problem: None,
+            };
+            if let Err(error) = self.return_roles(*taken, &mut returned).await {
+                returned.problem = Some(error.to_string());
+            }
+            results.push(returned);
+        }
+        results
+    }
+
+    async fn return_roles(
+        self,
+        taken: TakenOver,
+        returned: &mut Returned,
+    ) -> Result<(), SigningError> {
+        let region = returned.region.clone();
+        let last_page = self.return_keys(returned).await?;
+        if taken.identities && !self.dry_run {
+            self.return_home(&region, last_page).await?;
+        }
+        returned.identities = taken.identities;
+        if self.dry_run {
+            return Ok(());
+        }
+        self.cluster.await_delivery(&region, HAND_OVER_TIME).await?;
+        let is_done = |status: &RegionStatus| status.pending_primaries.is_empty();
+        let status = self.cluster.await_status(&region, HAND_OVER_TIME, is_done).await?;
+        let left = status.recovery.taken_over.get(self.to).map_or(0, |left| left.keys);
+        let not_accepted = left.saturating_sub(returned.refused.len()).min(returned.keys);
+        returned.keys -= not_accepted;
+        returned.problem = (not_accepted > 0).then(|| {
+            format!(
+                "{} has not accepted {not_accepted} keys; enable them there, and repeat",
+                self.to
+            )
+        });
+        Ok(())
+    }
+
+    /// Returns the last page.
+    async fn return_keys(self, returned: &mut Returned) -> Result<PromotedPage, SigningError> {
+        let region = returned.region.clone();
+        let mut after = None;
+        loop {
+            let approval = self.signer.map(|signer| self.approve(signer, &region)).transpose()?;
+            let request = FailBack { to: self.to.clone(), after, dry_run: self.dry_run, approval };
+            let mut page = self.cluster.client.call(Some(&region), request).await?;
+            for key in &page.keys {
+                if let Some(reason) = &key.refused {
+                    returned.refused.insert(key.key_id.clone(), reason.clone());
+                } else {
+                    returned.keys += 1;
+                }
+            }
+            after = page.next.take();
+            if after.is_none() {
+                return Ok(page);
+            }
+        }
+    }
+
+    fn approve(self, signer: Signer<'_>, region: &Region) -> Result<SignedAction, SigningError> {
+        let until = signer.clock.now().plus(APPROVAL_TIME);
+        Ok(SignedAction::new(
+            signer.key,
+            &Action::FailBack(self.to.clone()),
+            region.clone(),
+            until,
+        )?)
+    }
+
+    async fn return_home(self, region: &Region, page: PromotedPage) -> Result<(), SigningError> {
+        let signed = self.signer.zip(page.signing).map(|(signer, signing)| {
+            let role = (Role::IdentityHome, signing.identity_home_generation);
+            signer.sign(&signing.cluster_id, self.to, &[role])
+        });
+        let request = HandOverIdentityHome { to: self.to.clone(), signed: signed.transpose()? };
+        Ok(self.cluster.client.call(Some(region), request).await?)
+    }
+}

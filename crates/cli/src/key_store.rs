@@ -1,0 +1,40 @@
+//! `meridian key-store`: what the API of custom key stores cannot do.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+use meridian_admin::Passphrase;
+use meridian_admin_api::calls;
+use meridian_system::text_file;
+use serde_json::json;
+
+use crate::connection::RegionConnection;
+use crate::output::Output;
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    /// Give the tokens of a connected key store a PIN that you know. Needs approval.
+    ///
+    /// Its keys cannot be used for a moment.
+    SetPin {
+        /// The ID of the key store (cks-...).
+        id: String,
+        /// File with the new PIN, 12 to 32 characters.
+        #[arg(long, value_name = "FILE")]
+        pin_file: PathBuf,
+        #[command(flatten)]
+        place: RegionConnection,
+    },
+}
+
+impl Command {
+    pub(crate) async fn run(self) -> Result<Output> {
+        let Self::SetPin { id, pin_file, place } = self;
+        let text = text_file::read(&pin_file, 1);
+        let text = text.with_context(|| format!("reading {}", pin_file.display()))?;
+        let pin = Passphrase::parse(text).ok().context("a PIN must have at least 12 characters")?;
+        let value = json!({"customKeyStoreId": id});
+        place.call(calls::SetKeyStorePin { custom_key_store_id: id, pin }).await?;
+        Output::new(&value, "All tokens have the new PIN.\n")
+    }
+}

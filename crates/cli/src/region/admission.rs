@@ -1,0 +1,106 @@
+//! `meridian region admit`
+
+use std::fmt::Write as _;
+
+use anyhow::{Result, bail, ensure};
+use meridian_admin::{Admission, Cluster, Signer};
+use meridian_admin_api::calls;
+use meridian_model::Region;
+use meridian_system::SystemClock;
+use serde_json::json;
+
+use crate::connection::RegionConnection;
+use crate::output::{Confirmation, Console, Output};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Arguments {
+    /// The restored Region; if left out, every Region that waits for its admission.
+    restored: Option<Region>,
+    /// Admit it only in the Region that is asked, and promote nothing. `node restore` and `node
+    /// recover` print the ticket.
+    #[arg(long, requires = "restored", conflicts_with = "dry_run")]
+    ticket: Option<String>,
+    /// Show what would happen, without changing anything.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    confirmation: Confirmation,
+    #[command(flatten)]
+    place: RegionConnection,
+}
+
+impl Arguments {
+    pub(super) async fn run(self, console: Console) -> Result<Output> {
+        let Some((restored, ticket)) = self.restored.clone().zip(self.ticket.clone()) else {
+            return self.admit_everywhere(console).await;
+        };
+        self.place.call(calls::AdmitRegion { restored: restored.clone(), ticket }).await?;
+        Output::new(
+            &json!({"admitted": restored}),
+            format!("{restored} is admitted, and gets the shared data of this Region.\n"),
+        )
+    }
+
+    async fn admit_everywhere(&self, console: Console) -> Result<Output> {
+        let cluster =
+            Cluster::survey(&self.place.node.client()?, self.place.region.as_ref()).await?;
+        if let Some(region) = &self.restored {
+            super::require_available(&cluster, region)?;
+        }
+        let plan = meridian_admin::plan_admissions(&cluster, self.restored.as_ref());
+        if plan.is_empty() {
+            if let Some((region, reason)) =
+                cluster.unavailable.iter().next().filter(|_| self.restored.is_none())
+            {
+                bail!(
+                    "no other Region waits for its admission, and {region} is not available: {reason}"
+                );
+            }
+            return Output::new(&plan, "No Region waits for its admission.\n");
+        }
+        let text: String = plan.iter().map(|step| line(step, true)).collect();
+        if self.dry_run {
+            return Output::new(&plan, text + "Nothing was changed.\n");
+        }
+        let key = self.place.node.operator_key()?;
+        let promotes = plan.iter().any(|step| step.keys > 0 || step.identities);
+        ensure!(
+            key.is_some() || !promotes || !cluster.requires_signatures(),
+            super::NEEDS_OPERATOR
+        );
+        console.note(&text);
+        self.confirmation
+            .require("Changes that only the former nodes have will be lost. Admit?")?;
+        let signer = key.as_ref().map(|key| Signer { key, clock: &SystemClock });
+        let progress = |step: &Admission| console.note(&line(step, false));
+        report(&meridian_admin::admit(&cluster, plan, signer, progress).await)
+    }
+}
+
+fn report(done: &[Admission]) -> Result<Output> {
+    if let Some(failed) = done.iter().find(|step| step.problem.is_some()) {
+        let error = format!("{} Repeat the command afterwards.", line(failed, false).trim_end());
+        return Ok(Output::new(&done, "")?.with_error(&error));
+    }
+    let mut text = "The restored Regions have the shared data of all others.\n".to_owned();
+    let demoted = done.iter().filter(|step| step.keys > 0 || step.identities);
+    for region in demoted.map(|step| &step.restored).collect::<std::collections::BTreeSet<_>>() {
+        let _ = writeln!(text, "To return its roles: meridian region fail-back --to {region}");
+    }
+    Output::new(&done, text)
+}
+
+fn line(step: &Admission, is_plan: bool) -> String {
+    let Admission { region, restored, keys, identities, problem, .. } = step;
+    if let Some(problem) = problem {
+        return format!("{region} cannot admit {restored}: {}.\n", problem.trim_end_matches('.'));
+    }
+    let verb = if is_plan { "will admit" } else { "has admitted" };
+    let limit = if is_plan { "up to " } else { "" };
+    let keys = (*keys > 0).then(|| format!("{limit}{keys} primary keys"));
+    let roles = keys.into_iter().chain(identities.then(|| "the identities".to_owned()));
+    match roles.reduce(|keys, identities| format!("{keys} and {identities}")) {
+        Some(roles) => format!("{region} {verb} {restored}, after taking over {roles}.\n"),
+        None => format!("{region} {verb} {restored}.\n"),
+    }
+}

@@ -1,0 +1,59 @@
+//! Greetings: an exchange of introductions with every node of another Region, without a session.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+
+use crate::link::context::{Link, LinkContext};
+use crate::link::dialer::PeerNode;
+use crate::link::introductions::Introduced;
+use crate::wire;
+
+/// The time limit of a greeting, with a new connection.
+const TIME_MAX: Duration = Duration::from_millis(1_500);
+
+/// The response of the leader of another Region, or of any node of version 0.2.0.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Greeting {
+    /// Its group; `None` while that has nodes of an earlier version.
+    pub introduced: Option<Introduced>,
+    /// The sequence number of its newest message for this Region; 0 if the two groups do not accept
+    /// each other.
+    pub last_sent: u64,
+}
+
+pub(crate) async fn greet(
+    site: &LinkContext,
+    link: &Link,
+    is_wanted: impl Fn(&Greeting) -> bool + Send,
+) -> Option<Greeting> {
+    let nodes = site.nodes_of(link);
+    let mut replies: FuturesUnordered<_> =
+        nodes.all().iter().map(|node| greet_node(site, link, node)).collect();
+    let first = async move {
+        loop {
+            if let Some(greeting) = replies.next().await?.filter(&is_wanted) {
+                return Some(greeting);
+            }
+        }
+    };
+    tokio::time::timeout(TIME_MAX, first).await.ok().flatten()
+}
+
+async fn greet_node(site: &LinkContext, link: &Link, node: &PeerNode) -> Option<Greeting> {
+    site.gate.pass(&site.name, &node.name).await.ok()?;
+    let cluster_id = site.cluster_id.clone();
+    let request = wire::GreetRequest { cluster_id, introduction: site.introduce(&link.peer) };
+    let reply = match node.client().greet(request).await {
+        Ok(reply) => reply.into_inner(),
+        Err(status) if status.code() == tonic::Code::Unimplemented => {
+            return Some(Greeting { introduced: None, last_sent: 0 });
+        }
+        Err(_) => return None,
+    };
+    let introduced = site.meet(link, reply.introduction.as_ref()).ok().filter(|_| reply.leads)?;
+    link.set_leader_hint(Some(node.name.node));
+    let is_linked = site.check_groups(&link.peer, introduced.as_ref()).is_ok();
+    Some(Greeting { introduced, last_sent: if is_linked { reply.last_sent } else { 0 } })
+}

@@ -1,0 +1,127 @@
+//! Checks of the receiver's first frame, before a session sends anything.
+
+use std::time::Instant;
+
+use meridian_crypto::RegionVerifier;
+use meridian_state::RegionState;
+
+use crate::envelope::Route;
+use crate::envelope::transport_keys::OfferedKey;
+use crate::link::context::{Link, LinkContext};
+use crate::link::introductions::Introduced;
+use crate::link::status::{LinkProblem, VersionRange};
+use crate::send::session::SessionEnd;
+use crate::signatures::authority::Authority;
+use crate::wire::link_frame::Body;
+use crate::wire::{self, Reason, decode_leader};
+
+/// Returns the Welcome, or the reason why the first frame is another one.
+pub(super) async fn welcome_in(
+    site: &LinkContext,
+    link: &Link,
+    first: Option<Body>,
+) -> Result<wire::Welcome, SessionEnd> {
+    match first {
+        Some(Body::Welcome(welcome)) => Ok(welcome),
+        Some(Body::NotLeader(not_leader)) => {
+            Err(SessionEnd::NotLeader(decode_leader(not_leader.leader)))
+        }
+        Some(Body::Refused(refused)) => {
+            if refused.introduction.is_some() {
+                check_group(site, link, refused.introduction.as_ref()).await?;
+            }
+            let awaits = refused.reason() == Reason::Group && site.local.state().awaits(&link.peer);
+            Err(if awaits { LinkProblem::NotAdmitted } else { refusal(&refused) }.into())
+        }
+        Some(_) => Err(LinkProblem::PeerProtocol("no Welcome after Hello").into()),
+        None => Err(LinkProblem::Disconnected.into()),
+    }
+}
+
+/// Returns the group of the receiver, if it and this one accept each other.
+pub(super) async fn check_group(
+    site: &LinkContext,
+    link: &Link,
+    introduction: Option<&wire::Introduction>,
+) -> Result<Option<Introduced>, LinkProblem> {
+    let theirs = site
+        .meet(link, introduction)
+        .map_err(|_| LinkProblem::PeerProtocol("an invalid introduction"))?;
+    site.follow_if_newer(theirs.as_ref()).await;
+    site.check_groups(&link.peer, theirs.as_ref())?;
+    Ok(theirs)
+}
+
+/// Returns the [`LinkProblem`] for a refusal by the other Region.
+pub(super) fn refusal(refused: &wire::Refused) -> LinkProblem {
+    match refused.reason() {
+        Reason::Version => {
+            let theirs = VersionRange { min: refused.version_min, max: refused.version_max };
+            LinkProblem::NoCommonVersion { theirs }
+        }
+        reason => LinkProblem::Refused(reason),
+    }
+}
+
+/// Verifies the certificate and the transport key in the Welcome. The key's signature covers the
+/// session ID, so a recorded Welcome is not accepted in another session.
+pub(super) fn check_welcome(
+    authority: &Authority,
+    route: &Route,
+    session: &[u8],
+    welcome: &wire::Welcome,
+) -> Result<(RegionVerifier, OfferedKey), LinkProblem> {
+    if !(wire::VERSION_MIN..=wire::VERSION_MAX).contains(&welcome.version) {
+        return Err(LinkProblem::PeerProtocol("a protocol version that was not offered"));
+    }
+    let verifier = authority
+        .verifier_of(&route.to, &welcome.region_certificate)
+        .map_err(|_| LinkProblem::PeerProtocol("a certificate that is not valid for its Region"))?;
+    let offer =
+        welcome.transport_key.as_ref().ok_or(LinkProblem::PeerProtocol("no transport key"))?;
+    let offered =
+        OfferedKey::verified(welcome.version, offer, &verifier, route, session, Instant::now())
+            .ok_or(LinkProblem::PeerProtocol(
+                "a transport key without a valid signature of its Region",
+            ))?;
+    Ok((verifier, offered))
+}
+
+/// Checks that this Region has sent all messages up to `applied`, the last one that the other
+/// Region has applied. Otherwise this Region has lost state.
+pub(super) async fn check_cursor(
+    site: &LinkContext,
+    route: &Route,
+    applied: u64,
+) -> Result<(), LinkProblem> {
+    let state = site.local.state();
+    let last_sent = state.cursor(&route.to).last_sent;
+    let base = state.incarnation().sequence_base();
+    if applied < base && last_sent >= base {
+        return Err(LinkProblem::NotAdmitted);
+    }
+    if last_sent >= applied {
+        return Ok(());
+    }
+    // A new leader may not have applied all commands of its predecessor yet.
+    site.local.read_barrier(site.timing.connect).await.map_err(|_| LinkProblem::Disconnected)?;
+    let sent = site.local.state().cursor(&route.to).last_sent;
+    if sent >= applied { Ok(()) } else { Err(LinkProblem::LostState { applied, sent }) }
+}
+
+/// Checks that the last message that the receiver has applied is the one with its number here.
+/// Otherwise the waiting messages up to that number would count as delivered.
+pub(super) fn check_last_applied(
+    state: &RegionState,
+    route: &Route,
+    welcome: &wire::Welcome,
+) -> Result<(), LinkProblem> {
+    let row = state.outbox_after(&route.to, welcome.last_applied.saturating_sub(1)).next();
+    let own = row
+        .filter(|row| row.sequence == welcome.last_applied)
+        .map(|row| row.committed_at.as_millis());
+    match own.zip(welcome.last_applied_committed_at_ms) {
+        Some((own, theirs)) if own != theirs => Err(LinkProblem::RolledBack),
+        Some(_) | None => Ok(()),
+    }
+}

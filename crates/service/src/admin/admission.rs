@@ -1,0 +1,148 @@
+//! The admission of a restored Region, and the promotions that a restored Region may make.
+//!
+//! Both decisions rest on greetings, in which the other Region signs the name of its group.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use meridian_admin_api::Response;
+use meridian_model::{Region, ServiceError};
+use meridian_replication::{Greeting, Introduced, Replicator};
+use meridian_state::Op;
+use meridian_state::records::groups::{GroupChange, Standing};
+use meridian_state::records::recovery::Incarnation;
+use meridian_state::records::signed_promotions::Role;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::admin::{invalid, no_leader};
+use crate::changes::commit::Rejected;
+use crate::node::Service;
+
+/// A restored node that has just started elects itself in this time.
+const START_TIME: Duration = Duration::from_secs(3);
+const GREETING_PAUSE: Duration = Duration::from_millis(200);
+/// Time for which a promotion waits for the state of a Region that has admitted this one.
+const TRANSFER_TIME: Duration = Duration::from_secs(2);
+
+impl Service {
+    pub(super) async fn admit_region(
+        &self,
+        region: &Region,
+        ticket: &str,
+    ) -> Result<Response, Rejected> {
+        let incarnation = Incarnation::from_ticket(ticket, region).ok_or_else(|| {
+            invalid(format!("This is not a ticket of {region}; `meridian status` shows it there."))
+        })?;
+        let links = self.links()?;
+        if links.watch_outgoing(region).is_none() {
+            return Err(invalid(format!("{region} is not another Region of this cluster.")).into());
+        }
+        let Some(greeting) = find_incarnation(links, region, incarnation).await else {
+            let known = Incarnation::of_sequence(self.state().cursor(region).last_applied);
+            return if known == incarnation {
+                Ok(Response::Done)
+            } else {
+                Err(not_shown(region).into())
+            };
+        };
+        let op = match greeting.introduced {
+            Some(theirs) => self.admission_of(theirs)?,
+            None => Op::AdmitRegion { region: region.clone(), incarnation },
+        };
+        let response = self.commit_for_operator(op).await?;
+        links.wake(region);
+        Ok(response)
+    }
+
+    fn admission_of(&self, theirs: Introduced) -> Result<Op, ServiceError> {
+        if self.is_waiting(&theirs) {
+            self.require_former_group_gone(&theirs.peer.region)?;
+        }
+        let Introduced { peer, facts, .. } = theirs;
+        Ok(if self.state().has_safeguards() {
+            GroupChange::Admit(peer, facts).into()
+        } else {
+            Op::AdmitRegion { region: peer.region, incarnation: facts.numbering }
+        })
+    }
+
+    fn is_waiting(&self, theirs: &Introduced) -> bool {
+        self.state().standing_of(&theirs.peer.region, Some(&theirs.facts)) == Standing::NotAdmitted
+    }
+
+    /// Only the accepted group can have a session.
+    fn require_former_group_gone(&self, region: &Region) -> Result<(), ServiceError> {
+        let link = self.links()?.watch_outgoing(region);
+        if link.is_some_and(|link| link.borrow().connected) {
+            return Err(invalid(format!(
+                "The former nodes of {region} still run, and are connected. If the restore was a \
+                 mistake, stop the restored node. Otherwise stop the former nodes first."
+            )));
+        }
+        Ok(())
+    }
+
+    /// Checks that `region` was restored and waits for its admission here.
+    pub(super) async fn require_waiting(&self, region: &Region) -> Result<(), ServiceError> {
+        let is_waiting =
+            |it: &Greeting| it.introduced.as_ref().is_some_and(|it| self.is_waiting(it));
+        self.links()?.greet(region, is_waiting).await.ok_or_else(|| not_shown(region))?;
+        self.require_former_group_gone(region)
+    }
+
+    /// Refuses a promotion with which the data of a backup would replace newer data.
+    pub(super) async fn require_newest_data(&self, role: Role) -> Result<(), ServiceError> {
+        let others = self.state().regions_with_newer_data(role, |_| false);
+        if others.is_empty() {
+            return Ok(());
+        }
+        let links = self.links()?;
+        let greetings = join_all(others.iter().map(|region| links.greet(region, |_| true))).await;
+        let is_restored = |region: &Region| {
+            let mut groups = greetings.iter().flatten().filter_map(|it| it.introduced.as_ref());
+            groups.any(|theirs| theirs.peer.region == *region && theirs.facts.awaits_receiver)
+        };
+        let newer = || self.state().regions_with_newer_data(role, is_restored);
+        if greetings.iter().flatten().any(|greeting| greeting.last_sent > 0) {
+            let mut applied = self.group().applied();
+            let received =
+                async { while !newer().is_empty() && applied.changed().await.is_ok() {} };
+            let _ = timeout(TRANSFER_TIME, received).await; // the check below decides
+        }
+        let Some(region) = newer().pop() else { return Ok(()) };
+        Err(invalid(format!(
+            "This Region was restored, and {region} may have newer data. Run `meridian region \
+             admit` first. If {region} is lost too, restore it, or take it out of [[peer_regions]]."
+        )))
+    }
+
+    pub(super) fn links(&self) -> Result<&Replicator, ServiceError> {
+        self.replicator().ok_or_else(no_leader)
+    }
+}
+
+/// A Region with nodes of version 0.2.0 cannot show its incarnation, so its ticket is believed.
+async fn find_incarnation(
+    links: &Replicator,
+    region: &Region,
+    incarnation: Incarnation,
+) -> Option<Greeting> {
+    let is_it = |greeting: &Greeting| {
+        greeting.introduced.as_ref().is_none_or(|it| it.facts.group.incarnation == incarnation)
+    };
+    let deadline = Instant::now() + START_TIME;
+    loop {
+        let greeting = links.greet(region, is_it).await;
+        if greeting.is_some() || Instant::now() >= deadline {
+            return greeting;
+        }
+        sleep(GREETING_PAUSE).await;
+    }
+}
+
+pub(super) fn not_shown(region: &Region) -> ServiceError {
+    invalid(format!(
+        "No node of {region} has shown this restore on a link. Start the restored node, and check \
+         the ticket in its `meridian status`."
+    ))
+}

@@ -1,0 +1,125 @@
+//! The return of roles that this Region has taken by force. They are handed over, so that no change
+//! is lost.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use meridian_admin_api::{PromotedKey, PromotedPage, Response, SignedRoles, Signing, TakenOver};
+use meridian_model::{KeyId, KeyState, Region};
+use meridian_state::records::command::UpdatePrimaryRegion;
+use meridian_state::records::signed_promotions::Role;
+use meridian_state::rules::key_sets::primary;
+use meridian_state::{Op, RegionState};
+
+use crate::admin::invalid;
+use crate::admin::quorum::parse_key_id;
+use crate::changes::commit::Rejected;
+use crate::node::Service;
+
+/// Keys that one request hands over, each with a command of its own.
+const KEYS_PER_PAGE: usize = 200;
+
+impl Service {
+    pub(super) async fn fail_back(
+        &self,
+        to: &Region,
+        after: Option<&str>,
+        dry_run: bool,
+    ) -> Result<Response, Rejected> {
+        self.require_linked(to).await?;
+        let state = self.state();
+        let after = after.map(parse_key_id).transpose()?;
+        let mut keys = returnable(&state).filter_map(|(role, region)| match role {
+            Role::Primary(key_id) if region == to && Some(*key_id) > after => Some(*key_id),
+            Role::Primary(_) | Role::IdentityHome => None,
+        });
+        let page: Vec<KeyId> = keys.by_ref().take(KEYS_PER_PAGE).collect();
+        let next = keys.next().and(page.last()).map(ToString::to_string);
+        drop(keys);
+        let results =
+            join_all(page.iter().map(|key_id| self.hand_back(*key_id, to, dry_run))).await;
+        let signing = Signing {
+            cluster_id: self.links()?.cluster_id().to_owned(),
+            identity_home_generation: state.next_home_generation(),
+        };
+        let keys = results.into_iter().collect::<Result<_, _>>()?;
+        Ok(Response::Promoted(PromotedPage { keys, next, signing: Some(signing) }))
+    }
+
+    async fn hand_back(
+        &self,
+        key_id: KeyId,
+        to: &Region,
+        dry_run: bool,
+    ) -> Result<PromotedKey, Rejected> {
+        let state = self.state();
+        let refusal = if dry_run {
+            let key = state.key(key_id).filter(|key| key.state != KeyState::Updating);
+            key.and_then(|key| primary::check(&state, key, to).err())
+        } else {
+            let update = UpdatePrimaryRegion { key_id, region: to.clone(), request: Vec::new() };
+            match self.commit(Op::UpdatePrimaryRegion(update)).await {
+                Ok(_) => None,
+                Err(Rejected::Refused(error)) => Some(error),
+                Err(Rejected::NotLeader) => return Err(Rejected::NotLeader),
+            }
+        };
+        Ok(PromotedKey {
+            key_id: key_id.to_string(),
+            former: Some(state.region().clone()),
+            epoch: None,
+            refused: refusal.map(|error| error.message),
+            generation: None,
+        })
+    }
+
+    pub(super) async fn hand_over_identity_home(
+        &self,
+        to: &Region,
+        signed: Option<&SignedRoles>,
+    ) -> Result<Response, Rejected> {
+        if self.state().identities().is_home(to) {
+            return Ok(Response::Done);
+        }
+        if self.state().former_owner(Role::IdentityHome) != Some(to) {
+            return Err(invalid(format!("The home of identities was not taken from {to}.")).into());
+        }
+        self.require_linked(to).await?;
+        if let Some(signed) = signed {
+            self.store_signed_promotion(to, signed).await?;
+        }
+        self.commit_for_operator(Op::HandOverIdentityHome { to: to.clone() }).await
+    }
+
+    /// A role that is offered to a Region that is down has no owner until it returns.
+    async fn require_linked(&self, to: &Region) -> Result<(), Rejected> {
+        let greeting = self.links()?.greet(to, |greeting| greeting.last_sent > 0).await;
+        let here = &self.group().name().region;
+        greeting.map(drop).ok_or_else(|| {
+            invalid(format!("{to} is not linked with {here}: start it, or admit it.")).into()
+        })
+    }
+}
+
+/// Returns the roles that were taken by force, if their former Region can have them again.
+fn returnable(state: &RegionState) -> impl Iterator<Item = &(Role, Region)> {
+    state.former_owners().filter(|(role, region)| match role {
+        Role::IdentityHome => state.is_region(region),
+        Role::Primary(key_id) => {
+            let set = state.key(*key_id).and_then(|key| key.multi_region.as_ref());
+            set.is_some_and(|set| set.regions().any(|member| member == region))
+        }
+    })
+}
+
+pub(super) fn taken_over(state: &RegionState) -> BTreeMap<Region, TakenOver> {
+    let mut taken: BTreeMap<Region, TakenOver> = BTreeMap::new();
+    for (role, region) in returnable(state) {
+        let roles = taken.entry(region.clone()).or_default();
+        match role {
+            Role::Primary(_) => roles.keys += 1,
+            Role::IdentityHome => roles.identities = true,
+        }
+    }
+    taken
+}

@@ -1,0 +1,61 @@
+//! The recipient of backups, which the state of the Region holds, so that all nodes use the same.
+
+use std::collections::BTreeSet;
+
+use meridian_admin_api::{Operator, Response};
+use meridian_crypto::TransportPublicKey;
+use meridian_model::{ErrorCode, ServiceError};
+use meridian_state::Op;
+use meridian_state::records::recovery::RecoveryRecipient;
+
+use crate::admin::invalid;
+use crate::changes::commit::Rejected;
+use crate::node::Service;
+
+impl Service {
+    /// Whoever chooses the recipient can read all keys. The user of the socket can do that anyway.
+    pub(super) async fn set_recovery_key(
+        &self,
+        operator: &Operator,
+        key: &str,
+    ) -> Result<Response, Rejected> {
+        if operator.source.is_some() {
+            let message = "The recovery key is replaced only through the socket of a node.";
+            return Err(ServiceError::new(ErrorCode::AccessDenied, message).into());
+        }
+        let key = hex::decode(key).ok().and_then(|key| TransportPublicKey::from_bytes(&key).ok());
+        let key = key.ok_or_else(|| invalid("This is not a public recovery key."))?;
+        let in_files = self.recovery_keys_in_files().into_iter().flatten().collect();
+        self.commit_for_operator(Op::SetRecoveryRecipient(recipient(&key, in_files).into())).await
+    }
+
+    /// Makes the key in the file of this node the recipient, if this node leads, all nodes have the
+    /// same file, and the key was never the recipient.
+    pub async fn adopt_recovery_key(&self, key: &TransportPublicKey) {
+        let state = self.state();
+        let fingerprint = meridian_crypto::backup::fingerprint(key);
+        let is_new = state.has_safeguards() && !state.knows_recovery_key(&fingerprint);
+        let is_everywhere =
+            || self.recovery_keys_in_files().iter().all(|it| it.as_ref() == Some(&fingerprint));
+        if is_new && self.is_leader() && is_everywhere() {
+            let op = Op::AdoptRecoveryRecipient(recipient(key, BTreeSet::new()).into());
+            if self.commit(op).await.is_ok() {
+                tracing::info!(
+                    fingerprint,
+                    "backups are encrypted to this recovery key from now on"
+                );
+            }
+        }
+    }
+
+    /// Returns the fingerprint that each member has reported.
+    fn recovery_keys_in_files(&self) -> Vec<Option<String>> {
+        let members = self.group().status().members.into_iter();
+        members.map(|member| member.report?.facts.recovery_key).collect()
+    }
+}
+
+fn recipient(key: &TransportPublicKey, replaced: BTreeSet<String>) -> RecoveryRecipient {
+    let fingerprint = meridian_crypto::backup::fingerprint(key);
+    RecoveryRecipient { key: key.as_bytes().to_vec(), fingerprint, replaced }
+}

@@ -1,0 +1,172 @@
+//! Requests that one Region passes to another for its operators.
+//!
+//! Always true: the receiver does not believe the sender. It executes only steps that the state of
+//! a restored Region justifies, or that give the sender nothing that it could not take by force.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use meridian_admin_api::{Administration, Operator, PromotedKeys, Response};
+use meridian_model::{ErrorCode, KeyId, Region, ServiceError};
+use meridian_replication::SignedAction;
+use meridian_state::records::quorum::Action;
+use serde::{Deserialize, Serialize};
+
+use crate::admin::admission::not_shown;
+use crate::admin::invalid;
+use crate::node::Service;
+
+/// No other request between Regions begins like this.
+const PREFIX: &[u8] = b"\xffoperator\n";
+/// Long enough for an election in the other Region.
+const RELAY_TIME: Duration = Duration::from_secs(6);
+
+/// A request to the leader of another Region.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Question {
+    /// The request of an operator.
+    Relayed(Operator, Administration),
+    /// The quorum, and the protection of these keys.
+    Protection(Vec<KeyId>),
+}
+
+/// The JSON of the response, or the refusal.
+type Answer = Result<Vec<u8>, ServiceError>;
+
+impl Service {
+    pub(super) async fn relay(
+        &self,
+        operator: &Operator,
+        to: &Region,
+        request: &Administration,
+    ) -> Result<Response, ServiceError> {
+        if matches!(request, Administration::SetKeyStorePin { .. } | Administration::Relay { .. }) {
+            return Err(not_relayed());
+        }
+        let question = Question::Relayed(operator.clone(), request.clone());
+        self.ask_for_operator(to, &question, RELAY_TIME).await.map(Response::Forwarded)
+    }
+
+    pub(super) async fn ask_for_operator(
+        &self,
+        to: &Region,
+        question: &Question,
+        within: Duration,
+    ) -> Answer {
+        let json = serde_json::to_vec(question).map_err(|_| ServiceError::internal())?;
+        let asked = self.links()?.ask(to, [PREFIX, &json].concat().into(), within).await;
+        let answer = asked.map_err(|error| {
+            ServiceError::new(ErrorCode::ServiceUnavailable, format!("No response: {error}."))
+        })?;
+        answer.strip_prefix(PREFIX).and_then(|it| postcard::from_bytes(it).ok()).unwrap_or_else(
+            || {
+                let message = format!("{to} runs an earlier version; run the commands there.");
+                Err(ServiceError::new(ErrorCode::UnsupportedOperation, message))
+            },
+        )
+    }
+
+    /// Returns `None` if `question` is another kind of request.
+    pub(crate) async fn answer_for_operator(
+        &self,
+        from: &Region,
+        question: &[u8],
+    ) -> Option<Bytes> {
+        let answer: Answer = match serde_json::from_slice(question.strip_prefix(PREFIX)?) {
+            Ok(Question::Relayed(operator, request)) => {
+                self.execute_relayed(from, operator, request).await
+            }
+            Ok(Question::Protection(keys)) => {
+                serde_json::to_vec(&self.protection_of(&keys)).map_err(|_| ServiceError::internal())
+            }
+            Err(_) => Err(not_relayed()),
+        };
+        let encoded = postcard::to_extend(&answer, PREFIX.to_vec());
+        Some(encoded.expect("postcard can encode every answer").into())
+    }
+
+    async fn execute_relayed(
+        &self,
+        from: &Region,
+        operator: Operator,
+        request: Administration,
+    ) -> Answer {
+        let name: String = operator.name.chars().take(128).collect();
+        // Never `None`, which stands for the socket of a node.
+        let source = operator.source.or(Some(std::net::Ipv4Addr::UNSPECIFIED.into()));
+        let operator = Operator { name: format!("{from}/{name}"), source };
+        if let Err(error) = self.check_relayed(&request).await {
+            self.record_administration(&operator, &request, Some(&error)).await?;
+            return Err(error);
+        }
+        let response = self.administer(operator, request).await?;
+        response.into_json().map_err(|_| ServiceError::internal())
+    }
+
+    async fn check_relayed(&self, request: &Administration) -> Result<(), ServiceError> {
+        match request {
+            // The last two have no effect without a valid signature, where one is required.
+            Administration::Status { .. }
+            | Administration::Promote { dry_run: true, .. }
+            | Administration::StoreSignedPromotion(_)
+            | Administration::HandOverIdentityHome { .. } => Ok(()),
+            Administration::Promote { keys: PromotedKeys::From(restored), .. } => {
+                self.require_waiting(restored).await
+            }
+            // The admission checks the ticket, unless the Region cannot name its group.
+            Administration::AdmitRegion { restored, .. } => {
+                let named = self.links()?.greet(restored, |it| it.introduced.is_some()).await;
+                named.map(drop).ok_or_else(|| not_shown(restored))
+            }
+            Administration::MoveIdentityHome => {
+                let known = self.state().identities().regions().cloned();
+                self.require_waiting(&known.ok_or_else(not_relayed)?.home).await
+            }
+            Administration::FailBack { to, approval, .. } => {
+                self.check_fail_back(to, approval.as_ref())
+            }
+            Administration::Promote { .. }
+            | Administration::TransferLeader { .. }
+            | Administration::Simulate(_)
+            | Administration::CheckPolicies
+            | Administration::RemoveRegion { .. }
+            | Administration::RenewSessionKeys
+            | Administration::AddNode { .. }
+            | Administration::RemoveNode { .. }
+            | Administration::RecordBackup { .. }
+            | Administration::ApproveAction(_)
+            | Administration::SetQuorum(_)
+            | Administration::ProtectKey(_)
+            | Administration::UnprotectKey(_)
+            | Administration::WithdrawApprovals(_)
+            | Administration::EndSessions
+            | Administration::AcknowledgeMissingChanges { .. }
+            | Administration::Resume
+            | Administration::ResetKeyPolicy { .. }
+            | Administration::SetRecoveryKey(_)
+            | Administration::SetKeyStorePin { .. }
+            | Administration::Relay { .. } => Err(not_relayed()),
+        }
+    }
+
+    fn check_fail_back(
+        &self,
+        to: &Region,
+        approval: Option<&SignedAction>,
+    ) -> Result<(), ServiceError> {
+        if !self.state().requires_signed_promotions() {
+            return Ok(());
+        }
+        let action = Action::FailBack(to.clone()).to_string();
+        let signed = approval.filter(|signed| signed.action == action).ok_or_else(|| {
+            let message = "This Region requires an operator's signature: give --operator.";
+            ServiceError::new(ErrorCode::AccessDenied, message)
+        })?;
+        self.verify_approval(signed).map(drop)
+    }
+}
+
+fn not_relayed() -> ServiceError {
+    invalid("This request must be sent to a node of its Region.")
+}

@@ -1,0 +1,119 @@
+//! Risks that restores, promotions and the settings of other Regions leave behind.
+
+use std::collections::BTreeMap;
+
+use meridian_consensus::NodeId;
+use meridian_model::Region;
+use meridian_state::records::groups::GroupId;
+use meridian_state::records::promotion::{Dispute, DisputeKind};
+
+use crate::admin::node_list;
+
+/// The facts from which these risks follow.
+#[derive(Debug, Default)]
+pub(in crate::admin) struct Findings {
+    pub(in crate::admin) successor: Option<GroupId>,
+    pub(in crate::admin) is_restored: bool,
+    pub(in crate::admin) nodes_of_other_groups: Vec<NodeId>,
+    pub(in crate::admin) missing_changes: usize,
+    pub(in crate::admin) disputes: Vec<Dispute>,
+    pub(in crate::admin) weaker_regions: BTreeMap<Region, String>,
+    /// The nodes whose file has a recovery key that the Region does not know.
+    pub(in crate::admin) other_recovery_key: Vec<NodeId>,
+    pub(in crate::admin) blocked_links: Vec<Region>,
+}
+
+impl Findings {
+    pub(super) fn superseded(&self) -> Option<String> {
+        let is_later_restore = self.successor?.incarnation.0 > 0;
+        let cause = match (is_later_restore, self.is_restored) {
+            (false, _) => "the Region has started without its data",
+            (true, false) => "the Region was restored or recovered, and they lack that data",
+            (true, true) => "the Region was restored or recovered again, on another node",
+        };
+        Some(format!(
+            "these nodes serve no requests, because {cause}. Stop them. If other nodes have the \
+             data, run `meridian node reset --force` on these, and start them; otherwise restore \
+             one with `meridian node restore --replace-data`, and reset the others. Only if these \
+             nodes have the right data, run `meridian region resume`"
+        ))
+    }
+
+    pub(super) fn outdated_nodes(&self) -> Option<String> {
+        let nodes = node_list(self.nodes_of_other_groups.iter().copied());
+        nodes.filter(|_| self.successor.is_none()).map(|nodes| {
+            format!(
+                "the data of {nodes} is from before the last restore or recovery, or from another \
+                 one; stop, `meridian node reset --force` and start there"
+            )
+        })
+    }
+
+    pub(super) fn missing_changes(&self) -> Option<String> {
+        (self.missing_changes > 0).then(|| {
+            "a restore has lost the listed changes; repeat those that you need, and run `meridian \
+             region acknowledge`"
+                .to_owned()
+        })
+    }
+
+    pub(super) fn two_primaries(&self) -> Option<String> {
+        let (keys, region) = self.keys_with(DisputeKind::SecondPrimary)?;
+        Some(format!(
+            "{keys}: primary both here and in {region}, whose claim this Region cannot verify; \
+             repeat `meridian region promote --key-id` there with --operator, or recover \
+             this Region and admit it"
+        ))
+    }
+
+    pub(super) fn no_primary(&self) -> Option<String> {
+        let (keys, region) = self.keys_with(DisputeKind::MissingPrimary)?;
+        Some(format!(
+            "{keys}: the primary does not exist in {region}; run `meridian region promote --key-id`"
+        ))
+    }
+
+    pub(super) fn weaker_regions(&self) -> Option<String> {
+        let weaker = self.weaker_regions.iter().map(|(region, what)| format!("{region} ({what})"));
+        let weaker = weaker.reduce(|all, next| format!("{all}, {next}"))?;
+        Some(format!(
+            "shared keys have less protection in {weaker}; run the same `meridian approval` \
+             commands there"
+        ))
+    }
+
+    pub(super) fn other_recovery_key(&self) -> Option<String> {
+        node_list(self.other_recovery_key.iter().copied()).map(|nodes| {
+            format!(
+                "backups of {nodes} are encrypted to another recovery key than those of the other \
+                 nodes; choose one with `meridian backup set-recovery-key`"
+            )
+        })
+    }
+
+    pub(super) fn blocked_links(&self) -> Option<String> {
+        let regions: Vec<&str> = self.blocked_links.iter().map(Region::as_str).collect();
+        (!regions.is_empty() && self.successor.is_none()).then(|| {
+            format!("no change reaches {} until an operator repairs the link", regions.join(", "))
+        })
+    }
+
+    pub(super) fn unknown_replicas(&self) -> Option<String> {
+        let (keys, region) = self.keys_with(DisputeKind::UnknownReplica)?;
+        Some(format!(
+            "{keys}: the primary in {region} does not know this replica, which gets no new key \
+             material; if this lasts, delete the replica, and replicate the key again"
+        ))
+    }
+
+    /// Returns the first key with the number of the others, and its other Region.
+    fn keys_with(&self, kind: DisputeKind) -> Option<(String, &Region)> {
+        let mut disputes = self.disputes.iter().filter(|dispute| dispute.kind == kind);
+        let Dispute { key_id, region, .. } = disputes.next()?;
+        let keys = match disputes.count() {
+            0 => key_id.to_string(),
+            more => format!("{key_id} and {more} more keys"),
+        };
+        Some((keys, region))
+    }
+}

@@ -1,0 +1,37 @@
+//! The first contact of a node with the other Regions. They may have deleted access keys while it
+//! was down, or know that its data is outdated. So the node is not ready before it has tried.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use meridian_model::Region;
+
+use crate::node::{Readiness, Service};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// A Region that is down, or has very many changes, delays the start by at most this time.
+const WAIT_MAX: Duration = Duration::from_secs(3);
+
+impl Service {
+    pub(super) async fn greet_at_start(&self) {
+        while !(Readiness { has_greeted: true, ..self.readiness() }).is_ready() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        let regions = self.cluster_regions().regions;
+        let greetings = join_all(regions.iter().map(|region| self.catch_up_with(region)));
+        // The survey meets the nodes of this Region that were restored meanwhile.
+        let tried = async { tokio::join!(greetings, self.group().survey()) };
+        let _ = tokio::time::timeout(WAIT_MAX, tried).await; // Regions fail independently
+        self.set_greeted();
+    }
+
+    async fn catch_up_with(&self, region: &Region) {
+        let Some(links) = self.replicator() else { return };
+        let Some(greeting) = links.greet(region, |_| true).await else { return };
+        let mut applied = self.group().applied();
+        // A Region that never had a message has nothing that could be outdated.
+        let is_behind =
+            || (1..greeting.last_sent).contains(&self.state().cursor(region).last_applied);
+        while is_behind() && applied.changed().await.is_ok() {}
+    }
+}

@@ -1,0 +1,128 @@
+//! The Raft groups that a Region has had, and what other Regions know about them.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use meridian_model::{Region, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::records::recovery::Incarnation;
+
+/// Names one Raft group of a Region. Each restore, recovery and start without data begins another
+/// group, with the same certificates.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupId {
+    /// The incarnation. Two restores in one second have the same one.
+    pub incarnation: Incarnation,
+    /// The node that was restored or recovered; 0 for a group that began without data.
+    pub founder: u64,
+    /// The time at which its data began. A restore keeps it.
+    pub began_at: Timestamp,
+}
+
+impl GroupId {
+    /// Returns whether `other` must stop serving if both exist. A later restore wins. Of two groups
+    /// that were never restored, the earlier one wins, because the later one has lost the data.
+    #[must_use]
+    pub fn supersedes(self, other: Self) -> bool {
+        let rank = |group: Self| (group.incarnation, group.founder, Reverse(group.began_at));
+        rank(self) > rank(other)
+    }
+}
+
+/// The name of a group, signed by its Region. Another Region keeps it, and can so prove to a
+/// superseded group that this one exists.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SignedGroup {
+    /// The group.
+    pub group: GroupId,
+    /// The signature of the Region's identity.
+    pub signature: Vec<u8>,
+    /// The certificate of that identity, PEM.
+    pub certificate: Vec<u8>,
+}
+
+/// The facts that a group tells another Region before any message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Introduction {
+    /// The group.
+    pub group: GroupId,
+    /// The incarnation in the numbers of its messages on this link. It is 0 if the link is newer
+    /// than the restore.
+    pub numbering: Incarnation,
+    /// True if the group was restored, and lacks the state of the receiver.
+    pub awaits_receiver: bool,
+    /// The group of the receiver's Region with which it exchanges messages.
+    pub accepted: Option<GroupId>,
+}
+
+/// The decision of a Region about a group of another one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// Messages are exchanged with it.
+    Accepted,
+    /// It began after the backup of this Region, and has admitted this Region. It is accepted after
+    /// [`GroupChange::Follow`].
+    Newer,
+    /// It was restored, and no operator has admitted it here.
+    NotAdmitted,
+    /// Another group has superseded it.
+    Superseded,
+}
+
+/// The accepted group of another Region.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerGroup {
+    /// The Region.
+    pub region: Region,
+    /// Its group.
+    pub signed: SignedGroup,
+}
+
+/// A group that has superseded this one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Successor {
+    /// The group.
+    pub group: GroupId,
+    /// True if an operator has declared it a mistake, so that this group serves again.
+    pub is_dismissed: bool,
+}
+
+/// The nodes that another Region has reported, by their numbers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerMembers {
+    /// The Region.
+    pub region: Region,
+    /// Its nodes.
+    pub members: BTreeMap<u64, PeerMember>,
+}
+
+/// A node of another Region.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerMember {
+    /// Its address within its Region.
+    pub address: String,
+    /// True if it had another address before. Otherwise a configured address is the better one,
+    /// because it may lead through a gateway.
+    pub has_moved: bool,
+}
+
+/// A change of the knowledge about groups. New variants go to the end: the position is part of the
+/// encoding.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GroupChange {
+    /// Stores the group of an accepted session, or its signature with a new certificate.
+    Meet(PeerGroup, Introduction),
+    /// Accepts a restored group on the request of an operator.
+    Admit(PeerGroup, Introduction),
+    /// Accepts a group with [`Standing::Newer`].
+    Follow(PeerGroup, Introduction),
+    /// Stops this group, because that one has superseded it.
+    Supersede(GroupId),
+    /// Lets this group serve again, although that one exists.
+    Resume(GroupId),
+    /// Stores the addresses of the nodes of another Region.
+    LearnMembers(Region, BTreeMap<u64, String>),
+    /// Ends the wait for an empty node of this Region.
+    ForgetExpectedNode(u64),
+}

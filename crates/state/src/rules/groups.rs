@@ -1,0 +1,118 @@
+//! Changes of the knowledge about Raft groups: which one of each Region is accepted, and whether
+//! this one may serve. The decisions are in [`crate::tables`].
+
+use std::sync::Arc;
+
+use meridian_model::{ErrorCode, Region, ServiceError, Timestamp};
+
+use crate::draft::{CommandResult, Draft, Outcome};
+use crate::records::groups::{
+    GroupChange, GroupId, Introduction, PeerGroup, PeerMembers, Standing, Successor,
+};
+use crate::records::links::LinkCursor;
+use crate::records::messages::Message;
+use crate::records::recovery::Incarnation;
+use crate::records::rows::{Change, Row, RowId};
+use crate::rules::key_sets::resync;
+use crate::rules::recovery;
+
+pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
+    let state = draft.state;
+    match change {
+        GroupChange::Meet(peer, theirs) => {
+            if state.standing_of(&peer.region, Some(theirs)) == Standing::Accepted {
+                store(draft, peer);
+            }
+        }
+        GroupChange::Admit(peer, theirs) => admit(draft, peer, theirs)?,
+        GroupChange::Follow(peer, theirs) => follow(draft, peer, theirs),
+        GroupChange::Supersede(group) => {
+            if state.successor(Some(*group)) == Some(*group) {
+                draft.put(Row::Successor(Successor { group: *group, is_dismissed: false }));
+            }
+        }
+        GroupChange::Resume(group) => resume(draft, *group),
+        GroupChange::LearnMembers(region, addresses) => {
+            let members = state.peer_members_after(region, addresses);
+            draft.put(Row::PeerMembers(Arc::new(PeerMembers { region: region.clone(), members })));
+        }
+        GroupChange::ForgetExpectedNode(node) => {
+            draft.changes.push(Change::Delete(RowId::ExpectedNode(*node)));
+        }
+    }
+    Ok(CommandResult::Nothing)
+}
+
+/// Names a group that began without data, or under an earlier version.
+pub(crate) fn name_this_group(draft: &mut Draft<'_>) {
+    let began_at = draft.state.began_at(draft.now);
+    let incarnation = draft.state.incarnation();
+    draft.put(Row::OwnGroup(GroupId { incarnation, founder: 0, began_at }));
+}
+
+/// Removes what is known about the group of `region`.
+pub(crate) fn forget(draft: &mut Draft<'_>, region: &Region) {
+    if draft.state.has_safeguards() {
+        let rows = [RowId::PeerGroup(region.clone()), RowId::RevocationReader(region.clone())];
+        draft.changes.extend(rows.map(Change::Delete));
+    }
+}
+
+fn store(draft: &mut Draft<'_>, peer: &PeerGroup) {
+    draft.put(Row::PeerGroup(Arc::new(peer.clone())));
+}
+
+/// Repeating the command changes nothing. (model: `admit`)
+fn admit(
+    draft: &mut Draft<'_>,
+    peer: &PeerGroup,
+    theirs: &Introduction,
+) -> Result<(), ServiceError> {
+    let region = &peer.region;
+    match draft.state.standing_of(region, Some(theirs)) {
+        Standing::Accepted => store(draft, peer),
+        Standing::Newer => follow(draft, peer, theirs),
+        Standing::Superseded => return Err(recovery::later_restore(region)),
+        Standing::NotAdmitted if draft.state.awaits(region) && !theirs.awaits_receiver => {
+            let message = format!("{region} has newer data: admit this Region there instead.");
+            return Err(ServiceError::new(ErrorCode::Validation, message));
+        }
+        Standing::NotAdmitted => {
+            recovery::accept(draft, region, theirs.numbering)?;
+            store(draft, peer);
+        }
+    }
+    Ok(())
+}
+
+/// The admission of this Region has started a resynchronization there, so no earlier message of
+/// that group is needed.
+fn follow(draft: &mut Draft<'_>, peer: &PeerGroup, theirs: &Introduction) {
+    if draft.state.standing_of(&peer.region, Some(theirs)) == Standing::Newer {
+        let last_applied = theirs.numbering.sequence_base();
+        draft.put_cursor(&peer.region, LinkCursor { last_applied, ..draft.cursor(&peer.region) });
+        store(draft, peer);
+        close_gap(draft, &peer.region);
+    }
+}
+
+/// The admission there expects the first message of this incarnation, which a former group of that
+/// Region may have acknowledged.
+fn close_gap(draft: &mut Draft<'_>, to: &Region) {
+    let last_sent = draft.cursor(to).last_sent;
+    let first = Incarnation::of_sequence(last_sent).sequence_base() + 1;
+    let oldest = draft.state.outbox_for(to).next().map_or(last_sent + 1, |row| row.sequence);
+    if oldest > first {
+        resync::drop_outbox(draft, to);
+        draft.send(to, Message::Resync { page: 0 });
+    }
+}
+
+fn resume(draft: &mut Draft<'_>, successor: GroupId) {
+    let Some(mut group) = draft.state.successor(Some(successor)) else { return };
+    if group.incarnation.0 > 0 {
+        // Nodes that meet a restored group do not learn this time. The earliest one covers all.
+        group.began_at = Timestamp::default();
+    }
+    draft.put(Row::Successor(Successor { group, is_dismissed: true }));
+}

@@ -1,0 +1,152 @@
+//! Decisions about the Raft groups of this Region and of the others.
+//!
+//! Always true: messages are exchanged with one group of each Region at a time. A group stops only
+//! for a successor that its own Region has signed, or that its own nodes have met.
+
+use std::collections::BTreeMap;
+
+use meridian_model::{Region, Timestamp};
+
+use crate::records::groups::{GroupId, Introduction, PeerMember, SignedGroup, Standing};
+use crate::records::recovery::Incarnation;
+use crate::records::signed_promotions::Role;
+use crate::tables::region_state::RegionState;
+
+impl RegionState {
+    /// Returns the name of this group; `None` while it has nodes of an earlier version.
+    #[must_use]
+    pub fn group(&self) -> Option<GroupId> {
+        self.tables.own_group
+    }
+
+    /// Returns the accepted group of another Region, if it has introduced itself.
+    #[must_use]
+    pub fn peer_group(&self, peer: &Region) -> Option<&SignedGroup> {
+        self.tables.peer_groups.get(peer).map(|row| &row.signed)
+    }
+
+    /// Returns what this group tells `peer` about itself.
+    #[must_use]
+    pub fn introduction_for(&self, peer: &Region) -> Option<Introduction> {
+        Some(Introduction {
+            group: self.group()?,
+            numbering: Incarnation::of_sequence(self.cursor(peer).last_sent),
+            awaits_receiver: self.awaits(peer),
+            accepted: self.peer_group(peer).map(|signed| signed.group),
+        })
+    }
+
+    /// Returns the decision about a group of `peer`. A group has no introduction while it has nodes
+    /// of an earlier version. (model: `accepts`)
+    #[must_use]
+    pub fn standing_of(&self, peer: &Region, theirs: Option<&Introduction>) -> Standing {
+        let known = self.peer_group(peer).map(|signed| signed.group);
+        let Some(theirs) = theirs else {
+            return if known.is_some() { Standing::NotAdmitted } else { Standing::Accepted };
+        };
+        let applied = Incarnation::of_sequence(self.cursor(peer).last_applied);
+        if known.map_or(theirs.numbering == applied, |known| known == theirs.group) {
+            return Standing::Accepted;
+        }
+        if known.map_or(theirs.numbering < applied, |known| known.supersedes(theirs.group)) {
+            return Standing::Superseded;
+        }
+        let has_admitted_this_group = theirs.accepted.is_some() && theirs.accepted == self.group();
+        if self.awaits(peer) && !theirs.awaits_receiver && has_admitted_this_group {
+            Standing::Newer
+        } else {
+            Standing::NotAdmitted
+        }
+    }
+
+    /// Returns the group of this Region that `peer` has accepted. A backup of `peer` may name one
+    /// that was removed from the cluster since, and that this group has replaced; it is left out.
+    #[must_use]
+    pub fn group_reported_by(&self, peer: &Region, theirs: &Introduction) -> Option<GroupId> {
+        let has_data_of = |one: GroupId, other: GroupId| one.began_at == other.began_at;
+        let was_linked =
+            self.peer_group(peer).is_some_and(|it| has_data_of(it.group, theirs.group));
+        let is_replaced = |reported: GroupId| {
+            theirs.awaits_receiver
+                && was_linked
+                && self.group().is_some_and(|own| !has_data_of(own, reported))
+        };
+        theirs.accepted.filter(|reported| !is_replaced(*reported))
+    }
+
+    /// Returns the group for which this one must stop serving. `met` is a group of this Region of
+    /// which the node has proof. (model: `meet`)
+    #[must_use]
+    pub fn successor(&self, met: Option<GroupId>) -> Option<GroupId> {
+        let stored = self.tables.successor;
+        let own = GroupId { incarnation: self.incarnation(), ..GroupId::default() };
+        let is_new = |met: &GroupId| {
+            met.supersedes(self.group().unwrap_or(own))
+                && stored.is_none_or(|stored| met.supersedes(stored.group))
+        };
+        met.filter(is_new).or(stored.filter(|it| !it.is_dismissed).map(|it| it.group))
+    }
+
+    /// Returns the time at which the data of this group began; `now` if it has none.
+    pub(crate) fn began_at(&self, now: Timestamp) -> Timestamp {
+        let first_key = || self.domain_keys().map(|key| key.created_at).min();
+        self.group().map(|group| group.began_at).or_else(first_key).unwrap_or(now)
+    }
+
+    /// Returns the highest incarnation of this Region that this group knows of.
+    pub(crate) fn newest_incarnation(&self) -> Incarnation {
+        let successor = self.tables.successor.map(|it| it.group.incarnation);
+        self.incarnation().max(successor.unwrap_or_default())
+    }
+
+    /// Returns the Regions whose newer data a promotion here would overwrite, because this Region
+    /// was restored. `is_restored` tells whether a Region waits for the state of this one.
+    ///
+    /// A promoted key collects the material of all Regions, so a Region that has admitted this one
+    /// loses nothing. Identities are replaced.
+    pub fn regions_with_newer_data(
+        &self,
+        role: Role,
+        is_restored: impl Fn(&Region) -> bool,
+    ) -> Vec<Region> {
+        let others: Vec<&Region> = self.other_regions().collect();
+        let is_outdated = others.iter().any(|region| self.awaits(region));
+        let is_at_stake = |region: &Region| match role {
+            Role::Primary(_) => self.awaits(region),
+            Role::IdentityHome => is_outdated,
+        };
+        others.into_iter().filter(|it| is_at_stake(it) && !is_restored(it)).cloned().collect()
+    }
+
+    /// Returns the other Regions of the cluster.
+    pub fn other_regions(&self) -> impl Iterator<Item = &Region> {
+        let all = self.identities().regions().into_iter().flat_map(|known| &known.regions);
+        all.filter(|region| *region != self.region())
+    }
+
+    /// Returns the nodes that `peer` has reported.
+    #[must_use]
+    pub fn peer_members(&self, peer: &Region) -> Option<&BTreeMap<u64, PeerMember>> {
+        self.tables.peer_members.get(peer).map(|row| &row.members)
+    }
+
+    /// Returns the nodes of `peer` after it has reported these addresses.
+    #[must_use]
+    pub fn peer_members_after(
+        &self,
+        peer: &Region,
+        addresses: &BTreeMap<u64, String>,
+    ) -> BTreeMap<u64, PeerMember> {
+        let member = |(node, address): (&u64, &String)| {
+            let former = self.peer_members(peer).and_then(|members| members.get(node));
+            let has_moved = former.is_some_and(|it| it.has_moved || it.address != *address);
+            (*node, PeerMember { address: address.clone(), has_moved })
+        };
+        addresses.iter().map(member).collect()
+    }
+
+    /// Returns numbers and addresses of the nodes that have not joined since the restore.
+    pub fn expected_nodes(&self) -> impl Iterator<Item = &(u64, String)> {
+        self.tables.expected_nodes.values()
+    }
+}
