@@ -33,10 +33,19 @@ static number log_in(number session, number user, char *pin, number length) {
     return ((typeof(log_in) *)real->at[LOGIN])(session, user, pin, length);
 }
 
+/* True in the first process that asks. */
+static int is_first(void) {
+    static int has_won;
+    char link_name[4096];
+    snprintf(link_name, sizeof link_name, "%s.first", getenv("FAULT_FILE"));
+    return has_won = has_won || symlink("taken", link_name) == 0;
+}
+
 static number set_pin(number session, char *old, number old_length, char *new, number length) {
+    if (is_fault("b refuses the PIN") && !is_first()) return 0xA1;
     number result = ((typeof(set_pin) *)real->at[SET_PIN])(session, old, old_length, new, length);
     if (is_fault("crash")) abort();
-    return result;
+    return is_fault("fails after the change") ? 0x5 : result;
 }
 
 static number spoil(number result, unsigned char *output, number *length) {

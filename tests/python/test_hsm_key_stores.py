@@ -24,6 +24,7 @@ from key_store_support import (
 )
 from local_cluster import wait_until
 from node_cluster import NodeCluster
+from own_deployment import OwnDeployment, deployed, meridian
 from soft_hsms import CLUSTER, MODULE, PASSWORD, SoftHsms, hsm_key, needs_softhsm
 from tls_files import certificate
 
@@ -114,8 +115,7 @@ def test_keys_from_creation_to_deletion(hsms: SoftHsms) -> None:
         kms.delete_custom_key_store(CustomKeyStoreId=store)
         wait_until(lambda: not agents(region), "the end of all agents")
         assert not region.has_written(PASSWORD)
-    assert not any(map(hsms.has_first_password, "ab"))
-    hsms.reset_password()
+    assert all(map(hsms.has_first_password, "ab"))
     for listed in map(hsms.objects, "ab"):
         assert listed.count("Object;") == 1 and "Secret Key Object; AES" in listed and key in listed
         access = listed.partition("Access:")[2].splitlines()[0].strip().split(", ")
@@ -171,7 +171,7 @@ def test_wrong_passwords_lock_the_user_out(hsms: SoftHsms) -> None:
 
 
 def test_tokens_disappear_and_return(hsms: SoftHsms) -> None:
-    with region_with(hsms) as region:
+    with region_with(hsms, rotate_password=True) as region:
         kms, (store, key, blob) = region.kms, prepared(region, hsms)
         hsms.remove("a")
         assert kms.decrypt(CiphertextBlob=blob)["Plaintext"] == b"hello"
@@ -196,7 +196,7 @@ def test_tokens_disappear_and_return(hsms: SoftHsms) -> None:
 def test_a_crash_during_the_rotation_loses_no_password(
     hsms: SoftHsms, faulty: pathlib.Path
 ) -> None:
-    with region_with(hsms, module=faulty) as region:
+    with region_with(hsms, module=faulty, rotate_password=True) as region:
         store = hsms.create_store(region.kms)
         for fault, code in {
             "locked": "USER_LOCKED_OUT",
@@ -281,6 +281,68 @@ def test_key_material_is_restored_from_a_backup(hsms: SoftHsms) -> None:
         )
         assert connect(region.kms, store) == "CONNECTED"
         assert region.kms.decrypt(CiphertextBlob=blob)["Plaintext"] == b"hello"
+
+
+def with_cluster(own: OwnDeployment, hsms: SoftHsms, /, **changes: object) -> str:
+    """Starts the node, and returns a new key store."""
+    section = hsms.section(account="000000000000", hsms=ONE_TOKEN) | changes
+    own.configure(f"[key_stores]\nhsm_clusters = [{toml(section)}]")
+    own.start(1)
+    return hsms.create_store(own.kms())
+
+
+def test_an_approved_command_replaces_a_random_pin(hsms: SoftHsms) -> None:
+    with deployed(hsms.folder, start=False) as own:
+        store, kms = with_cluster(own, hsms, rotate_password=True), own.kms()
+        assert connect(kms, store) == "CONNECTED"
+        message = kms.encrypt(KeyId=hsm_key(kms, store), Plaintext=b"kept")
+        assert not hsms.has_first_password("a")
+        pin = hsms.folder / "pin"
+        pin.write_text("a known password\r\n")
+        command = ["key-store", "set-pin", store, f"--pin-file={pin}", own.socket()]
+        meridian(*command, fails="First remove rotate_password")
+        file = own.file("meridian.toml")
+        file.write_text(file.read_text().replace("password = true", "password = false"))
+        own.cluster("reload")
+        meridian(*command, fails="0 of 1")
+        own.cluster("approve", f"set-pin:{store}", f"--operator={own.files}/admin")
+        meridian(*command)
+        assert "Secret Key Object" in hsms.tool("a", "--pin=a known password", "--list-objects")
+        own.assert_decrypts(message)
+        assert "a known password" not in own.log()
+
+
+@pytest.mark.parametrize(
+    ("fault", "error"), [("b refuses the PIN", "keep theirs"), ("fails after the change", None)]
+)
+def test_a_token_that_fails_to_change_its_pin_stays_usable(
+    hsms: SoftHsms, faulty: pathlib.Path, fault: str, error: str | None
+) -> None:
+    with deployed(hsms.folder, start=False) as own:
+        store = with_cluster(own, hsms, module=faulty, hsms=hsms.section()["hsms"])
+        assert connect(own.kms(), store) == "CONNECTED"
+        message = own.kms().encrypt(KeyId=hsm_key(own.kms(), store), Plaintext=b"kept")
+        pin = hsms.folder / "pin"
+        pin.write_text("a known password")
+        hsms.fail(fault)
+        own.cluster("approve", f"set-pin:{store}", f"--operator={own.files}/admin")
+        meridian("key-store", "set-pin", store, f"--pin-file={pin}", own.socket(), fails=error)
+        assert [hsms.has_first_password(label) for label in "ab"] == [bool(error)] * 2
+        own.kill(1)
+        own.start(1)
+        own.assert_decrypts(message)
+
+
+def test_the_token_of_a_seal_is_not_used_for_a_key_store(hsms: SoftHsms) -> None:
+    with deployed(hsms.folder, start=False) as own:
+        (hsms.folder / "pin").write_text(PASSWORD)
+        token = [f"--module={MODULE}", "--token=a", f"--pin-file={hsms.folder}/pin"]
+        token.append(f"--env=SOFTHSM2_CONF={hsms.environment['SOFTHSM2_CONF']}")
+        place = [f"--directory={own.files}", f"--region={own.region}"]
+        meridian("deployment", "slot", *place, "add", "pkcs11", *token)
+        with fails(TOO_FEW, "seals the root key"):
+            connect(own.kms(), with_cluster(own, hsms, rotate_password=True))
+        assert hsms.has_first_password("a")
 
 
 def test_a_node_reloads_its_backends(hsms: SoftHsms, request: pytest.FixtureRequest) -> None:

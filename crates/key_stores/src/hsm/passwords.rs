@@ -61,10 +61,12 @@ fn password(secret: &SecretBytes) -> Password {
 }
 
 /// Reasons why the tokens did not all get the new password.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RotationError {
-    /// The first token has refused it, so all tokens have the former one.
+    /// A token has refused it, and all tokens have the former one.
     Refused,
+    /// A token has refused it. These tokens have it, and absent ones may have it.
+    PartlyRefused(BTreeSet<String>),
     /// A token has failed. It may have either password.
     Failed(Code),
 }
@@ -110,25 +112,59 @@ impl<'a> Login<'a> {
     ) -> Result<Option<BTreeSet<String>>, RotationError> {
         let (next, _) =
             passwords.next.as_ref().ok_or(RotationError::Failed(Code::InternalError))?;
+        let Self { cluster, tokens } = self;
         let change = Call::ChangePassword(password(&passwords.current), password(next));
-        let is_complete = self.tokens.len() == self.cluster.section.hsms.len();
-        let had_none = is_complete && self.tokens.iter().all(|(_, _, is_rotated)| !is_rotated);
-        let mut rotated = BTreeSet::new();
-        for (hsm, agent, is_rotated) in &self.tokens {
-            if !is_rotated && let Err(fault) = agent.call(&change).await {
-                self.cluster.log(hsm, &fault);
-                let is_refused =
-                    had_none && rotated.is_empty() && matches!(fault, Fault::Refused(_));
-                return Err(if is_refused {
-                    RotationError::Refused
-                } else {
-                    RotationError::Failed(connection_code(&fault))
-                });
+        let is_complete = tokens.len() == cluster.section.hsms.len();
+        let mut rotated = Vec::new();
+        let mut is_refused = false;
+        for (hsm, agent, is_rotated) in tokens {
+            let token = if is_rotated || is_refused {
+                (agent, is_rotated)
+            } else {
+                change_password(cluster, hsm, agent, &change, passwords).await?
+            };
+            match token {
+                (agent, true) => rotated.push((hsm.token.clone(), agent)),
+                (_, false) => is_refused = true,
             }
-            rotated.insert(hsm.token.clone());
         }
-        Ok((!is_complete).then_some(rotated))
+        let labels = rotated.iter().map(|(label, _)| label.clone()).collect();
+        if !is_refused {
+            return Ok((!is_complete).then_some(labels));
+        }
+        let undo = Call::ChangePassword(password(next), password(&passwords.current));
+        let undo_all = async || {
+            join_all(rotated.iter().map(|(_, agent)| agent.call(&undo)))
+                .await
+                .iter()
+                .all(Result::is_ok)
+        };
+        if is_complete && undo_all().await {
+            Err(RotationError::Refused)
+        } else {
+            Err(RotationError::PartlyRefused(labels))
+        }
     }
+}
+
+/// Returns an agent of the token, and whether the token has the new password now.
+async fn change_password(
+    cluster: &Cluster,
+    hsm: &HsmSection,
+    agent: Agent,
+    change: &Call,
+    passwords: &Passwords,
+) -> Result<(Agent, bool), RotationError> {
+    let result = match agent.call(change).await.inspect_err(|fault| cluster.log(hsm, fault)) {
+        Ok(_) => return Ok((agent, true)),
+        // Some errors of PKCS #11 leave open whether the call has had its effect.
+        Err(Fault::Refused(_)) => {
+            drop(agent);
+            passwords.log_in(cluster, hsm, false).await
+        }
+        Err(fault) => Err(fault),
+    };
+    result.map_err(|fault| RotationError::Failed(connection_code(&fault)))
 }
 
 fn connection_code(fault: &Fault) -> Code {

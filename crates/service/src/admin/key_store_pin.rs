@@ -30,8 +30,13 @@ impl Service {
             return Err(invalid(format!("A PIN has at most {PIN_BYTES_MAX} bytes.")).into());
         }
         if let Some(cluster_id) = store.backend.cluster_id() {
-            self.key_stores()
-                .require_own_tokens(&*self.key_stores().cluster(store.account, cluster_id)?)?;
+            let cluster = self.key_stores().cluster(store.account, cluster_id)?;
+            self.key_stores().require_own_tokens(&cluster)?;
+            if cluster.rotates_password() {
+                let message = "The next connection would replace this PIN. First remove \
+                               rotate_password on all nodes, and reload them.";
+                return Err(invalid(message).into());
+            }
         }
         let sealed = self.seal_for_key_store(id, &pin)?;
         self.commit_for_operator(store.command(KeyStoreChange::SetPassword(sealed.clone())).into())

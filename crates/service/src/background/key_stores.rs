@@ -163,7 +163,12 @@ impl Service {
             Err(RotationError::Refused) if may_give_up => {
                 KeyStoreChange::ConnectedWithFormerPassword
             }
-            Err(RotationError::Refused) => KeyStoreChange::Failed(Code::InternalError),
+            Err(RotationError::PartlyRefused(tokens)) if may_give_up => {
+                KeyStoreChange::Connected { partly_rotated: Some(tokens) }
+            }
+            Err(RotationError::Refused | RotationError::PartlyRefused(_)) => {
+                KeyStoreChange::Failed(Code::InternalError)
+            }
             Err(RotationError::Failed(code)) => KeyStoreChange::Failed(code),
         })
     }
