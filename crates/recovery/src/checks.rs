@@ -212,6 +212,11 @@ pub(crate) fn majority_is_lost(
     if left * 2 > voters.len() {
         return Err(Refusal::Majority { left, all: voters.len() });
     }
+    has_newest_data(last, running)
+}
+
+/// Checks that no running node has data that a log which ends with `last` lacks.
+pub(crate) fn has_newest_data(last: (u64, u64), running: &Running) -> Result<(), Refusal> {
     for (node, data) in running {
         match *data {
             PeerData::OtherGroup => return Err(Refusal::OtherGroup(*node)),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use meridian_consensus::{NodeId, NodeName, probe};
 use meridian_model::Clock;
@@ -61,8 +62,14 @@ impl<'a> NewGroup<'a> {
     pub async fn recover(config: &'a NodeConfig, trails: &Trails) -> Result<Self> {
         let node = LockedNode::lock(config)?;
         let survivor = node.read(config).await?.ok_or(Refusal::NoData)?;
-        let voters = survivor.voters.keys().copied().map(NodeId).collect();
-        checks::majority_is_lost(&voters, survivor.last, &running(config, Some(&survivor)).await?)?;
+        let running = running(config, Some(&survivor)).await?;
+        if survivor.voters.len() == 1 && !config.peer_regions.is_empty() {
+            // It has a majority, but may need a new group to be admitted with outdated data.
+            checks::has_newest_data(survivor.last, &running)?;
+        } else {
+            let voters = survivor.voters.keys().copied().map(NodeId).collect();
+            checks::majority_is_lost(&voters, survivor.last, &running)?;
+        }
         let source = Source::of_survivor(survivor, config.node.id);
         Ok(Self { config, plan: Plan::new(source, Some(config), trails)?, node })
     }
@@ -96,6 +103,9 @@ impl<'a> NewGroup<'a> {
         let state = plan.into_state(SystemClock.now());
         let former_data = node.data.start_group(&state, log_index, &config.peer.advertise).await?;
         node.owner.restore()?;
+        // Incarnations count seconds, and the next restore of this node needs a later one.
+        tokio::time::sleep(Duration::from_millis(1_000 - SystemClock.now().as_millis() % 1_000))
+            .await;
         Ok(Started { former_data, ticket: state.incarnation().ticket(state.region()) })
     }
 }

@@ -95,6 +95,6 @@ fn serve(file: PathBuf, console: Console) -> Result<Output> {
         node::Ending::Restarting => None,
     };
     let mut again = std::process::Command::new(program.context("finding this program")?);
-    Err(again.args(std::env::args_os().skip(1)).envs(seal).exec())
-        .context("starting the node again")
+    again.args(std::env::args_os().skip(1)).env_remove(seal::START_SEALED).envs(seal);
+    Err(again.exec()).context("starting the node again")
 }

@@ -99,6 +99,7 @@ pub(crate) async fn recover(arguments: &RecoverArguments, console: Console) -> R
     let config = NodeConfig::load(&node.config)?;
     let client = AdminClient::new(NodeAddress::Socket(config.admin_socket()));
     let is_running = client.call(None, calls::ListRegions).await.is_ok();
+    ensure!(!(is_running && node.dry_run), "the node runs; stop it for a dry run");
     ensure!(
         *restart || !is_running,
         "the node runs, and its data is in use; stop it, or add --restart"
@@ -112,7 +113,8 @@ pub(crate) async fn recover(arguments: &RecoverArguments, console: Console) -> R
 /// Makes a running node close its data, and wait until the result is dropped.
 async fn pause(client: &AdminClient, config: &NodeConfig) -> Result<Maintenance> {
     let status = client.call(None, calls::GetStatus).await?;
-    if let Some(leader) = status.leader.filter(|_| status.nodes.len() > 1) {
+    let is_refused = status.nodes.len() > 1 || config.peer_regions.is_empty();
+    if let Some(leader) = status.leader.filter(|_| is_refused) {
         anyhow::bail!("node {leader} leads a majority, so the Region needs no recovery");
     }
     let folder = &config.node.data_dir;

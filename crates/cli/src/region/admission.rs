@@ -53,7 +53,7 @@ impl Arguments {
                 cluster.unavailable.iter().next().filter(|_| self.restored.is_none())
             {
                 bail!(
-                    "no other Region waits for its admission, and {region} is not available: {reason}"
+                    "no other Region waits for an admission; {region} is not available: {reason}"
                 );
             }
             return Output::new(&plan, "No Region waits for its admission.\n");
