@@ -16,4 +16,4 @@
 pub mod protocol;
 pub mod set;
 
-pub use protocol::{Bounds, Cluster, Event, Protocol, Restores, Trust};
+pub use protocol::{Bounds, Careless, Cluster, Event, Protocol, Restores, Safeguards, Trust};

@@ -5,10 +5,12 @@ use std::collections::VecDeque;
 use crate::set::{Region, Set, Version};
 
 mod attacker;
+mod careless;
 mod restore;
 mod search;
 mod trust;
 
+pub use careless::{Careless, Safeguards};
 pub use restore::Restores;
 pub use trust::{Signed, Trust};
 

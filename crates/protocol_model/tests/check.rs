@@ -1,6 +1,6 @@
 //! Checks the properties of the model in all orders of events within given bounds.
 
-use meridian_protocol_model::{Bounds, Protocol, Restores, Trust};
+use meridian_protocol_model::{Bounds, Careless, Protocol, Restores, Safeguards, Trust};
 use stateright::{Checker, Model};
 
 /// Searches all states within `bounds`, and prints their number.
@@ -124,9 +124,56 @@ fn a_restored_region_that_stays_the_primary_lacks_material() {
     checker.assert_any_discovery("the restored Region gets the versions in use");
 }
 
+const CARELESS: Careless = Careless {
+    bounds: Bounds { regions: 2, replicas: 1, updates: 0, ..RESTORE },
+    disasters: 2,
+    safeguards: Safeguards { checks_groups: true, rejoins: true },
+};
+
+fn check_careless(model: Careless) {
+    let checker = model.checker().threads(2).spawn_bfs().join();
+    println!(
+        "{} states, {} of them different",
+        checker.state_count(),
+        checker.unique_state_count()
+    );
+    checker.assert_properties();
+}
+
+#[test]
+fn a_careless_operator_leaves_one_group_and_one_primary() {
+    check_careless(CARELESS);
+}
+
+#[test]
+fn without_each_safeguard_a_careless_operator_does_damage() {
+    for (safeguards, violated) in [
+        (
+            Safeguards { checks_groups: false, rejoins: true },
+            "only the admitted group exchanges messages",
+        ),
+        (Safeguards { checks_groups: true, rejoins: false }, "the set ends with one primary"),
+    ] {
+        Careless { safeguards, ..CARELESS }
+            .checker()
+            .spawn_bfs()
+            .join()
+            .assert_any_discovery(violated);
+    }
+}
+
 /// Searches with millions of states. `cargo verify` runs them only with `--long`.
 mod largest {
     use super::*;
+
+    #[test]
+    fn a_careless_operator_with_three_disasters() {
+        check_careless(Careless {
+            bounds: Bounds { updates: 1, promotions: 2, ..CARELESS.bounds },
+            disasters: 3,
+            ..CARELESS
+        });
+    }
 
     #[test]
     fn forced_failover_while_replicas_are_made() {

@@ -55,7 +55,7 @@ pub enum Step {
 }
 
 impl ActionContext {
-    fn send_key(&mut self, key: Option<&Key>, to: Region) {
+    pub(super) fn send_key(&mut self, key: Option<&Key>, to: Region) {
         match key {
             Some(key) if key.is_primary(self.here) && key.set.created.has(to) => {
                 self.resync(key, to);
