@@ -1,7 +1,8 @@
 //! `cargo simulate`: the simulation of the protocol between Regions, with any number of seeds.
 //!
-//! The simulation is a test of `testkit`, which `cargo verify` runs too. This task chooses the
-//! seeds and builds the test with optimizations. Overflow checks and debug assertions stay enabled.
+//! The simulation is a test of `testkit`, and that of a careless operator one of `state`. `cargo
+//! verify` runs both. This task chooses the seeds and builds the tests with optimizations. Overflow
+//! checks and debug assertions stay enabled.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -56,6 +57,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
             "--test",
             "simulation",
         ])
+        .args(["--package", "meridian-state", "--test", "careless"])
         // This package has no such test, so nothing of it is built. But Cargo then selects the same
         // features of shared dependencies as in other builds.
         .args(["--package", "meridian"])

@@ -31,5 +31,6 @@ mod recovery;
 mod replay;
 mod resync;
 mod rotation;
+mod safeguards;
 mod signed_promotions;
 mod world;

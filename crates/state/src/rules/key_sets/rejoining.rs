@@ -88,14 +88,11 @@ pub(crate) fn request(draft: &mut Draft<'_>, key: &KeyRecord, primary: &Region) 
     let epoch = key.multi_region.as_ref().map_or(0, |set| set.epoch);
     let kind = DisputeKind::UnknownReplica;
     // A primary that has just refused the claim is not a replica.
-    let is_refusal = |change: &Change| matches!(change, Change::Put(Row::Dispute(it)) if it.key_id == key.key_id);
+    let key_id = key.key_id;
+    let is_refusal =
+        |it: &Change| matches!(it, Change::Put(Row::Dispute(of)) if of.key_id == key_id);
     if !draft.changes.iter().any(is_refusal) {
-        draft.put(Row::Dispute(Dispute {
-            key_id: key.key_id,
-            region: primary.clone(),
-            epoch,
-            kind,
-        }));
+        draft.put(Row::Dispute(Dispute { key_id, region: primary.clone(), epoch, kind }));
     }
     if !follows_restore(draft, primary) {
         return;

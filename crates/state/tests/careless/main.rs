@@ -1,0 +1,88 @@
+//! Simulation of a careless operator. Backups, restores, recoveries, starts without data, returning
+//! old nodes, promotions and admissions happen in any order, while users change keys and delete
+//! access keys. In the end, the operator does only what the status tells.
+//!
+//! The state machine and its decisions about groups are the real ones. `cargo simulate` sets the
+//! seeds, as for the simulation in `testkit`, which has the faults of nodes, links and clocks.
+
+mod checks;
+mod links;
+mod operator;
+mod users;
+mod world;
+
+use std::collections::BTreeSet;
+
+use meridian_hostile::Seed;
+
+use crate::world::World;
+
+const STEPS: usize = 120;
+
+/// Events without which the simulation would show little.
+const EXPECTED: [&str; 7] = [
+    "a group stops",
+    "a Region is admitted",
+    "a restored Region follows a newer group",
+    "a key rejoins its set",
+    "a promotion is refused in a restored Region",
+    "an access key is deleted outside of the home",
+    "the home of identities returns",
+];
+
+fn number(variable: &str, default: u64) -> u64 {
+    std::env::var(variable).map_or(default, |text| text.parse().expect(variable))
+}
+
+/// Runs the steps of a seed that `is_kept` selects.
+fn run(seed: u64, is_kept: impl Fn(usize) -> bool) -> (World, Result<(), String>) {
+    let mut world = World::new(&mut Seed::new(seed).derive("world"));
+    let steps = (0..STEPS).filter(|step| is_kept(*step)).try_for_each(|step| {
+        let mut drawn = Seed::new(seed.wrapping_mul(0x1_0000) + step as u64).derive("step");
+        world.step(&mut drawn)
+    });
+    let result = steps.and_then(|()| world.finish());
+    (world, result)
+}
+
+/// Returns the report of a failed seed, without the steps that the failure does not need.
+fn report(seed: u64) -> String {
+    let mut kept = [true; STEPS];
+    for step in (0..STEPS).rev().chain(0..STEPS) {
+        let was_kept = std::mem::replace(&mut kept[step], false);
+        kept[step] = was_kept && run(seed, |step| kept[step]).1.is_ok();
+    }
+    let (world, result) = run(seed, |step| kept[step]);
+    let (trace, violation) = (world.trace.join("\n"), result.unwrap_err());
+    format!("{trace}\nseed {seed}: {violation}\nrepeat: cargo simulate --from {seed} --seeds 1")
+}
+
+#[test]
+fn all_invariants_hold_after_every_step_of_every_seed() {
+    let from = number("MERIDIAN_SIMULATION_FROM", 1);
+    let seeds = number("MERIDIAN_SIMULATION_SEEDS", 500);
+    let workers = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    println!("careless operator: seeds {from} to {}", from + seeds - 1);
+    let work = |worker: usize| {
+        let mut reached = BTreeSet::new();
+        let mut failed = Vec::new();
+        for seed in (from..from + seeds).skip(worker).step_by(workers) {
+            let (world, result) = run(seed, |_| true);
+            reached.extend(world.reached);
+            failed.extend(result.err().map(|violation| (seed, violation)));
+        }
+        (reached, failed)
+    };
+    let results: Vec<_> = std::thread::scope(|scope| {
+        let running: Vec<_> = (0..workers).map(|it| scope.spawn(move || work(it))).collect();
+        running.into_iter().map(|worker| worker.join().unwrap()).collect()
+    });
+    let failed: Vec<_> = results.iter().flat_map(|(_, failed)| failed).collect();
+    if let Some((seed, _)) = failed.first() {
+        let some = &failed[..failed.len().min(20)];
+        panic!("{} seeds fail: {some:#?}\n{}", failed.len(), report(*seed));
+    }
+    for event in EXPECTED.iter().filter(|_| seeds >= 500) {
+        assert!(results.iter().any(|(reached, _)| reached.contains(event)), "never: {event}");
+    }
+}

@@ -1,0 +1,199 @@
+//! Commands of an operator, with the checks that `service` makes before it proposes them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use meridian_hostile::Seed;
+use meridian_model::{KeyId, Partition};
+use meridian_state::records::command::Promote;
+use meridian_state::records::groups::{GroupChange, Standing};
+use meridian_state::records::recovery::{Repetition, RestorePlan};
+use meridian_state::records::signed_promotions::{OperatorSignature, Role, SignedPromotion};
+use meridian_state::{Op, RegionState};
+
+use crate::world::{World, choose};
+
+impl World {
+    pub(crate) fn operate(&mut self, at: usize, other: usize, seed: &mut Seed) {
+        match seed.below(24) {
+            0..6 => self.back_up(at),
+            6..9 => self.restore_any_backup(at, seed),
+            9 => self.begin_group(at, self.groups[at].clone(), "is recovered", seed.below(3)),
+            10 => self.start_empty(at),
+            11 => self.start_old_nodes(at, seed),
+            12 => self.promote_keys(at, self.replicas_of(at, other)),
+            13 => self.promote_home(at),
+            14 => self.admit(at, other),
+            15..17 => self.promote_and_admit(at, other),
+            17..19 => self.fail_back(at, other),
+            _ => self.admit_everywhere(),
+        }
+    }
+
+    pub(crate) fn back_up(&mut self, at: usize) {
+        if self.serves(at) {
+            self.note(format!("{}: backup {}", self.region(at), self.backups.len()));
+            self.backups.push((at, self.groups[at].clone()));
+        }
+    }
+
+    fn restore_any_backup(&mut self, at: usize, seed: &mut Seed) {
+        let own = (0..self.backups.len()).filter(|number| self.backups[*number].0 == at);
+        let number = choose(seed, own).unwrap();
+        let mut state = self.backups[number].1.clone();
+        if seed.below(2) == 0 {
+            for (_, id) in self.trails.iter().filter(|(region, _)| *region == at) {
+                let deletion = Repetition::DeleteAccessKey(id.clone());
+                meridian_state::repeat(&mut state, &deletion, self.now).unwrap();
+                assert!(state.is_revoked(id), "a restore undoes a revocation in a given trail");
+            }
+        }
+        self.begin_group(at, state, &format!("is restored from backup {number}"), seed.below(3));
+    }
+
+    pub(crate) fn begin_group(&mut self, at: usize, mut state: RegionState, what: &str, node: u64) {
+        // One node cannot be restored twice in a second. Several nodes can.
+        let is_taken = |group: &RegionState| {
+            let group = group.group().unwrap();
+            group.founder == node + 1
+                && u64::from(group.incarnation.0) >= self.now.as_millis() / 1_000
+        };
+        if self.stopped.iter().map(|(_, group)| group).chain(&self.groups).any(is_taken) {
+            self.now = self.now.plus(Duration::from_secs(5));
+        }
+        let plan = RestorePlan {
+            now: self.now,
+            complete_until: self.now,
+            peers: self.all().filter(|it| *it != at).map(|it| self.region(it)).collect(),
+            deletions_held_until: self.now,
+            domain_keys: Vec::new(),
+            node: node + 1,
+            expected_nodes: BTreeMap::new(),
+            missing_changes: Vec::new(),
+        };
+        meridian_state::restore(&mut state, plan);
+        self.replace_group(at, state, what);
+    }
+
+    fn start_empty(&mut self, at: usize) {
+        self.replace_group(at, RegionState::new(self.region(at), Partition::Aws), "starts empty");
+        self.configure(at);
+    }
+
+    fn start_old_nodes(&mut self, at: usize, seed: &mut Seed) {
+        let own = (0..self.stopped.len()).filter(|number| self.stopped[*number].0 == at);
+        if let Some(number) = choose(seed, own) {
+            let (_, state) = self.stopped.remove(number);
+            self.replace_group(at, state, &format!("runs on the old nodes {number}"));
+        }
+    }
+
+    fn replace_group(&mut self, at: usize, state: RegionState, what: &str) {
+        self.note(format!("{}: {what}", self.region(at)));
+        let former = std::mem::replace(&mut self.groups[at], state);
+        self.stopped.push((at, former));
+    }
+
+    fn may_promote(&mut self, at: usize, role: Role) -> bool {
+        let here = self.region(at);
+        let is_restored = |region: &_| {
+            self.all().any(|it| {
+                self.region(it) == *region && self.serves(it) && self.groups[it].awaits(&here)
+            })
+        };
+        let may = self.groups[at].regions_with_newer_data(role, is_restored).is_empty();
+        if !may {
+            self.reached.insert("a promotion is refused in a restored Region");
+        }
+        may
+    }
+
+    fn sign(&mut self, at: usize, role: Role, generation: u32, to: usize) {
+        let signed = OperatorSignature { at: self.now, signature: vec![], certificate: vec![] };
+        let promotion = SignedPromotion { role, generation, region: self.region(to), signed };
+        self.commit(at, Op::KeepSignedPromotions(vec![promotion]));
+    }
+
+    fn replicas_of(&self, at: usize, from: usize) -> Vec<KeyId> {
+        self.groups[at].promotable(Some(&self.region(from)), None).map(|key| key.key_id).collect()
+    }
+
+    pub(crate) fn promote_keys(&mut self, at: usize, keys: Vec<KeyId>) {
+        for key_id in keys {
+            if !self.may_promote(at, Role::Primary(key_id)) {
+                return;
+            }
+            let epoch = self.groups[at].key(key_id).unwrap().multi_region.as_ref().unwrap().epoch;
+            let generation = meridian_state::Epoch(epoch).forced().generation();
+            self.sign(at, Role::Primary(key_id), generation, at);
+            let promote = Promote { keys: vec![key_id], request: Vec::new() };
+            self.request(at, &format!("promotes {key_id}"), Op::Promote(promote));
+        }
+    }
+
+    pub(crate) fn promote_home(&mut self, at: usize) {
+        if self.may_promote(at, Role::IdentityHome) {
+            self.sign(at, Role::IdentityHome, self.groups[at].next_home_generation(), at);
+            self.request(at, "promotes identities", Op::MoveIdentityHome { to: self.region(at) });
+        }
+    }
+
+    fn admit(&mut self, at: usize, restored: usize) {
+        if at == restored
+            || !self.serves(restored)
+            || self.standing(at, restored) != Standing::NotAdmitted
+        {
+            return;
+        }
+        // The greeting shows each group what the other one knows.
+        self.connect(at, restored);
+        let (signed, theirs) = self.introduce(restored, at);
+        let what = format!("admits {}", signed.region);
+        if self.serves(restored)
+            && self.request(at, &what, GroupChange::Admit(signed, theirs).into())
+        {
+            self.reached.insert("a Region is admitted");
+        }
+    }
+
+    fn promote_and_admit(&mut self, at: usize, restored: usize) {
+        let region = self.region(restored);
+        if at == restored || self.standing(at, restored) != Standing::NotAdmitted {
+            return;
+        }
+        self.promote_keys(at, self.replicas_of(at, restored));
+        if self.groups[at].identities().is_home(&region) && !self.groups[at].awaits(&region) {
+            self.promote_home(at);
+        }
+        self.admit(at, restored);
+    }
+
+    /// Does what `meridian region admit` does.
+    pub(crate) fn admit_everywhere(&mut self) {
+        let mut pairs = self.pairs();
+        let is_restored = |at: usize| self.all().any(|it| self.groups[at].awaits(&self.region(it)));
+        pairs.sort_by_key(|(at, _)| is_restored(*at));
+        for (at, restored) in pairs {
+            let awaits = |one: usize, other: usize| self.groups[one].awaits(&self.region(other));
+            if awaits(restored, at) || !awaits(at, restored) {
+                self.promote_and_admit(at, restored);
+            }
+        }
+    }
+
+    fn fail_back(&mut self, at: usize, to: usize) {
+        let region = self.region(to);
+        let owners = self.groups[at].former_owners().filter(|(_, former)| *former == region);
+        for role in owners.map(|(role, _)| *role).collect::<Vec<_>>() {
+            if let Role::Primary(key_id) = role {
+                self.hand_over(at, key_id, to);
+            } else if self.connect(at, to) {
+                self.sign(at, role, self.groups[at].next_home_generation(), to);
+                let op = Op::HandOverIdentityHome { to: region.clone() };
+                if self.request(at, &format!("hands identities to {region}"), op) {
+                    self.reached.insert("the home of identities returns");
+                }
+            }
+        }
+    }
+}
