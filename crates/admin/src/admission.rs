@@ -68,8 +68,8 @@ pub fn plan_admissions(cluster: &Cluster, only: Option<&Region>) -> Vec<Admissio
     plan
 }
 
-/// Returns the Regions that have not admitted `restored`. One that was restored later, and waits for
-/// the state of `restored`, accepts it by itself.
+/// Returns the Regions that have not admitted `restored`. One that was restored later, and waits
+/// for the state of `restored`, accepts it by itself.
 fn admitting_regions<'a>(cluster: &Cluster, restored: &'a RegionStatus) -> BTreeSet<&'a Region> {
     let waits = |peer: &Region| {
         cluster.statuses.get(peer).is_none_or(|it| it.recovery.awaited.contains(&restored.region))

@@ -137,6 +137,9 @@ pub struct Link {
     pub incoming: IncomingLink,
     /// Results of the comparison of digests.
     pub health: Health,
+    /// The nodes that the other Region has reported.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub peer_nodes: Vec<u64>,
     /// The ticket with which the other Region was last admitted here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admitted_ticket: Option<String>,

@@ -53,8 +53,8 @@ impl NodeAdministrator {
         }
     }
 
-    /// Returns the recipient of the Region. A file with a key that the Region does not know yet wins,
-    /// because an operator may be replacing a stolen key on one node after the other.
+    /// Returns the recipient of the Region. A file with a key that the Region does not know yet
+    /// wins, because an operator may be replacing a stolen key on one node after the other.
     fn recipient(&self, state: &RegionState) -> Result<TransportPublicKey> {
         let in_file = key_files::read_public(&self.backup.recovery_key);
         let is_new = in_file

@@ -134,8 +134,8 @@ impl Replicator {
         ask::ask(&self.site, region, question, within).await
     }
 
-    /// Exchanges introductions with all nodes of another Region, and returns the first response of a
-    /// leader for which `is_wanted` is true. Can be called on any node, and takes at most 1.5 s.
+    /// Exchanges introductions with all nodes of another Region, and returns the first response of
+    /// a leader for which `is_wanted` is true. Can be called on any node, and takes at most 1.5 s.
     pub async fn greet(
         &self,
         region: &Region,

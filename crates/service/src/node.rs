@@ -2,9 +2,10 @@
 //!
 //! Not here: the operations, which other modules add to [`Service`].
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, Weak};
 use std::time::Duration;
 
 use meridian_audit::Trail;
@@ -13,7 +14,7 @@ use meridian_crypto::{AttestationRoots, RootKey, SecretBytes, UnsealError};
 use meridian_identity::{CredentialStore, SecretAccessKey, StaticCredentials};
 use meridian_key_stores::{Backends, KeyStores};
 use meridian_model::{
-    AccessKeyId, AccountId, Clock, EntityName, ErrorCode, ServiceError, Timestamp,
+    AccessKeyId, AccountId, Clock, EntityName, ErrorCode, Region, ServiceError, Timestamp,
 };
 use meridian_replication::Replicator;
 use meridian_state::RegionState;
@@ -23,7 +24,6 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::admin::protection::Comparisons;
 use crate::authorization::policy_cache::PolicyCache;
 use crate::credentials::cache::CredentialCache;
 use crate::issuer_keys::{IssuerKeys, NoIssuers};
@@ -54,6 +54,9 @@ pub enum OnStale {
     /// node.
     Serve,
 }
+
+/// The last comparison of quorum and protected keys with each Region: the difference, if any.
+type Comparisons = BTreeMap<Region, Option<String>>;
 
 /// The first administrator of a cluster, from the configuration.
 #[derive(Clone, Debug)]
@@ -153,7 +156,7 @@ struct Inner {
     credentials: CredentialCache,
     policy_cache: PolicyCache,
     refusal_rates: RefusalRates,
-    comparisons: Comparisons,
+    comparisons: Mutex<Comparisons>,
     /// Set once the node has tried to reach the other Regions after its start.
     has_greeted: AtomicBool,
     /// Permits for background requests to the home Region of identities.
@@ -236,7 +239,7 @@ impl Service {
             credentials: CredentialCache::new(),
             policy_cache: PolicyCache::new(),
             refusal_rates: RefusalRates::new(),
-            comparisons: Comparisons::default(),
+            comparisons: Mutex::default(),
             has_greeted: AtomicBool::new(false),
             role_requests: Arc::new(Semaphore::new(ROLE_REQUESTS_MAX)),
             runtime: Handle::current(),
@@ -346,8 +349,8 @@ impl Service {
         Arc::clone(&self.0.role_requests).try_acquire_owned().ok()
     }
 
-    pub(crate) fn comparisons(&self) -> &Comparisons {
-        &self.0.comparisons
+    pub(crate) fn comparisons(&self) -> MutexGuard<'_, Comparisons> {
+        self.0.comparisons.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn set_greeted(&self) {

@@ -32,6 +32,13 @@ impl Group {
         self.core().peers.incarnation.met.nodes()
     }
 
+    /// Asks the other nodes, and returns those that run with the data of another group right now.
+    pub async fn find_other_groups(&self) -> Vec<NodeId> {
+        self.core().peers.incarnation.met.forget_nodes();
+        self.survey().await;
+        self.nodes_of_other_groups()
+    }
+
     /// Takes the next step to add a node. It is only added if it has no data.
     async fn add_expected_node(&self, node: NodeId, address: &str) {
         let member = self.status().members.into_iter().find(|member| member.node == node);

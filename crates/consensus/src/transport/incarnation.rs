@@ -1,5 +1,6 @@
 //! Separation of the Raft groups that a Region has had. A restore starts a new group with the same
-//! certificates, so every request names the group of its sender, and a refusal that of the receiver.
+//! certificates, so every request names the group of its sender, and a refusal that of the
+//! receiver.
 //!
 //! Always true: nodes with data of different groups do not serve each other, and both remember the
 //! meeting.
@@ -68,6 +69,10 @@ impl MetGroups {
         let met = self.lock();
         let recent = met.nodes.iter().filter(|(_, at)| at.elapsed() < MEETING_AGE_MAX);
         recent.map(|(node, _)| *node).collect()
+    }
+
+    pub(crate) fn forget_nodes(&self) {
+        self.lock().nodes.clear();
     }
 
     fn lock(&self) -> MutexGuard<'_, Met> {

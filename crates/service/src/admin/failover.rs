@@ -64,9 +64,7 @@ impl Service {
     /// Makes this Region the home of identities.
     pub(super) async fn move_identity_home(&self) -> Result<Response, Rejected> {
         let home = self.state().region().clone();
-        if !self.state().identities().is_home(&home) {
-            self.require_newest_data(Role::IdentityHome).await?;
-        }
+        self.require_newest_data(Role::IdentityHome).await?;
         self.commit(Op::MoveIdentityHome { to: home.clone() }).await?;
         Ok(Response::IdentityHome(IdentityHome { home }))
     }

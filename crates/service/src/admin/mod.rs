@@ -14,7 +14,7 @@ mod monitor;
 mod no_leader;
 mod operator_event;
 mod policy_check;
-pub(crate) mod protection;
+mod protection;
 mod quorum;
 mod recovery;
 mod recovery_key;

@@ -2,7 +2,6 @@
 //! material, so a key is only as safe as in the Region that protects it least.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -26,22 +25,13 @@ pub(super) struct Protection {
     unprotected: Vec<KeyId>,
 }
 
-/// The result of the last comparison with each Region: the difference, if there is one.
-#[derive(Debug, Default)]
-pub(crate) struct Comparisons(Mutex<BTreeMap<Region, Option<String>>>);
-
-impl Comparisons {
+impl Service {
     /// Returns the Regions with less protection, each with the difference.
     pub(super) fn weaker_regions(&self) -> BTreeMap<Region, String> {
-        self.lock().iter().filter_map(|(region, it)| Some((region.clone(), it.clone()?))).collect()
+        let comparisons = self.comparisons();
+        comparisons.iter().filter_map(|(region, it)| Some((region.clone(), it.clone()?))).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Region, Option<String>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Service {
     /// Compares while this node leads, until the future is dropped.
     pub(crate) async fn run_comparisons(&self) {
         loop {
@@ -66,14 +56,12 @@ impl Service {
             let unknown = || Some("no response".to_owned());
             (
                 region.clone(),
-                found
-                    .or_else(|| self.comparisons().lock().get(region).cloned())
-                    .unwrap_or_else(unknown),
+                found.or_else(|| self.comparisons().get(region).cloned()).unwrap_or_else(unknown),
             )
         };
         let regions: Vec<Region> = state.other_regions().cloned().collect();
         let results = join_all(regions.iter().map(compare)).await;
-        *self.comparisons().lock() = results.into_iter().collect();
+        *self.comparisons() = results.into_iter().collect();
     }
 
     pub(super) fn protection_of(&self, keys: &[KeyId]) -> Protection {

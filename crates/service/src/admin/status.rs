@@ -71,7 +71,7 @@ impl Service {
             },
             format: Some(state.format()),
             recovery: recovery_status(&state, self.group().successor().is_some()),
-            quorum: quorum_status(&state, self.now(), self.comparisons().weaker_regions()),
+            quorum: quorum_status(&state, self.now(), self.weaker_regions()),
             risks: self.situation(&group).risks(),
             advice: self.advice(),
             asked_node: None,
@@ -130,7 +130,7 @@ impl Service {
             nodes_of_other_groups: self.group().nodes_of_other_groups(),
             missing_changes: state.missing_changes().len(),
             disputes: state.disputes().cloned().collect(),
-            weaker_regions: self.comparisons().weaker_regions(),
+            weaker_regions: self.weaker_regions(),
             other_recovery_key: if are_files_equal { Vec::new() } else { with_unknown_key },
             blocked_links: links.into_iter().filter(is_blocked).map(|link| link.peer).collect(),
         }
@@ -279,6 +279,11 @@ fn link(state: &RegionState, status: &LinkStatus) -> Link {
     let admitted = state.peer_group(&status.peer).map(|signed| signed.group.incarnation);
     Link {
         needs_admission: status.outgoing.problem == Some(LinkProblem::NotAdmitted),
+        peer_nodes: state
+            .peer_members(&status.peer)
+            .into_iter()
+            .flat_map(|it| it.keys().copied())
+            .collect(),
         admitted_ticket: admitted.filter(|it| it.0 > 0).map(|it| it.ticket(&status.peer)),
         health: Health {
             compared: health.compared,

@@ -39,8 +39,7 @@ impl Service {
         let Some(successor) = self.group().successor() else {
             return Err(invalid("These nodes serve their Region already.").into());
         };
-        self.group().survey().await; // meets the nodes that run
-        if let Some(nodes) = node_list(self.group().nodes_of_other_groups().into_iter()) {
+        if let Some(nodes) = node_list(self.group().find_other_groups().await.into_iter()) {
             let message = format!("Stop {nodes} first, because the Region would exist twice.");
             return Err(invalid(message).into());
         }

@@ -164,7 +164,8 @@ impl Service {
         response
     }
 
-    /// Returns the response from `state`, and whether it is a refusal that newer state could change.
+    /// Returns the response from `state`, and whether it is a refusal that newer state could
+    /// change.
     async fn use_key_in(
         &self,
         state: Arc<RegionState>,

@@ -207,9 +207,13 @@ async fn a_replica_that_would_refuse_the_role_refuses_beforehand() {
     let west = region(WEST);
     let south = region(SOUTH);
     let key_id = create_key_in_three_regions(&cluster).await;
-    cluster
-        .await_state(Place::Everywhere, "the newest rules", RegionState::has_rules_of_format_6)
-        .await;
+    // The forged message takes the number of the next real one, so none may be under way.
+    let has_met =
+        |state: &RegionState| state.other_regions().all(|it| state.peer_members(it).is_some());
+    cluster.await_state(Place::Everywhere, "the introductions", has_met).await;
+    let is_idle =
+        |state: &RegionState| state.other_regions().all(|it| state.outbox_for(it).next().is_none());
+    cluster.await_state(Place::Everywhere, "empty outboxes", is_idle).await;
     // The south gets the message of the east that the west is the primary, but not yet the one of
     // the west itself.
     let leader = cluster.await_leader(&south).await;
