@@ -218,6 +218,17 @@ impl Cluster {
         run(command.env("MERIDIAN_NODE__DATA_DIR", self.data(place)))
     }
 
+    /// Runs `meridian` with these arguments, and returns its output.
+    pub(crate) fn run_command(&self, arguments: &[&str]) -> Result<String> {
+        run(Command::new(&self.binary).args(arguments))
+    }
+
+    /// Runs `meridian` with these arguments at the socket of a node, and returns its output.
+    pub(crate) fn run_at(&self, place: Place, arguments: &[&str]) -> Result<String> {
+        let socket = text(&self.data(place).join("admin.sock"))?;
+        self.run_command(&[arguments, &["--socket", &socket]].concat())
+    }
+
     fn log(&self, place: Place) -> PathBuf {
         self.folder.join(format!("{}-{}.log", place.region_name(), place.node))
     }
@@ -421,8 +432,7 @@ impl Cluster {
     /// # Errors
     /// If the command fails. The error contains its message.
     pub fn run_cluster_command(&self, place: Place, arguments: &[&str]) -> Result<String> {
-        let socket = self.data(place).join("admin.sock");
-        run(Command::new(&self.binary).arg("cluster").args(arguments).arg("--socket").arg(socket))
+        self.run_at(place, &[&["cluster"], arguments].concat())
     }
 
     /// Returns a client of one node that acts as the administrator. It does not retry requests, so
@@ -495,7 +505,7 @@ fn api_address(place: Place) -> SocketAddr {
     SocketAddr::new(network::ip_address(place), API_PORT)
 }
 
-fn places(region: u8) -> impl Iterator<Item = Place> {
+pub(crate) fn places(region: u8) -> impl Iterator<Item = Place> {
     (1..=NODES_PER_REGION).map(move |node| Place { region, node })
 }
 

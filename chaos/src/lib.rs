@@ -18,6 +18,7 @@
 //! Always true: a run whose fault had no effect fails.
 
 pub mod binaries;
+mod careless;
 pub mod checks;
 pub mod clients;
 mod clocks;

@@ -10,6 +10,7 @@ use meridian_hostile::Seed;
 use tokio::time::sleep;
 
 use crate::binaries::Binary;
+use crate::careless::Careless;
 use crate::clients::Clients;
 use crate::clocks::{self, Clocks};
 use crate::cluster::Cluster;
@@ -73,6 +74,9 @@ pub enum Scenario {
     /// The Region of the primaries loses all disks, is restored from a backup, and gets its
     /// primaries back.
     RestoredRegion,
+    /// An operator runs random commands in the first of two Regions: backups, restores, recoveries,
+    /// starts with empty or old disks, promotions, admissions, and changes of slots and members.
+    CarelessOperator,
 }
 
 /// Options of a run.
@@ -110,6 +114,7 @@ impl Scenario {
             Self::NodeReplaced => "node-replaced",
             Self::MajorityLost => "majority-lost",
             Self::RestoredRegion => "restored-region",
+            Self::CarelessOperator => "careless-operator",
         }
     }
 
@@ -150,7 +155,11 @@ impl Scenario {
 
     /// Returns the number of Regions that the scenario needs.
     fn regions(self) -> u8 {
-        if matches!(self, Self::RegionLost | Self::LinksCut | Self::RestoredRegion) { 2 } else { 1 }
+        let has_two = matches!(
+            self,
+            Self::RegionLost | Self::LinksCut | Self::RestoredRegion | Self::CarelessOperator
+        );
+        if has_two { 2 } else { 1 }
     }
 
     /// Runs the scenario on a new cluster.
@@ -228,6 +237,7 @@ impl Scenario {
                     Binary::Dynamic.path().context("there is no dynamically linked binary")?;
                 ScenarioState::Clocks(Clocks::install(cluster, folder, &library, &binary)?)
             }
+            Self::CarelessOperator => ScenarioState::Careless(Careless::default()),
             Self::DiskFull => ScenarioState::Disks(Disks::install(cluster)?),
             Self::MixedVersions => {
                 let released = Binary::Released
@@ -251,6 +261,7 @@ impl Scenario {
             (Self::RegionLost, ScenarioState::Sets(sets)) => sets.lose_region(cluster).await,
             (Self::RestoredRegion, ScenarioState::Sets(sets)) => sets.restore_region(cluster).await,
             (_, ScenarioState::Sets(sets)) => sets.move_through_cut(cluster, seed).await,
+            (_, ScenarioState::Careless(careless)) => careless.strike(cluster, seed).await,
             (_, ScenarioState::Clocks(clocks)) => clocks.strike(cluster, seed).await,
             (_, ScenarioState::Disks(disks)) => disks.strike(cluster, clients).await,
             (_, ScenarioState::KeyStores(stores)) => stores.strike(cluster, clients).await,
@@ -293,6 +304,7 @@ enum ScenarioState {
     Disks(Disks),
     Versions(Versions),
     KeyStores(KeyStores),
+    Careless(Careless),
 }
 
 impl ScenarioState {
@@ -302,6 +314,7 @@ impl ScenarioState {
             Self::Sets(sets) => *sets = MultiRegionKeys::make(cluster).await?,
             Self::Versions(versions) => versions.begin(cluster).await?,
             Self::KeyStores(stores) => stores.begin(cluster).await?,
+            Self::Careless(careless) => careless.begin(cluster).await?,
             Self::Bare | Self::Clocks(_) | Self::Disks(_) => {}
         }
         Ok(())
@@ -311,6 +324,7 @@ impl ScenarioState {
     async fn finish(&mut self, cluster: &mut Cluster) -> Result<Vec<String>> {
         match self {
             Self::Sets(sets) => Ok(std::mem::take(&mut sets.violations)),
+            Self::Careless(careless) => Ok(std::mem::take(&mut careless.violations)),
             Self::Clocks(clocks) => clocks.set_all_ahead(cluster).await,
             Self::Versions(versions) => versions.start_on_released_data(cluster).await,
             Self::Bare | Self::Disks(_) | Self::KeyStores(_) => Ok(Vec::new()),

@@ -60,6 +60,7 @@ hold! {
     a_replaced_node: NodeReplaced;
     a_lost_majority: MajorityLost;
     a_restored_region: RestoredRegion;
+    a_careless_operator: CarelessOperator;
 }
 
 /// Nodes with `on_stale = "serve"` use disabled keys for too long. The checks must find that.

@@ -1,0 +1,74 @@
+//! The remedies that the status names.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use serde_json::Value;
+
+use super::mistakes::restore;
+use super::{Careless, FIRST, HEALTHY, start, status};
+use crate::cluster::{Cluster, Place, REGIONS, places};
+use crate::waiting::until;
+
+/// Time after which the operator gives up waiting for a node that serves.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Returns the ticket of the group of a node that serves clients, or null for the first group.
+fn serving_group(cluster: &Cluster, place: Place) -> Option<Value> {
+    let mut status = status(cluster, place)?;
+    (status["askedNode"]["isReady"] == true).then(|| status["recovery"]["ticket"].take())
+}
+
+impl Careless {
+    pub(super) async fn repair(&mut self, cluster: &mut Cluster) -> Result<()> {
+        let find = async || places(1).find(|place| serving_group(cluster, *place).is_some());
+        let found = tokio::time::timeout(PATIENCE, until("a node serves", find)).await;
+        let serving = match found {
+            Ok(place) => place?,
+            Err(_) => self.restore_newest_backup(cluster).await?,
+        };
+        let members = status(cluster, serving).context("no status")?["nodes"].take();
+        let group = serving_group(cluster, serving);
+        for place in places(1).filter(|place| *place != serving) {
+            let is_member =
+                members.as_array().into_iter().flatten().any(|it| it["node"] == place.node);
+            if is_member {
+                continue;
+            }
+            if serving_group(cluster, place).is_some_and(|other| Some(other) != group) {
+                self.violations.push(format!("{serving} and {place} serve as two Regions"));
+            }
+            rejoin(cluster, serving, place).await?;
+        }
+        for command in [&["admit", "--yes"][..], &["fail-back", "--to", REGIONS[0]]] {
+            let command = [&["region"], command].concat();
+            let run =
+                async || cluster.run_at(HEALTHY, &command).inspect_err(|it| println!("{it}")).ok();
+            until(&command.join(" "), run).await?;
+        }
+        Ok(())
+    }
+
+    async fn restore_newest_backup(&self, cluster: &mut Cluster) -> Result<Place> {
+        println!("no node serves; the newest backup is restored");
+        cluster.kill_region(1)?;
+        restore(cluster, FIRST, self.backups.last().context("no backup")?)?;
+        start(cluster, &places(1).collect::<Vec<_>>()).await?;
+        cluster.await_ready(FIRST).await?;
+        Ok(FIRST)
+    }
+}
+
+async fn rejoin(cluster: &mut Cluster, serving: Place, place: Place) -> Result<()> {
+    cluster.kill(place)?;
+    // Refused for a node without data.
+    drop(cluster.run_node_command(place, &["reset", "--force", "--yes"]));
+    start(cluster, &[place]).await?;
+    let node = place.node.to_string();
+    let address = cluster.network.address(place, place).to_string();
+    cluster.run_at(
+        serving,
+        &["member", "add", &node, "--address", &address, "--yes", "--timeout=60s"],
+    )?;
+    Ok(())
+}
