@@ -58,10 +58,7 @@ class OwnDeployment:
     def __init__(
         self, folder: pathlib.Path, nodes: int = 1, region: str = REGION, api: str = "--plain-http"
     ) -> None:
-        self.folder, self.files, self.region = folder, folder / "deployment", region
-        self.port = free_ports(2)
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
-        self.recovery_key = f"--recovery-key={self.files}/ca/recovery.key"
+        self.locate(folder, folder / "deployment", region)
         self.init = [
             "cluster",
             "init",
@@ -73,6 +70,15 @@ class OwnDeployment:
             api,
         ]
         meridian(*self.init)
+        self.read_access_key()
+
+    def locate(self, folder: pathlib.Path, files: pathlib.Path, region: str) -> None:
+        self.folder, self.files, self.region = folder, files, region
+        self.port = free_ports(2)
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        self.recovery_key = f"--recovery-key={self.files}/ca/recovery.key"
+
+    def read_access_key(self) -> None:
         self.access_key = [
             (self.files / "ca" / name).read_text() for name in ("admin.id", "admin.secret")
         ]
