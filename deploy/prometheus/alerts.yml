@@ -137,6 +137,13 @@ groups:
         annotations:
           summary: "Nodes of {{ $labels.region }} may not open their root key after a restart"
           action: Do not stop them. Write a backup with --with-root-key, then repair root.key as `meridian status` says.
+      - alert: MeridianRegionSuperseded
+        expr: max by (region) (meridian_risk{kind="superseded"}) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Nodes of {{ $labels.region }} lack its current data, and serve no requests"
+          action: Ask `meridian status` at one of them, which names the cause and the remedy.
       - alert: MeridianKeyMaterialExpiresSoon
         expr: meridian_seconds_until_key_material_expiration < 7 * 86400
         labels: {severity: warning}

@@ -1,5 +1,6 @@
 """The commands of docs/operation/disaster-recovery.md, word for word, each after its disaster."""
 
+import json
 import os
 import pathlib
 import re
@@ -15,6 +16,19 @@ from own_deployment import eventually
 DOCS = FILE.parents[1] / "docs"
 US, _, EU = REGIONS
 
+# A container in the place of a machine. Commands with local files get a container of their own.
+MACHINE = """
+D=/deployment
+systemctl() { compose up -d --no-deps "$NODE"; }
+meridian() {
+  if [[ $NODE == init || $* == *recovery.key* ]]; then
+    compose run --rm --no-deps -T -v "$PWD:/work:ro" -w /work -e TMPDIR=/backups "$NODE" "$@"
+  else
+    compose exec -T "$NODE" /meridian "$@"
+  fi
+}
+"""
+
 
 @pytest.fixture
 def containers() -> Iterator[Deployment]:
@@ -28,18 +42,18 @@ def containers() -> Iterator[Deployment]:
         own.stop()
 
 
-def follow(
-    own: Deployment, folder: pathlib.Path, heading: str, page: str = "operation/disaster-recovery.md"
-) -> None:
-    """Runs the commands of a section. Functions and variables remain for the next one."""
-    section = (DOCS / page).read_text().split(f"# {heading}\n")[1].split("\n#")[0]
-    commands = "".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL))
-    assert commands
+def examples(heading: str, page: str = "operation/disaster-recovery.md") -> list[str]:
+    section = (DOCS / page).read_text().split(f"# {heading}\n")[1].split("\n## ")[0]
+    found = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
+    assert found
+    return found
+
+
+def bash(own: Deployment, folder: pathlib.Path, script: str) -> None:
     program = os.environ.get("MERIDIAN_COMPOSE", "docker compose")
-    script = f"""compose() {{ {program} -p {own.project} -f '{FILE}' "$@"; }}
-        touch shell; . ./shell; {commands} {{ declare -f; declare -p CONFIG REGIONS; }} > shell"""
+    compose = f"""compose() {{ {program} -p {own.project} -f '{FILE}' "$@"; }}\n"""
     subprocess.run(
-        ["bash", "-e", "-o", "pipefail", "-c", script],
+        ["bash", "-e", "-o", "pipefail", "-c", compose + script],
         cwd=folder,
         env=own.environment,
         stdin=subprocess.DEVNULL,
@@ -49,9 +63,41 @@ def follow(
     own.containers.clear()
 
 
+def machines(example: str) -> list[tuple[str, str]]:
+    """Returns the Region and the service of each machine that the first line names."""
+    place = example.partition("\n")[0]
+    if place == "# where the deployment is":
+        return [(US, "init")]
+    nodes = NODES if "all nodes" in place else re.findall(r"\d", place)
+    regions = REGIONS if "each Region" in place else [US]
+    return [(region, f"{region}-node-{node}") for region in regions for node in nodes]
+
+
+def follow(own: Deployment, folder: pathlib.Path, heading: str) -> None:
+    """Runs the examples of a section. The machines of a Region share a working folder."""
+    for example in examples(heading):
+        for region, service in machines(example):
+            bash(own, folder / region, f"NODE={service}\n{MACHINE}\n{example}")
+        if "systemctl start" in example:
+            for region in {region for region, _ in machines(example)}:
+                own.wait_ready(region)
+
+
+def hand_out_recovery_key(own: Deployment, folder: pathlib.Path) -> None:
+    for region in REGIONS:
+        (folder / region).mkdir(mode=0o755)
+        copy = 'docker cp "$(compose ps -aq init)":/deployment/ca/recovery.key .'
+        bash(own, folder / region, f"{copy}; chown 65532 recovery.key")
+
+
 def lose(own: Deployment, *nodes: int) -> None:
     own.docker("rm", "--force", *(own.node(US, node) for node in nodes))
     own.docker("volume", "rm", *(f"{own.project}_{US}-node-{node}-data" for node in nodes))
+
+
+def has_three_voters(own: Deployment) -> bool:
+    [status] = json.loads(own.operate(US, "status", "--json"))
+    return [node["isVoter"] for node in status["nodes"]] == [True] * 3
 
 
 def assert_recovered(own: Deployment, messages: list[bytes]) -> None:
@@ -100,32 +146,33 @@ def test_every_procedure(containers: Deployment, tmp_path: pathlib.Path) -> None
     messages = [
         kms.encrypt(KeyId=key, Plaintext=b"kept")["CiphertextBlob"] for key in (single, shared)
     ]
-    for heading in ("Disaster recovery", "Preparation"):
-        follow(own, tmp_path, heading)
+    hand_out_recovery_key(own, tmp_path)
+    follow(own, tmp_path, "Preparation")
 
     kms.rotate_key_on_demand(KeyId=shared)
     wait_until(lambda: own.kms(EU).list_key_rotations(KeyId=shared)["Rotations"], "the rotation")
     later = own.kms(EU).encrypt(KeyId=shared, Plaintext=b"kept")["CiphertextBlob"]
-    follow(own, tmp_path, "Changing the configuration", "start/docker-compose.md")
+    bash(own, tmp_path, *examples("Changing the configuration", "start/docker-compose.md"))
     assert "[backup]" in own.read_file(own.node(US, 2), "/etc/meridian/meridian.toml")
     own.wait_ready(US)
 
-    for heading, lost in (
-        ("A disk", [3]),
-        ("A node", [3]),
-        ("A majority", [2, 3]),
-        ("A Region", NODES),
-    ):
+    for heading, lost in (("A node", [3]), ("A majority", [2, 3]), ("A Region", NODES)):
+        wait_until(lambda: has_three_voters(own), "voters")
         own.operate(US, "transfer-leader", "--to=1")
         lose(own, *lost)
         follow(own, tmp_path, heading)
         assert_recovered(own, [*messages, later])
+    for heading in ("The admission", "Changes after the backup"):
+        follow(own, tmp_path, heading)
+    set_of = own.kms(US).describe_key(KeyId=shared)["KeyMetadata"]["MultiRegionConfiguration"]
+    assert set_of["PrimaryKey"]["Region"] == US
 
     forget_passphrase(own)
     follow(own, tmp_path, "A seal slot")
     assert_recovered(own, messages)
 
     own.stop()
+    own.compose("up", "init")
     follow(own, tmp_path, "Everything")
     assert_recovered(own, messages)
     assert own.kms(EU).decrypt(CiphertextBlob=messages[1])["Plaintext"] == b"kept"
