@@ -1,7 +1,8 @@
 //! Work on the data of a node whose process keeps running, as in a container.
 //!
 //! The command locks the data folder itself, and asks the node to restart. A node waits for that
-//! lock before it opens its data. The lock ends with the command, also if that is killed.
+//! lock before it opens its data, and holds it until it responds to operators. So a command finds a
+//! node either running or waiting. The lock ends with its process, also if that is killed.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -9,35 +10,50 @@ use std::path::Path;
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Time for which a command waits for a node that starts, or for another command.
+const WAIT_MAX: Duration = Duration::from_mins(1);
 
-/// Keeps a node from starting until it is dropped.
+/// The lock of a data folder. It keeps a node from starting until it is dropped.
 #[derive(Debug)]
 pub struct Maintenance {
-    _locked: File,
+    /// `None` if the folder does not exist yet, or its file system has no locks.
+    _locked: Option<File>,
 }
 
 impl Maintenance {
-    /// Locks a data folder.
+    /// Locks a data folder for a command.
     ///
     /// # Errors
-    /// If it does not exist, or another command has locked it.
-    pub fn begin(data_dir: &Path) -> io::Result<Self> {
-        let folder = File::open(data_dir)?;
-        folder.try_lock()?;
-        Ok(Self { _locked: folder })
+    /// If it stays locked.
+    pub async fn begin(data_dir: &Path) -> io::Result<Self> {
+        let locked = tokio::time::timeout(WAIT_MAX, Self::lock(data_dir)).await;
+        locked.map_err(|_| io::Error::other("a node starts on it, or another command uses it"))
     }
-}
 
-/// Waits until no command works on the data folder.
-pub(crate) async fn await_end(data_dir: &Path) {
-    let is_locked = || {
-        let folder = File::open(data_dir);
-        folder.is_ok_and(|it| matches!(it.try_lock_shared(), Err(TryLockError::WouldBlock)))
-    };
-    if is_locked() {
-        tracing::info!("a command works on the data of this node; waiting until it has ended");
+    /// Locks a data folder for the start of a node, as soon as no command works on it.
+    pub(crate) async fn await_end(data_dir: &Path) -> Self {
+        if let Some(locked) = Self::try_lock(data_dir) {
+            return locked;
+        }
+        tracing::info!("another process works on the data of this node; waiting for it");
+        Self::lock(data_dir).await
     }
-    while is_locked() {
-        tokio::time::sleep(POLL_INTERVAL).await;
+
+    async fn lock(data_dir: &Path) -> Self {
+        loop {
+            if let Some(locked) = Self::try_lock(data_dir) {
+                return locked;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn try_lock(data_dir: &Path) -> Option<Self> {
+        let Ok(folder) = File::open(data_dir) else { return Some(Self { _locked: None }) };
+        match folder.try_lock() {
+            Ok(()) => Some(Self { _locked: Some(folder) }),
+            Err(TryLockError::WouldBlock) => None,
+            Err(TryLockError::Error(_)) => Some(Self { _locked: None }),
+        }
     }
 }

@@ -97,6 +97,9 @@ pub(crate) async fn restore(arguments: &RestoreArguments, console: Console) -> R
 pub(crate) async fn recover(arguments: &RecoverArguments, console: Console) -> Result<Output> {
     let RecoverArguments { restart, node } = arguments;
     let config = NodeConfig::load(&node.config)?;
+    let folder = &config.node.data_dir;
+    let locked = Maintenance::begin(folder).await;
+    let _maintenance = locked.with_context(|| format!("locking {}", folder.display()))?;
     let client = AdminClient::new(NodeAddress::Socket(config.admin_socket()));
     let is_running = client.call(None, calls::ListRegions).await.is_ok();
     ensure!(!(is_running && node.dry_run), "the node runs; stop it for a dry run");
@@ -104,29 +107,32 @@ pub(crate) async fn recover(arguments: &RecoverArguments, console: Console) -> R
         *restart || !is_running,
         "the node runs, and its data is in use; stop it, or add --restart"
     );
-    let _maintenance = if is_running { Some(pause(&client, &config).await?) } else { None };
+    if is_running {
+        pause(&client, &config).await?;
+    }
     progress("Reading the data of this node");
     let group = NewGroup::recover(&config, &node.trails(&config)).await?;
-    start(group, node, &config, is_running, console).await
+    start(group, node, &config, *restart, console).await
 }
 
-/// Makes a running node close its data, and wait until the result is dropped.
-async fn pause(client: &AdminClient, config: &NodeConfig) -> Result<Maintenance> {
+/// Makes a running node close its data. It starts again when the maintenance ends.
+async fn pause(client: &AdminClient, config: &NodeConfig) -> Result<()> {
     let status = client.call(None, calls::GetStatus).await?;
     let is_refused = status.nodes.len() > 1 || config.peer_regions.is_empty();
     if let Some(leader) = status.leader.filter(|_| is_refused) {
-        anyhow::bail!("node {leader} leads a majority, so the Region needs no recovery");
+        anyhow::bail!(
+            "node {leader} leads a majority, so the Region needs no recovery. If the status \
+             demands one, stop all nodes first"
+        );
     }
-    let folder = &config.node.data_dir;
-    let maintenance =
-        Maintenance::begin(folder).with_context(|| format!("locking {}", folder.display()))?;
+
     progress("Stopping the node");
     client.call(None, calls::Restart).await?;
     let started = Instant::now();
     while meridian_recovery::is_in_use(config) && started.elapsed() < STOP_TIME {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    Ok(maintenance)
+    Ok(())
 }
 
 /// Shows the plan, asks, and executes it.
@@ -168,7 +174,7 @@ fn next_steps(
         let _ = writeln!(text, "The former Raft data was moved to {}.", folder.display());
     }
     text.push_str(if starts_itself {
-        "\nThis node starts again.\n"
+        "\nThis node starts again. If its process had ended, start it.\n"
     } else {
         "\nStart this node.\n"
     });

@@ -19,9 +19,10 @@ use crate::api_tls::ApiCertificate;
 use crate::certificates::{self, CertificateWatch};
 use crate::config::{AdministratorSection, NodeConfig};
 use crate::endpoint::{IdentityCredentials, RegionEndpoint};
+use crate::first_administrator;
+use crate::maintenance::Maintenance;
 use crate::process_gauges::{self, ProcessGauges};
 use crate::reloading::Reloader;
-use crate::{first_administrator, maintenance};
 
 use super::setup::{credentials, limits, setup};
 use super::sockets::{AdminSockets, ClientSockets};
@@ -46,11 +47,11 @@ pub enum Ending {
 pub async fn run(config: NodeConfig, file: PathBuf) -> Result<Ending> {
     let mut termination = Termination::listen()?;
     let hangups = signal(SignalKind::hangup()).context("listening for SIGHUP")?;
-    tokio::select! {
+    let starting = tokio::select! {
         () = termination.requested() => return Ok(Ending::Stopped),
-        () = maintenance::await_end(&config.node.data_dir) => {}
-    }
-    serve(config, file, termination, hangups).await
+        locked = Maintenance::await_end(&config.node.data_dir) => locked,
+    };
+    serve(config, file, termination, hangups, starting).await
 }
 
 async fn serve(
@@ -58,6 +59,7 @@ async fn serve(
     file: PathBuf,
     mut termination: Termination,
     mut hangups: Signal,
+    starting: Maintenance,
 ) -> Result<Ending> {
     let metrics = Metrics::new();
     let certificates = CertificateWatch::new(certificates::read(&config)?);
@@ -117,6 +119,7 @@ async fn serve(
     if let Err(error) = admin.serve(&administrator, &stop, &mut serving) {
         tracing::error!(error = format!("{error:#}"), "the admin socket is not available");
     }
+    drop(starting);
     // background tasks, aborted when this function returns
     let _reports = watch_process(&metrics, &node, &administrator, config.administrator);
     tracing::info!(node = %node.name(), "serving");
