@@ -39,15 +39,17 @@ const OBJECTS: [&str; 19] = [
     "unprotectKey",
 ];
 
-/// Events that concern one node or one request, and leave nothing that a restore could lose.
-const WITHOUT_LASTING_EFFECT: [&str; 18] = [
+/// Events that leave nothing that an operator would repeat after a restore.
+const WITHOUT_LASTING_EFFECT: [&str; 22] = [
     "AcknowledgeMissingChanges",
     "AddNode",
+    "AdmitRegion",
     "ApproveAction",
     "ApproveForcedChanges",
     "CreateBackup",
     "CreateBackupWithRootKey",
     "DeleteAuditFiles",
+    "FailBack",
     "RecordBackup",
     "RecoverRegion",
     "RelayRequest",
@@ -55,7 +57,9 @@ const WITHOUT_LASTING_EFFECT: [&str; 18] = [
     "RemoveNode",
     "RestartNode",
     "RestoreRegion",
+    "ResumeRegion",
     "Seal",
+    "SynchronizeMultiRegionKey",
     "TransferLeader",
     "Unseal",
     "WithdrawApprovals",

@@ -260,6 +260,9 @@ impl Plan {
         let Self { preview, mut state, domain_keys, peers, node, grace, .. } = self;
         let complete_until = Timestamp::from_millis(preview.complete_until_ms);
         let deletions_held_until = now.plus(grace);
+        let mut missing_changes = preview.losses.descriptions();
+        let listed: BTreeSet<&String> = state.missing_changes().map(|(_, text)| text).collect();
+        missing_changes.retain(|text| !listed.contains(text));
         let plan = RestorePlan {
             now,
             complete_until,
@@ -267,7 +270,7 @@ impl Plan {
             deletions_held_until,
             domain_keys,
             node,
-            missing_changes: preview.losses.descriptions(),
+            missing_changes,
             expected_nodes: preview.expected_nodes,
         };
         meridian_state::restore(&mut state, plan);
