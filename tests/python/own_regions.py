@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 import boto3
 import botocore.config
 import botocore.exceptions
+import pytest
 from botocore.client import BaseClient
 
 from local_cluster import is_ready_at, wait_until
@@ -53,7 +54,9 @@ class OwnRegion(OwnDeployment):
     def assert_stopped(self, cause: str, node: int = 1) -> None:
         self.await_output(f"serve no requests, because {cause}", node)
         assert not is_ready_at(f"127.0.9.{node}", self.port)
-        assert error_of(self.kms(node).list_keys) == "KMSInternalException"
+        with pytest.raises(botocore.exceptions.ClientError) as refusal:
+            self.kms(node).list_keys()
+        assert refusal.value.response["ResponseMetadata"]["HTTPStatusCode"] in {500, 503}
 
     def client(self, service: str, key: Sequence[str] | None = None) -> BaseClient:
         names = ("aws_access_key_id", "aws_secret_access_key", "aws_session_token")

@@ -90,8 +90,10 @@ def test_a_recovered_region_ignores_its_former_majority(tmp_path: pathlib.Path) 
         own.start(1)
         after = own.message()
 
-        own.start(2, 3)
-        own.message(2)
+        for node in (2, 3):
+            own.spawn(node)
+        for node in (2, 3):
+            own.await_output("these nodes serve no requests", node)
         own.cluster("add-node", 2, f"--address={own.address(2)}", fails="node reset")
         assert len(own.kms().list_keys()["Keys"]) == 2
         own.kill(2, 3)

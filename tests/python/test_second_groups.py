@@ -41,6 +41,7 @@ def test_a_restore_takes_five_steps_and_the_way_back_one(tmp_path):
         assert "1 primary keys and the identities" in eu.command("region", "fail-back", "--to", US)
         assert [us.primary(key_id), us.status()["identityHome"]] == [US, US]
         eu.assert_decrypts(us.rotate(key_id))
+        assert "cannot be decoded" not in us.log() + eu.log()
         assert "No Region has a role" in us.command("region", "fail-back", "--to", US)
 
         assert "its trail is incomplete" in us.command("status")
@@ -67,9 +68,12 @@ def test_a_second_restore_corrects_the_first(tmp_path):
         wrong = us.backup("wrong")
         key_id = us.share_key(eu)
         right = us.backup("right")
-        for backup in (wrong, right):
-            restore(us, backup)
-            eu.command(*ADMIT)
+        restore(us, wrong)
+        eu.command(*ADMIT)
+        eu.await_output(f"missing in {US} until ReplicateKey here: {key_id}")
+        assert f"lacks {key_id}" in us.command("region", "fail-back", "--to", US)
+        restore(us, right)
+        eu.command(*ADMIT)
         wait_until(lambda: us.primary(key_id) == EU, "one primary")
         wait_until(lambda: "does not know this replica" not in us.command("status"), "the set")
         us.assert_decrypts(eu.rotate(key_id))
@@ -89,6 +93,9 @@ def test_a_region_that_starts_without_its_data_stops(tmp_path):
         us.spawn(1)
         us.assert_stopped("the Region has started without its data")
         eu.start(1)
+        wait_until(lambda: us.status()["leader"], "a leader")
+        us.command("region", "resume", "--yes")
+        us.await_output("is linked with other data of this Region")
         us.kill(1)
         us.restore(backup, "--replace-data")
         us.start(1)
@@ -124,7 +131,8 @@ def test_lost_nodes_that_return_after_a_recovery_stop(tmp_path):
         meridian(*recover, "--restart", fails="needs no recovery")
         us.set_aside("lost", 2, 3)
         wait_until(lambda: us.status()["leader"] is None, "the loss of the leader")
-        meridian(*recover, "--restart")
+        meridian(*recover[:-1], "--restart", fails="Add --yes")
+        assert "This node starts again" in meridian(*recover, "--restart")
         us.await_ready()
         us.assert_decrypts(message)
 

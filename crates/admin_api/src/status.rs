@@ -328,6 +328,9 @@ pub struct RecoveryStatus {
     /// The roles that this Region has taken by force, by the Region that had them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub taken_over: BTreeMap<Region, TakenOver>,
+    /// Up to 20 keys for each Region that were promoted here, and that it does not have any more.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub missing_replicas: BTreeMap<Region, Vec<String>>,
 }
 
 /// A change that a restore has lost.

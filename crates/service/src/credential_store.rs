@@ -16,8 +16,11 @@ impl CredentialStore for Service {
                 .access_key(claimed)
         };
         match look_up() {
-            // A node that has not caught up yet may lack the access key. Clients must retry.
-            Err(CredentialFault::Unrecognized) if self.group().freshness().is_none() => {
+            // A node that has not caught up, or has lost its data, may lack the access key. Clients
+            // must retry.
+            Err(CredentialFault::Unrecognized)
+                if self.group().freshness().is_none() || self.group().successor().is_some() =>
+            {
                 Err(CredentialFault::Unavailable)
             }
             Err(CredentialFault::Unrecognized) => look_up(), // it may have just caught up

@@ -72,6 +72,7 @@ impl Arguments {
         self.confirmation
             .require("Changes that only the former nodes have will be lost. Admit?")?;
         let signer = key.as_ref().map(|key| Signer { key, clock: &SystemClock });
+        console.note("This waits for the data of the other Regions, up to a minute for each.\n");
         let progress = |step: &Admission| console.note(&line(step, false));
         report(&meridian_admin::admit(&cluster, plan, signer, progress).await)
     }

@@ -38,6 +38,11 @@ impl Arguments {
         if results.is_empty() {
             text = format!("No Region has a role that was taken from {to}.\n");
         }
+        for (region, status) in &cluster.statuses {
+            for key_id in status.recovery.missing_replicas.get(&to).into_iter().flatten() {
+                let _ = writeln!(text, "{to} lacks {key_id}: call ReplicateKey in {region}.");
+            }
+        }
         for (region, reason) in &cluster.unavailable {
             let _ = writeln!(text, "{region} was not asked: {reason}");
         }

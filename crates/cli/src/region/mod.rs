@@ -151,8 +151,8 @@ async fn resume(place: &RegionConnection, confirmation: Confirmation) -> Result<
         status.region, status.keys
     ))?;
     place.call(calls::Resume).await?;
-    let text = "These nodes serve again. If another Region has admitted the other nodes, recover \
-                one of these with `meridian node recover`.\n";
+    let text = "These nodes serve again. If `meridian status` shows refused links, they lack \
+                the revocations of other Regions until you have followed its advice.\n";
     Output::new(&json!({"resumed": status.region}), text)
 }
 

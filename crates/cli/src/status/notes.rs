@@ -145,6 +145,10 @@ fn safety(text: &mut String, status: &RegionStatus) {
     for node in &recovery.expected_nodes {
         let _ = writeln!(text, "  node {node} joins as soon as it runs without data");
     }
+    for (region, keys) in &recovery.missing_replicas {
+        let _ =
+            writeln!(text, "  missing in {region} until ReplicateKey here: {}", keys.join(", "));
+    }
     for (region, TakenOver { keys, identities }) in &recovery.taken_over {
         let home = if *identities { " and the identities" } else { "" };
         let _ = writeln!(text, "  taken over from {region}: {keys} primary keys{home}");

@@ -98,8 +98,11 @@ impl LinkContext {
         let facts = theirs.map(|theirs| &theirs.facts);
         let accepted = facts.and_then(|facts| facts.accepted);
         let is_refused = accepted.zip(state.group()).is_some_and(|(it, own)| it != own);
+        let reported = facts.and_then(|facts| state.group_reported_by(peer, facts));
+        let is_replaced = reported.zip(state.group()).is_some_and(|(it, own)| it.supersedes(own));
         match state.standing_of(peer, facts) {
             Standing::Superseded => Err(LinkProblem::PeerSuperseded),
+            _ if is_replaced => Err(LinkProblem::Replaced),
             _ if is_refused => Err(LinkProblem::NotAdmitted),
             Standing::Accepted => Ok(()),
             Standing::NotAdmitted | Standing::Newer => Err(LinkProblem::PeerNotAdmitted),

@@ -193,6 +193,14 @@ pub enum LinkProblem {
     /// Another group of this Region has superseded this one.
     #[error("this Region runs without its data, or with outdated data")]
     Superseded,
+    /// The other Region has accepted a group that supersedes this one, which serves nevertheless.
+    #[error(
+        "the other Region is linked with other data of this Region. Stop all nodes here; restore \
+         one, or recover it if it has the right data; reset the others; then run `meridian region \
+         admit`"
+    )]
+    Replaced,
+
     /// The other Region has applied another message with the number of a waiting one.
     #[error("this Region runs on a copy of older data; recover it with `meridian node recover`")]
     RolledBack,
@@ -232,6 +240,7 @@ impl LinkProblem {
             | Self::PeerNotAdmitted
             | Self::PeerSuperseded
             | Self::Superseded
+            | Self::Replaced
             | Self::RolledBack
             | Self::NoRandomness => true,
         }

@@ -59,6 +59,7 @@ pub(super) fn refusal(refused: &wire::Refused) -> LinkProblem {
             let theirs = VersionRange { min: refused.version_min, max: refused.version_max };
             LinkProblem::NoCommonVersion { theirs }
         }
+        Reason::Group => LinkProblem::PeerNotAdmitted,
         reason => LinkProblem::Refused(reason),
     }
 }

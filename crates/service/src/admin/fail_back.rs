@@ -18,6 +18,8 @@ use crate::node::Service;
 
 /// Keys that one request hands over, each with a command of its own.
 const KEYS_PER_PAGE: usize = 200;
+/// Keys without a replica that the status names for one Region.
+const MISSING_LISTED: usize = 20;
 
 impl Service {
     pub(super) async fn fail_back(
@@ -122,4 +124,18 @@ pub(super) fn taken_over(state: &RegionState) -> BTreeMap<Region, TakenOver> {
         }
     }
     taken
+}
+
+/// Returns the first keys that were promoted here, and that their former Region does not have.
+pub(super) fn missing_replicas(state: &RegionState) -> BTreeMap<Region, Vec<String>> {
+    let mut missing: BTreeMap<Region, Vec<String>> = BTreeMap::new();
+    for (role, region) in state.former_owners().filter(|(_, region)| state.is_region(region)) {
+        let Role::Primary(key_id) = role else { continue };
+        let set = state.key(*key_id).and_then(|key| key.multi_region.as_ref());
+        if set.is_some_and(|set| set.regions().all(|member| member != region)) {
+            let keys = missing.entry(region.clone()).or_default();
+            keys.extend((keys.len() < MISSING_LISTED).then(|| key_id.to_string()));
+        }
+    }
+    missing
 }

@@ -87,5 +87,6 @@ pub(super) fn recovery_status(state: &RegionState, is_superseded: bool) -> Recov
             first: state.missing_changes().take(LISTED_MAX).map(missing).collect(),
         },
         taken_over: fail_back::taken_over(state),
+        missing_replicas: fail_back::missing_replicas(state),
     }
 }

@@ -158,10 +158,9 @@ impl Service {
             key_id,
         };
         let request = RecordedRequest::decode(&event.request);
-        if request.is_none() {
-            tracing::error!(
-                %key_id,
-                "the caller of UpdatePrimaryRegion cannot be decoded; do all Regions run the \
+        // A fail-back, and an offer that is repeated, name no caller.
+        if request.is_none() && !event.request.is_empty() {
+            tracing::error!( %key_id, "the caller of UpdatePrimaryRegion cannot be decoded; do all Regions run the \
                  same version?"
             );
         }

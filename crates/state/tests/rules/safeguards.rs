@@ -110,9 +110,9 @@ fn peer(incarnation: u32) -> (PeerGroup, Introduction) {
     (PeerGroup { region: region(EU), signed }, theirs)
 }
 
-fn recipient() -> Box<RecoveryRecipient> {
+fn recipient() -> RecoveryRecipient {
     let replaced = ["former".to_owned()].into();
-    Box::new(RecoveryRecipient { key: vec![3; 32], fingerprint: "a".repeat(32), replaced })
+    RecoveryRecipient { key: vec![3; 32], fingerprint: "a".repeat(32), replaced }
 }
 
 fn accepted_ops(key_id: KeyId) -> Vec<Op> {
@@ -131,7 +131,7 @@ fn accepted_ops(key_id: KeyId) -> Vec<Op> {
         Op::EndSessions,
         Op::AcknowledgeMissingChanges { through: 1 },
         Op::PutUncheckedKeyPolicy { key_id, policy: "{}".to_owned() },
-        Op::AdoptRecoveryRecipient(recipient()),
+        Op::AdoptRecoveryRecipient(recipient().into()),
         Op::Quorum(QuorumChange::SetAuthorities(["authority".to_owned()].into())),
         GroupChange::Supersede(group(7)).into(),
     ]
@@ -147,7 +147,7 @@ fn commands_of_version_11_are_read_and_written() {
         GroupChange::Resume(group(7)).into(),
         Op::HandOverIdentityHome { to: region(EU) },
         Op::ResetKeyPolicy(key_id),
-        Op::SetRecoveryRecipient(recipient()),
+        Op::SetRecoveryRecipient(recipient().into()),
         Op::Quorum(QuorumChange::Withdraw("promote".to_owned())),
     ];
     let commands: Vec<_> =

@@ -94,7 +94,11 @@ impl Findings {
     pub(super) fn blocked_links(&self) -> Option<String> {
         let regions: Vec<&str> = self.blocked_links.iter().map(Region::as_str).collect();
         (!regions.is_empty() && self.successor.is_none()).then(|| {
-            format!("no change reaches {} until an operator repairs the link", regions.join(", "))
+            format!(
+                "shared keys and revocations are not exchanged with {} until an operator repairs \
+                 the link",
+                regions.join(", ")
+            )
         })
     }
 
