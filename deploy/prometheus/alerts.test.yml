@@ -142,6 +142,13 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="MeridianRootKeyAtRisk",alertstate="firing"})', eval_time: 5m, exp_samples: []}
       - {expr: 'count(ALERTS{alertname="MeridianRootKeyAtRisk",alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{}', value: 1}]}
+  - name: MeridianRegionSuperseded
+    interval: 1m
+    input_series:
+      - {series: 'meridian_risk{region="us-east-1",node="1",kind="superseded"}', values: '0x5 1x30'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="MeridianRegionSuperseded",alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="MeridianRegionSuperseded",alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{}', value: 1}]}
   - name: MeridianKeyMaterialExpiresSoon
     interval: 1m
     input_series:
