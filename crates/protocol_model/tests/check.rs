@@ -168,11 +168,7 @@ mod largest {
 
     #[test]
     fn a_careless_operator_with_three_disasters() {
-        check_careless(Careless {
-            bounds: Bounds { updates: 1, promotions: 2, ..CARELESS.bounds },
-            disasters: 3,
-            ..CARELESS
-        });
+        check_careless(Careless { disasters: 3, ..CARELESS });
     }
 
     #[test]

@@ -109,9 +109,12 @@ impl Careless {
         let to = HEALTHY - here;
         let Some(key) = state.key(here) else { return };
         let is_outsider = key.is_primary(here) && !key.set.replicas().has(to);
-        run_action(&mut state.cluster, Trust::Members, here, |work, _| {
+        let is_reserved = key.is_primary(here) && key.set.reserved.has(to);
+        run_action(&mut state.cluster, Trust::Members, here, |work, own| {
             if is_outsider && self.safeguards.rejoins {
                 work.announce_to_outsider(&key, to);
+            } else if let Some(own) = own.as_mut().filter(|_| is_reserved) {
+                work.adopt(own, to);
             } else {
                 work.send_key(Some(&key), to);
             }
