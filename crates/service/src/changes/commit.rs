@@ -41,6 +41,8 @@ impl Service {
                 Err(Rejected::Refused(ServiceError::change_too_long(bytes)))
             }
             Err(ProposeError::NoSpace) => Err(Rejected::Refused(ServiceError::disks_full())),
+            // The node ends, and logs the reason if that is a failure.
+            Err(ProposeError::Stopped) => Err(Rejected::Refused(ServiceError::outcome_unknown())),
             Err(error) => {
                 tracing::warn!(
                     error = &error as &dyn std::error::Error,
