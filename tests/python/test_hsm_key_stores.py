@@ -310,6 +310,9 @@ def test_an_approved_command_replaces_a_random_pin(hsms: SoftHsms) -> None:
         assert "Secret Key Object" in hsms.tool("a", "--pin=a known password", "--list-objects")
         own.assert_decrypts(message)
         assert "a known password" not in own.log()
+        written = [file.read_bytes() for file in own.file("data").rglob("*") if file.is_file()]
+        assert any(b"SetKeyStorePin" in content for content in written)
+        assert not any(b"a known password" in content for content in written)
 
 
 @pytest.mark.parametrize(
