@@ -1,5 +1,7 @@
 //! Checks the properties of the model in all orders of events within given bounds.
 
+use std::fmt::Debug;
+
 use meridian_protocol_model::{Bounds, Careless, Protocol, Restores, Safeguards, Trust};
 use stateright::{Checker, Model};
 
@@ -107,14 +109,8 @@ const RESTORE: Bounds =
 
 #[test]
 fn a_restored_region_follows_the_others() {
-    let checker =
-        Restores { bounds: RESTORE, requires_promotion: true }.checker().spawn_bfs().join();
-    println!(
-        "{} states, {} of them different",
-        checker.state_count(),
-        checker.unique_state_count()
-    );
-    checker.assert_properties();
+    let model = Restores { bounds: RESTORE, requires_promotion: true };
+    assert_all_properties(&model.checker().spawn_bfs().join());
 }
 
 #[test]
@@ -131,7 +127,13 @@ const CARELESS: Careless = Careless {
 };
 
 fn check_careless(model: Careless) {
-    let checker = model.checker().threads(2).spawn_bfs().join();
+    assert_all_properties(&model.checker().threads(2).spawn_bfs().join());
+}
+
+fn assert_all_properties<M>(checker: &impl Checker<M>)
+where
+    M: Model<State: Debug + Clone + PartialEq, Action: Debug + Clone + PartialEq>,
+{
     println!(
         "{} states, {} of them different",
         checker.state_count(),

@@ -100,12 +100,15 @@ impl LinkContext {
         let is_refused = accepted.zip(state.group()).is_some_and(|(it, own)| it != own);
         let reported = facts.and_then(|facts| state.group_reported_by(peer, facts));
         let is_replaced = reported.zip(state.group()).is_some_and(|(it, own)| it.supersedes(own));
+        let refusal = is_replaced
+            .then_some(LinkProblem::Replaced)
+            .or(is_refused.then_some(LinkProblem::NotAdmitted));
         match state.standing_of(peer, facts) {
             Standing::Superseded => Err(LinkProblem::PeerSuperseded),
-            _ if is_replaced => Err(LinkProblem::Replaced),
-            _ if is_refused => Err(LinkProblem::NotAdmitted),
-            Standing::Accepted => Ok(()),
-            Standing::NotAdmitted | Standing::Newer => Err(LinkProblem::PeerNotAdmitted),
+            Standing::Accepted => refusal.map_or(Ok(()), Err),
+            Standing::NotAdmitted | Standing::Newer => {
+                Err(refusal.unwrap_or(LinkProblem::PeerNotAdmitted))
+            }
         }
     }
 

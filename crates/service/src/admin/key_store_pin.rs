@@ -11,7 +11,7 @@ use crate::admin::invalid;
 use crate::changes::commit::Rejected;
 use crate::node::Service;
 
-/// As for `KeyStorePassword`.
+/// The limit of `KeyStorePassword`.
 const PIN_BYTES_MAX: usize = 32;
 /// Time for the logins and the change in all tokens.
 const CHANGE_TIME: Duration = Duration::from_secs(6);

@@ -13,7 +13,7 @@ use crate::changes::commit::Rejected;
 use crate::node::Service;
 
 impl Service {
-    /// Whoever chooses the recipient can read all keys. The user of the socket can do that anyway.
+    /// The choice of the recipient gives access to all keys, which the user of the socket has.
     pub(super) async fn set_recovery_key(
         &self,
         operator: &Operator,

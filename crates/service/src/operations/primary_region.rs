@@ -160,7 +160,9 @@ impl Service {
         let request = RecordedRequest::decode(&event.request);
         // A fail-back, and an offer that is repeated, name no caller.
         if request.is_none() && !event.request.is_empty() {
-            tracing::error!( %key_id, "the caller of UpdatePrimaryRegion cannot be decoded; do all Regions run the \
+            tracing::error!(
+                %key_id,
+                "the caller of UpdatePrimaryRegion cannot be decoded; do all Regions run the \
                  same version?"
             );
         }

@@ -44,7 +44,8 @@ impl World {
             self.follow_status(round)?;
         }
         for (from, to) in self.pairs() {
-            let (sender, receiver) = (self.region(from), self.region(to));
+            let sender = self.region(from);
+            let receiver = self.region(to);
             let has_backlog = self.groups[from].outbox_for(&receiver).next().is_some();
             let faults = [!self.connect(from, to), has_backlog, self.groups[to].awaits(&sender)];
             if faults.contains(&true) {

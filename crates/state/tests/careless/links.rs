@@ -58,14 +58,16 @@ impl World {
         if !self.connect(from, to) {
             return Ok(false);
         }
-        let (sender, receiver) = (self.region(from), self.region(to));
+        let sender = self.region(from);
+        let receiver = self.region(to);
         let group = format!("{sender} {:?}", self.group(from));
         for _ in 0..count {
             let applied = self.groups[to].cursor(&sender).last_applied;
             let Some(row) = self.groups[from].outbox_after(&receiver, applied).next() else {
                 break;
             };
-            let (sequence, committed_at) = (row.sequence, row.committed_at);
+            let sequence = row.sequence;
+            let committed_at = row.committed_at;
             let message = self.delivered(from, to, &row.clone());
             self.commit(
                 to,

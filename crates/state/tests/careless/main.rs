@@ -53,7 +53,8 @@ fn report(seed: u64) -> String {
         kept[step] = was_kept && run(seed, |step| kept[step]).1.is_ok();
     }
     let (world, result) = run(seed, |step| kept[step]);
-    let (trace, violation) = (world.trace.join("\n"), result.unwrap_err());
+    let trace = world.trace.join("\n");
+    let violation = result.unwrap_err();
     format!("{trace}\nseed {seed}: {violation}\nrepeat: cargo simulate --from {seed} --seeds 1")
 }
 

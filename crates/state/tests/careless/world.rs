@@ -54,7 +54,8 @@ impl World {
 
     pub(crate) fn step(&mut self, seed: &mut Seed) -> Result<(), String> {
         self.now = self.now.plus(Duration::from_millis(1 + seed.below(1_500)));
-        let (at, other) = (self.random_region(seed), self.random_region(seed));
+        let at = self.random_region(seed);
+        let other = self.random_region(seed);
         match seed.below(100) {
             0..40 => self.use_region(at, other, seed),
             40..60 => self.exchange(at, other, 1 + seed.below(8)).map(drop)?,
