@@ -14,8 +14,9 @@ use serde_json::Value;
 use crate::command;
 
 /// The order of the crates. Each crate may use the ones before it.
-const ORDER: [&str; 46] = [
+const ORDER: [&str; 47] = [
     "meridian-hostile",
+    "meridian-ledger",
     "meridian-protocol-model",
     "meridian-model",
     "meridian-crypto",
