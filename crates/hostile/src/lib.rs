@@ -14,6 +14,8 @@
 mod campaign;
 pub mod mutate;
 mod seed;
+mod seeds;
 
 pub use campaign::Campaign;
 pub use seed::Seed;
+pub use seeds::{Reached, SeedFailure, Seeds};
