@@ -53,5 +53,5 @@ pub use names::{
 pub use timing::Timing;
 pub use transport::faults::{FaultGate, MessageDropped, NoFaults};
 pub use transport::listener::{PeerListener, PeerServer};
-pub use transport::peers::connect;
+pub use transport::peers::{Connection, Transport, connect};
 pub use transport::tls;

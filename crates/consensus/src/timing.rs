@@ -77,7 +77,7 @@ impl Timing {
             // A follower with a larger lag gets a snapshot instead of entries. Must exceed the
             // snapshot interval.
             replication_lag_threshold: self.snapshot_after_entries * 2,
-            purge_batch_size: 256,
+            purge_batch_size: self.entries_kept / 4,
             max_payload_entries: 1024,
             // The timer of the engine waits twice before an election, and wakes every node five
             // times for each heartbeat. `group::elections` and `group::heartbeats` replace it.

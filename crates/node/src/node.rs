@@ -110,7 +110,7 @@ impl Node {
         let config = GroupConfig {
             members: setup.members,
             timing: setup.timing,
-            tls: setup.tls.clone(),
+            transport: Arc::new(setup.tls.clone()),
             clock: setup.clock,
             facts: NodeFacts {
                 version: version().to_owned(),

@@ -46,7 +46,7 @@ pub use folder::catch_up::{CatchUp, CatchUpReason};
 pub use folder::data_dir::DataDir;
 pub use folder::disk::{DiskSpace, SpaceLevel};
 pub use folder::reset::reset;
-pub use log::LogStore;
+pub use log::{LogStore, NodeLog};
 pub use machine::checksum::StateChecksum;
 pub use machine::{SnapshotBuilder, StateMachine, StateReader, snapshot_meta};
 pub use new_group::{StoppedNode, Survivor};

@@ -1,6 +1,7 @@
 //! Metrics of a node's storage.
 
 use std::fmt;
+use std::sync::Arc;
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -10,13 +11,13 @@ use prometheus_client::registry::{Registry, Unit};
 use tokio::sync::watch;
 
 use crate::folder::disk::DiskSpace;
-use crate::log::LogStore;
+use crate::log::NodeLog;
 use crate::snapshot::store::Snapshots;
 
 /// Registers the metrics of one node's storage.
 pub(crate) fn register(
     registry: &mut Registry,
-    log: &LogStore,
+    log: &Arc<dyn NodeLog>,
     snapshots: &Snapshots,
     space: watch::Receiver<DiskSpace>,
 ) {
@@ -28,7 +29,7 @@ pub(crate) fn register(
         log.sync_durations(),
     );
     registry.register_collector(Box::new(Sizes {
-        log: log.clone(),
+        log: Arc::clone(log),
         snapshots: snapshots.clone(),
         space,
     }));
@@ -37,7 +38,7 @@ pub(crate) fn register(
 /// Metrics that are computed whenever the registry is read.
 #[derive(Debug)]
 struct Sizes {
-    log: LogStore,
+    log: Arc<dyn NodeLog>,
     snapshots: Snapshots,
     space: watch::Receiver<DiskSpace>,
 }

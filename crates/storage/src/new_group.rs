@@ -17,7 +17,9 @@ use crate::folder::data_dir::{create_subfolder, sync_folder};
 use crate::folder::identity::{self, Owner};
 use crate::folder::reset::{has_raft_data, move_aside};
 use crate::raft_types::{Member, Membership, Payload, StoredMembership, Vote, log_id};
-use crate::{CatchUp, DataDir, LogStore, NodeStorage, Position, Snapshots, StorageError};
+use crate::{
+    CatchUp, DataDir, LogStore, NodeLog as _, NodeStorage, Position, Snapshots, StorageError,
+};
 
 /// The folder of the new data while it is written.
 const DRAFT: &str = "new-group.part";

@@ -18,12 +18,12 @@ use crate::codec::Position;
 use crate::folder::catch_up::{CatchUp, CatchUpReason};
 use crate::folder::data_dir::{DataDir, create_subfolder};
 use crate::folder::disk::{Disk, DiskSpace};
-use crate::folder::identity::{self, Owner};
+use crate::folder::identity::{self, CheckedFolder, Owner};
 use crate::folder::reserve::Reserve;
 use crate::image::store::Images;
 use crate::image::writer::ImageWriter;
-use crate::log::LogStore;
 use crate::log::growth::LogGrowth;
+use crate::log::{LogStore, NodeLog};
 use crate::machine::{StateMachine, StateReader, Stores};
 use crate::raft_types::LogId;
 use crate::snapshot::store::Snapshots;
@@ -31,9 +31,9 @@ use crate::{StorageError, metrics};
 
 /// The opened storage of a node.
 #[derive(Debug)]
-pub struct NodeStorage {
+pub struct NodeStorage<L = LogStore> {
     /// Log, vote and committed position.
-    pub log: LogStore,
+    pub log: L,
     /// The state machine with the newest usable state.
     pub machine: StateMachine,
     /// The handle that the node keeps while the engine owns the other two.
@@ -46,7 +46,7 @@ pub struct NodeStorage {
 pub struct StorageHandle {
     reader: StateReader,
     snapshots: Snapshots,
-    log: LogStore,
+    log: Arc<dyn NodeLog>,
     image: ImageWriter,
     growth: LogGrowth,
     disk: Disk,
@@ -99,16 +99,12 @@ impl NodeStorage {
         owner: Owner<'_>,
         partition: Partition,
     ) -> Result<Self, StorageError> {
-        let region = owner.region;
         let checked = identity::check(path, owner)?;
         let disk = Disk::watch(path)?;
         let log = LogStore::open_on(&create_subfolder(path, "raft")?, disk.clone())?;
-        let (snapshots, unusable_snapshot) = Snapshots::open(create_subfolder(path, "snapshots")?)?;
+        let mut start = Start::new(path, owner, partition, &checked, log)?;
         let mut images = Images::open(create_subfolder(path, "state")?)?;
-        let start = StartInputs { path, region, partition, log: &log, snapshots: &snapshots };
-        let newcomer = Arc::new(CatchUp::open(path, start.catch_up_reason(checked.is_copy)?)?);
-        identity::mark_as_original(path, region, &checked)?;
-        let from_image = match images.load(region, partition)? {
+        let from_image = match images.load(owner.region, partition)? {
             Some((state, position)) if start.is_consistent(&position)? => Some((state, position)),
             Some((_, position)) => {
                 tracing::warn!(
@@ -123,32 +119,34 @@ impl NodeStorage {
         let is_image = from_image.is_some();
         let (state, position) = match from_image {
             Some(loaded) => loaded,
-            None => start.load_snapshot(unusable_snapshot)?,
+            None => start.load_snapshot()?,
         };
         let outdated = (!is_image).then(|| (state.clone(), position.clone()));
-        let writer = ImageWriter::start(images, outdated, disk.clone())
+        let image = ImageWriter::start(images, outdated, disk.clone())
             .map_err(|source| StorageError::io("start a thread for", path, source))?;
-        let growth = start.log_growth()?;
-        let stores = Stores {
-            image: writer.clone(),
-            snapshots: snapshots.clone(),
-            growth: growth.clone(),
-            disk: disk.clone(),
-            folder: path.to_owned(),
-        };
-        let machine = StateMachine::new(state, position, stores);
-        let handle = StorageHandle {
-            reader: machine.reader(),
-            snapshots,
-            log: log.clone(),
-            image: writer,
-            growth,
-            disk,
-            newcomer,
-            path: path.to_owned(),
-            dir: Arc::clone(dir),
-        };
-        Ok(Self { log, machine, handle })
+        start.finish(state, position, image, disk, Arc::clone(dir))
+    }
+}
+
+impl<L: NodeLog + Clone> NodeStorage<L> {
+    /// Like [`NodeStorage::open_node`], for a deterministic simulation. The node uses `log` instead
+    /// of the log in its folder, keeps no state image, and starts no thread.
+    ///
+    /// # Errors
+    /// [`StorageError`].
+    pub fn open_simulated(
+        path: &Path,
+        region: &Region,
+        node: u64,
+        log: L,
+    ) -> Result<Self, StorageError> {
+        let owner = Owner { region, node: Some(node) };
+        let dir = Arc::new(Mutex::new(Some(DataDir::open(path)?)));
+        let checked = identity::check(path, owner)?;
+        let mut start = Start::new(path, owner, Partition::Aws, &checked, log)?;
+        let (state, position) = start.load_snapshot()?;
+        let disk = Disk::simulated(path);
+        start.finish(state, position, ImageWriter::without_image(disk.clone()), disk, dir)
     }
 }
 
@@ -198,6 +196,17 @@ impl StorageHandle {
         self.growth.wait_until_due().await;
     }
 
+    /// Runs work on the files of this node on a thread where it may block.
+    ///
+    /// # Errors
+    /// Those of `work`, and one if it panics.
+    pub async fn run_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+    ) -> std::io::Result<T> {
+        self.disk.run_blocking(work).await
+    }
+
     /// Returns the state that shows whether this node must catch up before it votes.
     #[must_use]
     pub fn newcomer(&self) -> &Arc<CatchUp> {
@@ -210,24 +219,31 @@ impl StorageHandle {
     /// If `clean` is false, the image is left as after a crash.
     pub async fn close(&self, clean: bool) {
         self.image.close(clean).await;
-        let log = self.log.clone();
+        let log = Arc::clone(&self.log);
         // Closing the log joins its flush thread. The engine already knows of a panic in that
         // thread.
-        let _ = tokio::task::spawn_blocking(move || log.close()).await;
+        let close = move || {
+            log.close();
+            Ok(())
+        };
+        let _ = self.run_blocking(close).await;
         self.dir.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
 }
 
-/// Inputs for the choice of the state with which the node starts.
-struct StartInputs<'a> {
+/// The parts of the storage from which a node chooses its first state.
+struct Start<'a, L> {
     path: &'a Path,
     region: &'a Region,
     partition: Partition,
-    log: &'a LogStore,
-    snapshots: &'a Snapshots,
+    log: L,
+    snapshots: Snapshots,
+    /// The defect of a snapshot that could not be opened.
+    unusable_snapshot: Option<StorageError>,
+    newcomer: CatchUp,
 }
 
-impl StartInputs<'_> {
+impl Start<'_, LogStore> {
     /// Returns whether the log continues the state at `position`, and no snapshot is newer.
     fn is_consistent(&self, position: &Position) -> Result<bool, StorageError> {
         let (purged, last) = self.span()?;
@@ -237,20 +253,70 @@ impl StartInputs<'_> {
         // If the log still has the last applied entry, it must have the same log id.
         let same = match position.applied.filter(|id| purged.as_ref() < Some(id)) {
             Some(id) => {
-                self.log.id_at(id.index).map_err(|source| self.log_error(source))? == Some(id)
+                self.log.id_at(id.index).map_err(|source| log_error(self.path, source))? == Some(id)
             }
             None => true,
         };
         Ok(within && same)
     }
+}
 
-    fn load_snapshot(
-        &self,
-        unusable: Option<StorageError>,
-    ) -> Result<(RegionState, Position), StorageError> {
+impl<'a, L: NodeLog + Clone> Start<'a, L> {
+    /// Opens the snapshots, and stores whether the node must catch up before it votes. A node with
+    /// an empty log must catch up even if it has a snapshot, because a snapshot contains neither
+    /// votes nor the entries after it.
+    fn new(
+        path: &'a Path,
+        owner: Owner<'a>,
+        partition: Partition,
+        checked: &CheckedFolder,
+        log: L,
+    ) -> Result<Self, StorageError> {
+        let (snapshots, unusable_snapshot) = Snapshots::open(create_subfolder(path, "snapshots")?)?;
+        let is_pristine = log.is_pristine().map_err(|source| log_error(path, source))?;
+        let empty = is_pristine.then_some(CatchUpReason::Empty);
+        let reason = empty.or(checked.is_copy.then_some(CatchUpReason::Copied));
+        let newcomer = CatchUp::open(path, reason)?;
+        let region = owner.region;
+        identity::mark_as_original(path, region, checked)?;
+        Ok(Self { path, region, partition, log, snapshots, unusable_snapshot, newcomer })
+    }
+
+    fn finish(
+        self,
+        state: RegionState,
+        position: Position,
+        image: ImageWriter,
+        disk: Disk,
+        dir: Arc<Mutex<Option<DataDir>>>,
+    ) -> Result<NodeStorage<L>, StorageError> {
+        let growth = self.log_growth()?;
+        let stores = Stores {
+            image: image.clone(),
+            snapshots: self.snapshots.clone(),
+            growth: growth.clone(),
+            disk: disk.clone(),
+            folder: self.path.to_owned(),
+        };
+        let machine = StateMachine::new(state, position, stores);
+        let handle = StorageHandle {
+            reader: machine.reader(),
+            snapshots: self.snapshots,
+            log: Arc::new(self.log.clone()),
+            image,
+            growth,
+            disk,
+            newcomer: Arc::new(self.newcomer),
+            path: self.path.to_owned(),
+            dir,
+        };
+        Ok(NodeStorage { log: self.log, machine, handle })
+    }
+
+    fn load_snapshot(&mut self) -> Result<(RegionState, Position), StorageError> {
         let purged = self.span()?.0;
         let Some(snapshot) = self.snapshots.current() else {
-            return match (purged, unusable) {
+            return match (purged, self.unusable_snapshot.take()) {
                 (Some(_), Some(error)) => Err(error),
                 (Some(purged), None) => Err(self.gap(purged, 0)),
                 (None, _) => {
@@ -281,30 +347,21 @@ impl StartInputs<'_> {
         }
     }
 
-    /// Returns the reason why the node must catch up before it votes, if there is one. A node with
-    /// an empty log must catch up even if it has a snapshot, because a snapshot contains neither
-    /// votes nor the entries after it.
-    fn catch_up_reason(&self, is_copy: bool) -> Result<Option<CatchUpReason>, StorageError> {
-        let is_pristine = self.log.is_pristine().map_err(|source| self.log_error(source))?;
-        let empty = is_pristine.then_some(CatchUpReason::Empty);
-        Ok(empty.or(is_copy.then_some(CatchUpReason::Copied)))
-    }
-
     fn span(&self) -> Result<(Option<LogId>, Option<LogId>), StorageError> {
-        let span = self.log.span().map_err(|source| self.log_error(source))?;
+        let span = self.log.span().map_err(|source| log_error(self.path, source))?;
         Ok((span.last_purged_log_id, span.last_log_id))
     }
 
     fn log_growth(&self) -> Result<LogGrowth, StorageError> {
-        let size = self.log.size().map_err(|source| self.log_error(source))?;
+        let size = self.log.size().map_err(|source| log_error(self.path, source))?;
         Ok(LogGrowth::new(size, self.span()?.1.map_or(0, |last| last.index)))
     }
 
     fn gap(&self, purged: LogId, applied: u64) -> StorageError {
         StorageError::Gap { path: self.path.to_owned(), purged: purged.index, applied }
     }
+}
 
-    fn log_error(&self, source: std::io::Error) -> StorageError {
-        StorageError::LogUnreadable { path: self.path.to_owned(), source }
-    }
+fn log_error(path: &Path, source: std::io::Error) -> StorageError {
+    StorageError::LogUnreadable { path: path.to_owned(), source }
 }

@@ -70,9 +70,9 @@ impl Suspensions {
 }
 
 fn total_suspension() -> Duration {
-    // Read before the uptime, so that the difference is never negative.
-    let running = read(ClockId::Monotonic);
-    uptime().saturating_sub(running)
+    // In this order, a thread that is held up between the readings invents no suspension.
+    let uptime = uptime();
+    uptime.saturating_sub(read(ClockId::Monotonic))
 }
 
 #[cfg(test)]

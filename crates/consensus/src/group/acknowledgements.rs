@@ -89,9 +89,8 @@ impl Core {
             "this node has lost entries that it had acknowledged; it must catch up before it votes"
         );
         let newcomer = std::sync::Arc::clone(self.storage.newcomer());
-        let required =
-            tokio::task::spawn_blocking(move || newcomer.require(CatchUpReason::Behind)).await;
-        if let Ok(Err(error)) = required {
+        let require = move || Ok(newcomer.require(CatchUpReason::Behind)?);
+        if let Err(error) = self.storage.run_blocking(require).await {
             tracing::error!(
                 %error,
                 "this could not be stored; after a restart the node may vote without having \

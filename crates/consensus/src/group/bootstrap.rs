@@ -13,8 +13,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_storage::CatchUpReason;
 use meridian_storage::raft_types::{LogId, Member, TypeConfig};
-use meridian_storage::{CatchUpReason, StorageError};
 use openraft::error::Fatal;
 use tokio_util::sync::CancellationToken;
 
@@ -44,10 +44,10 @@ pub(crate) async fn run(core: Arc<Core>, engine: Engine, stop: CancellationToken
 }
 
 /// Allows this node to vote and to become a candidate.
-pub(crate) async fn allow_voting(core: &Core) -> Result<(), StorageError> {
+pub(crate) async fn allow_voting(core: &Core) -> std::io::Result<()> {
     let newcomer = Arc::clone(core.storage.newcomer());
     if newcomer.must_catch_up() {
-        tokio::task::spawn_blocking(move || newcomer.finish()).await.unwrap_or(Ok(()))?;
+        core.storage.run_blocking(move || Ok(newcomer.finish()?)).await?;
     }
     Ok(())
 }

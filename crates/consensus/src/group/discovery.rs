@@ -113,7 +113,7 @@ pub async fn probe(
 ) -> BTreeMap<NodeId, PeerData> {
     let others: Vec<NodeId> =
         addresses.keys().copied().filter(|node| *node != tls.name().node).collect();
-    let peers = Peers::new(tls, Arc::new(NoFaults), addresses, OwnIncarnation::new(None));
+    let peers = Peers::new(Arc::new(tls), Arc::new(NoFaults), addresses, OwnIncarnation::new(None));
     let ask = async |node: NodeId| match peers.describe(&*peers.peer(node, None).ok()?).await {
         Ok(reply) if reply.is_new => Some((node, PeerData::Empty)),
         Ok(reply) => {

@@ -43,6 +43,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal, ForwardReason};
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
+use openraft::storage::RaftLogStorage;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -70,8 +71,7 @@ use crate::proto::raft_server::RaftServer;
 use crate::timing::Timing;
 use crate::transport::faults::FaultGate;
 use crate::transport::incarnation::OwnIncarnation;
-use crate::transport::peers::Peers;
-use crate::transport::tls::PeerTls;
+use crate::transport::peers::{Peers, Transport};
 
 /// The longest command that may be proposed, in bytes.
 pub const COMMAND_MAX: usize = 4 * 1024 * 1024;
@@ -86,8 +86,8 @@ pub struct GroupConfig {
     pub members: BTreeMap<NodeId, String>,
     /// Time limits.
     pub timing: Timing,
-    /// The name of this node, its certificate, and the authorities that it trusts.
-    pub tls: PeerTls,
+    /// The name of this node, and its connections to the others.
+    pub transport: Arc<dyn Transport>,
     /// The clock of this machine.
     pub clock: Arc<dyn Clock>,
     /// The initial facts that the node reports about itself; see [`Group::change_facts`].
@@ -190,12 +190,19 @@ impl Group {
     ) -> BoxFuture<'static, Result<Self, StartError>> {
         // Boxed here, so that crates which start a group do not compile the generic code of
         // openraft again.
-        Self::start_engine(config, storage).boxed()
+        Self::start_with_log(config, storage).boxed()
     }
 
-    async fn start_engine(config: GroupConfig, storage: NodeStorage) -> Result<Self, StartError> {
+    /// Like [`Group::start`], with the log of a simulation.
+    ///
+    /// # Errors
+    /// [`StartError`].
+    pub async fn start_with_log(
+        config: GroupConfig,
+        storage: NodeStorage<impl RaftLogStorage<TypeConfig>>,
+    ) -> Result<Self, StartError> {
         let NodeStorage { log, machine, handle } = storage;
-        let name = config.tls.name().clone();
+        let name = config.transport.name().clone();
         if !config.members.contains_key(&name.node) {
             return Err(StartError::NotAMember(name.node));
         }
@@ -206,7 +213,7 @@ impl Group {
             members: config.members.clone(),
             timing: config.timing,
             peers: Peers::new(
-                config.tls,
+                config.transport,
                 config.faults,
                 config.members,
                 OwnIncarnation::new(Some(handle.reader().clone())),

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::Clock as _;
-use meridian_storage::SnapshotFile;
 use meridian_storage::raft_types::{LeaderId, Member, TypeConfig, Vote};
+use meridian_storage::{SnapshotFile, StorageHandle};
 use openraft::RPCTypes;
 use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
@@ -142,7 +142,11 @@ impl PeerClient {
         let deadline =
             self.core.timing.snapshot + Duration::from_secs(file.length() / SNAPSHOT_RATE_MIN);
         let mut client = peer.bulk();
-        let call = client.install_snapshot(snapshot_messages(wire::vote_out(vote), file));
+        let call = client.install_snapshot(snapshot_messages(
+            self.core.storage.clone(),
+            wire::vote_out(vote),
+            file,
+        ));
         let reply = self.core.peers.call(&peer.name, deadline, call).await?;
         wire::vote_in(reply.vote).map(SnapshotResponse::new).map_err(malformed)
     }
@@ -155,26 +159,27 @@ fn malformed(error: wire::WireError) -> CallError {
 /// Returns the messages that transfer a snapshot. If the file cannot be read, the stream ends
 /// early, and the receiver detects the missing bytes by the length.
 fn snapshot_messages(
+    storage: StorageHandle,
     vote: proto::Vote,
     file: SnapshotFile,
 ) -> impl futures::Stream<Item = proto::SnapshotPart> + Send {
     let start = proto::SnapshotStart { vote: Some(vote), length: file.length() };
     let first = proto::SnapshotPart { part: Some(proto::snapshot_part::Part::Start(start)) };
-    let chunks = futures::stream::unfold((file, 0), |(file, offset)| async move {
-        let reader = file.clone();
-        let chunk = tokio::task::spawn_blocking(move || reader.read_chunk(offset, CHUNK)).await;
-        match chunk.unwrap_or_else(|error| Err(std::io::Error::other(error))) {
-            Ok(bytes) if bytes.is_empty() => None,
-            Ok(bytes) => {
-                let next = offset + bytes.len() as u64;
-                Some((wire::chunk(bytes), (file, next)))
+    let chunks =
+        futures::stream::unfold((storage, file, 0), |(storage, file, offset)| async move {
+            let reader = file.clone();
+            match storage.run_blocking(move || reader.read_chunk(offset, CHUNK)).await {
+                Ok(bytes) if bytes.is_empty() => None,
+                Ok(bytes) => {
+                    let next = offset + bytes.len() as u64;
+                    Some((wire::chunk(bytes), (storage, file, next)))
+                }
+                Err(error) => {
+                    tracing::error!(%error, "the snapshot cannot be read");
+                    None
+                }
             }
-            Err(error) => {
-                tracing::error!(%error, "the snapshot cannot be read");
-                None
-            }
-        }
-    });
+        });
     futures::StreamExt::chain(futures::stream::iter([first]), chunks)
 }
 

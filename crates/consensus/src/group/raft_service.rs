@@ -119,7 +119,8 @@ impl RaftService {
         if start.length > SNAPSHOT_MAX {
             return Err(Status::resource_exhausted("the snapshot is too long"));
         }
-        let mut receiver = self.core.storage.snapshots().receive().map_err(|error| disk(&error))?;
+        let storage = &self.core.storage;
+        let mut receiver = storage.snapshots().receive().map_err(|error| disk(&error))?;
         while let Some(part) =
             tokio::time::timeout(wait, parts.message()).await.map_err(timed_out)??
         {
@@ -129,7 +130,8 @@ impl RaftService {
             if receiver.length() + chunk.len() as u64 > start.length {
                 return Err(Status::invalid_argument("the snapshot is longer than announced"));
             }
-            receiver = blocking(move || receiver.write(&chunk).map(|()| receiver))
+            receiver = storage
+                .run_blocking(move || receiver.write(&chunk).map(|()| receiver))
                 .await
                 .map_err(|error| disk(&error))?;
         }
@@ -137,7 +139,9 @@ impl RaftService {
             return Err(Status::aborted("the snapshot is shorter than announced"));
         }
         let file =
-            blocking(move || verified(receiver)).await.map_err(|error| match error.kind() {
+            storage.run_blocking(move || verified(receiver)).await.map_err(|error| match error
+                .kind()
+            {
                 io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
                     Status::data_loss(error.to_string())
                 }
@@ -151,12 +155,6 @@ fn verified(receiver: SnapshotReceiver) -> io::Result<SnapshotFile> {
     let file = receiver.finish()?;
     file.verify()?;
     Ok(file)
-}
-
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| Err(io::Error::other(error)))
 }
 
 fn disk(error: &io::Error) -> Status {

@@ -43,8 +43,7 @@ async fn write_when_due(core: &Core, engine: &Engine) {
 pub(crate) async fn repair(core: &Core) {
     let snapshots = core.storage.snapshots().clone();
     let adopted = snapshots.adopted();
-    let checked = tokio::task::spawn_blocking(move || snapshots.check()).await;
-    let Ok(Err(error)) = checked else { return };
+    let Err(error) = core.storage.run_blocking(move || snapshots.check()).await else { return };
     tracing::error!(node = %core.name, %error, "the snapshot is damaged; a new one is written");
     let replaced = async {
         if replace(core).await {

@@ -13,8 +13,12 @@ use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::time::Instant;
 use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint, Uri};
+use tower::util::BoxCloneSyncService;
+use tower::{BoxError, ServiceExt as _};
 
 use crate::names::{NodeId, NodeName};
 use crate::proto::raft_client::RaftClient;
@@ -67,6 +71,33 @@ pub fn connect(
     Ok(endpoint.connect_with_connector_lazy(connector))
 }
 
+/// A connection to a peer, over which gRPC requests are sent.
+pub type Connection = BoxCloneSyncService<http::Request<Body>, http::Response<Body>, Status>;
+
+/// The way in which a node reaches the other nodes of its group: [`PeerTls`], or the network of a
+/// simulation.
+pub trait Transport: Send + Sync + 'static {
+    /// Returns the name of this node.
+    fn name(&self) -> &NodeName;
+
+    /// Returns a connection to `node`, which is opened on first use.
+    ///
+    /// # Errors
+    /// If `node` or `address` is invalid.
+    fn connect(&self, node: &NodeName, address: &str) -> Result<Connection, BoxError>;
+}
+
+impl Transport for PeerTls {
+    fn name(&self) -> &NodeName {
+        Self::name(self)
+    }
+
+    fn connect(&self, node: &NodeName, address: &str) -> Result<Connection, BoxError> {
+        let channel = connect(self, node, address.to_owned())?;
+        Ok(Connection::new(channel.map_err(|error| Status::from_error(error.into()))))
+    }
+}
+
 /// A reason why a call to a peer has no response.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CallError {
@@ -95,7 +126,7 @@ impl From<Status> for CallError {
     }
 }
 
-type PeerChannel = InterceptedService<Channel, OwnIncarnation>;
+type PeerChannel = InterceptedService<Connection, OwnIncarnation>;
 
 /// A peer with two connections, so that a snapshot never delays a heartbeat.
 #[derive(Debug)]
@@ -139,7 +170,7 @@ fn limited(channel: PeerChannel) -> RaftClient<PeerChannel> {
 
 /// All peers of a node.
 pub(crate) struct Peers {
-    tls: PeerTls,
+    transport: Arc<dyn Transport>,
     faults: Arc<dyn FaultGate>,
     /// Addresses from the configuration. They take precedence over those in the log.
     configured: Mutex<BTreeMap<NodeId, String>>,
@@ -149,13 +180,13 @@ pub(crate) struct Peers {
 
 impl Peers {
     pub(crate) fn new(
-        tls: PeerTls,
+        transport: Arc<dyn Transport>,
         faults: Arc<dyn FaultGate>,
         configured: BTreeMap<NodeId, String>,
         incarnation: OwnIncarnation,
     ) -> Self {
         Self {
-            tls,
+            transport,
             faults,
             configured: Mutex::new(configured),
             incarnation,
@@ -184,7 +215,7 @@ impl Peers {
 
     /// Returns the name of this node.
     pub(crate) fn own_name(&self) -> &NodeName {
-        self.tls.name()
+        self.transport.name()
     }
 
     /// Returns the peer with the number `node`. `stored_address` is the address to use if the
@@ -207,9 +238,10 @@ impl Peers {
         if let Some((_, peer)) = known.get(&node).filter(|(used, _)| used == address) {
             return Ok(Arc::clone(peer));
         }
-        let name = NodeName { region: self.tls.name().region.clone(), node };
+        let name = NodeName { region: self.transport.name().region.clone(), node };
         let channel = || {
-            connect(&self.tls, &name, address.to_owned())
+            self.transport
+                .connect(&name, address)
                 .map(|channel| InterceptedService::new(channel, self.incarnation.clone()))
                 .map_err(|error| CallError::Unreachable(error.to_string()))
         };

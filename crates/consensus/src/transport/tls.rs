@@ -245,7 +245,7 @@ pub struct PeerIdentity {
     /// The node.
     pub name: NodeName,
     /// Can be upgraded until the connection is closed.
-    pub(crate) connection: Weak<()>,
+    pub connection: Weak<()>,
 }
 
 /// Configuration of mutual TLS between nodes: the trusted authorities and this node's own

@@ -217,7 +217,7 @@ impl Cluster {
         let config = GroupConfig {
             members: self.addresses.clone(),
             timing: self.timing.clone(),
-            tls: self.tls(node),
+            transport: Arc::new(self.tls(node)),
             clock: Arc::clone(&self.clocks[&node]) as Arc<dyn Clock>,
             facts: NodeFacts::default(),
             faults: Arc::clone(&self.switch) as Arc<dyn FaultGate>,

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use meridian_consensus::{
     Effects, ForwardError, ForwardHandler, NodeId, NodeName, ProposeError, Timing, Unavailable,
 };
+use meridian_storage::NodeLog as _;
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, WAIT_MAX, create_key, deadline, has_key, rows};

@@ -71,7 +71,7 @@ impl WitnessNode {
         let config = GroupConfig {
             members: setup.members,
             timing: setup.timing,
-            tls: setup.tls,
+            transport: Arc::new(setup.tls),
             clock: Arc::new(SystemClock),
             facts: NodeFacts { version: version().to_owned(), ..NodeFacts::default() },
             faults: Arc::new(NoFaults),

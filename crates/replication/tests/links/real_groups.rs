@@ -88,7 +88,7 @@ impl RealCluster {
                 let config = GroupConfig {
                     members: members.clone(),
                     timing: Timing::default(),
-                    tls: tls.clone(),
+                    transport: Arc::new(tls.clone()),
                     clock: Arc::new(SystemClock),
                     facts: NodeFacts::default(),
                     faults: Arc::new(meridian_consensus::NoFaults),

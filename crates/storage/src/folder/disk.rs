@@ -70,6 +70,8 @@ struct Inner {
     space: watch::Sender<DiskSpace>,
     look_now: SyncSender<()>,
     is_stopped: AtomicBool,
+    /// True if no other thread may be used, because a simulation must be repeatable.
+    is_simulated: bool,
 }
 
 impl Disk {
@@ -85,6 +87,19 @@ impl Disk {
             .map_err(|source| StorageError::io("read the free space of", folder, source))
     }
 
+    /// Returns a disk that is never full, and does all work on the calling thread.
+    pub(crate) fn simulated(folder: &Path) -> Self {
+        let space = DiskSpace { free: u64::MAX, total: u64::MAX, level: SpaceLevel::Enough };
+        Self(Arc::new(Inner {
+            folder: folder.to_owned(),
+            reserve: Mutex::new(Reserve::new(folder, 0)),
+            space: watch::Sender::new(space),
+            look_now: sync_channel(1).0,
+            is_stopped: AtomicBool::new(false),
+            is_simulated: true,
+        }))
+    }
+
     fn start(folder: &Path, has_reserve: bool) -> io::Result<Self> {
         let (free, total) = read_space(folder)?;
         let size = if has_reserve { RESERVE_MAX.min(total / RESERVE_SHARE) } else { 0 };
@@ -95,6 +110,7 @@ impl Disk {
             space: watch::Sender::new(DiskSpace { free, total, level: SpaceLevel::Enough }),
             look_now,
             is_stopped: AtomicBool::new(false),
+            is_simulated: false,
         });
         inner.refresh();
         let watched = Arc::downgrade(&inner);
@@ -185,7 +201,7 @@ impl Disk {
         let work = Arc::new(work);
         loop {
             let attempt = Arc::clone(&work);
-            match run_blocking(move || attempt()).await {
+            match self.run_blocking(move || attempt()).await {
                 Err(error) if is_out_of_space(&error) => {
                     tracing::warn!(%error, "a snapshot cannot be stored yet");
                     self.report_full();
@@ -195,6 +211,21 @@ impl Disk {
                 result => return result,
             }
         }
+    }
+
+    /// Runs `work` on a thread for blocking work.
+    ///
+    /// # Errors
+    /// Those of `work`, and one if it panics.
+    pub(crate) async fn run_blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        if self.0.is_simulated {
+            return work();
+        }
+        let ended = tokio::task::spawn_blocking(work).await;
+        ended.unwrap_or_else(|error| Err(io::Error::other(error)))
     }
 
     /// Ends every wait for space with an error, and stops changing files in the folder.
@@ -265,13 +296,6 @@ impl Inner {
             }
         }
     }
-}
-
-/// Runs blocking work on a thread for such work.
-pub(crate) async fn run_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| Err(io::Error::other(error)))
 }
 
 fn read_space(folder: &Path) -> io::Result<(u64, u64)> {

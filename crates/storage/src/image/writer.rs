@@ -77,6 +77,12 @@ impl ImageWriter {
         Ok(Self { jobs, disk, lacks_changes: is_missing, is_outgrown })
     }
 
+    /// Returns a writer without a thread, for a node that keeps no image.
+    pub(crate) fn without_image(disk: Disk) -> Self {
+        let (jobs, _) = mpsc::channel(1);
+        Self { jobs, disk, lacks_changes: Arc::default(), is_outgrown: Arc::default() }
+    }
+
     /// Returns true if the image lacks changes because the disk was full, and there is space again.
     /// The caller must then call [`ImageWriter::reset`], because further calls return false.
     pub(crate) fn take_reset_request(&self) -> bool {

@@ -38,6 +38,39 @@ use crate::raft_types::{Entry, LogId, TypeConfig, Vote};
 /// Approximate size of the batches of entries that replication reads, in bytes.
 const PORTION_SIZE: usize = 2 * 1024 * 1024;
 
+/// What a node needs to know about its log, apart from the engine. [`LogStore`] is the real log;
+/// a simulation brings its own.
+pub trait NodeLog: Debug + Send + Sync + 'static {
+    /// Returns the range of readable entries: after the last purged one, up to and including the
+    /// last one.
+    ///
+    /// # Errors
+    /// If the log is closed.
+    fn span(&self) -> io::Result<LogState<TypeConfig>>;
+
+    /// Returns the size of the log's files in bytes.
+    ///
+    /// # Errors
+    /// If the log is closed.
+    fn size(&self) -> io::Result<u64>;
+
+    /// Returns whether neither an entry nor a vote was ever written.
+    ///
+    /// # Errors
+    /// If the log is closed.
+    fn is_pristine(&self) -> io::Result<bool>;
+
+    /// Returns the histogram of durations from the start of a flush until the records are on stable
+    /// storage.
+    fn sync_durations(&self) -> Histogram {
+        Histogram::new([])
+    }
+
+    /// Closes the log: writes pending records, stops the flush thread and releases the folder.
+    /// Every later use of any clone returns an error. Blocks the thread until this is done.
+    fn close(&self);
+}
+
 /// The log of a node. Clones share it.
 #[derive(Clone, Debug)]
 pub struct LogStore(Arc<LogFiles>);
@@ -55,35 +88,6 @@ impl LogStore {
     /// Opens the log with the [`Disk`] of a node, which other data share.
     pub(crate) fn open_on(folder: &Path, disk: Disk) -> Result<Self, StorageError> {
         LogFiles::open(folder, disk).map(Self)
-    }
-
-    /// Closes the log: writes pending records, stops the flush thread and releases the folder.
-    /// Every later use of any clone returns an error. Blocks the thread until this is done.
-    pub fn close(&self) {
-        self.0.disk.stop();
-        self.0.close();
-    }
-
-    /// Returns the range of readable entries: after the last purged one, up to and including the
-    /// last one.
-    pub(crate) fn span(&self) -> io::Result<LogState<TypeConfig>> {
-        self.0.read_now(span)
-    }
-
-    /// Returns the size of the log's files in bytes.
-    pub(crate) fn size(&self) -> io::Result<u64> {
-        self.0.read_now(RaftLog::on_disk_size)
-    }
-
-    /// The histogram of durations from the start of a flush until the records are on stable
-    /// storage.
-    pub(crate) fn sync_durations(&self) -> Histogram {
-        self.0.flushes.durations.clone()
-    }
-
-    /// Returns whether neither an entry nor a vote was ever written.
-    pub(crate) fn is_pristine(&self) -> io::Result<bool> {
-        self.0.read_now(|log| log.log_state().last().is_none() && log.log_state().vote().is_none())
     }
 
     /// Returns the id of the entry at `index`, if the log contains it.
@@ -126,6 +130,29 @@ impl LogStore {
             return Ok(Vec::new());
         }
         self.0.read(|log| read_entries(log, from, to, bytes_max)).await?
+    }
+}
+
+impl NodeLog for LogStore {
+    fn span(&self) -> io::Result<LogState<TypeConfig>> {
+        self.0.read_now(span)
+    }
+
+    fn size(&self) -> io::Result<u64> {
+        self.0.read_now(RaftLog::on_disk_size)
+    }
+
+    fn is_pristine(&self) -> io::Result<bool> {
+        self.0.read_now(|log| log.log_state().last().is_none() && log.log_state().vote().is_none())
+    }
+
+    fn sync_durations(&self) -> Histogram {
+        self.0.flushes.durations.clone()
+    }
+
+    fn close(&self) {
+        self.0.disk.stop();
+        self.0.close();
     }
 }
 

@@ -23,7 +23,7 @@ use openraft::{EntryPayload, RaftSnapshotBuilder};
 use tokio::sync::watch;
 
 use crate::codec::Position;
-use crate::folder::disk::{Disk, run_blocking};
+use crate::folder::disk::Disk;
 use crate::image::panic_text;
 use crate::image::writer::ImageWriter;
 use crate::log::growth::LogGrowth;
@@ -237,7 +237,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let partition = self.state.partition();
         let position = snapshot.position().clone();
         let installed = snapshot.clone();
-        let state = run_blocking(move || load_verified(&installed, &region, partition)).await?;
+        let load = move || load_verified(&installed, &region, partition);
+        let state = self.stores.disk.run_blocking(load).await?;
         let snapshots = self.stores.snapshots.clone();
         self.stores
             .disk
