@@ -48,7 +48,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: init
-          image: meridian:0.3.0
+          image: meridian:0.4.0
           command: [/meridian, kubernetes, with-secrets, --directory=/deployment, --]
           args:
             - deployment

@@ -75,7 +75,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: meridian-gateway}
       containers:
         - name: gateway
-          image: meridian:0.3.0
+          image: meridian:0.4.0
           args:
             - gateway
             - --json

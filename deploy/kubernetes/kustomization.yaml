@@ -3,7 +3,7 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [cluster.yaml, gateway.yaml, us-east-1, eu-west-1]
 images:
-  - {name: meridian, newName: meridian, newTag: 0.3.0}  # newName: the image in your registry
+  - {name: meridian, newName: meridian, newTag: 0.4.0}  # newName: the image in your registry
 patches:
   - target: {kind: Job}
     patch: |

@@ -66,7 +66,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The state of node {{ $labels.member }} in {{ $labels.region }} differs from that of the others"
-          action: Keep its data for a report, then run `meridian node reset` there.
+          action: Keep its data, which may hold the only copy of some changes, and follow the troubleshooting guide.
       - alert: MeridianClockWrong
         expr: abs(meridian_clock_ahead_seconds) > 5
         for: 2m

@@ -52,6 +52,7 @@ pub use names::{
 };
 pub use timing::Timing;
 pub use transport::faults::{FaultGate, MessageDropped, NoFaults};
+pub use transport::group_name::OtherGroup;
 pub use transport::listener::{PeerListener, PeerServer};
 pub use transport::peers::{Connection, Transport, connect};
 pub use transport::tls;

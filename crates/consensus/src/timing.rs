@@ -69,14 +69,8 @@ impl Timing {
             heartbeat_interval: millis(self.heartbeat),
             election_timeout_min: millis(self.election_min),
             election_timeout_max: millis(self.election_max),
-            // This limit is for the whole snapshot. The network code has its own limits for each
-            // part.
-            install_snapshot_timeout: millis(self.snapshot) * 60,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_after_entries),
             max_in_snapshot_log_to_keep: self.entries_kept,
-            // A follower with a larger lag gets a snapshot instead of entries. Must exceed the
-            // snapshot interval.
-            replication_lag_threshold: self.snapshot_after_entries * 2,
             purge_batch_size: self.entries_kept / 4,
             max_payload_entries: 1024,
             // The timer of the engine waits twice before an election, and wakes every node five
@@ -86,7 +80,7 @@ impl Timing {
             // A restarted leader must be elected again before it may serve reads.
             enable_leader_restore: Some(false),
             // Lets the leader send all entries again to a member that lost its disk. This is safe
-            // because such a member must not vote before it has caught up (see `crate::memory`).
+            // only because such a member abstains at first (see `crate::group::rejoin`).
             allow_log_reversion: Some(true),
             backoff: "50ms 100ms 200ms ...500ms".to_owned(),
             ..Config::default()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use futures::future::OptionFuture;
 use meridian_audit::metrics::Reader;
 use meridian_audit::{Metrics, Trail};
@@ -21,7 +21,7 @@ use meridian_service::{
     Forwarding, KeyRing, KeyWorkers, LocalFiles, Monitor, Questions, Service, ServiceConfig,
 };
 use meridian_state::records::identities::ClusterRegions;
-use meridian_storage::{NodeStorage, StorageHandle};
+use meridian_storage::{NodeStorage, Owner, StorageHandle};
 use prometheus_client::registry::Registry;
 use tokio::task::JoinHandle;
 
@@ -38,6 +38,11 @@ mod sockets;
 pub use check::file_mistakes;
 pub use process::{Ending, Termination, run};
 pub(crate) use setup::{certified, peer_addresses, raft_timing, read};
+
+/// The reason why a node exits if its root key and its data do not belong together.
+pub(crate) const WRONG_ROOT_KEY: &str = "the root key of this node does not open the Region's \
+    data. Either the root key file or the data directory comes from another Region or deployment; \
+    compare both with those of the other nodes";
 
 /// Settings and resources for starting a node.
 pub struct NodeSetup {
@@ -104,9 +109,11 @@ impl Node {
     pub async fn start(setup: NodeSetup) -> Result<Self> {
         let name = setup.tls.name().clone();
         let region = name.region.clone();
+        let mut storage =
+            open_storage(&setup.data_dir, &setup.cluster_id, &name, setup.partition).await?;
+        let ring = checked_key_ring(setup.root_key, &mut storage).await?;
         let trail_config = setup.audit.trail(&name, &setup.data_dir);
-        let trail = Trail::open(trail_config.clone());
-        let storage = open_storage(&setup.data_dir, &name, setup.partition).await?;
+        let trail = Arc::new(Trail::open(trail_config.clone()).context("opening the audit trail")?);
         let config = GroupConfig {
             members: setup.members,
             timing: setup.timing,
@@ -114,15 +121,13 @@ impl Node {
             clock: setup.clock,
             facts: NodeFacts {
                 version: version().to_owned(),
-                is_sealed: setup.root_key.is_none(),
+                is_sealed: ring.is_none(),
                 ..NodeFacts::default() // set later, once the files are read
             },
             faults: Arc::clone(&setup.gate),
         };
-        let trail = Arc::new(trail.context("opening the audit trail")?);
         let handle = storage.handle.clone();
         let group = Group::start(config, storage).await.context("starting the Raft group")?;
-        let ring = setup.root_key.map(|root_key| Arc::new(KeyRing::new(root_key, region.clone())));
         let clock: Arc<dyn Clock> = Arc::new(group.clock());
         let files = LocalFiles::new(Arc::clone(&trail), &setup.data_dir);
         let region_names = setup.peers.keys().cloned().chain([region.clone()]).collect();
@@ -242,14 +247,35 @@ async fn run_background(service: Service, monitor: Monitor, shipping: Option<Shi
 
 pub(crate) async fn open_storage(
     folder: &Path,
+    cluster_id: &str,
     name: &NodeName,
     partition: Partition,
 ) -> Result<NodeStorage> {
     let folder = folder.to_owned();
-    let name = name.clone();
-    let open = move || NodeStorage::open_node(&folder, &name.region, name.node.0, partition);
+    let owner = Owner {
+        deployment: Some(cluster_id.into()),
+        region: name.region.clone(),
+        node: Some(name.node.0),
+    };
+    let open = move || NodeStorage::open_node(&folder, &owner, partition);
     let opened = tokio::task::spawn_blocking(open).await;
     opened.context("opening the node's data")?.context("opening the node's data")
+}
+
+/// Returns the key ring of an unsealed node. Refuses stored data that the root key does not open,
+/// before the node talks to any other.
+async fn checked_key_ring(
+    root_key: Option<RootKey>,
+    storage: &mut NodeStorage,
+) -> Result<Option<Arc<KeyRing>>> {
+    let Some(root_key) = root_key else { return Ok(None) };
+    let mut state = storage.handle.reader().state();
+    if state.oldest_domain_key().is_none() {
+        state = Arc::new(storage.committed_state().await.context("reading the node's log")?);
+    }
+    let ring = KeyRing::new(root_key, state.region().clone());
+    ensure!(ring.can_open(&state), WRONG_ROOT_KEY);
+    Ok(Some(Arc::new(ring)))
 }
 
 /// Stops the threads for keys, after the key that is being generated.

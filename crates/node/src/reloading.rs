@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::api_tls::ApiCertificate;
 use crate::certificates::{self, CertificateWatch};
 use crate::config::NodeConfig;
-use crate::node::{Node, Termination, certified, peer_addresses, read};
+use crate::node::{Node, Termination, WRONG_ROOT_KEY, certified, peer_addresses, read};
 use crate::region_identity;
 
 /// Reloads the configuration of a running node.
@@ -49,6 +49,9 @@ impl Reloader<'_> {
             tokio::select! {
                 () = termination.requested() => return None,
                 failure = self.node.group().stopped() => return Some(failure.unwrap_or_default()),
+                () = self.node.service().root_key_refuted() => {
+                    return Some(WRONG_ROOT_KEY.to_owned());
+                }
                 Some(reply) = reloads.recv() => {
                     // fails if the operator has disconnected
                     let _ = reply.send(self.run_logged().await);

@@ -87,6 +87,19 @@ pub enum Refusal {
          recover`, or if its data is damaged, `meridian node restore`"
     )]
     LastCopy,
+    /// The node has entries that no other running node has.
+    #[error(
+        "this node has newer data than every other node that responds, so it may hold the only \
+         copy of some changes. Start it again, or start the nodes that are down; to give up those \
+         changes, add --force"
+    )]
+    NewestCopy,
+    /// The history of the node differs from its leader's.
+    #[error(
+        "the data of this node differs from its leader's, so it may hold the only copy of some \
+         changes. See \"A node has diverged\" in the troubleshooting guide, and then add --force"
+    )]
+    Diverged,
     /// Too few operators have approved.
     #[error(
         "this action has {given} of {needed} approvals. Operators approve it with `meridian \
@@ -238,19 +251,28 @@ pub enum OtherCopy {
     Possible,
 }
 
-/// Checks that another node may have the data that `own` is to give up.
+/// Checks that another node may have the data that `own` is to give up. `last` is the term and index
+/// of its last entry, if its log can be read.
 pub(crate) fn other_copy(
     own: NodeId,
+    last: Option<(u64, u64)>,
     voters: &BTreeSet<NodeId>,
     running: &Running,
 ) -> Result<OtherCopy, Refusal> {
     let mut others = voters.iter().filter(|node| **node != own).peekable();
+    let has_all = |data: &PeerData| match *data {
+        PeerData::Empty => false,
+        PeerData::Until(term, index) => Some((term, index)) >= last,
+        PeerData::OtherGroup => true,
+    };
     if others.peek().is_none() {
         Err(Refusal::OnlyNode(own.0))
     } else if others.all(|node| running.get(node) == Some(&PeerData::Empty)) {
         Err(Refusal::LastCopy)
-    } else if running.values().any(|data| *data != PeerData::Empty) {
+    } else if running.values().any(has_all) {
         Ok(OtherCopy::Seen)
+    } else if running.values().any(|data| *data != PeerData::Empty) {
+        Err(Refusal::NewestCopy)
     } else {
         Ok(OtherCopy::Possible)
     }

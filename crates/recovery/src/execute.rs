@@ -7,7 +7,7 @@ use std::time::Duration;
 use meridian_consensus::{NodeId, NodeName, probe};
 use meridian_model::Clock;
 use meridian_node::config::NodeConfig;
-use meridian_storage::{StoppedNode, StorageError, Survivor};
+use meridian_storage::{DataDir, StoppedNode, StorageError, Survivor};
 use meridian_system::SystemClock;
 use serde::Serialize;
 
@@ -119,7 +119,9 @@ pub(crate) struct LockedNode {
 impl LockedNode {
     pub(crate) fn lock(config: &NodeConfig) -> Result<Self> {
         let owner = KeptOwner::of(config);
-        let data = StoppedNode::lock(&config.node.data_dir, &config.node.region, config.node.id)?;
+        let cluster_id = config.cluster_id().map_err(RecoveryError::configuration)?;
+        let node = &config.node;
+        let data = StoppedNode::lock(&node.data_dir, &cluster_id, &node.region, node.id)?;
         Ok(Self { data, owner })
     }
 
@@ -145,6 +147,5 @@ pub(crate) async fn running(config: &NodeConfig, survivor: Option<&Survivor>) ->
 /// Returns whether a process has the data of the node open.
 #[must_use]
 pub fn is_in_use(config: &NodeConfig) -> bool {
-    let locked = StoppedNode::lock(&config.node.data_dir, &config.node.region, config.node.id);
-    matches!(locked, Err(StorageError::InUse { .. }))
+    matches!(DataDir::open(&config.node.data_dir), Err(StorageError::InUse { .. }))
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 
 use lru::LruCache;
 use meridian_crypto::{
@@ -30,6 +30,8 @@ const CACHED_KEYS: NonZeroUsize = NonZeroUsize::new(5_000).expect("not zero");
 #[derive(Debug)]
 pub struct KeyRing {
     root_key: RootKey,
+    /// Whether the root key opens the Region's data, once the node has any.
+    fits: OnceLock<bool>,
     region: Region,
     grant_tokens: Arc<GrantTokenKey>,
     domain_keys: RwLock<BTreeMap<DomainKeyId, Arc<DomainKey>>>,
@@ -44,6 +46,7 @@ impl KeyRing {
         let grant_tokens = Arc::new(root_key.grant_token_key(&region));
         Self {
             root_key,
+            fits: OnceLock::new(),
             region,
             grant_tokens,
             domain_keys: RwLock::default(),
@@ -52,12 +55,19 @@ impl KeyRing {
         }
     }
 
-    /// Returns whether the root key can unwrap the newest domain key of `state`; true if there is
-    /// none.
-    pub(crate) fn can_open(&self, state: &RegionState) -> bool {
-        state
-            .newest_domain_key()
-            .is_none_or(|wrapped| self.root_key.unwrap(wrapped, &self.region).is_ok())
+    /// Returns whether the root key opens the data in `state`; true while there is none.
+    ///
+    /// The oldest domain key decides, because a leader of version 0.3.0 that had a wrong root key
+    /// may have added a later one.
+    #[must_use]
+    pub fn can_open(&self, state: &RegionState) -> bool {
+        let opens = |wrapped| self.root_key.unwrap(wrapped, &self.region).is_ok();
+        state.oldest_domain_key().is_none_or(|oldest| *self.fits.get_or_init(|| opens(oldest)))
+    }
+
+    /// Returns the result of the first [`KeyRing::can_open`] that found data.
+    pub(crate) fn fits(&self) -> Option<bool> {
+        self.fits.get().copied()
     }
 
     /// Returns the root key, which authenticates backups.
@@ -447,6 +457,19 @@ mod tests {
             let (key, allowed) = self.key(index);
             self.ring.current_cipher(&allowed, &self.state, key)
         }
+    }
+
+    #[test]
+    fn the_oldest_domain_key_proves_a_root_key() {
+        let mut fixture = Fixture::new();
+        let region = fixture.state.region().clone();
+        let stranger = KeyRing::new(RootKey::generate().expect("random"), region.clone());
+        assert!(stranger.can_open(&RegionState::new(region, Partition::Aws)));
+        assert_eq!(stranger.fits(), None);
+        let wrapped = stranger.new_domain_key(Timestamp::from_millis(2)).expect("random");
+        fixture.run(Op::AddDomainKey(wrapped));
+        assert!(fixture.ring.can_open(&fixture.state) && !stranger.can_open(&fixture.state));
+        assert_eq!((fixture.ring.fits(), stranger.fits()), (Some(true), Some(false)));
     }
 
     #[test]

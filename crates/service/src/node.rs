@@ -206,11 +206,11 @@ impl fmt::Debug for Service {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools)] // independent facts, shown one by one
 pub struct Readiness {
-    /// The node has no root key.
+    /// The node has no root key that opens its data.
     pub is_sealed: bool,
     /// The node knows a leader of its Region.
     pub has_leader: bool,
-    /// The state of the node is not older than the allowed staleness.
+    /// The node has the Region's data, and that is not older than the allowed staleness.
     pub is_fresh: bool,
     /// Audit records can be written.
     pub can_record: bool,
@@ -255,6 +255,9 @@ impl Service {
             group.name().region.clone(),
             Arc::clone(config.signature_clock.as_ref().unwrap_or(&clock)),
         );
+        if let Some(ring) = &ring {
+            require_fitting_root_key(&group, Arc::clone(ring));
+        }
         Self(Arc::new(Inner {
             schedule_wakeup: Notify::new(),
             monitoring: MonitoringState::new(&files.monitoring, group.name().node.0),
@@ -324,16 +327,36 @@ impl Service {
     /// Region.
     pub fn unseal(&self, root_key: RootKey) -> Result<(), ServiceError> {
         let invalid = |message| Err(ServiceError::new(ErrorCode::Validation, message));
-        let ring = KeyRing::new(root_key, self.0.group.name().region.clone());
+        let ring = Arc::new(KeyRing::new(root_key, self.0.group.name().region.clone()));
         if !ring.can_open(&self.state()) {
             return invalid(
                 "This is not the root key of this Region: it does not open what the Region has.",
             );
         }
-        match self.0.ring.set(Arc::new(ring)) {
-            Ok(()) => Ok(()),
-            Err(_) => invalid("This node is not sealed."),
+        if self.0.ring.set(Arc::clone(&ring)).is_err() {
+            return invalid("This node is not sealed.");
         }
+        require_fitting_root_key(&self.0.group, ring);
+        Ok(())
+    }
+
+    /// Waits until this node has data that its root key does not open. That can happen only to a
+    /// node that got its root key before it had any data.
+    pub async fn root_key_refuted(&self) {
+        let mut applied = self.0.group.applied();
+        let is_decided = applied.wait_for(|_| self.root_key_fits().is_some()).await.is_ok();
+        if !is_decided || self.root_key_fits() == Some(true) {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    /// Returns `None` while the node is sealed or has no data.
+    fn root_key_fits(&self) -> Option<bool> {
+        let ring = self.0.ring.get()?;
+        ring.fits().or_else(|| {
+            let state = self.state();
+            state.oldest_domain_key().map(|_| ring.can_open(&state))
+        })
     }
 
     /// Opens the private key of the Region, which is sealed with the root key. Returns `None` while
@@ -348,9 +371,9 @@ impl Service {
     pub fn readiness(&self) -> Readiness {
         let has_leader = self.0.group.leadership().borrow().leader.is_some();
         Readiness {
-            is_sealed: self.0.ring.get().is_none(),
+            is_sealed: self.shared_ring().is_err(),
             has_leader,
-            is_fresh: self.0.config.on_stale == OnStale::Serve || self.is_fresh(),
+            is_fresh: self.root_key_fits().is_some() && self.may_use_state(),
             can_record: self.0.trail.is_healthy(),
             is_superseded: self.0.group.successor().is_some(),
             has_greeted: self.0.has_greeted.load(Ordering::Acquire),
@@ -360,6 +383,13 @@ impl Service {
     /// Returns whether the applied state is not older than the allowed staleness.
     pub(crate) fn is_fresh(&self) -> bool {
         self.0.group.freshness().is_some_and(|age| age <= self.0.config.max_staleness)
+    }
+
+    /// Returns whether cryptographic operations may use the applied state without asking the
+    /// leader. Even `on_stale = "serve"` does not allow a state that the node knows to be wrong.
+    pub(crate) fn may_use_state(&self) -> bool {
+        self.is_fresh()
+            || self.0.config.on_stale == OnStale::Serve && self.group().has_intact_state()
     }
 
     pub(crate) fn schedule_wakeup(&self) -> &Notify {
@@ -512,8 +542,14 @@ impl Service {
 
     /// Returns the key ring of this node, for work on other threads.
     pub(crate) fn shared_ring(&self) -> Result<&Arc<KeyRing>, ServiceError> {
-        self.0.ring.get().ok_or_else(ServiceError::sealed_node)
+        let ring = self.0.ring.get().filter(|_| self.root_key_fits() != Some(false));
+        ring.ok_or_else(ServiceError::sealed_node)
     }
+}
+
+/// Keeps the node from leading if the root key in `ring` does not open its data.
+fn require_fitting_root_key(group: &Group, ring: Arc<KeyRing>) {
+    group.set_root_key_check(move |state| ring.can_open(state));
 }
 
 /// Returns the time until which a read that starts now may wait for the leader.

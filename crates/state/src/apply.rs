@@ -3,10 +3,11 @@
 
 use meridian_model::{ServiceError, Timestamp};
 
-use crate::draft::{Draft, Outcome};
+use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::command::{Command, Op};
+use crate::records::groups::Tenure;
 use crate::records::recovery::{Repetition, RestorePlan};
-use crate::records::rows::{Change, Meta, Row, RowChange};
+use crate::records::rows::{Change, Meta, Row, RowChange, row_checksum};
 use crate::records::signed_promotions::Role;
 use crate::rules::key_sets::{
     delivery, digests, failover, membership, primary, resync, signed_promotions,
@@ -25,6 +26,8 @@ pub struct Applied {
     pub outcome: Outcome,
     /// Changed rows for the state image, in order.
     pub changes: Vec<RowChange>,
+    /// The wrapping difference between the new and the former [`RegionState::checksum`].
+    pub checksum_change: u64,
 }
 
 /// Applies one committed command. Equal state and equal command give equal bytes on every node.
@@ -40,11 +43,31 @@ pub fn apply(state: &mut RegionState, command: &Command) -> Applied {
     if now != state.clock() {
         changes.push(Change::Put(Row::Meta(Meta { clock: now })));
     }
-    let encoded = changes.iter().map(Change::encode).collect();
+    changes.extend(groups::date_tenure(state, command.at));
+    commit(state, outcome, changes)
+}
+
+/// Applies a log entry without a command. The first entry of each leader is one of these.
+pub fn apply_blank(state: &mut RegionState, tenure: Tenure) -> Applied {
+    let mut draft = Draft::new(state, state.clock());
+    groups::begin_tenure(&mut draft, tenure);
+    let changes = draft.changes;
+    commit(state, Ok(CommandResult::Nothing), changes)
+}
+
+fn commit(state: &mut RegionState, outcome: Outcome, changes: Vec<Change>) -> Applied {
+    let mut applied = Applied { outcome, changes: Vec::new(), checksum_change: 0 };
     for change in changes {
+        let encoded = change.encode();
+        let share =
+            |value: Option<&[u8]>| value.map_or(0, |value| row_checksum(&encoded.key, value));
+        let removed = share(state.replaced_by(&change).as_deref());
+        let added = share(encoded.value.as_deref());
+        applied.checksum_change = applied.checksum_change.wrapping_add(added).wrapping_sub(removed);
+        applied.changes.push(encoded);
         state.commit(change);
     }
-    Applied { outcome, changes: encoded }
+    applied
 }
 
 /// Turns the state of a backup, or of a surviving node, into the first state of a new Raft group.

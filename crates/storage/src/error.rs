@@ -117,6 +117,31 @@ pub enum StorageError {
         /// The node that should start.
         expected: String,
     },
+    /// The data belongs to another deployment.
+    #[error(
+        "{} holds the data of the deployment \"{found}\", but this node belongs to \
+         \"{expected}\"; check data_dir and [tls] cluster_id in the configuration. If the \
+         directory is this node's own, set cluster_id to \"{found}\"",
+        path.display()
+    )]
+    OtherDeployment {
+        /// The data folder.
+        path: PathBuf,
+        /// The `cluster_id` in the data.
+        found: String,
+        /// The `cluster_id` of the node that should start.
+        expected: String,
+    },
+    /// The files of the folder come from two Raft groups.
+    #[error(
+        "the snapshot or state in {} belongs to another Raft group than the rest of the \
+         directory; put the original files back, or give this node an empty directory",
+        path.display()
+    )]
+    OtherGroup {
+        /// The data folder.
+        path: PathBuf,
+    },
     /// A newer version of Meridian has used the folder.
     #[error(
         "{} was written by a newer version of Meridian (data format {found}, this version reads \

@@ -18,10 +18,11 @@
 //! | `codec`, [`vault`] | encodings of entries; the plain file of the root key |
 //! | `error`, [`raft_types`], `read_ahead` | errors, types of the engine, reading on a second thread |
 //!
-//! The data folder also contains `LOCK`; `IDENTITY`, which names the node that owns the folder and
-//! shows whether the folder is a copy; `RESERVE`, which reserves disk space for the log;
-//! `NEWCOMER`, only while the node must catch up before it votes, with the reason; and the folders
-//! to which [`reset()`] has moved old Raft data.
+//! The data folder also contains `LOCK`; `IDENTITY`, which names the deployment, group and node
+//! that own the folder and shows whether it is a copy; `RESERVE`, which reserves disk space for the
+//! log; `NEWCOMER`, only while the node must catch up before it votes, with the reason; `DIVERGED`,
+//! only while its state differs from its leader's; `raft/GENERATIONS`, with which nodes notice each
+//! other's outdated disks; and the folders to which [`reset()`] has moved old Raft data.
 //!
 //! No type of `raft-log` or `sled` is public, so that both can be replaced. All files are in one
 //! [`DataDir`], which only its owner can read and which is locked while the node runs.
@@ -45,9 +46,12 @@ pub use error::StorageError;
 pub use folder::catch_up::{CatchUp, CatchUpReason};
 pub use folder::data_dir::DataDir;
 pub use folder::disk::{DiskSpace, SpaceLevel};
+pub use folder::divergence::DivergenceMark;
+pub use folder::generations::{Generation, Generations};
+pub use folder::identity::Owner;
 pub use folder::reset::reset;
 pub use log::{LogStore, NodeLog};
-pub use machine::checksum::StateChecksum;
+pub use machine::checksum::{Checksums, StateChecksum};
 pub use machine::{SnapshotBuilder, StateMachine, StateReader, snapshot_meta};
 pub use new_group::{StoppedNode, Survivor};
 pub use node::{NodeStorage, StorageHandle};

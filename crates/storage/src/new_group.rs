@@ -14,7 +14,7 @@ use meridian_state::{Command, RegionState};
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftStateMachine};
 
 use crate::folder::data_dir::{create_subfolder, sync_folder};
-use crate::folder::identity::{self, Owner};
+use crate::folder::identity::{self, CheckedFolder, Lineage, Owner};
 use crate::folder::reset::{has_raft_data, move_aside};
 use crate::raft_types::{Member, Membership, Payload, StoredMembership, Vote, log_id};
 use crate::{
@@ -30,6 +30,7 @@ const READY: &str = "new-group";
 #[derive(Debug)]
 pub struct StoppedNode {
     dir: DataDir,
+    deployment: Arc<str>,
     region: Region,
     node: u64,
 }
@@ -47,13 +48,20 @@ pub struct Survivor {
 }
 
 impl StoppedNode {
-    /// Locks the folder, and creates it if it is missing.
+    /// Locks the folder, and creates it if it is missing. It may hold the data of another
+    /// deployment, which can be replaced but not read.
     ///
     /// # Errors
     /// If it is in use, or belongs to another node.
-    pub fn lock(path: &Path, region: &Region, node: u64) -> Result<Self, StorageError> {
-        let stopped = Self { dir: DataDir::open(path)?, region: region.clone(), node };
-        identity::check(path, stopped.owner())?;
+    pub fn lock(
+        path: &Path,
+        deployment: &str,
+        region: &Region,
+        node: u64,
+    ) -> Result<Self, StorageError> {
+        let dir = DataDir::open(path)?;
+        let stopped = Self { dir, deployment: deployment.into(), region: region.clone(), node };
+        identity::check(path, &Owner { deployment: None, ..stopped.owner() })?;
         complete(&stopped.dir)?;
         Ok(stopped)
     }
@@ -67,10 +75,10 @@ impl StoppedNode {
     /// Reads the state and the whole log.
     ///
     /// # Errors
-    /// If the data is damaged.
+    /// If the data is damaged, or belongs to another deployment.
     pub async fn read(&self, partition: Partition) -> Result<Survivor, StorageError> {
         let path = self.dir.path();
-        let mut storage = NodeStorage::open_in(path, &Arc::default(), self.owner(), partition)?;
+        let mut storage = NodeStorage::open_in(path, &Arc::default(), &self.owner(), partition)?;
         let survivor = replay(&mut storage, u64::MAX).await;
         storage.handle.close(true).await;
         survivor.map_err(|source| StorageError::io("read the log in", path, source))
@@ -96,7 +104,9 @@ impl StoppedNode {
         }
         rename(&draft, &path.join(READY), path)?;
         let aside = complete(&self.dir)?;
-        identity::mark_as_original(path, &self.region, &identity::check(path, self.owner())?)?;
+        let deployment = Arc::clone(&self.deployment);
+        let lineage = state.group().map(|group| Lineage { deployment, group });
+        CheckedFolder { lineage, ..identity::check(path, &self.owner())? }.write()?;
         Ok(aside)
     }
 
@@ -127,8 +137,9 @@ impl StoppedNode {
         Ok(())
     }
 
-    fn owner(&self) -> Owner<'_> {
-        Owner { region: &self.region, node: Some(self.node) }
+    fn owner(&self) -> Owner {
+        let deployment = Some(Arc::clone(&self.deployment));
+        Owner { deployment, region: self.region.clone(), node: Some(self.node) }
     }
 }
 
@@ -181,6 +192,7 @@ pub(crate) fn complete(dir: &DataDir) -> Result<Option<PathBuf>, StorageError> {
         rename(&ready.join(name), &path.join(name), path)?;
     }
     CatchUp::open(path, None)?.finish()?;
+    identity::remove(path)?;
     fs::remove_dir(&ready)
         .and_then(|()| sync_folder(path))
         .map_err(|source| StorageError::io("remove", &ready, source))?;
@@ -210,14 +222,15 @@ mod tests {
         for done in 0..=steps.len() {
             let folder = tempfile::tempdir().unwrap();
             let path = folder.path();
-            let node = StoppedNode::lock(path, &region, 2).unwrap();
+            let node = StoppedNode::lock(path, "test", &region, 2).unwrap();
             node.start_group(&state, 10, "old:1").await.unwrap();
             node.write(&path.join(DRAFT), &state, 20, "new:1").await.unwrap();
+            let owner = node.owner();
             drop(node);
             for (from, to) in &steps[..done] {
                 fs::rename(path.join(from), path.join(to)).unwrap();
             }
-            let mut storage = NodeStorage::open_node(path, &region, 2, Partition::Aws).unwrap();
+            let mut storage = NodeStorage::open_node(path, &owner, Partition::Aws).unwrap();
             let found = replay(&mut storage, u64::MAX).await.unwrap();
             let expected = if done == 0 { (11, "old:1") } else { (21, "new:1") };
             assert_eq!((found.last.1, found.voters[&2].as_str()), expected, "after {done} steps");

@@ -6,8 +6,9 @@
 //! written again. If entries are missing between the state and the first entry of the log, the node
 //! does not start.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use meridian_model::{Partition, Region};
 use meridian_state::RegionState;
@@ -18,7 +19,9 @@ use crate::codec::Position;
 use crate::folder::catch_up::{CatchUp, CatchUpReason};
 use crate::folder::data_dir::{DataDir, create_subfolder};
 use crate::folder::disk::{Disk, DiskSpace};
-use crate::folder::identity::{self, CheckedFolder, Owner};
+use crate::folder::divergence::DivergenceMark;
+use crate::folder::generations::{GenerationFile, Generations};
+use crate::folder::identity::{self, CheckedFolder, Lineage, Owner};
 use crate::folder::reserve::Reserve;
 use crate::image::store::Images;
 use crate::image::writer::ImageWriter;
@@ -51,37 +54,26 @@ pub struct StorageHandle {
     growth: LogGrowth,
     disk: Disk,
     newcomer: Arc<CatchUp>,
-    path: PathBuf,
+    divergence: Arc<DivergenceMark>,
+    generations: Arc<GenerationFile>,
+    folder: Arc<CheckedFolder>,
     /// `None` once closed.
     dir: Arc<Mutex<Option<DataDir>>>,
 }
 
 impl NodeStorage {
-    /// Opens or creates the storage of the node with the number `node` of `region` in the folder
-    /// `path`. Blocks the thread, for some seconds with a million keys.
+    /// Opens or creates the storage of a node in the folder `path`. Blocks the thread, for some
+    /// seconds with a million keys.
+    ///
+    /// On a full disk it frees the reserve and tries again, because a start needs little space.
     ///
     /// # Errors
     /// [`StorageError`]; every variant names the file or folder and the defect.
     pub fn open_node(
         path: &Path,
-        region: &Region,
-        node: u64,
+        owner: &Owner,
         partition: Partition,
     ) -> Result<Self, StorageError> {
-        Self::open_for(path, Owner { region, node: Some(node) }, partition)
-    }
-
-    /// Like [`NodeStorage::open_node`], for commands that do not know the number of the node.
-    ///
-    /// # Errors
-    /// [`StorageError`].
-    pub fn open(path: &Path, region: &Region, partition: Partition) -> Result<Self, StorageError> {
-        Self::open_for(path, Owner { region, node: None }, partition)
-    }
-
-    /// Opens the storage. On a full disk it frees the reserve and tries again, because a start
-    /// needs little space.
-    fn open_for(path: &Path, owner: Owner<'_>, partition: Partition) -> Result<Self, StorageError> {
         let dir = DataDir::open(path)?;
         crate::new_group::complete(&dir)?;
         let dir = Arc::new(Mutex::new(Some(dir)));
@@ -93,18 +85,27 @@ impl NodeStorage {
         }
     }
 
+    /// Like [`NodeStorage::open_node`], for commands that know only the Region of the node.
+    ///
+    /// # Errors
+    /// [`StorageError`].
+    pub fn open(path: &Path, region: &Region, partition: Partition) -> Result<Self, StorageError> {
+        let owner = Owner { deployment: None, region: region.clone(), node: None };
+        Self::open_node(path, &owner, partition)
+    }
+
     pub(crate) fn open_in(
         path: &Path,
         dir: &Arc<Mutex<Option<DataDir>>>,
-        owner: Owner<'_>,
+        owner: &Owner,
         partition: Partition,
     ) -> Result<Self, StorageError> {
-        let checked = identity::check(path, owner)?;
+        let folder = identity::check(path, owner)?;
         let disk = Disk::watch(path)?;
         let log = LogStore::open_on(&create_subfolder(path, "raft")?, disk.clone())?;
-        let mut start = Start::new(path, owner, partition, &checked, log)?;
+        let mut start = Start::new(folder, partition, log)?;
         let mut images = Images::open(create_subfolder(path, "state")?)?;
-        let from_image = match images.load(owner.region, partition)? {
+        let from_image = match images.load(&owner.region, partition)? {
             Some((state, position)) if start.is_consistent(&position)? => Some((state, position)),
             Some((_, position)) => {
                 tracing::warn!(
@@ -121,10 +122,11 @@ impl NodeStorage {
             Some(loaded) => loaded,
             None => start.load_snapshot()?,
         };
+        let marks = start.accept(&state)?;
         let outdated = (!is_image).then(|| (state.clone(), position.clone()));
         let image = ImageWriter::start(images, outdated, disk.clone())
             .map_err(|source| StorageError::io("start a thread for", path, source))?;
-        start.finish(state, position, image, disk, Arc::clone(dir))
+        start.finish(state, position, marks, image, disk, Arc::clone(dir))
     }
 }
 
@@ -134,19 +136,13 @@ impl<L: NodeLog + Clone> NodeStorage<L> {
     ///
     /// # Errors
     /// [`StorageError`].
-    pub fn open_simulated(
-        path: &Path,
-        region: &Region,
-        node: u64,
-        log: L,
-    ) -> Result<Self, StorageError> {
-        let owner = Owner { region, node: Some(node) };
+    pub fn open_simulated(path: &Path, owner: &Owner, log: L) -> Result<Self, StorageError> {
         let dir = Arc::new(Mutex::new(Some(DataDir::open(path)?)));
-        let checked = identity::check(path, owner)?;
-        let mut start = Start::new(path, owner, Partition::Aws, &checked, log)?;
+        let mut start = Start::new(identity::check(path, owner)?, Partition::Aws, log)?;
         let (state, position) = start.load_snapshot()?;
+        let marks = start.accept(&state)?;
         let disk = Disk::simulated(path);
-        start.finish(state, position, ImageWriter::without_image(disk.clone()), disk, dir)
+        start.finish(state, position, marks, ImageWriter::without_image(disk.clone()), disk, dir)
     }
 }
 
@@ -166,7 +162,93 @@ impl StorageHandle {
     /// Returns the path of the data folder.
     #[must_use]
     pub fn path(&self) -> &Path {
-        &self.path
+        &self.folder.path
+    }
+
+    /// Returns the `cluster_id` in the configuration of the node.
+    #[must_use]
+    pub fn configured_deployment(&self) -> Option<&Arc<str>> {
+        self.folder.owner.deployment.as_ref()
+    }
+
+    /// Returns the deployment that the data folder named when it was opened. After a restore, the
+    /// folder has it before the state does.
+    #[must_use]
+    pub fn recorded_deployment(&self) -> Option<&Arc<str>> {
+        self.folder.lineage.as_ref().map(|lineage| &lineage.deployment)
+    }
+
+    /// Checks that the applied state belongs to this node's deployment and to its data folder.
+    ///
+    /// # Errors
+    /// [`StorageError::OtherDeployment`] or [`StorageError::OtherGroup`].
+    pub fn check_state(&self) -> Result<(), StorageError> {
+        self.folder.check_state(&self.reader.state())
+    }
+
+    /// Waits until the state names its deployment, and then writes that into the data folder, so
+    /// that another deployment refuses the folder without opening the data.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub async fn record_lineage(&self) -> std::io::Result<()> {
+        let mut applied = self.reader.applied();
+        let is_named = |_: &u64| self.reader.state().deployment().is_some();
+        applied.wait_for(is_named).await.map_err(std::io::Error::other)?;
+        let lineage = Lineage::of(&self.reader.state());
+        if lineage == self.folder.lineage {
+            return Ok(());
+        }
+        let folder = CheckedFolder { lineage, ..CheckedFolder::clone(&self.folder) };
+        self.change_folder(move || Ok(folder.write()?)).await
+    }
+
+    /// Returns how recent the data of each node is, as far as this one knows.
+    #[must_use]
+    pub fn generations(&self) -> Generations {
+        self.generations.stored()
+    }
+
+    /// Durably stores those of `newer` that are higher than the known ones.
+    ///
+    /// # Errors
+    /// If the file cannot be written. Nothing has changed then.
+    pub async fn raise_generations(&self, newer: Generations) -> std::io::Result<()> {
+        let file = Arc::clone(&self.generations);
+        self.change_folder(move || file.raise(&newer)).await
+    }
+
+    /// Runs `change` while the folder stays locked. Once the storage is closed, the folder may
+    /// belong to another process.
+    async fn change_folder(
+        &self,
+        change: impl FnOnce() -> std::io::Result<()> + Send + 'static,
+    ) -> std::io::Result<()> {
+        let dir = Arc::clone(&self.dir);
+        let locked = move || match &*dir.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(_) => change(),
+            None => Err(std::io::Error::other("the storage is closed")),
+        };
+        self.run_blocking(locked).await
+    }
+
+    /// Syncs the log whenever no entry has followed the last applied one for `pause`. The committed
+    /// position is otherwise only written with the next entry, and a node that forgets it in a
+    /// crash would let a leader with another history overwrite its newest entries.
+    pub async fn sync_when_idle(&self, pause: Duration) {
+        let mut applied = self.reader.applied();
+        while applied.changed().await.is_ok() {
+            tokio::time::sleep(pause).await;
+            if applied.has_changed().is_ok_and(|has_changed| !has_changed) {
+                self.log.begin_sync();
+            }
+        }
+    }
+
+    /// Returns the mark that shows whether the state of this node differs from its leader's.
+    #[must_use]
+    pub fn divergence(&self) -> &Arc<DivergenceMark> {
+        &self.divergence
     }
 
     /// Returns a receiver for the free space of the disk. It is updated every second, and
@@ -232,18 +314,23 @@ impl StorageHandle {
 }
 
 /// The parts of the storage from which a node chooses its first state.
-struct Start<'a, L> {
-    path: &'a Path,
-    region: &'a Region,
+struct Start<L> {
+    folder: CheckedFolder,
     partition: Partition,
     log: L,
     snapshots: Snapshots,
     /// The defect of a snapshot that could not be opened.
     unusable_snapshot: Option<StorageError>,
-    newcomer: CatchUp,
 }
 
-impl Start<'_, LogStore> {
+/// The small files that say how far the data of a node can be trusted.
+struct Marks {
+    newcomer: CatchUp,
+    divergence: DivergenceMark,
+    generations: GenerationFile,
+}
+
+impl Start<LogStore> {
     /// Returns whether the log continues the state at `position`, and no snapshot is newer.
     fn is_consistent(&self, position: &Position) -> Result<bool, StorageError> {
         let (purged, last) = self.span()?;
@@ -253,7 +340,8 @@ impl Start<'_, LogStore> {
         // If the log still has the last applied entry, it must have the same log id.
         let same = match position.applied.filter(|id| purged.as_ref() < Some(id)) {
             Some(id) => {
-                self.log.id_at(id.index).map_err(|source| log_error(self.path, source))? == Some(id)
+                self.log.id_at(id.index).map_err(|source| log_error(&self.folder.path, source))?
+                    == Some(id)
             }
             None => true,
         };
@@ -261,31 +349,38 @@ impl Start<'_, LogStore> {
     }
 }
 
-impl<'a, L: NodeLog + Clone> Start<'a, L> {
-    /// Opens the snapshots, and stores whether the node must catch up before it votes. A node with
-    /// an empty log must catch up even if it has a snapshot, because a snapshot contains neither
-    /// votes nor the entries after it.
-    fn new(
-        path: &'a Path,
-        owner: Owner<'a>,
-        partition: Partition,
-        checked: &CheckedFolder,
-        log: L,
-    ) -> Result<Self, StorageError> {
-        let (snapshots, unusable_snapshot) = Snapshots::open(create_subfolder(path, "snapshots")?)?;
+impl<L: NodeLog + Clone> Start<L> {
+    fn new(folder: CheckedFolder, partition: Partition, log: L) -> Result<Self, StorageError> {
+        let snapshots = create_subfolder(&folder.path, "snapshots")?;
+        let (snapshots, unusable_snapshot) = Snapshots::open(snapshots)?;
+        Ok(Self { folder, partition, log, snapshots, unusable_snapshot })
+    }
+
+    /// Checks that `state` belongs to this node, and only then stores whether the node must catch
+    /// up before it votes. A node with an empty log must catch up even if it has a snapshot,
+    /// because a snapshot contains neither votes nor the entries after it.
+    fn accept(&self, state: &RegionState) -> Result<Marks, StorageError> {
+        let Self { folder, log, .. } = self;
+        let path = &folder.path;
+        folder.check_state(state)?;
         let is_pristine = log.is_pristine().map_err(|source| log_error(path, source))?;
         let empty = is_pristine.then_some(CatchUpReason::Empty);
-        let reason = empty.or(checked.is_copy.then_some(CatchUpReason::Copied));
+        let reason = empty.or(folder.is_copy.then_some(CatchUpReason::Copied));
         let newcomer = CatchUp::open(path, reason)?;
-        let region = owner.region;
-        identity::mark_as_original(path, region, checked)?;
-        Ok(Self { path, region, partition, log, snapshots, unusable_snapshot, newcomer })
+        folder.write()?;
+        let divergence = DivergenceMark::read(path);
+        if is_pristine {
+            divergence.set(false).map_err(|source| StorageError::io("change", path, source))?;
+        }
+        let generations = GenerationFile::open(create_subfolder(path, "raft")?, !is_pristine)?;
+        Ok(Marks { newcomer, divergence, generations })
     }
 
     fn finish(
         self,
         state: RegionState,
         position: Position,
+        marks: Marks,
         image: ImageWriter,
         disk: Disk,
         dir: Arc<Mutex<Option<DataDir>>>,
@@ -296,7 +391,7 @@ impl<'a, L: NodeLog + Clone> Start<'a, L> {
             snapshots: self.snapshots.clone(),
             growth: growth.clone(),
             disk: disk.clone(),
-            folder: self.path.to_owned(),
+            folder: self.folder.path.clone(),
         };
         let machine = StateMachine::new(state, position, stores);
         let handle = StorageHandle {
@@ -306,8 +401,10 @@ impl<'a, L: NodeLog + Clone> Start<'a, L> {
             image,
             growth,
             disk,
-            newcomer: Arc::new(self.newcomer),
-            path: self.path.to_owned(),
+            newcomer: Arc::new(marks.newcomer),
+            divergence: Arc::new(marks.divergence),
+            generations: Arc::new(marks.generations),
+            folder: Arc::new(self.folder),
             dir,
         };
         Ok(NodeStorage { log: self.log, machine, handle })
@@ -315,16 +412,17 @@ impl<'a, L: NodeLog + Clone> Start<'a, L> {
 
     fn load_snapshot(&mut self) -> Result<(RegionState, Position), StorageError> {
         let purged = self.span()?.0;
+        let region = &self.folder.owner.region;
         let Some(snapshot) = self.snapshots.current() else {
             return match (purged, self.unusable_snapshot.take()) {
                 (Some(_), Some(error)) => Err(error),
                 (Some(purged), None) => Err(self.gap(purged, 0)),
                 (None, _) => {
-                    Ok((RegionState::new(self.region.clone(), self.partition), Position::default()))
+                    Ok((RegionState::new(region.clone(), self.partition), Position::default()))
                 }
             };
         };
-        match snapshot.load(self.region, self.partition) {
+        match snapshot.load(region, self.partition) {
             Ok(state) if purged <= snapshot.position().applied => {
                 Ok((state, snapshot.position().clone()))
             }
@@ -338,7 +436,7 @@ impl<'a, L: NodeLog + Clone> Start<'a, L> {
                     "the snapshot is damaged; replaying the log from its beginning"
                 );
                 self.snapshots.discard(&snapshot);
-                Ok((RegionState::new(self.region.clone(), self.partition), Position::default()))
+                Ok((RegionState::new(region.clone(), self.partition), Position::default()))
             }
             Err(error) => Err(StorageError::SnapshotUnusable {
                 path: snapshot.path().to_owned(),
@@ -348,17 +446,17 @@ impl<'a, L: NodeLog + Clone> Start<'a, L> {
     }
 
     fn span(&self) -> Result<(Option<LogId>, Option<LogId>), StorageError> {
-        let span = self.log.span().map_err(|source| log_error(self.path, source))?;
+        let span = self.log.span().map_err(|source| log_error(&self.folder.path, source))?;
         Ok((span.last_purged_log_id, span.last_log_id))
     }
 
     fn log_growth(&self) -> Result<LogGrowth, StorageError> {
-        let size = self.log.size().map_err(|source| log_error(self.path, source))?;
+        let size = self.log.size().map_err(|source| log_error(&self.folder.path, source))?;
         Ok(LogGrowth::new(size, self.span()?.1.map_or(0, |last| last.index)))
     }
 
     fn gap(&self, purged: LogId, applied: u64) -> StorageError {
-        StorageError::Gap { path: self.path.to_owned(), purged: purged.index, applied }
+        StorageError::Gap { path: self.folder.path.clone(), purged: purged.index, applied }
     }
 }
 

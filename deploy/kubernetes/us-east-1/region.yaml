@@ -55,7 +55,7 @@ spec:
       # The node gets only its own files, and with the mode that a root key needs.
       initContainers:
         - name: unpack
-          image: meridian:0.3.0
+          image: meridian:0.4.0
           args: [kubernetes, unpack, --secret=/secret, --pod=$(POD), --directory=/etc/meridian]
           env:
             - name: POD
@@ -69,7 +69,7 @@ spec:
             - {name: config, mountPath: /etc/meridian}
       containers:
         - name: node
-          image: meridian:0.3.0
+          image: meridian:0.4.0
           args: [node, --config=/etc/meridian/meridian.toml]
           env:
             # A subfolder: the volume belongs to root, and the node must own its data folder.

@@ -216,7 +216,8 @@ pub(crate) async fn reset(
     let aside = meridian_recovery::reset(&config)?.display().to_string();
     let text = format!(
         "The Raft data was moved to {aside}. Start the node: it copies everything from the other \
-         nodes, and then it votes again. Keep the folder until `meridian status` shows that.\n"
+         nodes, and then it votes again. Keep the old data until you are sure that no key is \
+         missing.\n"
     );
     Output::new(&json!({"formerData": aside}), text)
 }

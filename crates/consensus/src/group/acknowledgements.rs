@@ -3,8 +3,7 @@
 //! A node that runs on an old copy of its data, or whose disk lost writes, looks like a node that
 //! is only behind. Therefore each leader keeps the newest entry that every node has acknowledged,
 //! and includes it in its messages to that node. If the node does not have this entry, it must
-//! catch up before it votes. Otherwise it could help to elect a leader that lacks committed
-//! entries.
+//! rejoin like one that knows of its loss (see [`super::rejoin`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -28,8 +27,6 @@ struct Known {
     acknowledged: BTreeMap<NodeId, LogId>,
     /// The peers whose information about this node was compared since it started.
     compared: BTreeSet<NodeId>,
-    /// The newest entry of all members, once all of them have reported theirs.
-    newest: Option<LogId>,
 }
 
 impl AcknowledgedEntries {
@@ -44,16 +41,6 @@ impl AcknowledgedEntries {
     /// Returns the newest entry that `node` has acknowledged, for messages to it.
     pub(crate) fn acknowledged_by(&self, node: NodeId) -> Option<proto::LogId> {
         self.lock().acknowledged.get(&node).map(wire::log_id_out)
-    }
-
-    /// Sets the newest entry of all members, after all of them have reported theirs.
-    pub(crate) fn set_newest(&self, newest: LogId) {
-        self.lock().newest = Some(newest);
-    }
-
-    /// Returns whether a candidate whose log ends at `last` has all entries of all members.
-    fn has_everything(&self, last: Option<LogId>) -> bool {
-        self.lock().newest.is_some_and(|newest| last >= Some(newest))
     }
 
     fn is_first_contact(&self, from: NodeId) -> bool {
@@ -79,8 +66,12 @@ impl Core {
         if !self.memory.is_first_contact(from) || self.storage.newcomer().must_catch_up() {
             return;
         }
-        let last = engine.with_raft_state(|state| state.log_ids.last().copied()).await;
-        if !matches!(last, Ok(last) if last < Some(acknowledged)) {
+        // A later leader may have removed the entry, but only after this node has followed it.
+        let has_lost = engine.with_raft_state(move |state| {
+            state.log_ids.last() < Some(&acknowledged)
+                && state.vote_ref().leader_id <= acknowledged.leader_id
+        });
+        if has_lost.await != Ok(true) {
             return;
         }
         tracing::error!(
@@ -88,25 +79,7 @@ impl Core {
             data = %self.storage.path().display(),
             "this node has lost entries that it had acknowledged; it must catch up before it votes"
         );
-        let newcomer = std::sync::Arc::clone(self.storage.newcomer());
-        let require = move || Ok(newcomer.require(CatchUpReason::Behind)?);
-        if let Err(error) = self.storage.run_blocking(require).await {
-            tracing::error!(
-                %error,
-                "this could not be stored; after a restart the node may vote without having \
-                 caught up"
-            );
-        }
-    }
-
-    /// Returns whether this node may vote for a candidate whose log ends at `last`. A node that
-    /// runs on a copy of its data may do so if the candidate has all entries of all members.
-    pub(crate) fn may_vote_for(&self, last: Option<LogId>) -> bool {
-        match self.storage.newcomer().reason() {
-            None => true,
-            Some(CatchUpReason::Copied) => self.memory.has_everything(last),
-            Some(CatchUpReason::Empty | CatchUpReason::Behind) => false,
-        }
+        self.rejoin(CatchUpReason::Behind).await;
     }
 
     /// Returns the current vote of this node, for a response that refuses a vote.

@@ -95,6 +95,14 @@ impl Barrier {
         }
     }
 
+    /// Commits a new entry for a node that has lost data, and returns its index. The confirmation
+    /// keeps a leader without a quorum from filling its log with such entries.
+    pub(crate) async fn index_for_rejoining(&self, core: &Core) -> Index {
+        self.confirmed_index().await?;
+        let written = core.engine().ok_or(Unavailable::Stopped)?.write_blank().await;
+        written.map(|written| written.log_id.index).map_err(|_| Unavailable::NoQuorum)
+    }
+
     /// Returns the read index if this node leads.
     async fn confirmed_index(&self) -> Index {
         self.own.ask().await.unwrap_or(Err(Unavailable::Stopped))
@@ -135,10 +143,10 @@ async fn index_confirmed_by(core: &Core, follower: NodeId, vote: Option<Vote>) -
 /// Returns the vote of this node, and the message that confirms its leader with it.
 pub(crate) async fn confirmation(core: &Core) -> Result<(Vote, Confirmation), Unavailable> {
     let engine = core.engine().ok_or(Unavailable::Stopped)?;
+    // Read first, because a node that has lost data counts only after it has adopted a vote.
+    let counts = core.counts_for_leader();
     let vote = newest_vote(engine).await.map_err(|_| Unavailable::Stopped)?;
-    // A node that has lost data may have forgotten a newer vote.
-    let is_reliable = !core.storage.newcomer().must_catch_up();
-    Ok((vote, Confirmation { vote: is_reliable.then(|| wire::vote_out(&vote)) }))
+    Ok((vote, Confirmation { vote: counts.then(|| wire::vote_out(&vote)), is_rejoining: false }))
 }
 
 /// Asks the follower that has responded last, if one is enough.
@@ -174,7 +182,7 @@ async fn confirm_own_index(core: &Core) -> Index {
 }
 
 /// Requests the read index from the leader.
-pub(crate) async fn request_read_index(core: &Core) -> Index {
+async fn request_read_index(core: &Core) -> Index {
     let sent_at = Instant::now();
     let (vote, confirmation) = confirmation(core).await?;
     let leader = NodeId(vote.leader_id.node_id);

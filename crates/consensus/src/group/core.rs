@@ -6,8 +6,9 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use meridian_model::Timestamp;
+use meridian_state::RegionState;
 use meridian_storage::raft_types::TypeConfig;
-use meridian_storage::{CatchUpReason, SpaceLevel, StateMachine, StorageHandle};
+use meridian_storage::{SpaceLevel, StateMachine, StorageHandle};
 use openraft::async_runtime::WatchReceiver;
 use openraft::{Instant as _, Raft};
 use tokio::time::Instant;
@@ -21,7 +22,8 @@ use crate::group::divergence::Divergence;
 use crate::group::forward::ForwardHandler;
 use crate::group::heartbeats::Responses;
 use crate::group::leader_watch::LeaderWatch;
-use crate::group::reports::{NodeReport, Reports};
+use crate::group::rejoin::Rejoining;
+use crate::group::reports::{NodeReport, Reports, loss_text};
 use crate::names::{NodeId, NodeName};
 use crate::proto::{self, Standing};
 use crate::timing::Timing;
@@ -30,6 +32,9 @@ use crate::transport::wire;
 
 /// The Raft engine with the types of this project.
 pub(crate) type Engine = Raft<TypeConfig, StateMachine>;
+
+/// Returns false if the root key of this node does not open a state.
+pub(crate) type RootKeyCheck = Box<dyn Fn(&RegionState) -> bool + Send + Sync>;
 
 /// Data that network, service and handle of one node share.
 pub(crate) struct Core {
@@ -45,6 +50,8 @@ pub(crate) struct Core {
     pub(crate) memory: AcknowledgedEntries,
     pub(crate) discovery: Discovery,
     pub(crate) divergence: Divergence,
+    pub(crate) rejoining: Rejoining,
+    pub(crate) root_key_check: OnceLock<RootKeyCheck>,
     pub(crate) suspensions: Suspensions,
     pub(crate) storage: StorageHandle,
     /// Held while the clock of the state is corrected.
@@ -94,9 +101,6 @@ impl Core {
     /// Returns the last moment for which a quorum has confirmed this leader, and its applied index.
     /// `None` in the same cases as [`Core::standing`].
     pub(crate) fn last_confirmation(&self) -> Option<(Instant, u64)> {
-        if self.divergence.has_diverged() {
-            return None;
-        }
         let metrics = self.engine()?.metrics();
         let confirmed = {
             let metrics = metrics.borrow_watched();
@@ -120,27 +124,34 @@ impl Core {
     /// Returns the report of this node about itself.
     pub(crate) fn report(&self) -> NodeReport {
         let space = *self.storage.space().borrow();
+        let mut facts = self.reports.facts();
+        let reader = self.storage.reader();
+        facts.is_sealed |= self.root_key_check.get().is_some_and(|opens| !opens(&reader.state()));
         NodeReport {
-            facts: self.reports.facts(),
+            facts,
             format: meridian_state::records::command::COMMAND_FORMAT,
             catching_up: self
                 .storage
                 .newcomer()
                 .reason()
-                .map(|reason| reason_text(reason).to_owned()),
+                .map(|reason| loss_text(reason).to_owned()),
             disk_free_bytes: Some(space.free),
             disk_total_bytes: Some(space.total),
             is_short_of_disk: space.level == SpaceLevel::Short,
-            has_diverged: self.divergence.has_diverged(),
-            checksum: self.own_checksum(),
+            has_diverged: self.has_diverged(),
+            cluster_id: self.storage.configured_deployment().cloned(),
+            checksum: reader.checksums().newest(),
         }
     }
 
-    /// Returns whether this node may become a candidate. A full disk does not prevent this: if all
-    /// disks are full, reads still need a leader.
+    /// Returns whether this node may become a candidate.
     pub(crate) fn may_be_candidate(&self) -> bool {
-        let report = self.report();
-        report.catching_up.is_none() && !report.facts.is_sealed && !report.has_diverged
+        self.rejoining.is_complete() && self.report().may_be_candidate()
+    }
+
+    /// Returns whether a response of this node may count toward the quorum of its leader.
+    pub(crate) fn counts_for_leader(&self) -> bool {
+        self.rejoining.may_follow() && !self.has_diverged()
     }
 
     /// Returns whether this leader and a majority of the voters have disk space for changes.
@@ -181,12 +192,11 @@ impl Core {
             self.clock.add_reading(node, sent_at, Timestamp::from_millis(report.clock_ms));
             self.clock.follow_majority(&self.other_voters());
         }
-        self.responses.add(node);
         self.reports.on_response(node, report);
     }
 
     /// Returns a peer. Its address is from the configuration or, if that has none, from the
-    /// membership in the log.
+    /// membership in the log or the report of another member.
     pub(crate) fn peer(&self, node: NodeId) -> Result<std::sync::Arc<Peer>, CallError> {
         let metrics = self.engine().map(Engine::metrics);
         let stored_address = metrics.and_then(|metrics| {
@@ -197,14 +207,6 @@ impl Core {
                 .get_node(&node.0)
                 .map(|member| member.address.clone())
         });
-        self.peers.peer(node, stored_address.as_deref())
-    }
-}
-
-const fn reason_text(reason: CatchUpReason) -> &'static str {
-    match reason {
-        CatchUpReason::Copied => "its data is a copy",
-        CatchUpReason::Empty => "it had no data when it started",
-        CatchUpReason::Behind => "it lost entries that it had acknowledged",
+        self.peers.peer(node, stored_address.or_else(|| self.reported_address(node)).as_deref())
     }
 }

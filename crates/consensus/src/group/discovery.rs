@@ -5,19 +5,24 @@
 //! the known ones for their members.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
-use meridian_storage::raft_types::LogId;
+use meridian_model::Timestamp;
+use meridian_storage::raft_types::{LeaderId, LogId, Member, TypeConfig};
+use meridian_storage::{CatchUpReason, Generations};
 use openraft::async_runtime::WatchReceiver;
+use openraft::errors::Fatal;
 use tokio::sync::Notify;
+use tokio::time::timeout;
 
-use crate::group::core::Core;
+use crate::group::core::{Core, Engine};
+use crate::group::reports::NodeReport;
 use crate::names::{NodeId, NodeName};
-use crate::proto::DescribeReply;
+use crate::proto::{Address, DescribeReply};
 use crate::transport::faults::NoFaults;
-use crate::transport::incarnation::OwnIncarnation;
+use crate::transport::group_name::{GroupName, OwnGroup};
 use crate::transport::peers::Peers;
 use crate::transport::tls::PeerTls;
 use crate::transport::wire;
@@ -29,8 +34,50 @@ const PAUSE: Duration = Duration::from_millis(200);
 #[derive(Debug, Default)]
 pub(crate) struct Discovery {
     /// They count until this node has applied the last entry of the reporting node.
-    reported: Mutex<(Option<LogId>, BTreeSet<u64>)>,
+    reported: Mutex<(Option<LogId>, BTreeMap<NodeId, String>)>,
     wanted: Notify,
+}
+
+/// What a node says about its data.
+#[derive(Clone, Debug)]
+pub(crate) struct Description {
+    /// True if it has no log.
+    pub(crate) is_new: bool,
+    pub(crate) last: Option<LogId>,
+    pub(crate) vote: Option<LeaderId>,
+    /// The members in its log. Nodes before version 0.4.0 leave the addresses empty.
+    pub(crate) members: BTreeMap<NodeId, String>,
+    /// The way in which it has lost data, if it has not caught up since.
+    pub(crate) loss: Option<CatchUpReason>,
+    /// True if nothing keeps it from being a candidate.
+    pub(crate) is_electable: bool,
+    pub(crate) group: GroupName,
+    pub(crate) generations: Generations,
+}
+
+impl Description {
+    pub(crate) fn from_wire(reply: DescribeReply) -> Self {
+        let last = reply.last.map(wire::log_id_in);
+        let vote = wire::vote_in(reply.vote).ok().map(|vote| vote.leader_id);
+        let report = reply.report.map(NodeReport::from_wire).unwrap_or_default();
+        let numbers = reply.members.into_iter().map(|node| (NodeId(node), String::new()));
+        let addresses = reply.addresses.into_iter().map(|one| (NodeId(one.node), one.address));
+        Self {
+            is_new: reply.is_new,
+            last,
+            vote: vote.max(last.map(|id| id.leader_id)),
+            members: numbers.chain(addresses).collect(),
+            loss: report.loss(),
+            is_electable: reply.is_voter && report.may_be_candidate(),
+            group: reply.group.map(GroupName::from_wire).unwrap_or_default(),
+            generations: reply.generations.map(wire::generations_in).unwrap_or_default(),
+        }
+    }
+
+    /// Returns whether this is possibly the description of a leader, whose number is `node`.
+    pub(crate) fn may_lead(&self, node: NodeId) -> bool {
+        !self.is_new && self.last.is_none_or(|last| last.leader_id.node_id == node.0)
+    }
 }
 
 impl Core {
@@ -48,9 +95,8 @@ impl Core {
         {
             return true;
         }
-        let (last, members) =
-            &*self.discovery.reported.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_reported = *last > metrics.last_applied && members.contains(&name.node.0);
+        let (last, members) = &*self.reported();
+        let is_reported = *last > metrics.last_applied && members.contains_key(&name.node);
         if !is_reported {
             self.discovery.wanted.notify_one();
         }
@@ -72,10 +118,74 @@ impl Core {
         stored.chain(self.members.keys().copied()).filter(|node| *node != self.name.node).collect()
     }
 
+    /// Returns the address of `node` according to another member.
+    pub(crate) fn reported_address(&self, node: NodeId) -> Option<String> {
+        self.reported().1.get(&node).cloned()
+    }
+
+    fn reported(&self) -> MutexGuard<'_, (Option<LogId>, BTreeMap<NodeId, String>)> {
+        self.discovery.reported.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns what this node says about its data.
+    pub(crate) async fn description(
+        &self,
+        engine: &Engine,
+    ) -> Result<DescribeReply, Fatal<TypeConfig>> {
+        // Read first, so that a node that calls itself intact has the entries that make it so.
+        let report = self.report();
+        let (last, vote, members) = engine
+            .with_raft_state(|state| {
+                let members = Arc::clone(state.membership_state.effective());
+                (state.log_ids.last().copied(), *state.vote_ref(), members)
+            })
+            .await?;
+        let address = |(node, member): (&u64, &Member)| Address {
+            node: *node,
+            address: member.address.clone(),
+        };
+        Ok(DescribeReply {
+            is_new: last.is_none(),
+            last: last.as_ref().map(wire::log_id_out),
+            members: members.nodes().map(|(node, _)| *node).collect(),
+            format: report.format.into(),
+            // Only a leader uses the clock in a report.
+            report: Some(report.to_wire(Timestamp::default())),
+            vote: Some(wire::vote_out(&vote)),
+            is_voter: members.voter_ids().any(|node| node == self.name.node.0),
+            addresses: members.nodes().map(address).collect(),
+            group: Some(self.peers.group.name().to_wire()),
+            generations: Some(wire::generations_out(&self.storage.generations())),
+        })
+    }
+
     /// Returns the description of another node; `None` if it does not respond.
-    pub(crate) async fn describe(&self, node: NodeId) -> Option<DescribeReply> {
+    pub(crate) async fn describe(&self, node: NodeId) -> Option<Description> {
         let reply = self.peers.describe(&*self.peer(node).ok()?).await;
-        reply.inspect_err(|error| tracing::debug!(%node, %error, "a member does not respond")).ok()
+        let log = |error: &_| tracing::debug!(%node, %error, "a member does not respond");
+        let description = Description::from_wire(reply.inspect_err(log).ok()?);
+        self.check_own_generation(node, &description.generations).await;
+        Some(description)
+    }
+
+    /// Asks all known nodes, and then the further members in the newest log among them. Waits for
+    /// each node at most `within`.
+    pub(crate) async fn describe_all(
+        &self,
+        within: Duration,
+    ) -> BTreeMap<NodeId, Option<Description>> {
+        let ask = async |node| (node, timeout(within, self.describe(node)).await.ok().flatten());
+        let mut answers = BTreeMap::new();
+        let mut unasked = self.known_peers();
+        while !unasked.is_empty() {
+            answers.extend(join_all(unasked.into_iter().map(ask)).await);
+            let newest = answers.values().flatten().max_by_key(|answer| answer.last);
+            let Some(newest) = newest else { break };
+            *self.reported() = (newest.last, newest.members.clone());
+            let is_unasked = |node: &NodeId| *node != self.name.node && !answers.contains_key(node);
+            unasked = newest.members.keys().copied().filter(is_unasked).collect();
+        }
+        answers
     }
 }
 
@@ -83,14 +193,7 @@ impl Core {
 pub(crate) async fn run(core: Arc<Core>) {
     loop {
         core.discovery.wanted.notified().await;
-        let replies =
-            join_all(core.known_peers().into_iter().map(|node| core.describe(node))).await;
-        let reported = |reply: DescribeReply| {
-            (reply.last.map(wire::log_id_in), reply.members.into_iter().collect())
-        };
-        if let Some(newest) = replies.into_iter().flatten().map(reported).max() {
-            *core.discovery.reported.lock().unwrap_or_else(PoisonError::into_inner) = newest;
-        }
+        core.describe_all(core.timing.read_index).await;
         tokio::time::sleep(PAUSE).await;
     }
 }
@@ -113,7 +216,7 @@ pub async fn probe(
 ) -> BTreeMap<NodeId, PeerData> {
     let others: Vec<NodeId> =
         addresses.keys().copied().filter(|node| *node != tls.name().node).collect();
-    let peers = Peers::new(Arc::new(tls), Arc::new(NoFaults), addresses, OwnIncarnation::new(None));
+    let peers = Peers::new(Arc::new(tls), Arc::new(NoFaults), addresses, OwnGroup::new(None));
     let ask = async |node: NodeId| match peers.describe(&*peers.peer(node, None).ok()?).await {
         Ok(reply) if reply.is_new => Some((node, PeerData::Empty)),
         Ok(reply) => {

@@ -7,11 +7,12 @@
 
 use std::time::Duration;
 
-use meridian_storage::raft_types::{TypeConfig, Vote};
+use meridian_storage::raft_types::{LeaderId, TypeConfig, Vote};
 use openraft::errors::Fatal;
-use openraft::raft::TransferLeaderRequest;
+use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use crate::group::bootstrap::last_entry;
 use crate::group::core::{Core, Engine};
 use crate::timing::Timing;
 
@@ -71,6 +72,21 @@ async fn campaign_against(
 /// Returns the vote of this node. The metrics show it only after it was synced.
 pub(crate) async fn newest_vote(engine: &Engine) -> Result<Vote, Fatal<TypeConfig>> {
     engine.with_raft_state(|state| *state.vote_ref()).await
+}
+
+/// Makes this node refuse all leaders before `leader`, unless it has a later vote already. This
+/// grants no vote, because the response goes to nobody.
+pub(crate) async fn adopt_vote(engine: &Engine, leader: LeaderId) -> Result<(), Fatal<TypeConfig>> {
+    // Entries that arrive in between make the engine refuse the request.
+    while newest_vote(engine).await?.leader_id < leader {
+        let request = VoteRequest {
+            vote: Vote::new(leader.term, leader.node_id),
+            last_log_id: last_entry(engine).await?,
+            leadership_transfer: true,
+        };
+        engine.vote(request).await.map_err(|error| error.into_fatal().unwrap_or(Fatal::Stopped))?;
+    }
+    Ok(())
 }
 
 /// Returns whether the leader of this node works, so that no other one may be elected. Otherwise

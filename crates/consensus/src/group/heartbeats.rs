@@ -91,6 +91,9 @@ pub(crate) async fn send(core: &Arc<Core>, engine: &Engine) -> Result<(), Fatal<
                 tokio::spawn(ping(Arc::clone(core), node));
             }
         }
+        if core.has_diverged() && core.last_confirmation().is_some() {
+            core.end_divergence().await;
+        }
         engine.trigger().heartbeat().await?;
         sleep(core.timing.heartbeat).await;
     }

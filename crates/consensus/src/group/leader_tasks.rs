@@ -5,10 +5,12 @@
 //! the state's clock.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::Clock as _;
 use meridian_state::records::command::COMMAND_FORMAT;
+use meridian_state::records::groups::{GroupChange, LINEAGE_FORMAT};
 use meridian_state::rules::clock::{CLOCK_FORMAT, correction};
 use meridian_state::{Command, Op};
 use meridian_storage::raft_types::Proposal;
@@ -78,14 +80,11 @@ impl Group {
     }
 
     async fn run_leader_tasks(&self) -> Result<(), ProposeError> {
-        // Before the check below, because a leader whose state differs from that of the others
-        // never counts as established.
         self.yield_leadership().await;
         if !self.is_established_leader() {
             return Ok(());
         }
         self.core().clock.follow_majority(&self.core().other_voters());
-        self.core().update_majority_checksum();
         self.raise_format().await?;
         self.correct_clock().await
     }
@@ -112,8 +111,8 @@ impl Group {
         )
     }
 
-    /// Makes the Region use the newest format that all members read. Does nothing unless this node
-    /// leads.
+    /// Makes the Region use the newest format that all members read, and names its deployment once
+    /// the format allows it. Does nothing unless this node leads.
     ///
     /// # Errors
     /// If the change cannot be committed.
@@ -128,14 +127,33 @@ impl Group {
             members.iter().map(|member| member.node).filter(|node| *node != self.name().node);
         let oldest =
             others.map(|node| is_known(&node)).min().unwrap_or(COMMAND_FORMAT).min(COMMAND_FORMAT);
-        if oldest <= self.state().format() {
-            return Ok(());
+        if oldest > self.state().format() {
+            tracing::info!(
+                node = %self.name(), format = oldest,
+                "all members read a newer version of commands"
+            );
+            self.write_op(Op::RaiseFormat(oldest)).await?;
         }
-        tracing::info!(
-            node = %self.name(), format = oldest,
-            "all members read a newer version of commands"
-        );
-        let command = Command { at: self.core().clock.now(), op: Op::RaiseFormat(oldest) };
+        self.name_deployment().await
+    }
+
+    /// This is how data of an earlier version gets its identity. The name can be trusted, because a
+    /// majority follows this leader, its root key opens the data, and all members have that name.
+    async fn name_deployment(&self) -> Result<(), ProposeError> {
+        let state = self.state();
+        let is_due = state.format() >= LINEAGE_FORMAT && state.deployment().is_none();
+        let is_shared = |name: &&Arc<str>| {
+            let mut reports = self.status().members.into_iter().map(|member| member.report);
+            reports.all(|report| report.is_some_and(|it| it.cluster_id.as_ref() == Some(*name)))
+        };
+        match self.core().storage.configured_deployment().filter(|_| is_due).filter(is_shared) {
+            Some(name) => self.write_op(GroupChange::NameDeployment(name.to_string()).into()).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn write_op(&self, op: Op) -> Result<(), ProposeError> {
+        let command = Command { at: self.core().clock.now(), op };
         self.write(Proposal(command.encode().into())).await.map(drop)
     }
 }

@@ -6,6 +6,7 @@ use meridian_storage::raft_types::Member;
 use openraft::ChangeMembers;
 use openraft::errors::{ClientWriteError, RaftError};
 use serde::{Deserialize, Serialize};
+use tokio::sync::MutexGuard;
 
 use crate::group::{Group, MemberStatus};
 use crate::names::NodeId;
@@ -58,7 +59,7 @@ impl Group {
         node: NodeId,
         address: String,
     ) -> Result<Joining, MembershipError> {
-        let _changing = self.core().changing_members.lock().await;
+        let _changing = self.begin_change().await?;
         let members = self.status().members;
         let Some(member) = members.iter().find(|member| member.node == node) else {
             if members.len() >= MEMBERS_MAX {
@@ -81,6 +82,14 @@ impl Group {
         let change = ChangeMembers::AddVoterIds(BTreeSet::from([node.0]));
         self.engine().change_membership(change, false).await.map_err(error)?;
         Ok(Joining::Voter)
+    }
+
+    /// Waits for other changes to end. Refuses if they have removed this node, because the engine
+    /// would still accept a change from it until it has stepped down.
+    async fn begin_change(&self) -> Result<MutexGuard<'_, ()>, MembershipError> {
+        let changing = self.core().changing_members.lock().await;
+        let is_member = self.core().stored_members().contains(&self.name().node.0);
+        if is_member { Ok(changing) } else { Err(MembershipError::NotLeader { leader: None }) }
     }
 
     async fn add_learner(&self, node: NodeId, address: String) -> Result<Joining, MembershipError> {
@@ -153,7 +162,7 @@ impl Group {
     /// # Errors
     /// [`MembershipError`].
     pub async fn remove_member(&self, node: NodeId) -> Result<(), MembershipError> {
-        let _changing = self.core().changing_members.lock().await;
+        let _changing = self.begin_change().await?;
         self.await_majority_without(node).await?;
         let members = BTreeSet::from([node.0]);
         let change = ChangeMembers::RemoveVoters(members.clone());

@@ -10,6 +10,7 @@ pub(crate) mod divergence;
 pub(crate) mod elections;
 pub(crate) mod forward;
 pub(crate) mod forwarder;
+mod generations;
 pub(crate) mod heartbeats;
 pub(crate) mod leader_tasks;
 pub(crate) mod leader_watch;
@@ -18,6 +19,7 @@ pub(crate) mod network;
 mod other_groups;
 mod questions;
 pub(crate) mod raft_service;
+pub(crate) mod rejoin;
 pub(crate) mod reports;
 mod role;
 pub(crate) mod shared_requests;
@@ -37,7 +39,7 @@ use futures::future::BoxFuture;
 use meridian_model::Clock;
 use meridian_state::{Command, Outcome, RegionState};
 use meridian_storage::raft_types::{LeaderId, Proposal, TypeConfig};
-use meridian_storage::{NodeStorage, StateReader, StorageHandle};
+use meridian_storage::{NodeStorage, StateReader, StorageError, StorageHandle};
 use openraft::Raft;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal, ForwardReason};
@@ -65,12 +67,13 @@ use crate::group::heartbeats::Responses;
 use crate::group::leader_watch::LeaderWatch;
 use crate::group::network::Network;
 use crate::group::raft_service::RaftService;
+use crate::group::rejoin::Rejoining;
 use crate::group::reports::{NodeFacts, Reports};
 use crate::names::{NodeId, NodeName};
 use crate::proto::raft_server::RaftServer;
 use crate::timing::Timing;
 use crate::transport::faults::FaultGate;
-use crate::transport::incarnation::OwnIncarnation;
+use crate::transport::group_name::OwnGroup;
 use crate::transport::peers::{Peers, Transport};
 
 /// The longest command that may be proposed, in bytes.
@@ -105,6 +108,9 @@ pub enum StartError {
     /// This node is not among the members.
     #[error("node {0} is not among the configured members")]
     NotAMember(NodeId),
+    /// The data belongs to another deployment or group.
+    #[error(transparent)]
+    OtherData(StorageError),
     /// The engine refused the stored data.
     #[error("the stored log and state are inconsistent")]
     Engine(#[source] Box<dyn std::error::Error + Send + Sync>),
@@ -216,7 +222,7 @@ impl Group {
                 config.transport,
                 config.faults,
                 config.members,
-                OwnIncarnation::new(Some(handle.reader().clone())),
+                OwnGroup::new(Some(handle.clone())),
             ),
             discovery: Discovery::default(),
             freshness: Freshness::new(new_run()),
@@ -224,6 +230,8 @@ impl Group {
             reports: Reports::new(config.facts),
             memory: AcknowledgedEntries::default(),
             divergence: Divergence::default(),
+            rejoining: Rejoining::new(),
+            root_key_check: OnceLock::new(),
             suspensions: Suspensions::new(),
             correcting: tokio::sync::Mutex::default(),
             changing_members: tokio::sync::Mutex::default(),
@@ -237,6 +245,8 @@ impl Group {
         let engine = Raft::build(core.name.node.0, Arc::new(engine_config), network, log, machine)
             .await
             .map_err(|error| StartError::Engine(Box::new(error)))?;
+        // The engine has applied the committed part of the log, which may be the first to name it.
+        core.storage.check_state().map_err(StartError::OtherData)?;
         core.engine.set(engine.clone()).unwrap_or_else(|_| unreachable!("only this line sets it"));
         engine.run();
         Ok(Self::spawn(core, engine))
@@ -248,7 +258,10 @@ impl Group {
         let tasks = vec![
             tokio::spawn(role::run(Arc::clone(&core), engine.clone(), sender)),
             tokio::spawn(discovery::run(Arc::clone(&core))),
-            tokio::spawn(bootstrap::run(Arc::clone(&core), engine.clone(), stop.clone())),
+            tokio::spawn(until(&stop, bootstrap::run(Arc::clone(&core), engine.clone()))),
+            tokio::spawn(until(&stop, rejoin::run(Arc::clone(&core), engine.clone()))),
+            tokio::spawn(until(&stop, other_groups::record_lineage(Arc::clone(&core)))),
+            tokio::spawn(until(&stop, sync_when_idle(Arc::clone(&core)))),
             tokio::spawn(snapshots::run(Arc::clone(&core), engine.clone())),
         ];
         let group = Self(Arc::new(Inner {
@@ -262,6 +275,7 @@ impl Group {
             core,
         }));
         tokio::spawn(leader_tasks::run(group.clone()));
+        tokio::spawn(until(&group.0.stop, generations::run(group.clone())));
         tokio::spawn(other_groups::add_expected_nodes(group.clone()));
         group
     }
@@ -386,7 +400,7 @@ impl Group {
     /// # Errors
     /// [`Unavailable`], the error of the last attempt.
     pub async fn read_barrier(&self, deadline: Instant) -> Result<(), Unavailable> {
-        if self.0.core.divergence.has_diverged() {
+        if self.0.core.has_diverged() {
             return Err(Unavailable::Diverged);
         }
         let mut leadership = self.leadership();
@@ -419,13 +433,20 @@ impl Group {
     /// messages; see [`crate::clock::freshness`].
     #[must_use]
     pub fn freshness(&self) -> Option<Duration> {
+        if self.0.core.has_diverged() {
+            return None;
+        }
         if let Some((confirmed, _)) = self.0.core.last_confirmation() {
             return Some(confirmed.elapsed());
         }
-        if self.0.core.divergence.has_diverged() {
-            return None;
-        }
         self.0.core.freshness.age(self.0.core.applied())
+    }
+
+    /// Returns whether the state is one that the Region has had, and that this node has not gone
+    /// back from. It may still be outdated.
+    #[must_use]
+    pub fn has_intact_state(&self) -> bool {
+        !self.0.core.has_diverged() && !self.storage().newcomer().must_catch_up()
     }
 
     /// Returns a receiver for the leader and term that this node knows.
@@ -476,6 +497,12 @@ impl Group {
     /// Changes the facts that this node reports about itself.
     pub fn change_facts(&self, change: impl FnOnce(&mut NodeFacts)) {
         self.0.core.reports.change_facts(change);
+    }
+
+    /// Makes this node count as sealed whenever `opens` is false for its state. A node has one root
+    /// key, so only the first call has an effect.
+    pub fn set_root_key_check(&self, opens: impl Fn(&RegionState) -> bool + Send + Sync + 'static) {
+        self.0.core.root_key_check.get_or_init(|| Box::new(opens));
     }
 
     /// Waits until the group has stopped on this node. Returns the reason if it was not stopped on
@@ -548,6 +575,15 @@ impl Group {
     fn storage(&self) -> &StorageHandle {
         &self.0.core.storage
     }
+}
+
+/// Runs a task that changes files, and so must end before the storage is closed.
+fn until<F: Future>(stop: &CancellationToken, task: F) -> impl Future<Output = ()> + use<F> {
+    stop.clone().run_until_cancelled_owned(task).map(drop)
+}
+
+async fn sync_when_idle(core: Arc<Core>) {
+    core.storage.sync_when_idle(core.timing.heartbeat).await;
 }
 
 /// Returns a random number that identifies this run of the process.

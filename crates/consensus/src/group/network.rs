@@ -65,9 +65,11 @@ impl PeerClient {
                 RPCError::Timeout(Timeout { action, id, target: self.target, timeout: *timeout })
             }
             CallError::Refused(_) => RPCError::Network(NetworkError::from_string(error)),
-            CallError::Cut | CallError::Silent | CallError::Unreachable(_) | CallError::Unknown => {
-                RPCError::Unreachable(Unreachable::from_string(error))
-            }
+            CallError::Cut
+            | CallError::Silent
+            | CallError::Abstains
+            | CallError::Unreachable(_)
+            | CallError::Unknown => RPCError::Unreachable(Unreachable::from_string(error)),
         }
     }
 
@@ -82,21 +84,34 @@ impl PeerClient {
         }
         let peer = self.peer()?;
         let mut message = wire::append_out(request);
+        message.beyond_log = self.core.beyond_log(peer.name.node).await.map(wire::checksum_out);
+        let sent = request.entries.iter().map(|entry| entry.log_id);
+        let indexes = request.prev_log_id.into_iter().chain(sent).map(|id| id.index);
+        message.tenures = self.core.tenures_at(indexes).iter().map(wire::tenure_out).collect();
         // The standing must be read after the echo: see [`crate::clock::freshness`].
         let (echo, arrived) = peer.echo().unzip();
         message.echo = echo;
         message.standing = self.core.standing(arrived.map_or(Duration::ZERO, |at| at.elapsed()));
         message.unanswered_micros = Some(wire::micros_out(unanswered));
         message.acknowledged = self.core.memory.acknowledged_by(peer.name.node);
-        message.majority = self.core.divergence.majority();
+        message.checksum = self.core.checksum_for(peer.name.node).map(wire::checksum_out);
         message.region_time_ms =
             message.standing.is_some().then(|| self.core.clock.now().as_millis());
         let mut client = peer.control();
         let sent_at = self.core.clock.uptime();
         let reply = self.core.peers.call(&peer.name, deadline, client.append(message)).await?;
         peer.store_echo(reply.clock);
+        let checksum = reply.report.as_ref().and_then(|report| report.checksum);
         self.core.on_response(peer.name.node, sent_at, reply.report);
         let response = wire::append_reply_in(reply.result).map_err(malformed)?;
+        let response = response.ok_or(CallError::Abstains)?;
+        let differs = self.core.has_checksum(checksum.map(wire::checksum_in)) == Some(false)
+            || self.core.beyond_log(peer.name.node).await.is_some();
+        if differs && !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            // The follower notices it with the next message.
+            return Err(CallError::Abstains);
+        }
+        self.core.responses.add(peer.name.node);
         if matches!(response, AppendEntriesResponse::Success) {
             let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
             self.core.memory.record_acknowledged(peer.name.node, last);

@@ -1,6 +1,8 @@
 //! The time after a restore or recovery: empty nodes join the new group, and a group that has met
 //! its successor stops serving.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::Clock as _;
@@ -8,8 +10,10 @@ use meridian_state::Command;
 use meridian_state::records::groups::{GroupChange, GroupId};
 
 use crate::group::Group;
+use crate::group::core::Core;
 use crate::group::membership::Joining;
 use crate::names::NodeId;
+use crate::transport::group_name::OtherGroup;
 
 /// Pause between two steps of the nodes that join.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -18,25 +22,25 @@ impl Group {
     /// Returns the group of this Region for which this node must stop serving clients.
     #[must_use]
     pub fn successor(&self) -> Option<GroupId> {
-        self.state().successor(self.core().peers.incarnation.met.newest())
+        self.state().successor(self.core().peers.group.met.newest())
     }
 
     /// Records that another group of this Region exists. The caller must have proof of it.
     pub fn note_group(&self, group: GroupId) {
-        self.core().peers.incarnation.met.add(group);
+        self.core().peers.group.met.add(group);
     }
 
     /// Returns the nodes of this Region that run with the data of another group.
     #[must_use]
-    pub fn nodes_of_other_groups(&self) -> Vec<NodeId> {
-        self.core().peers.incarnation.met.nodes()
+    pub fn nodes_of_other_groups(&self) -> BTreeMap<NodeId, OtherGroup> {
+        self.core().peers.group.met.nodes()
     }
 
     /// Asks the other nodes, and returns those that run with the data of another group right now.
     pub async fn find_other_groups(&self) -> Vec<NodeId> {
-        self.core().peers.incarnation.met.forget_nodes();
+        self.core().peers.group.met.forget_nodes();
         self.survey().await;
-        self.nodes_of_other_groups()
+        self.nodes_of_other_groups().into_keys().collect()
     }
 
     /// Takes the next step to add a node. It is only added if it has no data.
@@ -51,6 +55,14 @@ impl Group {
         let op = GroupChange::ForgetExpectedNode(node.0).into();
         // After a failure, the next step finds the node as a voter again.
         drop(self.propose(&Command { at: self.core().clock.now(), op }).await);
+    }
+}
+
+/// Writes the deployment and group into the data directory once the state names them.
+pub(super) async fn record_lineage(core: Arc<Core>) {
+    while let Err(error) = core.storage.record_lineage().await {
+        tracing::warn!(%error, "the data directory does not name its deployment yet");
+        tokio::time::sleep(core.timing.snapshot).await;
     }
 }
 

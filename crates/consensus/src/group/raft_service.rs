@@ -1,8 +1,8 @@
 //! The service for the other nodes of the group.
 //!
-//! Always true: only members of the same group are served. A node that must catch up grants no
-//! vote, except as described for [`Core::may_vote_for`]. A snapshot is completely verified before
-//! the engine receives it.
+//! Always true: only members of the same group are served. The engine sees no message of a leader
+//! while this node abstains (see [`super::rejoin`]), and none from another history (see
+//! [`super::divergence`]). A snapshot is completely verified before the engine receives it.
 
 use std::io;
 use std::sync::{Arc, RwLock};
@@ -11,22 +11,26 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::{BoxStream, FuturesUnordered};
 use meridian_model::Timestamp;
-use meridian_storage::raft_types::{TypeConfig, Vote};
-use meridian_storage::{SnapshotFile, SnapshotReceiver, snapshot_meta};
+use meridian_state::RegionState;
+use meridian_storage::raft_types::{LogId, TypeConfig, Vote};
+use meridian_storage::{Generations, SnapshotFile, snapshot_meta};
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{AppendEntriesResponse, VoteRequest, VoteResponse};
 use openraft::storage::Snapshot;
+use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::group::barrier::{Barrier, Unavailable, confirmation};
 use crate::group::core::{Core, Engine};
+use crate::group::divergence::Evidence;
 use crate::group::forward::{FORWARD_VERSION, ForwardHandler, in_term};
 use crate::group::leader_watch::LeaderMessage;
-use crate::group::{divergence, elections};
+use crate::group::{bootstrap, elections, rejoin};
 use crate::names::NodeName;
 use crate::proto;
 use crate::proto::raft_server::{Raft, RaftServer};
 use crate::proto::snapshot_part::Part;
+use crate::transport::group_name::GroupName;
 use crate::transport::tls::PeerIdentity;
 use crate::transport::{peers, wire};
 
@@ -56,7 +60,7 @@ impl RaftService {
             .name
             .clone();
         if name.region == self.core.name.region {
-            self.core.peers.incarnation.check(name.node, request)?;
+            self.core.peers.group.check(name.node, request)?;
         }
         if self.core.is_member(&name) {
             Ok(name)
@@ -66,25 +70,78 @@ impl RaftService {
         }
     }
 
+    /// Returns whether this node and the sender of a request may be part of one quorum.
+    async fn trusts(&self, from: &NodeName, theirs: Option<&Generations>) -> bool {
+        match theirs {
+            Some(theirs) => self.core.are_both_current(from.node, theirs).await,
+            // Versions before 0.4.0 cannot tell us if our data is foreign. Only the root key can.
+            None => self.core.applied() == 0 || !self.core.report().facts.is_sealed,
+        }
+    }
+
+    /// Refuses a request unless this node may count toward the quorum of its sender.
+    async fn require_to_count(&self, from: &NodeName, headers: &MetadataMap) -> Result<(), Status> {
+        let is_trusted = self.trusts(from, wire::generations_of(headers).as_ref()).await;
+        if is_trusted && self.core.counts_for_leader() { Ok(()) } else { Err(abstention()) }
+    }
+
     fn engine(&self) -> Result<&Engine, Status> {
         self.core.engine().ok_or_else(|| Status::unavailable("the node is starting"))
     }
 
-    /// Notes that the leader works. This does not wait for the engine, which waits for the disk.
-    fn watch_leader(&self, request: &Request<proto::AppendRequest>) -> Result<(), Status> {
-        let message = request.get_ref();
+    /// Passes entries or a heartbeat to the engine. Returns `None` if this node abstains.
+    async fn follow(
+        &self,
+        from: &NodeName,
+        request: Request<proto::AppendRequest>,
+    ) -> Result<Option<AppendEntriesResponse<TypeConfig>>, Status> {
+        let engine = self.engine()?;
+        let generations = wire::generations_of(request.metadata());
+        if !self.trusts(from, generations.as_ref()).await {
+            return Ok(None);
+        }
         let identity = request.extensions().get::<PeerIdentity>();
-        let count = message.entries.len() as u64;
-        let message = LeaderMessage {
-            leader: wire::vote_in(message.vote)?.leader_id,
-            index: message
-                .previous
-                .map_or(count.saturating_sub(1), |id| id.index.saturating_add(count)),
-            unanswered: message.unanswered_micros.map(Duration::from_micros),
-            connection: identity.map(|it| it.connection.clone()).unwrap_or_default(),
+        let connection = identity.map(|identity| identity.connection.clone()).unwrap_or_default();
+        let message = request.into_inner();
+        let append = wire::append_in(&message)?;
+        let leader = append.vote.leader_id;
+        let sent = append.entries.iter().map(|entry| entry.log_id);
+        let entries: Vec<LogId> = append.prev_log_id.into_iter().chain(sent).collect();
+        if self.core.counts_for_leader() {
+            // Noted first, because the engine may be waiting for the disk.
+            let index = entries.last().map_or(0, |id| id.index);
+            let unanswered = message.unanswered_micros.map(Duration::from_micros);
+            let message = LeaderMessage { leader, index, unanswered, connection };
+            self.core.leader_watch.on_message(message, &self.core.timing);
+        }
+        self.core.check_lost_entries(engine, from.node, message.acknowledged).await;
+        let tenures: Vec<_> = message.tenures.iter().map(wire::tenure_in).collect();
+        let evidence = Evidence {
+            leader,
+            entries: &entries,
+            tenures: &tenures,
+            checksum: message.checksum.map(wire::checksum_in),
+            beyond_log: message.beyond_log.map(wire::checksum_in),
+            snapshot: None,
         };
-        self.core.leader_watch.on_message(message, &self.core.timing);
-        Ok(())
+        if !self.accepts(&evidence).await? {
+            return Ok(None);
+        }
+        self.core.hear_generations(&generations.unwrap_or_default()).await;
+        let response = engine.append_entries(append).await.map_err(stopped)?;
+        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+            self.core.freshness.on_leader_message(message.echo, message.standing);
+            if let Some(time) = message.region_time_ms {
+                self.core.clock.follow_leader(Timestamp::from_millis(time));
+            }
+        }
+        Ok(Some(response))
+    }
+
+    /// Returns whether the engine may see a message of a leader.
+    async fn accepts(&self, evidence: &Evidence<'_>) -> Result<bool, Status> {
+        Ok(self.core.rejoining.may_follow()
+            && self.core.shares_history(self.engine()?, evidence).await.map_err(stopped)?)
     }
 
     /// Decodes a request for a vote. The inner `Err` is the response if this node must not grant
@@ -93,22 +150,25 @@ impl RaftService {
         &self,
         engine: &Engine,
         from: &NodeName,
-        message: &proto::VoteRequest,
+        request: &Request<proto::VoteRequest>,
     ) -> Result<Result<VoteRequest<TypeConfig>, VoteResponse<TypeConfig>>, Status> {
+        let is_trusted = self.trusts(from, wire::generations_of(request.metadata()).as_ref()).await;
+        let message = request.get_ref();
         self.core.check_lost_entries(engine, from.node, message.acknowledged).await;
         let request = wire::vote_request_in(message)?;
         let keeps_leader = !request.leadership_transfer
             && elections::keeps_leader(&self.core, engine).await.map_err(stopped)?;
-        if !keeps_leader && self.core.may_vote_for(request.last_log_id) {
+        if is_trusted && !keeps_leader && self.core.rejoining.may_vote_for(request.last_log_id) {
             return Ok(Ok(request));
         }
         Ok(Err(VoteResponse::new(Core::own_vote(engine), None, false)))
     }
 
+    /// Stores and verifies a snapshot. Returns the sender's vote, the file and its lineage.
     async fn receive(
         &self,
         mut parts: Streaming<proto::SnapshotPart>,
-    ) -> Result<(Vote, SnapshotFile), Status> {
+    ) -> Result<(Vote, SnapshotFile, RegionState), Status> {
         let wait = self.core.timing.snapshot;
         let timed_out = |_| Status::deadline_exceeded("no further part of the snapshot arrived");
         let first = tokio::time::timeout(wait, parts.message()).await.map_err(timed_out)??;
@@ -138,23 +198,24 @@ impl RaftService {
         if receiver.length() != start.length {
             return Err(Status::aborted("the snapshot is shorter than announced"));
         }
-        let file =
-            storage.run_blocking(move || verified(receiver)).await.map_err(|error| match error
-                .kind()
-            {
+        let own = storage.reader().state();
+        let verify = move || {
+            let file = receiver.finish()?;
+            Ok((file.lineage(own.region(), own.partition())?, file))
+        };
+        let (lineage, file) =
+            storage.run_blocking(verify).await.map_err(|error| match error.kind() {
                 io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
                     Status::data_loss(error.to_string())
                 }
                 _ => disk(&error),
             })?;
-        Ok((vote, file))
+        Ok((vote, file, lineage))
     }
 }
 
-fn verified(receiver: SnapshotReceiver) -> io::Result<SnapshotFile> {
-    let file = receiver.finish()?;
-    file.verify()?;
-    Ok(file)
+fn abstention() -> Status {
+    Status::unavailable("this node has lost data or has another state, and counts toward no quorum")
 }
 
 fn disk(error: &io::Error) -> Status {
@@ -172,26 +233,9 @@ type Reply<T> = Result<Response<T>, Status>;
 impl Raft for RaftService {
     async fn append(&self, request: Request<proto::AppendRequest>) -> Reply<proto::AppendReply> {
         let from = self.authenticate_member(&request)?;
-        self.watch_leader(&request)?;
-        let mut message = request.into_inner();
-        self.core.check_lost_entries(self.engine()?, from.node, message.acknowledged).await;
-        let echo = message.echo.take();
-        let standing = message.standing.take();
-        let region_time = message.region_time_ms;
-        let majority = message.majority;
-        let response =
-            self.engine()?.append_entries(wire::append_in(&message)?).await.map_err(stopped)?;
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-            self.core.freshness.on_leader_message(echo, standing);
-            if let Some(time) = region_time {
-                self.core.clock.follow_leader(Timestamp::from_millis(time));
-            }
-            if let Some(majority) = majority {
-                self.core.compare_state(divergence::from_wire(majority));
-            }
-        }
+        let response = self.follow(&from, request).await?;
         Ok(Response::new(proto::AppendReply {
-            result: Some(wire::append_reply_out(&response)),
+            result: Some(wire::append_reply_out(response.as_ref())),
             clock: Some(self.core.freshness.reading()),
             report: Some(self.core.report().to_wire(self.core.clock.own_time())),
         }))
@@ -206,14 +250,15 @@ impl Raft for RaftService {
     }
 
     async fn ping(&self, request: Request<proto::Done>) -> Reply<proto::Done> {
-        self.authenticate_member(&request)?;
+        let from = self.authenticate_member(&request)?;
+        self.require_to_count(&from, request.metadata()).await?;
         Ok(Response::new(proto::Done {}))
     }
 
     async fn vote(&self, request: Request<proto::VoteRequest>) -> Reply<proto::VoteReply> {
         let from = self.authenticate_member(&request)?;
         let engine = self.engine()?;
-        let response = match self.check_vote(engine, &from, request.get_ref()).await? {
+        let response = match self.check_vote(engine, &from, &request).await? {
             Ok(request) => engine.vote(request).await.map_err(stopped)?,
             Err(refusal) => refusal,
         };
@@ -223,7 +268,7 @@ impl Raft for RaftService {
     async fn pre_vote(&self, request: Request<proto::VoteRequest>) -> Reply<proto::VoteReply> {
         let from = self.authenticate_member(&request)?;
         let engine = self.engine()?;
-        let response = match self.check_vote(engine, &from, request.get_ref()).await? {
+        let response = match self.check_vote(engine, &from, &request).await? {
             Ok(request) => engine.pre_vote(request).await.map_err(stopped)?,
             Err(refusal) => refusal,
         };
@@ -235,10 +280,11 @@ impl Raft for RaftService {
         request: Request<proto::TransferRequest>,
     ) -> Reply<proto::TransferReply> {
         self.authenticate_member(&request)?;
-        if self.core.storage.newcomer().must_catch_up() {
-            return Err(Status::failed_precondition("this node must catch up before it can lead"));
-        }
         let message = wire::transfer_in(request.get_ref())?;
+        // The engine starts an election without asking, also when a removed leader has chosen it.
+        if *message.to_node_id() == self.core.name.node.0 && !self.core.may_be_candidate() {
+            return Err(Status::failed_precondition("this node is sealed or has not caught up"));
+        }
         let response = self.engine()?.handle_transfer_leader(message).await.map_err(stopped)?;
         Ok(Response::new(wire::transfer_reply_out(&response)))
     }
@@ -247,8 +293,24 @@ impl Raft for RaftService {
         &self,
         request: Request<Streaming<proto::SnapshotPart>>,
     ) -> Reply<proto::SnapshotReply> {
-        self.authenticate_member(&request)?;
-        let (vote, file) = self.receive(request.into_inner()).await?;
+        let from = self.authenticate_member(&request)?;
+        self.require_to_count(&from, request.metadata()).await?;
+        let generations = wire::generations_of(request.metadata()).unwrap_or_default();
+        let (vote, file, lineage) = self.receive(request.into_inner()).await?;
+        self.core.peers.group.check_name(from.node, &GroupName::of(&lineage))?;
+        let tenures: Vec<_> = lineage.tenures().copied().collect();
+        let evidence = Evidence {
+            leader: vote.leader_id,
+            entries: file.position().applied.as_slice(),
+            tenures: &tenures,
+            checksum: None,
+            beyond_log: None,
+            snapshot: Some(&lineage),
+        };
+        if !self.accepts(&evidence).await? {
+            return Err(abstention());
+        }
+        self.core.hear_generations(&generations).await;
         let snapshot = Snapshot { meta: snapshot_meta(file.position()), snapshot: file };
         let response =
             self.engine()?.install_full_snapshot(vote, snapshot).await.map_err(stopped)?;
@@ -260,8 +322,15 @@ impl Raft for RaftService {
         request: Request<proto::Confirmation>,
     ) -> Reply<proto::ReadIndexReply> {
         let from = self.authenticate_member(&request)?;
-        let vote = wire::vote_in(request.get_ref().vote).ok();
-        match self.barrier.index_for(&self.core, from.node, vote).await {
+        let generations = wire::generations_of(request.metadata());
+        let is_trusted = self.trusts(&from, generations.as_ref()).await;
+        let vote = wire::vote_in(request.get_ref().vote).ok().filter(|_| is_trusted);
+        let index = if request.get_ref().is_rejoining {
+            self.barrier.index_for_rejoining(&self.core).await
+        } else {
+            self.barrier.index_for(&self.core, from.node, vote).await
+        };
+        match index {
             Ok(index) => Ok(Response::new(proto::ReadIndexReply { index })),
             Err(error @ (Unavailable::NoLeader | Unavailable::NoQuorum)) => {
                 Err(Status::failed_precondition(error.to_string()))
@@ -271,7 +340,8 @@ impl Raft for RaftService {
     }
 
     async fn confirm(&self, request: Request<proto::Done>) -> Reply<proto::Confirmation> {
-        self.authenticate_member(&request)?;
+        let from = self.authenticate_member(&request)?;
+        self.require_to_count(&from, request.metadata()).await?;
         Ok(Response::new(confirmation(&self.core).await.map_err(stopped)?.1))
     }
 
@@ -314,26 +384,23 @@ impl Raft for RaftService {
         &self,
         request: Request<proto::DescribeRequest>,
     ) -> Reply<proto::DescribeReply> {
-        self.authenticate_member(&request)?;
-        let last = crate::group::bootstrap::last_entry(self.engine()?).await.map_err(stopped)?;
-        let report = self.core.report();
-        Ok(Response::new(proto::DescribeReply {
-            is_new: last.is_none(),
-            members: self.core.stored_members(),
-            format: report.format.into(),
-            // Only a leader uses the clock in a report.
-            report: Some(report.to_wire(meridian_model::Timestamp::from_millis(0))),
-            last: last.as_ref().map(wire::log_id_out),
-        }))
+        let from = self.authenticate_member(&request)?;
+        let generations = wire::generations_of(request.metadata()).unwrap_or_default();
+        self.core.check_own_generation(from.node, &generations).await;
+        // The generations of another group would make healthy nodes of this one look outdated.
+        if self.core.peers.group.includes(&request) {
+            self.core.hear_generations(&generations).await;
+        }
+        self.core.description(self.engine()?).await.map(Response::new).map_err(stopped)
     }
 
     async fn form(&self, request: Request<proto::FormRequest>) -> Reply<proto::FormReply> {
         self.authenticate_member(&request)?;
         let engine = self.engine()?;
-        if crate::group::bootstrap::last_entry(engine).await.map_err(stopped)?.is_some() {
+        if bootstrap::last_entry(engine).await.map_err(stopped)?.is_some() {
             return Err(Status::failed_precondition("this node belongs to a group already"));
         }
-        crate::group::bootstrap::allow_voting(&self.core).await.map_err(stopped)?;
+        rejoin::found_group(&self.core).await.map_err(stopped)?;
         Ok(Response::new(proto::FormReply {}))
     }
 }

@@ -1,23 +1,23 @@
 //! Reports that the nodes of a group send to their leader with every response.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
 use meridian_model::Timestamp;
-use meridian_storage::StateChecksum;
+use meridian_storage::{CatchUpReason, StateChecksum};
 use tokio::time::Instant;
 
-use crate::group::divergence;
 use crate::names::NodeId;
 use crate::proto;
+use crate::transport::wire;
 
 /// Facts about a node that other parts of the program provide.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeFacts {
     /// The version of the program.
     pub version: String,
-    /// True if the node waits for its root key. It then never leads.
+    /// True if the node has no root key that opens its data. It then never leads.
     pub is_sealed: bool,
     /// The earliest expiry of its certificates.
     pub certificate_expires_at: Option<Timestamp>,
@@ -57,8 +57,10 @@ pub struct NodeReport {
     pub disk_total_bytes: Option<u64>,
     /// True if it refuses changes because its disk is full.
     pub is_short_of_disk: bool,
-    /// True if its state differs from that of the majority. It then serves no requests.
+    /// True if its state differs from its leader's. It then serves no requests.
     pub has_diverged: bool,
+    /// The `cluster_id` in its configuration. Nodes before version 0.4.0 report none.
+    pub cluster_id: Option<Arc<str>>,
     /// The newest checksum of its state.
     pub(crate) checksum: Option<StateChecksum>,
 }
@@ -76,6 +78,21 @@ impl NodeReport {
         reasons.iter().find_map(|(applies, reason)| applies.then_some(*reason))
     }
 
+    /// Returns whether the node may become a candidate. A full disk does not prevent this: if all
+    /// disks are full, reads still need a leader. Neither does divergence, because the leader may
+    /// be the node that is wrong.
+    #[must_use]
+    pub const fn may_be_candidate(&self) -> bool {
+        self.catching_up.is_none() && !self.facts.is_sealed
+    }
+
+    /// Returns the way in which the node has lost data. An unknown reason counts as the worst one.
+    pub(crate) fn loss(&self) -> Option<CatchUpReason> {
+        let text = self.catching_up.as_deref()?;
+        let known = [CatchUpReason::Copied, CatchUpReason::Empty];
+        known.into_iter().find(|reason| loss_text(*reason) == text).or(Some(CatchUpReason::Behind))
+    }
+
     pub(crate) fn to_wire(&self, clock: Timestamp) -> proto::NodeReport {
         proto::NodeReport {
             clock_ms: clock.as_millis(),
@@ -88,7 +105,8 @@ impl NodeReport {
             is_short_of_disk: self.is_short_of_disk,
             certificate_expires_ms: self.facts.certificate_expires_at.map(Timestamp::as_millis),
             has_diverged: self.has_diverged,
-            checksum: self.checksum.map(divergence::to_wire),
+            cluster_id: self.cluster_id.as_deref().map(str::to_owned),
+            checksum: self.checksum.map(wire::checksum_out),
             slots: self.facts.slots.map(|SlotFacts { count, is_clear, independent }| {
                 proto::SlotFacts { count, is_clear, independent }
             }),
@@ -117,8 +135,18 @@ impl NodeReport {
             disk_total_bytes: report.disk_total_bytes,
             is_short_of_disk: report.is_short_of_disk,
             has_diverged: report.has_diverged,
-            checksum: report.checksum.map(divergence::from_wire),
+            cluster_id: report.cluster_id.map(Arc::from),
+            checksum: report.checksum.map(wire::checksum_in),
         }
+    }
+}
+
+/// Returns the reason in a report. Other nodes, also of other versions, compare these strings.
+pub(crate) const fn loss_text(reason: CatchUpReason) -> &'static str {
+    match reason {
+        CatchUpReason::Copied => "its data is a copy",
+        CatchUpReason::Empty => "it had no data when it started",
+        CatchUpReason::Behind => "it lost entries that it had acknowledged",
     }
 }
 
@@ -169,6 +197,11 @@ impl Reports {
     /// Returns the newest report of `node`.
     pub(crate) fn report(&self, node: NodeId) -> Option<NodeReport> {
         self.others().get(&node)?.report.clone()
+    }
+
+    /// Returns the checksum in the newest report of `node`.
+    pub(crate) fn checksum(&self, node: NodeId) -> Option<StateChecksum> {
+        self.others().get(&node)?.report.as_ref()?.checksum
     }
 
     fn others(&self) -> MutexGuard<'_, BTreeMap<NodeId, Contact>> {

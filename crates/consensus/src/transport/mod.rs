@@ -2,7 +2,7 @@
 //! faults.
 
 pub(crate) mod faults;
-pub(crate) mod incarnation;
+pub(crate) mod group_name;
 pub(crate) mod listener;
 pub(crate) mod peers;
 pub mod tls;

@@ -24,7 +24,7 @@ use crate::names::{NodeId, NodeName};
 use crate::proto::raft_client::RaftClient;
 use crate::proto::{DescribeReply, DescribeRequest, Done, Echo};
 use crate::transport::faults::FaultGate;
-use crate::transport::incarnation::OwnIncarnation;
+use crate::transport::group_name::OwnGroup;
 use crate::transport::tls::PeerTls;
 
 /// Maximum length of a message of the peer protocol, in bytes. Much longer than a batch of entries
@@ -105,6 +105,8 @@ pub(crate) enum CallError {
     Cut,
     #[error("this leader has lost its quorum and sends nothing for a while")]
     Silent,
+    #[error("the peer has lost data or has another state, and counts toward no quorum")]
+    Abstains,
     #[error("no response within {0:?}")]
     Timeout(Duration),
     #[error("the peer cannot be reached: {0}")]
@@ -126,7 +128,7 @@ impl From<Status> for CallError {
     }
 }
 
-type PeerChannel = InterceptedService<Connection, OwnIncarnation>;
+type PeerChannel = InterceptedService<Connection, OwnGroup>;
 
 /// A peer with two connections, so that a snapshot never delays a heartbeat.
 #[derive(Debug)]
@@ -174,7 +176,7 @@ pub(crate) struct Peers {
     faults: Arc<dyn FaultGate>,
     /// Addresses from the configuration. They take precedence over those in the log.
     configured: Mutex<BTreeMap<NodeId, String>>,
-    pub(crate) incarnation: OwnIncarnation,
+    pub(crate) group: OwnGroup,
     known: Mutex<BTreeMap<NodeId, (String, Arc<Peer>)>>,
 }
 
@@ -183,13 +185,13 @@ impl Peers {
         transport: Arc<dyn Transport>,
         faults: Arc<dyn FaultGate>,
         configured: BTreeMap<NodeId, String>,
-        incarnation: OwnIncarnation,
+        group: OwnGroup,
     ) -> Self {
         Self {
             transport,
             faults,
             configured: Mutex::new(configured),
-            incarnation,
+            group,
             known: Mutex::default(),
         }
     }
@@ -242,7 +244,7 @@ impl Peers {
         let channel = || {
             self.transport
                 .connect(&name, address)
-                .map(|channel| InterceptedService::new(channel, self.incarnation.clone()))
+                .map(|channel| InterceptedService::new(channel, self.group.clone()))
                 .map_err(|error| CallError::Unreachable(error.to_string()))
         };
         let control = channel()?;
@@ -262,7 +264,7 @@ impl Peers {
         let own = self.own_name();
         let guarded = async {
             self.faults.pass(own, to).await.map_err(|_| CallError::Cut)?;
-            let answer = call.await.inspect_err(|it| self.incarnation.on_refusal(to.node, it))?;
+            let answer = call.await.inspect_err(|it| self.group.on_refusal(to.node, it))?;
             self.faults.pass(to, own).await.map_err(|_| CallError::Cut)?;
             Ok(answer.into_inner())
         };

@@ -5,14 +5,22 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use meridian_model::Timestamp;
+use meridian_state::records::groups::Tenure;
 use meridian_storage::raft_types::{LogId, TypeConfig, Vote, log_id};
-use meridian_storage::{CodecError, decode_entry, encode_entry};
+use meridian_storage::{
+    CodecError, Generation, Generations, StateChecksum, decode_entry, encode_entry,
+};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use prost::Message as _;
+use tonic::metadata::{MetadataMap, MetadataValue};
 
 use crate::proto;
+
+const GENERATIONS: &str = "meridian-generations-bin";
 
 /// A reason why a message was refused.
 #[derive(Debug, thiserror::Error)]
@@ -58,6 +66,47 @@ pub(crate) fn log_id_in(id: proto::LogId) -> LogId {
     log_id(id.term, id.node, id.index)
 }
 
+pub(crate) fn checksum_out(checksum: StateChecksum) -> proto::StateChecksum {
+    proto::StateChecksum { index: checksum.index, checksum: checksum.checksum }
+}
+
+pub(crate) fn checksum_in(checksum: proto::StateChecksum) -> StateChecksum {
+    StateChecksum { index: checksum.index, checksum: checksum.checksum }
+}
+
+pub(crate) fn generations_out(generations: &Generations) -> proto::Generations {
+    let convert = |(node, Generation { disk, age })| proto::Generation { node, disk, age };
+    proto::Generations { nodes: generations.iter().map(convert).collect() }
+}
+
+pub(crate) fn generations_in(generations: proto::Generations) -> Generations {
+    let convert = |proto::Generation { node, disk, age }| (node, Generation { disk, age });
+    generations.nodes.into_iter().map(convert).collect()
+}
+
+pub(crate) fn add_generations(headers: &mut MetadataMap, generations: &Generations) {
+    let bytes = generations_out(generations).encode_to_vec();
+    headers.insert_bin(GENERATIONS, MetadataValue::from_bytes(&bytes));
+}
+
+/// Returns the generations in a request; `None` if it is from a version before 0.4.0.
+pub(crate) fn generations_of(headers: &MetadataMap) -> Option<Generations> {
+    let bytes = headers.get_bin(GENERATIONS)?.to_bytes().unwrap_or_default();
+    Some(generations_in(proto::Generations::decode(bytes).unwrap_or_default()))
+}
+
+pub(crate) fn tenure_out(tenure: &Tenure) -> proto::Tenure {
+    let Tenure { first_index, term, node, first_command_at } = *tenure;
+    let first_command_at_ms = first_command_at.map(Timestamp::as_millis);
+    proto::Tenure { first_index, term, node, first_command_at_ms }
+}
+
+pub(crate) fn tenure_in(tenure: &proto::Tenure) -> Tenure {
+    let proto::Tenure { first_index, term, node, first_command_at_ms } = *tenure;
+    let first_command_at = first_command_at_ms.map(Timestamp::from_millis);
+    Tenure { first_index, term, node, first_command_at }
+}
+
 /// Converts a request to append entries. The caller adds the fields that are not from the engine.
 pub(crate) fn append_out(request: &AppendEntriesRequest<TypeConfig>) -> proto::AppendRequest {
     proto::AppendRequest {
@@ -69,7 +118,9 @@ pub(crate) fn append_out(request: &AppendEntriesRequest<TypeConfig>) -> proto::A
         standing: None,
         acknowledged: None,
         region_time_ms: None,
-        majority: None,
+        checksum: None,
+        beyond_log: None,
+        tenures: Vec::new(),
         unanswered_micros: None,
     }
 }
@@ -85,10 +136,12 @@ pub(crate) fn append_in(
     })
 }
 
+/// Converts a response. `None` is an abstention.
 pub(crate) fn append_reply_out(
-    response: &AppendEntriesResponse<TypeConfig>,
+    response: Option<&AppendEntriesResponse<TypeConfig>>,
 ) -> proto::append_reply::Result {
     use proto::append_reply::Result;
+    let Some(response) = response else { return Result::Abstention(proto::Done {}) };
     match response {
         AppendEntriesResponse::Success => Result::Success(proto::Done {}),
         AppendEntriesResponse::PartialSuccess(last) => {
@@ -99,18 +152,20 @@ pub(crate) fn append_reply_out(
     }
 }
 
+/// Converts a response. `None` is an abstention.
 pub(crate) fn append_reply_in(
     result: Option<proto::append_reply::Result>,
-) -> Result<AppendEntriesResponse<TypeConfig>, WireError> {
+) -> Result<Option<AppendEntriesResponse<TypeConfig>>, WireError> {
     use proto::append_reply::Result;
-    Ok(match result.ok_or(WireError::Missing("the result"))? {
+    Ok(Some(match result.ok_or(WireError::Missing("the result"))? {
         Result::Success(_) => AppendEntriesResponse::Success,
         Result::Partial(partial) => {
             AppendEntriesResponse::PartialSuccess(partial.last.map(log_id_in))
         }
         Result::Conflict(_) => AppendEntriesResponse::Conflict,
         Result::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote_in(Some(vote))?),
-    })
+        Result::Abstention(_) => return Ok(None),
+    }))
 }
 
 pub(crate) fn vote_request_out(request: &VoteRequest<TypeConfig>) -> proto::VoteRequest {

@@ -1,18 +1,15 @@
 //! Test of a node whose state differs from that of its peers, as after damage to its memory.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use futures::future::join_all;
-use meridian_consensus::{Group, Unavailable};
+use meridian_consensus::Unavailable;
 use meridian_model::{AccountId, PolicyArn};
 use meridian_state::records::identity_changes::{IdentityChange, NewPolicy, NewUser};
 use meridian_state::{Command, Op};
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, MachineClock, create_key, deadline, region};
-
-/// Number of keys, enough entries for a checksum of the state.
-const KEYS: u64 = 1_100;
 
 /// Returns commands that create a user whose permissions boundary is a policy in the partition
 /// `aws`. A node with another partition does not find this policy, so its state diverges.
@@ -44,13 +41,6 @@ fn user_with_boundary() -> Vec<Command> {
         .into()
 }
 
-async fn create_keys(group: &Group) {
-    let commands: Vec<_> = (0..KEYS).map(create_key).collect();
-    for written in join_all(commands.iter().map(|command| group.propose(command))).await {
-        written.unwrap().outcome.unwrap();
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_state_differs_stops_serving_and_another_node_leads() {
     let mut cluster = Cluster::start(3).await;
@@ -63,19 +53,22 @@ async fn a_leader_whose_state_differs_stops_serving_and_another_node_leads() {
 
     let group = cluster.group(strange);
     for command in user_with_boundary() {
-        drop(group.propose(&command).await.unwrap().outcome);
+        drop(group.propose(&command).await);
     }
-    create_keys(&group).await;
-    let mut leadership = group.leadership();
-    let gave_way = leadership.wait_for(|now| !now.is_leader);
-    tokio::time::timeout_at(deadline(), gave_way).await.expect("another leader").unwrap();
+    // No further request arrives. The node is marked when it meets the new leader.
+    let is_marked = async {
+        while group.has_intact_state() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout_at(deadline(), is_marked).await.expect("the difference is noticed");
     assert_eq!(group.read_barrier(Instant::now()).await, Err(Unavailable::Diverged));
     assert_eq!(group.freshness(), None);
 
     let new_leader = cluster.leader().await;
     assert_ne!(new_leader, strange);
     let successor = cluster.group(new_leader);
-    successor.propose(&create_key(KEYS)).await.unwrap().outcome.unwrap();
+    successor.propose(&create_key(1)).await.unwrap().outcome.unwrap();
     successor.read_barrier(deadline()).await.unwrap();
     let members = successor.status().members;
     let known =

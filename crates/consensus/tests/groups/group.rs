@@ -8,8 +8,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_consensus::{
-    Effects, ForwardError, ForwardHandler, NodeId, NodeName, ProposeError, Timing, Unavailable,
+    Effects, ForwardError, ForwardHandler, Group, NodeId, NodeName, ProposeError, Timing,
+    Unavailable,
 };
+use meridian_state::records::rows::Row;
 use meridian_storage::NodeLog as _;
 use tokio::time::Instant;
 
@@ -156,7 +158,15 @@ async fn everything_survives_a_restart_of_all_nodes() {
     for number in 0..20 {
         cluster.propose(&cluster.ids(), &create_key(number)).await;
     }
-    let before = rows(&cluster.group(cluster.leader().await));
+    let leader = cluster.group(cluster.leader().await);
+    leader.raise_format().await.unwrap();
+    // The leader that is elected after the restart adds a row about itself.
+    let lasting_rows = |group: &Group| {
+        let mut rows = rows(group);
+        rows.retain(|(id, value)| !matches!(Row::decode(id, value), Ok(Row::Tenure(_))));
+        rows
+    };
+    let before = lasting_rows(&leader);
     for node in cluster.ids() {
         cluster.kill(node).await;
     }
@@ -166,7 +176,7 @@ async fn everything_survives_a_restart_of_all_nodes() {
     for node in cluster.ids() {
         let group = cluster.group(node);
         group.read_barrier(deadline()).await.unwrap();
-        assert_eq!(rows(&group), before);
+        assert_eq!(lasting_rows(&group), before);
     }
     cluster.stop_all().await;
 }

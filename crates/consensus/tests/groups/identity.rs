@@ -10,10 +10,12 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
-use crate::cluster::{Cluster, WAIT_MAX};
+use crate::cluster::{Cluster, WAIT_MAX, create_key};
 
-/// Calls one method with an empty message and the certificate `own`.
+/// Calls `method` with an empty message, the certificate `own`, and none of the headers that
+/// version 0.4.0 has added.
 async fn call(
+    method: &str,
     cluster: &Cluster,
     trusted: &str,
     own: &CertifiedPem,
@@ -25,7 +27,7 @@ async fn call(
     let mut client = Grpc::new(connect(&tls, &Cluster::name(to), address).unwrap());
     let ready = tokio::time::timeout(WAIT_MAX, client.ready()).await.unwrap();
     ready.map_err(|error| Status::unavailable(error.to_string()))?;
-    let path = PathAndQuery::from_static("/meridian.raft.v1.Raft/Describe");
+    let path = PathAndQuery::try_from(format!("/meridian.raft.v1.Raft/{method}")).unwrap();
     let mut request = Request::new(());
     request.set_timeout(Duration::from_secs(5));
     client.unary(request, path, ProstCodec::<(), ()>::default()).await.map(drop)
@@ -47,18 +49,35 @@ async fn only_nodes_of_the_group_are_answered() {
     let to = NodeId(2);
 
     let member = issue(&cluster.ca, node("us-east-1", 1));
-    call(&cluster, &authority, &member, to).await.expect("a member gets a response");
+    call("Describe", &cluster, &authority, &member, to).await.expect("a member gets a response");
     let other_region = issue(&cluster.ca, node("us-west-2", 1));
-    let refused = call(&cluster, &authority, &other_region, to).await.unwrap_err();
+    let refused = call("Describe", &cluster, &authority, &other_region, to).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied, "{refused}");
     let stranger = issue(&cluster.ca, node("us-east-1", 9));
-    let refused = call(&cluster, &authority, &stranger, to).await.unwrap_err();
+    let refused = call("Describe", &cluster, &authority, &stranger, to).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied, "{refused}");
     let other_authority = ClusterCa::generate().unwrap();
     let forged = issue(&other_authority, node("us-east-1", 1));
-    let refused = call(&cluster, &authority, &forged, to).await.unwrap_err();
+    let refused = call("Describe", &cluster, &authority, &forged, to).await.unwrap_err();
     assert!(is_cut_off(&refused), "{refused}");
-    let refused = call(&cluster, &other_authority.pem().cert_pem, &member, to).await.unwrap_err();
+    let refused =
+        call("Describe", &cluster, &other_authority.pem().cert_pem, &member, to).await.unwrap_err();
     assert!(is_cut_off(&refused), "{refused}");
+    cluster.stop_all().await;
+}
+
+/// Such nodes cannot say which data they have, and a sealed node cannot check its own.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sealed_node_forms_no_quorum_with_nodes_of_earlier_versions() {
+    let mut cluster = Cluster::start(3).await;
+    let to = cluster.settled_leader().await;
+    cluster.propose(&[to], &create_key(1)).await;
+    let from = cluster.ids().into_iter().find(|node| *node != to).unwrap();
+    let authority = cluster.ca.pem().cert_pem.clone();
+    let earlier = cluster.ca.issue_node(&Cluster::name(from), &[], &[]).unwrap();
+    call("Ping", &cluster, &authority, &earlier, to).await.expect("an unsealed node counts");
+    cluster.group(to).change_facts(|facts| facts.is_sealed = true);
+    let refused = call("Ping", &cluster, &authority, &earlier, to).await.unwrap_err();
+    assert!(refused.message().contains("counts toward no quorum"), "{refused}");
     cluster.stop_all().await;
 }

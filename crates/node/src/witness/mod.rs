@@ -65,7 +65,8 @@ impl WitnessNode {
     /// Names the part that could not be started, and the reason.
     pub async fn start(setup: WitnessSetup) -> Result<Self> {
         let name = setup.tls.name().clone();
-        let storage = open_storage(&setup.data_dir, &name, Partition::Aws).await?;
+        let cluster_id = &setup.notary.cluster_id;
+        let storage = open_storage(&setup.data_dir, cluster_id, &name, Partition::Aws).await?;
         let trail = Trail::open(setup.audit.trail(&name, &setup.data_dir));
         let trail = Arc::new(trail.context("opening the audit trail")?);
         let config = GroupConfig {

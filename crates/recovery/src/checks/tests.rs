@@ -109,14 +109,17 @@ fn a_reset_leaves_a_copy() {
     for (voters, others, expected) in [
         (three, &[][..], Ok(OtherCopy::Possible)),
         (three, &[(2, Empty)], Ok(OtherCopy::Possible)),
-        (three, &[(2, Empty), (3, Until(1, 1))], Ok(OtherCopy::Seen)),
+        (three, &[(2, Empty), (3, Until(2, 10))], Ok(OtherCopy::Seen)),
+        (three, &[(2, Until(2, 9)), (3, Until(3, 11))], Ok(OtherCopy::Seen)),
+        (three, &[(2, Until(2, 9))], Err(Refusal::NewestCopy)),
+        (three, &[(2, Empty), (3, Until(1, 20))], Err(Refusal::NewestCopy)),
         (three, &[(2, OtherGroup), (3, Empty)], Ok(OtherCopy::Seen)),
         (&[1], &[(2, OtherGroup)], Err(Refusal::OnlyNode(1))),
         (&[1], &[], Err(Refusal::OnlyNode(1))),
         (&[1], &[(2, Until(1, 1))], Err(Refusal::OnlyNode(1))),
         (three, &[(2, Empty), (3, Empty)], Err(Refusal::LastCopy)),
     ] {
-        let checked = other_copy(NodeId(1), &nodes(voters), &running(others));
+        let checked = other_copy(NodeId(1), Some((2, 10)), &nodes(voters), &running(others));
         assert_eq!(checked, expected, "{voters:?} {others:?}");
     }
 }

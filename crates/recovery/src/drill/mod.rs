@@ -85,7 +85,9 @@ impl Drill {
         let state = plan.into_state(SystemClock.now());
         let region = state.region().clone();
         let partition = state.partition();
-        StoppedNode::lock(folder, &region, 1)?.start_group(&state, log_index, "").await?;
+        let data = StoppedNode::lock(folder, node::CLUSTER_ID, &region, 1)?;
+        data.start_group(&state, log_index, "").await?;
+        drop(data);
         drop(state);
         let done = node::run(folder, region, partition, root_key, &samples).await;
         let done = done.map_err(RecoveryError::Drill)?;

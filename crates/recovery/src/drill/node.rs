@@ -24,6 +24,8 @@ use serde_json::{Value, json};
 
 use crate::Cause;
 
+/// The deployment of the temporary node.
+pub(super) const CLUSTER_ID: &str = "drill";
 const START_TIME_MAX: Duration = Duration::from_mins(5);
 
 /// A message that was encrypted with the material in the backup. Bytes are base64.
@@ -132,7 +134,7 @@ async fn setup(
         witnesses: BTreeMap::new(),
         tls,
         authority_pem,
-        cluster_id: "drill".to_owned(),
+        cluster_id: CLUSTER_ID.to_owned(),
         region_identity: None,
         root_key: Some(root_key),
         timing: Timing::default(),

@@ -15,8 +15,8 @@ struct Voter {
     /// Term and index of its last entry.
     last: Option<(u64, u64)>,
     may_vote: bool,
-    may_lead: bool,
     is_sealed: bool,
+    has_diverged: bool,
 }
 
 /// Returns the explanation for the node `own`. `voters` are those in its log.
@@ -37,14 +37,22 @@ pub(super) fn explain(
     if !asked.contains(&own) {
         return NOT_A_VOTER.to_owned();
     }
+    if let Some(nodes) = node_list(answered.iter().filter(|it| it.has_diverged).map(|it| it.node)) {
+        return format!(
+            "the data of {nodes} differs from that of the last leader. The other nodes may still have \
+             a leader. Keep every data directory, and see \"A node has diverged\" in the \
+             troubleshooting guide"
+        );
+    }
     if answered.iter().filter(|voter| voter.may_vote).count() >= majority {
         return with_majority(&answered, majority);
     }
     if let Some(nodes) = with(Surveyed::Refuses) {
         return format!(
             "this node is not in the group of {nodes}. If `meridian status` there shows a leader, \
-             this node is new or outdated: run `meridian member add` there, after `meridian node \
-             reset` here if it has data. If not, keep the data of this node, and start the others"
+             this node is new or has other data: start it on an empty directory, and run \
+             `meridian member add` there. If not, start the others. Either way, keep the data that \
+             this node has now"
         );
     }
     without_majority(&answered, with(Surveyed::Silent))
@@ -58,8 +66,8 @@ fn voter(node: NodeId, response: &Surveyed) -> Option<Voter> {
     let has = |applies: fn(&NodeReport) -> bool| report.as_deref().is_some_and(applies);
     let is_sealed = has(|report| report.facts.is_sealed);
     let may_vote = last.is_some() && !has(|report| report.catching_up.is_some());
-    let may_lead = may_vote && !is_sealed && !has(|report| report.has_diverged);
-    Some(Voter { node, last: *last, may_vote, may_lead, is_sealed })
+    let has_diverged = has(|report| report.has_diverged);
+    Some(Voter { node, last: *last, may_vote, is_sealed, has_diverged })
 }
 
 fn with_majority(answered: &[Voter], majority: usize) -> String {
@@ -70,7 +78,7 @@ fn with_majority(answered: &[Voter], majority: usize) -> String {
     };
     let candidates: Vec<&Voter> = answered.iter().filter(would_win).collect();
     let sealed = node_list(candidates.iter().filter(|it| it.is_sealed).map(|it| it.node));
-    match sealed.filter(|_| candidates.iter().all(|candidate| !candidate.may_lead)) {
+    match sealed.filter(|_| candidates.iter().all(|candidate| candidate.is_sealed)) {
         Some(nodes) => format!(
             "only {nodes} could be elected, and a sealed node never leads. Run `meridian node \
              unseal` there"
@@ -122,6 +130,7 @@ mod tests {
             text => {
                 let mut report = NodeReport::default();
                 report.facts.is_sealed = text.ends_with("sealed");
+                report.has_diverged = text.ends_with("diverged");
                 report.catching_up = (text == "empty").then(String::new);
                 let index = text.split(' ').next().and_then(|index| index.parse().ok());
                 Surveyed::Answers {
@@ -143,6 +152,7 @@ mod tests {
             (three, &["5 sealed", "5 sealed", "5 sealed"], "only nodes 1, 2 and 3 could"),
             (three, &["5", "5 sealed", "silent"], "an election should end soon"),
             (three, &["5", "6 sealed", "5"], "an election should end soon"),
+            (three, &["5", "6 diverged", "silent"], "node 2 differs from that of the last leader"),
             (three, &["5", "silent", "silent"], "no response from nodes 2 and 3. Start"),
             (three, &["5", "empty", "silent"], "node 3, and node 2 must copy"),
             (

@@ -31,15 +31,12 @@ impl Service {
     /// # Errors
     /// If the node is sealed or has the wrong root key, or the Region has no leader.
     pub async fn backup_source(&self) -> Result<BackupSource, ServiceError> {
-        let ring = Arc::clone(self.shared_ring()?);
+        self.ring()?; // a sealed node says so without waiting for a leader
         let at = self.now();
         self.group().read_barrier(read_deadline()).await.map_err(|_| no_leader())?;
         let log_index = self.applied_index();
         let state = self.state();
-        if !ring.can_open(&state) {
-            let message = "The root key of this node is not that of its Region.";
-            return Err(ServiceError::new(ErrorCode::KmsInternal, message));
-        }
+        let ring = Arc::clone(self.shared_ring()?);
         Ok(BackupSource { state, at, log_index, ring })
     }
 

@@ -42,6 +42,9 @@ pub(super) struct Situation<'a> {
 pub(super) enum Kind {
     Superseded,
     OutdatedNodes,
+    ForeignNodes,
+    DivergedNodes,
+    MixedClusterIds,
     MissingChanges,
     TwoPrimaries,
     NoPrimary,
@@ -68,9 +71,12 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 25] = [
+    pub(super) const ALL: [Self; 28] = [
         Self::Superseded,
         Self::OutdatedNodes,
+        Self::ForeignNodes,
+        Self::DivergedNodes,
+        Self::MixedClusterIds,
         Self::MissingChanges,
         Self::TwoPrimaries,
         Self::NoPrimary,
@@ -101,6 +107,9 @@ impl Kind {
         match self {
             Self::Superseded => "superseded",
             Self::OutdatedNodes => "outdated_nodes",
+            Self::ForeignNodes => "foreign_nodes",
+            Self::DivergedNodes => "diverged_nodes",
+            Self::MixedClusterIds => "mixed_cluster_ids",
             Self::MissingChanges => "missing_changes",
             Self::TwoPrimaries => "two_primaries",
             Self::NoPrimary => "no_primary",
@@ -132,6 +141,9 @@ impl Kind {
         match self {
             Self::Superseded => situation.found.superseded(),
             Self::OutdatedNodes => situation.found.outdated_nodes(),
+            Self::ForeignNodes => situation.found.foreign_nodes(),
+            Self::DivergedNodes => diverged_nodes(situation),
+            Self::MixedClusterIds => mixed_cluster_ids(situation),
             Self::MissingChanges => situation.found.missing_changes(),
             Self::TwoPrimaries => situation.found.two_primaries(),
             Self::NoPrimary => situation.found.no_primary(),
@@ -193,6 +205,26 @@ impl Situation<'_> {
     fn slots_with(&self, applies: impl Fn(SlotFacts) -> bool) -> Option<String> {
         self.nodes_with(|facts| facts.slots.is_some_and(&applies))
     }
+}
+
+fn diverged_nodes(situation: &Situation<'_>) -> Option<String> {
+    let has_diverged = |it: &&MemberStatus| it.report.as_ref().is_some_and(|it| it.has_diverged);
+    let nodes = node_list(situation.members.iter().filter(has_diverged).map(|it| it.node))?;
+    Some(format!(
+        "the data of {nodes} differs from the leader's and is not being served. It may hold the \
+         only copy of some changes, so keep it, and see \"A node has diverged\" in the \
+         troubleshooting guide"
+    ))
+}
+
+fn mixed_cluster_ids(situation: &Situation<'_>) -> Option<String> {
+    let reports = situation.members.iter().filter_map(|member| member.report.as_ref());
+    let ids: BTreeSet<_> = reports.filter_map(|report| report.cluster_id.as_ref()).collect();
+    (ids.len() > 1).then(|| {
+        "the nodes differ in [tls] cluster_id, so their data directories cannot record it; correct \
+         the setting, and restart the nodes that you changed"
+            .to_owned()
+    })
 }
 
 fn no_spare_node(situation: &Situation<'_>) -> Option<String> {

@@ -17,15 +17,16 @@ impl Service {
     pub async fn prepare(&self) {
         loop {
             let state = self.state();
-            if self.readiness().is_ready() {
-                // The tracking of usage is the last step of that work.
-                if state.format() == COMMAND_FORMAT && state.usage_tracked_since().is_some() {
-                    return;
-                }
-                self.schedule_wakeup().notify_one();
-                if let Err(error) = self.group().raise_format().await {
-                    tracing::debug!(%error, "the format was not raised; trying again");
-                }
+            // The tracking of usage is the last step of that work.
+            let is_done = state.format() == COMMAND_FORMAT
+                && state.deployment().is_some()
+                && state.usage_tracked_since().is_some();
+            if is_done && self.readiness().is_ready() {
+                return;
+            }
+            self.schedule_wakeup().notify_one();
+            if let Err(error) = self.group().raise_format().await {
+                tracing::debug!(%error, "the format was not raised; trying again");
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use meridian_audit::{JsonText, response_elements};
+use meridian_consensus::Unavailable;
 use meridian_crypto::AttestedRecipient;
 use meridian_identity::CallContext;
 use meridian_model::{ErrorCode, Operation, Request, Response, ServiceError};
@@ -21,7 +22,7 @@ use crate::authorization::grant_tokens::NamedGrants;
 use crate::authorization::service_calls;
 use crate::changes::forwarding::ChangeRequest;
 use crate::changes::plan::ResponseElements;
-use crate::node::{OnStale, Service, read_deadline};
+use crate::node::{Service, read_deadline};
 use crate::operations::work::Work;
 use crate::operations::{
     cryptography, data_key_pairs, grants, key_stores, macs, recipients, shared_secrets, signatures,
@@ -283,9 +284,12 @@ impl Service {
         &self,
         code: ErrorCode,
     ) -> Result<Arc<RegionState>, ServiceError> {
-        let config = self.config();
-        if config.on_stale == OnStale::Refuse && !self.is_fresh() {
+        if !self.may_use_state() {
             self.group().read_barrier(read_deadline()).await.map_err(|error| {
+                if error == Unavailable::Diverged {
+                    let message = "This node's data differs from its Region's. Use another node.";
+                    return ServiceError::new(code, message);
+                }
                 tracing::warn!(
                     error = &error as &dyn std::error::Error,
                     "this node is cut off from its leader"

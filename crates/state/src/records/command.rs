@@ -25,7 +25,7 @@ use crate::records::usage::UsageRecord;
 
 /// The newest version of the encoding of commands. Each command is encoded in the oldest version
 /// that supports it, so that nodes of an earlier build can read every command that they know.
-pub const COMMAND_FORMAT: u8 = 13;
+pub const COMMAND_FORMAT: u8 = 14;
 
 /// Reason why bytes cannot be decoded as a command or a row.
 #[derive(Debug, thiserror::Error)]
@@ -337,8 +337,8 @@ impl Op {
             Self::KeyStore(command) => command.change.format(),
             Self::RecordBackup(_) | Self::AdmitRegion { .. } => RECOVERY_FORMAT,
             Self::Quorum(change) => change.format(),
-            Self::Groups(_)
-            | Self::EndSessions
+            Self::Groups(change) => change.format(),
+            Self::EndSessions
             | Self::HandOverIdentityHome { .. }
             | Self::AcknowledgeMissingChanges { .. }
             | Self::ResetKeyPolicy(_)

@@ -6,7 +6,45 @@ use std::collections::BTreeMap;
 use meridian_model::{Region, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::records::recovery::Incarnation;
+use crate::records::recovery::{Incarnation, SAFEGUARD_FORMAT};
+
+/// The storage format from which the data of a group names its deployment and its leaders.
+pub const LINEAGE_FORMAT: u8 = 14;
+
+/// The part of the Raft log that one leader has written. It ends where the next one begins.
+///
+/// The log is purged, but these rows stay. With them, a node can tell whether a snapshot continues
+/// its own history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tenure {
+    /// The index of the leader's first entry.
+    pub first_index: u64,
+    /// The leader's term.
+    pub term: u64,
+    /// The leader's node number.
+    pub node: u64,
+    /// The time of its first command. A node whose disk was rolled back can win the same term
+    /// again, and only this tells the two tenures apart.
+    pub first_command_at: Option<Timestamp>,
+}
+
+impl Tenure {
+    /// Returns whether both name the same leader, but cannot be part of the same history.
+    #[must_use]
+    pub fn contradicts(&self, other: &Self) -> bool {
+        let times = self.first_command_at.zip(other.first_command_at);
+        (self.term, self.node) == (other.term, other.node)
+            && (self.first_index != other.first_index || times.is_some_and(|(a, b)| a != b))
+    }
+}
+
+/// Returns whether the row with this encoded ID says which deployment, group and history its state
+/// belongs to. These rows are few, and a state can be built from them alone.
+#[must_use]
+pub fn is_lineage_row(id: &[u8]) -> bool {
+    // Domain keys, the restore, the group, the deployment and the tenures.
+    matches!(id.first(), Some(7 | 42 | 51 | 71 | 72))
+}
 
 /// Names one Raft group of a Region. Each restore, recovery and start without data begins another
 /// group, with the same certificates.
@@ -125,4 +163,23 @@ pub enum GroupChange {
     LearnMembers(Region, BTreeMap<u64, String>),
     /// Ends the wait for an empty node of this Region.
     ForgetExpectedNode(u64),
+    /// Stores the `cluster_id` of the deployment, unless the data has one already.
+    NameDeployment(String),
+}
+
+impl GroupChange {
+    /// Returns the storage format that introduced this change.
+    #[must_use]
+    pub const fn format(&self) -> u8 {
+        match self {
+            Self::Meet(..)
+            | Self::Admit(..)
+            | Self::Follow(..)
+            | Self::Supersede(_)
+            | Self::Resume(_)
+            | Self::LearnMembers(..)
+            | Self::ForgetExpectedNode(_) => SAFEGUARD_FORMAT,
+            Self::NameDeployment(_) => LINEAGE_FORMAT,
+        }
+    }
 }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::records::command::DecodeError;
 use crate::records::grants::GrantRecord;
-use crate::records::groups::{GroupId, PeerGroup, PeerMembers, Successor};
+use crate::records::groups::{GroupId, PeerGroup, PeerMembers, Successor, Tenure};
 use crate::records::identities::{
     AccessKeyRecord, AccountAliasRecord, ClusterRegions, ForcedHome, GroupRecord,
     InstanceProfileRecord, ManagedPolicyRecord, OidcProviderRecord, PolicyVersionRecord,
@@ -40,7 +40,7 @@ use crate::records::usage::UsageRecord;
 
 /// The newest version of the encoding of rows. Each row is written in the oldest version that has
 /// it.
-pub const ROW_FORMAT: u8 = 13;
+pub const ROW_FORMAT: u8 = 14;
 
 /// One changed row, for a storage engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +49,15 @@ pub struct RowChange {
     pub key: Vec<u8>,
     /// New value below 64 KiB; `None` if the row was deleted.
     pub value: Option<Vec<u8>>,
+}
+
+/// Returns the share of one encoded row in the checksum of a state.
+pub(crate) fn row_checksum(id: &[u8], value: &[u8]) -> u64 {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(&(id.len() as u64).to_be_bytes());
+    hasher.update(id);
+    hasher.update(value);
+    hasher.finalize().into()
 }
 
 /// The clock of the Region.

@@ -252,6 +252,12 @@ macro_rules! region_tables {
             /// The key that signs notifications.
             70 NotificationKey(Arc<NotificationKey>), version |_| 13,
                 in notification_key: Option<Arc<NotificationKey>>;
+            /// The `cluster_id` of the deployment that this data belongs to.
+            71 Deployment(Arc<str>), version |_| 14, in deployment: Option<Arc<str>>;
+            /// One of the newest leaders of this Raft group.
+            72 Tenure(Tenure), version |_| 14,
+                id (first_index: u64) = |row| row.first_index,
+                in tenures: OrdMap<u64, Tenure>;
         }
     };
 }

@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use meridian_model::{ErrorCode, Region, ServiceError, Timestamp};
 
+use crate::RegionState;
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::groups::{
-    GroupChange, GroupId, Introduction, PeerGroup, PeerMembers, Standing, Successor,
+    GroupChange, GroupId, Introduction, LINEAGE_FORMAT, PeerGroup, PeerMembers, Standing,
+    Successor, Tenure,
 };
 use crate::records::links::LinkCursor;
 use crate::records::messages::Message;
@@ -16,6 +18,9 @@ use crate::records::rows::{Change, Row, RowId};
 use crate::rules::identities::home;
 use crate::rules::key_sets::resync;
 use crate::rules::recovery;
+
+/// The number of leaders that a group remembers.
+const TENURES_MAX: usize = 1_000;
 
 pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
     let state = draft.state;
@@ -40,15 +45,47 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
         GroupChange::ForgetExpectedNode(node) => {
             draft.changes.push(Change::Delete(RowId::ExpectedNode(*node)));
         }
+        GroupChange::NameDeployment(deployment) => {
+            if state.deployment().is_none() {
+                draft.put(Row::Deployment(deployment.as_str().into()));
+            }
+        }
     }
     Ok(CommandResult::Nothing)
 }
 
 /// Names a group that began without data, or under an earlier version.
 pub(crate) fn name_this_group(draft: &mut Draft<'_>) {
-    let began_at = draft.state.began_at(draft.now);
+    let began_at = draft.state.began_at().unwrap_or(draft.now);
     let incarnation = draft.state.incarnation();
     draft.put(Row::OwnGroup(GroupId { incarnation, founder: 0, began_at }));
+}
+
+/// Records a leader, unless it is the last one that was recorded.
+pub(crate) fn begin_tenure(draft: &mut Draft<'_>, tenure: Tenure) {
+    let state = draft.state;
+    let last = state.tenure_at(tenure.first_index);
+    let is_known = last.is_some_and(|last| (last.term, last.node) == (tenure.term, tenure.node));
+    if is_known || state.format() < LINEAGE_FORMAT {
+        return;
+    }
+    if let Some(oldest) = state.tenures().next().filter(|_| state.tenures().len() >= TENURES_MAX) {
+        draft.changes.push(Change::Delete(RowId::Tenure(oldest.first_index)));
+    }
+    draft.put(Row::Tenure(tenure));
+}
+
+/// Returns the change that records the time of the current leader's first command, if this is it.
+pub(crate) fn date_tenure(state: &RegionState, at: Timestamp) -> Option<Change> {
+    let undated = state.tenure_at(u64::MAX).filter(|tenure| tenure.first_command_at.is_none())?;
+    Some(Change::Put(Row::Tenure(Tenure { first_command_at: Some(at), ..*undated })))
+}
+
+/// Removes the deployment and the leaders of the former group. The first leader of the new group
+/// names its own deployment, which is another one after a restore into a new cluster.
+pub(crate) fn forget_lineage(draft: &mut Draft<'_>) {
+    let tenures = draft.state.tenures().map(|tenure| RowId::Tenure(tenure.first_index));
+    draft.changes.extend(tenures.chain([RowId::Deployment]).map(Change::Delete));
 }
 
 /// Removes what is known about the group of `region`.

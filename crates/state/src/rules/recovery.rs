@@ -65,9 +65,10 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
     draft.changes.push(Change::Delete(RowId::LastBackup));
     draft.put(Row::Meta(Meta { clock: plan.now }));
     draft.put(Row::Format(state.format().max(SAFEGUARD_FORMAT)));
-    let began_at = state.began_at(plan.now);
+    let began_at = state.began_at().unwrap_or(plan.now);
     draft.put(Row::OwnGroup(GroupId { incarnation, founder: plan.node, began_at }));
     draft.changes.push(Change::Delete(RowId::Successor));
+    groups::forget_lineage(draft);
     plans::restore(draft);
     expect_nodes(draft, plan.expected_nodes);
     list_missing(draft, plan.missing_changes);

@@ -4,10 +4,11 @@
 //! for a successor that its own Region has signed, or that its own nodes have met.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use meridian_model::{Region, Timestamp};
 
-use crate::records::groups::{GroupId, Introduction, PeerMember, SignedGroup, Standing};
+use crate::records::groups::{GroupId, Introduction, PeerMember, SignedGroup, Standing, Tenure};
 use crate::records::recovery::Incarnation;
 use crate::records::signed_promotions::Role;
 use crate::tables::region_state::RegionState;
@@ -87,10 +88,31 @@ impl RegionState {
         met.filter(is_new).or(stored.filter(|it| !it.is_dismissed).map(|it| it.group))
     }
 
-    /// Returns the time at which the data of this group began; `now` if it has none.
-    pub(crate) fn began_at(&self, now: Timestamp) -> Timestamp {
-        let first_key = || self.domain_keys().map(|key| key.created_at).min();
-        self.group().map(|group| group.began_at).or_else(first_key).unwrap_or(now)
+    /// Returns the time at which the data of this group began; `None` while it has none. This time
+    /// never changes, and tells apart groups that were never restored.
+    #[must_use]
+    pub fn began_at(&self) -> Option<Timestamp> {
+        let first_key = || self.oldest_domain_key().map(|key| key.created_at);
+        self.group().map(|group| group.began_at).or_else(first_key)
+    }
+
+    /// Returns the `cluster_id` of the deployment that this data belongs to. `None` until all nodes
+    /// of the group can read it.
+    #[must_use]
+    pub fn deployment(&self) -> Option<&Arc<str>> {
+        self.tables.deployment.as_ref()
+    }
+
+    /// Returns the leader that wrote the entry at `index`, if the group still remembers it.
+    #[must_use]
+    pub fn tenure_at(&self, index: u64) -> Option<&Tenure> {
+        self.tables.tenures.get_prev(&index).map(|(_, tenure)| tenure)
+    }
+
+    /// Returns the leaders that the group remembers, oldest first.
+    #[must_use]
+    pub fn tenures(&self) -> impl ExactSizeIterator<Item = &Tenure> {
+        self.tables.tenures.values()
     }
 
     /// Returns the highest incarnation of this Region that this group knows of.

@@ -60,6 +60,12 @@ impl RegionState {
         self.tables.domain_keys.rows.values()
     }
 
+    /// Returns the first domain key of the Region. The root key that opens it is the Region's.
+    #[must_use]
+    pub fn oldest_domain_key(&self) -> Option<&Arc<WrappedDomainKey>> {
+        self.domain_keys().min_by_key(|key| key.created_at)
+    }
+
     /// Returns whether the key is a multi-Region key of which other Regions may have a newer state
     /// than this restored Region.
     #[must_use]

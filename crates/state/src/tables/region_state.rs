@@ -21,7 +21,7 @@ use crate::records::keys::{AliasRecord, KeyRecord, MaterialRecord, RotationRecor
 use crate::records::links::{LinkCursor, LinkHealth, OutboxRow};
 use crate::records::lost_changes::{LostChange, LostIdentityChange, PrimacyNote};
 use crate::records::resync::ResyncProgress;
-use crate::records::rows::{Change, Row, RowId};
+use crate::records::rows::{Change, Row, RowId, row_checksum};
 use crate::records::signed_promotions::{Role, SignedPromotions};
 use crate::records::usage::UsageRecord;
 use crate::tables::grants::GrantTable;
@@ -81,6 +81,22 @@ impl RegionState {
     /// Returns the rows for a snapshot, in the order of tables and ids.
     pub fn rows(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> + '_ {
         self.tables.rows().map(|row| (row.id().encode(), row.encode()))
+    }
+
+    /// Returns the sum of the checksums of all rows, for which it reads them all. Each command
+    /// reports its effect on this sum in [`crate::Applied::checksum_change`].
+    #[must_use]
+    pub fn checksum(&self) -> u64 {
+        self.rows().fold(0, |sum, (id, value)| sum.wrapping_add(row_checksum(&id, &value)))
+    }
+
+    /// Returns the encoded value of the row that `change` replaces or deletes.
+    pub(crate) fn replaced_by(&self, change: &Change) -> Option<Vec<u8>> {
+        let row = match change {
+            Change::Put(row) => self.tables.get(&row.id()),
+            Change::Delete(id) => self.tables.get(id),
+        };
+        row.map(|row| row.encode())
     }
 
     /// Returns the name of the Region.

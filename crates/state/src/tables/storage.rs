@@ -14,7 +14,7 @@ use meridian_model::{
 };
 
 use crate::records::grants::GrantRecord;
-use crate::records::groups::{GroupId, PeerGroup, PeerMembers, Successor};
+use crate::records::groups::{GroupId, PeerGroup, PeerMembers, Successor, Tenure};
 use crate::records::identities::{
     AccessKeyRecord, AccountAliasRecord, ClusterRegions, ForcedHome, GroupRecord,
     InstanceProfileRecord, ManagedPolicyRecord, OidcProviderRecord, PolicyVersionRecord,
@@ -177,7 +177,6 @@ macro_rules! storage {
         #[allow(unused_parens)] // of ids with one part
         impl $storage {
             /// Returns the row with this id.
-            #[allow(dead_code)] // rows of keys are read by their tables
             pub(crate) fn get(&self, id: &$ids) -> Option<$rows> {
                 match id {
                     $($ids::$variant $(($($part),+))? => {

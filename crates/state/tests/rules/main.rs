@@ -10,6 +10,7 @@ mod golden_format_6;
 mod golden_format_7;
 mod golden_identities;
 mod golden_import;
+mod golden_lineage;
 mod golden_managed_keys;
 mod golden_plans;
 mod grants;

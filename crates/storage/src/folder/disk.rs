@@ -228,6 +228,18 @@ impl Disk {
         ended.unwrap_or_else(|error| Err(io::Error::other(error)))
     }
 
+    /// Starts `work` on a thread of its own, and does not wait for it.
+    ///
+    /// # Errors
+    /// If the system has no more threads.
+    pub(crate) fn spawn(&self, name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        if self.0.is_simulated {
+            work();
+            return Ok(());
+        }
+        std::thread::Builder::new().name(name.to_owned()).spawn(work).map(drop)
+    }
+
     /// Ends every wait for space with an error, and stops changing files in the folder.
     pub(crate) fn stop(&self) {
         let _reserve = self.0.reserve(); // waits for a change in progress

@@ -1,26 +1,32 @@
-//! The `IDENTITY` file, which names the node that owns a data folder and shows whether the folder
-//! is a copy.
+//! The `IDENTITY` file, which names the owner of a data folder and shows whether the folder is a
+//! copy.
 //!
-//! It contains JSON: the version of the folder's layout, the Region and number of the node, and the
-//! inode number and creation time of the file itself. A copy of the file has other values, so a
-//! folder that was restored from a backup or copied to another disk is recognized. Every start
-//! writes a new file, so that a backup is also recognized if its files were copied back into the
-//! same folder. A copy of the whole disk, block by block, cannot be recognized here; the peers of
-//! the node detect it.
+//! It contains JSON: the version of the folder's layout, the Region and number of the node, the
+//! deployment and Raft group of the data, and the inode number and creation time of the file
+//! itself. A copy of the file has other values, so a folder that was restored from a backup or
+//! copied to another disk is recognized. Every start writes a new file, so that a backup is also
+//! recognized if its files were copied back into the same folder. A copy of the whole disk, block
+//! by block, cannot be recognized here; the peers of the node detect it.
 //!
-//! A folder without this file, written by an older version, counts as original.
+//! The deployment and group are copied from the state once it has them, never from the
+//! configuration. So a folder of an earlier version cannot adopt the deployment of a node that it
+//! was given to by mistake. A folder without this file counts as original.
 
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use meridian_model::Region;
+use meridian_state::RegionState;
+use meridian_state::records::groups::GroupId;
 use rustix::fs::{AtFlags, StatxFlags, statx};
 use serde::{Deserialize, Serialize};
 
 use crate::StorageError;
-use crate::folder::data_dir::{private_file, sync_folder};
+use crate::folder::data_dir::{private_file, remove_if_present, sync_folder};
+use crate::folder::reset::has_raft_data;
 
 /// Version of the folder's layout. It increases when older versions of Meridian cannot use the
 /// folder any more.
@@ -31,11 +37,27 @@ const NAME: &str = "IDENTITY";
 const NEXT: &str = "IDENTITY.part";
 
 /// The node that opens a folder.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Owner<'a> {
-    pub(crate) region: &'a Region,
-    /// `None` for commands that do not know the number of the node.
-    pub(crate) node: Option<u64>,
+#[derive(Clone, Debug)]
+pub struct Owner {
+    /// The `cluster_id` in its configuration. With `None`, the data of any deployment is opened.
+    pub deployment: Option<Arc<str>>,
+    /// Its Region.
+    pub region: Region,
+    /// Its number; `None` for commands that do not know it.
+    pub node: Option<u64>,
+}
+
+/// The deployment and the Raft group that some data belongs to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Lineage {
+    pub(crate) deployment: Arc<str>,
+    pub(crate) group: GroupId,
+}
+
+impl Lineage {
+    pub(crate) fn of(state: &RegionState) -> Option<Self> {
+        Some(Self { deployment: Arc::clone(state.deployment()?), group: state.group()? })
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -48,6 +70,7 @@ struct Identity {
     format: u32,
     region: String,
     node: Option<u64>,
+    lineage: Option<Lineage>,
     file: FileObject,
 }
 
@@ -76,24 +99,32 @@ impl FileObject {
     }
 }
 
-/// The result of checking a folder.
+/// A data folder that belongs to the node that has opened it.
+#[derive(Clone, Debug)]
 pub(crate) struct CheckedFolder {
+    pub(crate) path: PathBuf,
+    pub(crate) owner: Owner,
     /// True if the folder is a copy or may be one.
     pub(crate) is_copy: bool,
-    node: Option<u64>,
+    pub(crate) lineage: Option<Lineage>,
 }
 
 /// Checks that the folder belongs to `owner` and can be read by this version. Changes nothing.
 ///
 /// # Errors
-/// [`StorageError::OtherNode`] or [`StorageError::NewerFormat`].
-pub(crate) fn check(folder: &Path, owner: Owner<'_>) -> Result<CheckedFolder, StorageError> {
+/// [`StorageError::OtherNode`], [`StorageError::OtherDeployment`] or
+/// [`StorageError::NewerFormat`].
+pub(crate) fn check(folder: &Path, owner: &Owner) -> Result<CheckedFolder, StorageError> {
+    let mut checked = CheckedFolder {
+        path: folder.to_owned(),
+        owner: owner.clone(),
+        is_copy: false,
+        lineage: None,
+    };
     let path = folder.join(NAME);
     let file = match File::open(&path) {
         Ok(file) => file,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Ok(CheckedFolder { is_copy: false, node: owner.node });
-        }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(checked),
         Err(source) => return Err(StorageError::io("open", &path, source)),
     };
     let io_error = |source| StorageError::io("read", &path, source);
@@ -112,7 +143,7 @@ pub(crate) fn check(folder: &Path, owner: Owner<'_>) -> Result<CheckedFolder, St
             path = %path.display(),
             "the file is damaged; the data folder is treated as a copy"
         );
-        return Ok(CheckedFolder { is_copy: true, node: owner.node });
+        return Ok(CheckedFolder { is_copy: true, ..checked });
     };
     let other_node = owner.node.is_some() && known.node.is_some() && known.node != owner.node;
     if other_node || known.region != owner.region.as_str() {
@@ -122,36 +153,69 @@ pub(crate) fn check(folder: &Path, owner: Owner<'_>) -> Result<CheckedFolder, St
             expected: describe(owner.region.as_str(), owner.node),
         });
     }
-    let is_copy = !known.file.is_same(&FileObject::of(&file).map_err(io_error)?);
-    Ok(CheckedFolder { is_copy, node: owner.node.or(known.node) })
+    checked.owner.node = owner.node.or(known.node);
+    checked.is_copy = !known.file.is_same(&FileObject::of(&file).map_err(io_error)?);
+    // After a reset, the folder is free for the data of any group.
+    checked.lineage = known.lineage.filter(|_| has_raft_data(folder));
+    checked.check_deployment(checked.lineage.as_ref().map(|lineage| &lineage.deployment))?;
+    Ok(checked)
 }
 
-/// Writes a new file, so that this folder counts as original from now on. If it is a copy, the
-/// reason to catch up must be durable before.
-///
-/// # Errors
-/// [`StorageError::Io`].
-pub(crate) fn mark_as_original(
-    folder: &Path,
-    region: &Region,
-    checked: &CheckedFolder,
-) -> Result<(), StorageError> {
-    let next = folder.join(NEXT);
-    let write = || {
-        let mut file = private_file().create(true).truncate(true).open(&next)?;
-        let identity = Identity {
-            format: FORMAT,
-            region: region.as_str().to_owned(),
-            node: checked.node,
-            file: FileObject::of(&file)?,
+/// Removes the file, because the folder is about to get the data of a new group.
+pub(crate) fn remove(folder: &Path) -> Result<(), StorageError> {
+    let path = folder.join(NAME);
+    remove_if_present(&path).map_err(|source| StorageError::io("remove", &path, source))
+}
+
+impl CheckedFolder {
+    /// Checks that a state from the files of this folder belongs there.
+    ///
+    /// # Errors
+    /// [`StorageError::OtherDeployment`] or [`StorageError::OtherGroup`].
+    pub(crate) fn check_state(&self, state: &RegionState) -> Result<(), StorageError> {
+        self.check_deployment(state.deployment())?;
+        let expected = self.lineage.as_ref().map(|lineage| lineage.group.began_at);
+        if state.began_at().zip(expected).is_some_and(|(found, expected)| found != expected) {
+            return Err(StorageError::OtherGroup { path: self.path.clone() });
+        }
+        Ok(())
+    }
+
+    fn check_deployment(&self, found: Option<&Arc<str>>) -> Result<(), StorageError> {
+        match found.zip(self.owner.deployment.as_ref()) {
+            Some((found, expected)) if found != expected => Err(StorageError::OtherDeployment {
+                path: self.path.clone(),
+                found: found.escape_debug().to_string(),
+                expected: expected.to_string(),
+            }),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Writes a new file, so that this folder counts as original from now on. If it is a copy, the
+    /// reason to catch up must be durable before.
+    ///
+    /// # Errors
+    /// [`StorageError::Io`].
+    pub(crate) fn write(&self) -> Result<(), StorageError> {
+        let next = self.path.join(NEXT);
+        let write = || {
+            let mut file = private_file().create(true).truncate(true).open(&next)?;
+            let identity = Identity {
+                format: FORMAT,
+                region: self.owner.region.as_str().to_owned(),
+                node: self.owner.node,
+                lineage: self.lineage.clone(),
+                file: FileObject::of(&file)?,
+            };
+            serde_json::to_writer(&mut file, &identity)?;
+            file.write_all(b"\n")?;
+            file.sync_all()?;
+            std::fs::rename(&next, self.path.join(NAME))?;
+            sync_folder(&self.path)
         };
-        serde_json::to_writer(&mut file, &identity)?;
-        file.write_all(b"\n")?;
-        file.sync_all()?;
-        std::fs::rename(&next, folder.join(NAME))?;
-        sync_folder(folder)
-    };
-    write().map_err(|source| StorageError::io("write", &next, source))
+        write().map_err(|source| StorageError::io("write", &next, source))
+    }
 }
 
 fn describe(region: &str, node: Option<u64>) -> String {

@@ -3,6 +3,8 @@
 pub(crate) mod catch_up;
 pub(crate) mod data_dir;
 pub(crate) mod disk;
+pub(crate) mod divergence;
+pub(crate) mod generations;
 pub(crate) mod identity;
 pub(crate) mod reserve;
 pub(crate) mod reset;

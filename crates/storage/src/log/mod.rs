@@ -30,7 +30,7 @@ use tokio::sync::oneshot;
 use crate::StorageError;
 use crate::codec::PlainLogId;
 use crate::folder::disk::Disk;
-use crate::log::files::{DiskFailure, LogFiles, closed};
+use crate::log::files::{DiskFailure, LogFileState, LogFiles, closed};
 use crate::log::flushes::Listener;
 use crate::log::records::{Records, StoredVote, entry_from_record, entry_to_record};
 use crate::raft_types::{Entry, LogId, TypeConfig, Vote};
@@ -65,6 +65,9 @@ pub trait NodeLog: Debug + Send + Sync + 'static {
     fn sync_durations(&self) -> Histogram {
         Histogram::new([])
     }
+
+    /// Starts a sync of all records so far, without waiting for it.
+    fn begin_sync(&self);
 
     /// Closes the log: writes pending records, stops the flush thread and releases the folder.
     /// Every later use of any clone returns an error. Blocks the thread until this is done.
@@ -150,6 +153,15 @@ impl NodeLog for LogStore {
         self.0.flushes.durations.clone()
     }
 
+    fn begin_sync(&self) {
+        // A log that is being reopened writes all its records anyway.
+        if let Ok(mut slot) = self.0.write_slot()
+            && let LogFileState::Open(log) = &mut *slot
+        {
+            self.0.flush(log, DiskFailure::default(), Listener::Several(Vec::new()));
+        }
+    }
+
     fn close(&self) {
         self.0.disk.stop();
         self.0.close();
@@ -218,9 +230,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         .await
     }
 
-    /// Stores the committed position, so that a restarted node can apply its entries at once. There
-    /// is no flush for it, because the leader sends it again: it is written with the next entries,
-    /// or when the log is closed.
+    /// Stores the committed position, so that a restarted node can apply its entries at once. It is
+    /// written with the next entries, or by [`crate::StorageHandle::sync_when_idle`].
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let Some(committed) = committed.as_ref().map(PlainLogId::from) else { return Ok(()) };
         let add = |log: &mut RaftLog<Records>, disk: &mut DiskFailure| {

@@ -17,6 +17,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use futures::{Stream, StreamExt};
 use meridian_model::{Partition, Region};
+use meridian_state::records::groups::Tenure;
 use meridian_state::{Command, RegionState, RowChange};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
@@ -27,7 +28,7 @@ use crate::folder::disk::Disk;
 use crate::image::panic_text;
 use crate::image::writer::ImageWriter;
 use crate::log::growth::LogGrowth;
-use crate::machine::checksum::{ChecksumWorker, StateChecksum};
+use crate::machine::checksum::Checksums;
 use crate::raft_types::{Entry, LogId, Response, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::snapshot::file::SnapshotFile;
 use crate::snapshot::store::Snapshots;
@@ -50,7 +51,7 @@ struct Published {
     state: RwLock<Arc<RegionState>>,
     applied: watch::Sender<u64>,
     snapshot_now: AtomicBool,
-    checksums: ChecksumWorker,
+    checksums: Checksums,
 }
 
 impl StateReader {
@@ -66,11 +67,11 @@ impl StateReader {
         self.0.applied.subscribe()
     }
 
-    /// Returns a receiver for the newest checksum of the state. Nodes with different checksums at
-    /// the same index have different states.
+    /// Returns the checksums of the newest states. Nodes with different checksums at the same index
+    /// have different states.
     #[must_use]
-    pub fn checksum(&self) -> watch::Receiver<Option<StateChecksum>> {
-        self.0.checksums.newest()
+    pub fn checksums(&self) -> &Checksums {
+        &self.0.checksums
     }
 
     /// Makes the engine's next request for a snapshot succeed, regardless of how little has
@@ -120,8 +121,9 @@ impl StateMachine {
             state: RwLock::new(Arc::new(state.clone())),
             applied: watch::Sender::new(position.index()),
             snapshot_now: AtomicBool::new(false),
-            checksums: ChecksumWorker::new(),
+            checksums: Checksums::new(stores.disk.clone()),
         };
+        published.checksums.loaded(&state, position.index());
         Self { state, position, reader: StateReader(Arc::new(published)), stores }
     }
 
@@ -131,28 +133,35 @@ impl StateMachine {
 
     fn apply_entry(&mut self, entry: Entry, batch: &mut Batch) -> io::Result<Response> {
         let id = entry.log_id;
-        let response = match entry.payload {
-            EntryPayload::Blank => Response(None),
+        let is_command = matches!(entry.payload, EntryPayload::Normal(_));
+        let applied = match entry.payload {
+            EntryPayload::Blank => {
+                let LeaderIdOf { term, node_id: node } = id.leader_id;
+                let tenure = Tenure { first_index: id.index, term, node, first_command_at: None };
+                Some(meridian_state::apply_blank(&mut self.state, tenure))
+            }
             EntryPayload::Normal(proposal) => {
                 self.stores.growth.add(id.index, proposal.0.len());
                 let command = Command::decode(&proposal.0)
                     .map_err(|error| undecodable(&id, &self.stores.folder, &error))?;
-                let state = &mut self.state;
-                let applied =
-                    catch_unwind(AssertUnwindSafe(|| meridian_state::apply(state, &command)))
-                        .map_err(|panic| panicked(&id, &panic_text(panic.as_ref())))?;
-                batch.changes.extend(applied.changes);
-                Response(Some(applied.outcome))
+                let apply = AssertUnwindSafe(|| meridian_state::apply(&mut self.state, &command));
+                Some(
+                    catch_unwind(apply)
+                        .map_err(|panic| panicked(&id, &panic_text(panic.as_ref())))?,
+                )
             }
             EntryPayload::Membership(membership) => {
                 self.position.membership = StoredMembership::new(Some(id), membership);
-                Response(None)
+                None
             }
         };
         self.position.applied = Some(id);
-        self.reader.0.checksums.applied(&self.state, id.index);
+        let checksum_change = applied.as_ref().map_or(0, |applied| applied.checksum_change);
+        self.reader.0.checksums.applied(&self.state, id.index, checksum_change);
         batch.entries += 1;
-        Ok(response)
+        let Some(applied) = applied else { return Ok(Response(None)) };
+        batch.changes.extend(applied.changes);
+        Ok(Response(is_command.then_some(applied.outcome)))
     }
 
     async fn publish(&mut self, batch: &mut Batch) {
@@ -246,6 +255,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             .await?;
         self.state = state;
         self.position = position;
+        self.reader.0.checksums.loaded(&self.state, self.position.index());
         self.reader.publish(&self.state, self.position.index());
         self.stores.image.reset(self.state.clone(), self.position.clone()).await;
         Ok(())

@@ -19,6 +19,7 @@ use std::sync::Arc;
 
 use meridian_model::{Partition, Region};
 use meridian_state::RegionState;
+use meridian_state::records::groups::is_lineage_row;
 
 use crate::codec::Position;
 use crate::folder::data_dir::private_file;
@@ -152,14 +153,35 @@ impl SnapshotFile {
         Ok(())
     }
 
+    /// Like [`SnapshotFile::verify`], and returns a state with only the rows that say which
+    /// deployment, group and history the snapshot belongs to.
+    ///
+    /// # Errors
+    /// `InvalidData` if the file is damaged or belongs to another Region.
+    pub fn lineage(&self, region: &Region, partition: Partition) -> io::Result<RegionState> {
+        self.check_region(region)?;
+        let mut rows = RowReader::new(FileReader { file: &self.file, offset: 0 })?;
+        let mut lineage = Vec::new();
+        while let Some(row) = rows.next_row()? {
+            lineage.extend(Some(row).filter(|(id, _)| is_lineage_row(id)));
+        }
+        RegionState::from_rows(region.clone(), partition, lineage)
+            .map_err(|error| damaged(&error.to_string()))
+    }
+
+    fn check_region(&self, region: &Region) -> io::Result<()> {
+        if self.region == region.as_str() {
+            return Ok(());
+        }
+        Err(damaged(&format!("it belongs to {}, not to {region}", self.region)))
+    }
+
     /// Reads the whole file, verifies all checksums and builds the state. Blocks the thread.
     ///
     /// # Errors
     /// `InvalidData` if the file is damaged or belongs to another Region.
     pub(crate) fn load(&self, region: &Region, partition: Partition) -> io::Result<RegionState> {
-        if self.region != region.as_str() {
-            return Err(damaged(&format!("it belongs to {}, not to {region}", self.region)));
-        }
+        self.check_region(region)?;
         read_rows(FileReader { file: &self.file, offset: 0 }, region, partition)
     }
 }

@@ -24,7 +24,7 @@ const WAIT_MAX: Duration = Duration::from_mins(1);
 const MOMENT: Duration = Duration::from_millis(500);
 
 fn open(folder: &Path) -> Result<NodeStorage, StorageError> {
-    NodeStorage::open_node(folder, &"eu-west-1".parse().unwrap(), 1, Partition::Aws)
+    NodeStorage::open(folder, &"eu-west-1".parse().unwrap(), Partition::Aws)
 }
 
 /// Returns an entry that creates a key with a description of `length` bytes.

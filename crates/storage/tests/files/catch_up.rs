@@ -3,9 +3,11 @@
 
 use std::path::Path;
 
-use meridian_model::{Partition, Region};
-use meridian_storage::raft_types::{Entry, Payload, TypeConfig, Vote, log_id};
-use meridian_storage::{CatchUpReason, NodeStorage, StorageError, reset};
+use meridian_model::{Partition, Region, Timestamp};
+use meridian_state::records::groups::{GroupChange, LINEAGE_FORMAT};
+use meridian_state::{Command, Op};
+use meridian_storage::raft_types::{Entry, Payload, Proposal, TypeConfig, Vote, log_id};
+use meridian_storage::{CatchUpReason, NodeStorage, Owner, StorageError, reset};
 use openraft::RaftSnapshotBuilder;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine, StorageHelper};
 use openraft::type_config::TypeConfigExt;
@@ -15,8 +17,12 @@ fn region() -> Region {
     "eu-west-1".parse().unwrap()
 }
 
+fn owner(deployment: &str, node: u64) -> Owner {
+    Owner { deployment: Some(deployment.into()), region: region(), node: Some(node) }
+}
+
 fn open(folder: &Path) -> Result<NodeStorage, StorageError> {
-    NodeStorage::open_node(folder, &region(), 2, Partition::Aws)
+    NodeStorage::open_node(folder, &owner("production", 2), Partition::Aws)
 }
 
 /// Starts the node in `folder` and returns the reason why it must catch up.
@@ -29,13 +35,28 @@ async fn reason(folder: &Path) -> Option<CatchUpReason> {
 
 /// Returns the data of a stopped node that has caught up, with ten entries and a snapshot of them.
 async fn prepared() -> TempDir {
+    prepared_with(&[]).await
+}
+
+/// Returns the same for a group of the deployment "production" that began at this time.
+async fn named(began_at: u64) -> TempDir {
+    let at = Timestamp::from_millis(began_at);
+    let name = GroupChange::NameDeployment("production".to_owned());
+    prepared_with(&[Op::RaiseFormat(LINEAGE_FORMAT), name.into()].map(|op| Command { at, op }))
+        .await
+}
+
+async fn prepared_with(commands: &[Command]) -> TempDir {
     let temp = tempfile::tempdir().unwrap();
     let mut storage = open(&temp.path().join("node")).unwrap();
     assert_eq!(storage.handle.newcomer().reason(), Some(CatchUpReason::Empty));
     storage.handle.newcomer().finish().unwrap();
     storage.log.save_vote(&Vote::new_committed(1, 1)).await.unwrap();
-    let entries: Vec<_> = (0..10)
-        .map(|index| Entry { log_id: log_id(1, 1, index), payload: Payload::Blank })
+    let blanks = std::iter::repeat_n(Payload::Blank, 10 - commands.len());
+    let proposals = commands.iter().map(|it| Payload::Normal(Proposal(it.encode().into())));
+    let entries: Vec<_> = (0..)
+        .zip(blanks.chain(proposals))
+        .map(|(index, payload)| Entry { log_id: log_id(1, 1, index), payload })
         .collect();
     let (sender, flushed) = TypeConfig::oneshot();
     storage.log.append(entries.clone(), IOFlushed::signal(sender)).await.unwrap();
@@ -46,6 +67,9 @@ async fn prepared() -> TempDir {
         .await
         .unwrap();
     storage.machine.get_snapshot_builder().await.build_snapshot().await.unwrap();
+    if !commands.is_empty() {
+        storage.handle.record_lineage().await.unwrap();
+    }
     storage.handle.close(true).await;
     temp
 }
@@ -114,12 +138,38 @@ async fn a_folder_of_the_released_version_counts_as_original() {
 }
 
 #[tokio::test]
+async fn another_deployment_refuses_a_folder_even_without_its_identity_file() {
+    let temp = named(1_000).await;
+    let node = temp.path().join("node");
+    let refuse = || {
+        let opened = NodeStorage::open_node(&node, &owner("staging", 2), Partition::Aws);
+        let error = opened.unwrap_err();
+        assert!(matches!(error, StorageError::OtherDeployment { .. }), "{error}");
+    };
+    refuse();
+    std::fs::remove_file(node.join("IDENTITY")).unwrap();
+    refuse();
+    assert!(!node.join("IDENTITY").exists(), "a refused start changes nothing");
+    assert_eq!(reason(&node).await, None);
+}
+
+#[tokio::test]
+async fn a_folder_with_the_files_of_two_groups_is_refused() {
+    let (own, other) = (named(1_000).await, named(2_000).await);
+    let node = own.path().join("node");
+    std::fs::copy(other.path().join("node/IDENTITY"), node.join("IDENTITY")).unwrap();
+    let error = open(&node).unwrap_err();
+    assert!(matches!(error, StorageError::OtherGroup { .. }), "{error}");
+}
+
+#[tokio::test]
 async fn a_folder_of_another_node_or_a_newer_version_is_refused() {
     let temp = prepared().await;
     let node = temp.path().join("node");
     let name = node.to_str().unwrap();
-    let error =
-        NodeStorage::open_node(&node, &region(), 3, Partition::Aws).unwrap_err().to_string();
+    let error = NodeStorage::open_node(&node, &owner("production", 3), Partition::Aws)
+        .unwrap_err()
+        .to_string();
     assert!(
         error.contains(name) && error.contains("node 2 of eu-west-1, not of node 3"),
         "{error}"
@@ -130,7 +180,7 @@ async fn a_folder_of_another_node_or_a_newer_version_is_refused() {
     assert_eq!(reason(&node).await, None, "a refused start changes nothing");
     NodeStorage::open(&node, &region(), Partition::Aws).unwrap().handle.close(true).await;
     assert!(
-        NodeStorage::open_node(&node, &region(), 3, Partition::Aws).is_err(),
+        NodeStorage::open_node(&node, &owner("production", 3), Partition::Aws).is_err(),
         "opening the folder without a number removed the stored number"
     );
 

@@ -34,8 +34,8 @@ fn create_key(description: &str) -> Payload {
     Payload::Normal(Proposal(Bytes::from(command.encode())))
 }
 
-/// Returns the checksum after an entry that creates a key with `description`, and blank entries up
-/// to index `last`.
+/// Returns the checksum after an entry that creates a key with `description` and one blank entry,
+/// once the node has applied further blank entries up to index `last`.
 async fn checksum(description: &str, last: u64) -> StateChecksum {
     let folder = tempfile::tempdir().unwrap();
     let mut storage = open(&folder);
@@ -45,27 +45,26 @@ async fn checksum(description: &str, last: u64) -> StateChecksum {
         .zip(1..=last)
         .map(|(payload, index)| Ok((Entry { log_id: log_id(1, 1, index), payload }, None)))
         .collect();
-    let mut checksums = storage.handle.reader().checksum();
     storage.machine.apply(futures::stream::iter(entries)).await.unwrap();
-    let next = checksums.wait_for(Option::is_some);
-    let computed = tokio::time::timeout(Duration::from_mins(1), next)
-        .await
-        .expect("a checksum")
-        .unwrap()
-        .unwrap();
+    let reader = storage.handle.reader();
+    let known = async {
+        while reader.checksums().newest().is_none() {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(Duration::from_mins(1), known).await.expect("a checksum");
+    let of_all_rows = StateChecksum { index: last, checksum: reader.state().checksum() };
+    assert_eq!(reader.checksums().newest(), Some(of_all_rows));
+    let computed = reader.checksums().at(2).unwrap();
     storage.handle.close(false).await;
     computed
 }
 
 #[tokio::test]
 async fn equal_states_have_equal_checksums_at_the_same_index() {
-    let first = checksum("one", 1_100).await;
-    let second = checksum("one", 1_500).await;
-    assert_eq!(first, second);
-    assert_eq!(first.index, 1_024);
-    let other = checksum("two", 1_100).await;
-    assert_eq!(other.index, first.index);
-    assert_ne!(other.checksum, first.checksum);
+    let first = checksum("one", 2).await;
+    assert_eq!(first, checksum("one", 1_500).await);
+    assert_ne!(first, checksum("two", 2).await);
 }
 
 #[tokio::test]

@@ -257,13 +257,13 @@ async fn every_node_sees_what_any_node_has_acknowledged() {
     cluster.shutdown().await;
 }
 
-/// Returns the rows that only requests change: all except the clock and the last uses, which nodes
-/// report periodically.
+/// Returns the rows that only requests change: all except the clock, the leaders, and the last
+/// uses, which nodes report periodically.
 fn rows_of_requests(state: &RegionState) -> Vec<(Vec<u8>, Vec<u8>)> {
     let lasts = |(id, value): &(Vec<u8>, Vec<u8>)| {
         !matches!(
             Row::decode(id, value).expect("own rows"),
-            Row::Meta(_) | Row::Usage(_) | Row::UsageTracking(_)
+            Row::Meta(_) | Row::Tenure(_) | Row::Usage(_) | Row::UsageTracking(_)
         )
     };
     state.rows().filter(lasts).collect()
@@ -281,14 +281,9 @@ async fn everything_survives_a_restart_of_all_nodes() {
     }
     // A new Region creates some rows by itself, with a delay.
     let has_session_key = |state: &RegionState| state.identities().session_keys().next().is_some();
-    let is_prepared = |state: &RegionState| has_session_key(state) && state.has_rules_of_format_6();
-    cluster
-        .await_state(
-            &region,
-            "a key for session tokens exists, and all nodes know the newest commands",
-            is_prepared,
-        )
-        .await;
+    let is_prepared = |state: &RegionState| has_session_key(state) && state.deployment().is_some();
+    let what = "a key for session tokens exists, and the deployment has its name";
+    cluster.await_state(&region, what, is_prepared).await;
     cluster.assert_equal_rows(&region).await;
     let before = rows_of_requests(&cluster.state(&cluster.running(&region)[0]));
     for is_crash in [true, false] {

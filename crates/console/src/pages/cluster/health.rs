@@ -48,7 +48,7 @@ pub(crate) fn defect(status: &RegionStatus, member: &Member, now: Timestamp) -> 
     let report = member.report.as_ref()?;
     let expiry = report.certificate_expires_at_ms.map(Timestamp::from_millis);
     if report.has_diverged {
-        let remedy = "It serves no requests. Stop it, and run `meridian node reset`.";
+        let remedy = "It serves no requests. Keep its data, which may be the only copy of changes.";
         found(Tone::Bad, "Diverged", "differs from the other nodes", remedy)
     } else if report.is_short_of_disk {
         found(Tone::Bad, "Disk full", "has a full disk", "It refuses changes until you free space.")

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use meridian_consensus::NodeId;
+use meridian_consensus::{NodeId, OtherGroup};
 use meridian_model::Region;
 use meridian_state::records::groups::GroupId;
 use meridian_state::records::promotion::{Dispute, DisputeKind};
@@ -14,7 +14,7 @@ use crate::admin::node_list;
 pub(in crate::admin) struct Findings {
     pub(in crate::admin) successor: Option<GroupId>,
     pub(in crate::admin) is_restored: bool,
-    pub(in crate::admin) nodes_of_other_groups: Vec<NodeId>,
+    pub(in crate::admin) nodes_of_other_groups: BTreeMap<NodeId, OtherGroup>,
     pub(in crate::admin) missing_changes: usize,
     pub(in crate::admin) disputes: Vec<Dispute>,
     pub(in crate::admin) weaker_regions: BTreeMap<Region, String>,
@@ -44,13 +44,27 @@ impl Findings {
     }
 
     pub(super) fn outdated_nodes(&self) -> Option<String> {
-        let nodes = node_list(self.nodes_of_other_groups.iter().copied());
+        let nodes = self.nodes_with(OtherGroup::Restore);
         nodes.filter(|_| self.successor.is_none()).map(|nodes| {
             format!(
                 "the data of {nodes} is from before the last restore or recovery, or from another \
                  one; stop, `meridian node reset --force` and start there"
             )
         })
+    }
+
+    pub(super) fn foreign_nodes(&self) -> Option<String> {
+        let nodes = self.nodes_with(OtherGroup::Unrelated)?;
+        Some(format!(
+            "this node and {nodes} have data from different deployments or Raft groups, and refuse \
+             each other. Find out which node has the wrong data directory, keep that directory, \
+             and start the node on its own directory or an empty one"
+        ))
+    }
+
+    fn nodes_with(&self, wanted: OtherGroup) -> Option<String> {
+        let found = self.nodes_of_other_groups.iter().filter(|(_, group)| **group == wanted);
+        node_list(found.map(|(node, _)| *node))
     }
 
     pub(super) fn missing_changes(&self) -> Option<String> {

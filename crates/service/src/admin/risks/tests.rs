@@ -1,6 +1,6 @@
 //! Each risk, as a change of a Region that has none.
 
-use meridian_consensus::NodeReport;
+use meridian_consensus::{NodeReport, OtherGroup};
 
 use super::*;
 
@@ -44,8 +44,12 @@ fn facts(member: &mut MemberStatus) -> &mut NodeFacts {
 #[test]
 fn risks_of_one_node() {
     type Change = fn(&mut MemberStatus);
-    let cases: [(Change, &[Kind]); 10] = [
+    let cases: [(Change, &[Kind]); 11] = [
         (|_| {}, &[]),
+        (
+            |it| it.report.as_mut().unwrap().has_diverged = true,
+            &[Kind::DivergedNodes, Kind::NoSpareNode],
+        ),
         (|it| it.last_contact = None, &[Kind::NoSpareNode]),
         (|it| it.is_voter = false, &[Kind::NoSpareNode, Kind::UnfinishedMemberChange]),
         (|it| facts(it).is_sealed = true, &[Kind::SealedNodes]),
@@ -104,13 +108,33 @@ fn a_superseded_region_names_only_that_cause() {
     let members = [1, 2, 3].map(member);
     let found = |successor| Findings {
         successor,
-        nodes_of_other_groups: vec![NodeId(4)],
+        nodes_of_other_groups: [(NodeId(4), OtherGroup::Restore)].into(),
         blocked_links: vec!["eu-west-1".parse().unwrap()],
         ..Findings::default()
     };
     let of = |successor| kinds(&Situation { found: found(successor), ..situation(&members) });
     assert_eq!(of(None), [Kind::OutdatedNodes, Kind::BlockedLinks]);
     assert_eq!(of(Some(meridian_state::records::groups::GroupId::default())), [Kind::Superseded]);
+}
+
+#[test]
+fn nobody_is_told_to_reset_a_node_whose_data_may_be_the_only_copy() {
+    let mut members = [1, 2, 3].map(member);
+    members[2].report.as_mut().unwrap().has_diverged = true;
+    let nodes_of_other_groups = [(NodeId(2), OtherGroup::Unrelated)].into();
+    let found = Findings { nodes_of_other_groups, ..Findings::default() };
+    let situation = Situation { found, ..situation(&members) };
+    assert_eq!(kinds(&situation), [Kind::ForeignNodes, Kind::DivergedNodes, Kind::NoSpareNode]);
+    assert!(situation.risks().iter().all(|risk| !risk.contains("reset")));
+}
+
+#[test]
+fn nodes_must_agree_on_their_cluster_id() {
+    let mut members = [1, 2, 3].map(member);
+    members[0].report.as_mut().unwrap().cluster_id = Some("production".into());
+    assert_eq!(kinds(&situation(&members)), []);
+    members[1].report.as_mut().unwrap().cluster_id = Some("staging".into());
+    assert_eq!(kinds(&situation(&members)), [Kind::MixedClusterIds]);
 }
 
 #[test]

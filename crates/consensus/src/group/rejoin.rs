@@ -1,0 +1,335 @@
+//! The return of a node to its group, which decides from when it counts toward a quorum.
+//!
+//! A node that has lost data may have forgotten a vote or an entry. If it acknowledged anything, a
+//! deposed leader could form a second majority with it. So it *abstains* until it has learned a
+//! *floor*: a vote and an entry that are at least as new as any that it may have forgotten. It gets
+//! one in either of two ways:
+//!
+//! - A leader commits a new entry without this node. No older leader can then commit anything, and
+//!   no candidate can win with a vote that this node gave before.
+//! - All other members answer and have kept their data, so they know every vote and entry.
+//!
+//! The node adopts the vote, follows a leader as usual, and votes only for candidates that have the
+//! entry. Once it has the entry itself, it is an ordinary member.
+//!
+//! A disk that was set back by only a few seconds escapes [`super::generations`]. So every other
+//! node also takes a floor when it starts, but only from the members that answer at once.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use meridian_storage::raft_types::{LeaderId, LogId, TypeConfig};
+use meridian_storage::{CatchUpReason, Generations};
+use openraft::errors::Fatal;
+use tokio::sync::{Notify, watch};
+use tokio::time::sleep;
+
+use crate::group::bootstrap::last_entry;
+use crate::group::core::{Core, Engine};
+use crate::group::discovery::Description;
+use crate::group::elections::adopt_vote;
+use crate::names::NodeId;
+use crate::proto::Confirmation;
+use crate::transport::group_name::GroupName;
+
+/// Pause between two questions to the other members.
+const ASK_AGAIN: Duration = Duration::from_millis(100);
+
+type Answers = BTreeMap<NodeId, Option<Description>>;
+type Stopped = Fatal<TypeConfig>;
+
+/// The part that a node takes in its group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Part {
+    /// It acknowledges nothing and grants no vote.
+    Abstains,
+    /// It follows a leader, and votes only for a candidate that has this entry.
+    CatchesUp(Option<LogId>),
+    Full,
+}
+
+/// The progress of this node's return.
+#[derive(Debug)]
+pub(crate) struct Rejoining {
+    part: watch::Sender<Part>,
+    restart: Notify,
+}
+
+impl Rejoining {
+    pub(crate) fn new() -> Self {
+        Self { part: watch::Sender::new(Part::Abstains), restart: Notify::new() }
+    }
+
+    /// Returns whether the node may acknowledge a leader.
+    pub(crate) fn may_follow(&self) -> bool {
+        *self.part.borrow() != Part::Abstains
+    }
+
+    /// Returns whether the node may vote for a candidate whose log ends at `last`.
+    pub(crate) fn may_vote_for(&self, last: Option<LogId>) -> bool {
+        match *self.part.borrow() {
+            Part::Abstains => false,
+            Part::CatchesUp(floor) => floor.is_some() && last >= floor,
+            Part::Full => true,
+        }
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
+        *self.part.borrow() == Part::Full
+    }
+}
+
+impl Core {
+    /// Makes this node abstain and begin its return, because it has turned out to have lost data.
+    pub(crate) async fn rejoin(&self, reason: CatchUpReason) {
+        let newcomer = Arc::clone(self.storage.newcomer());
+        if let Err(error) = self.storage.run_blocking(move || Ok(newcomer.require(reason)?)).await {
+            tracing::error!(
+                %error,
+                "this could not be stored; after a restart the node may vote without having \
+                 caught up"
+            );
+        }
+        self.rejoining.part.send_replace(Part::Abstains);
+        self.rejoining.restart.notify_one();
+    }
+}
+
+/// What a node must have before it is an ordinary member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Floor {
+    group: GroupName,
+    vote: Option<LeaderId>,
+    /// Unknown only if the leader runs version 0.1.0.
+    entry: Option<LogId>,
+    /// An index that the node must apply.
+    committed: u64,
+    generations: Generations,
+}
+
+/// Runs until the engine has ended.
+pub(crate) async fn run(core: Arc<Core>, engine: Engine) -> Result<(), Stopped> {
+    let mut has_just_started = true;
+    loop {
+        let returning = async {
+            if core.storage.newcomer().must_catch_up() {
+                recover(&core, &engine).await?;
+            } else if has_just_started {
+                compare_with_peers(&core, &engine).await?;
+            }
+            core.rejoining.part.send_replace(Part::Full);
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            () = core.rejoining.restart.notified() => has_just_started = false,
+            stopped = returning => return stopped,
+        }
+    }
+}
+
+/// Makes this node an ordinary member at once, because the group is about to be formed.
+pub(crate) async fn found_group(core: &Core) -> std::io::Result<()> {
+    end_catch_up(core).await?;
+    core.rejoining.part.send_replace(Part::Full);
+    core.rejoining.restart.notify_one();
+    Ok(())
+}
+
+async fn end_catch_up(core: &Core) -> std::io::Result<()> {
+    let newcomer = Arc::clone(core.storage.newcomer());
+    core.storage.run_blocking(move || Ok(newcomer.finish()?)).await
+}
+
+/// Returns a node that knows that it has lost data.
+async fn recover(core: &Core, engine: &Engine) -> Result<(), Stopped> {
+    core.rejoining.part.send_replace(Part::Abstains);
+    // The first floor tells this node its former generation. The second spreads the new one.
+    let known = take_floor(core, engine).await?.generations;
+    while let Err(error) = core.begin_generation(&known).await {
+        tracing::error!(%error, "this node cannot store that it rejoins");
+        sleep(core.timing.propose).await;
+    }
+    let floor = take_floor(core, engine).await?;
+    let own = last_entry(engine).await?;
+    core.rejoining.part.send_replace(Part::CatchesUp(floor.entry));
+    if own < floor.entry {
+        wait_until_synced(engine, floor.entry).await?;
+    }
+    // The state must be complete too, because the root key is checked against it.
+    let committed = engine.with_raft_state(|state| state.local_committed().copied()).await?;
+    let committed = committed.map_or(0, |id| id.index).max(floor.committed);
+    let mut applied = core.storage.reader().applied();
+    applied.wait_for(|applied| *applied >= committed).await.map_err(|_| Fatal::Stopped)?;
+    while let Err(error) = end_catch_up(core).await {
+        tracing::error!(%error, "this node has caught up but cannot vote");
+        sleep(core.timing.propose).await;
+    }
+    tracing::info!("this node has caught up and votes again");
+    Ok(())
+}
+
+/// Waits for a floor, and then refuses other groups and earlier leaders.
+async fn take_floor(core: &Core, engine: &Engine) -> Result<Floor, Stopped> {
+    let floor = loop {
+        if let Some(floor) = find_floor(core, engine).await? {
+            break floor;
+        }
+        sleep(ASK_AGAIN).await;
+    };
+    core.peers.group.join(floor.group.clone());
+    if let Some(vote) = floor.vote {
+        adopt_vote(engine, vote).await?;
+    }
+    Ok(floor)
+}
+
+async fn wait_until_synced(engine: &Engine, entry: Option<LogId>) -> Result<(), Stopped> {
+    let mut progress = engine.watch_log_progress();
+    let synced = progress.wait_until(|point| point.as_ref().and_then(|at| at.last_log_id) >= entry);
+    synced.await.map(drop).map_err(|_| Fatal::Stopped)
+}
+
+async fn find_floor(core: &Core, engine: &Engine) -> Result<Option<Floor>, Stopped> {
+    let answers = core.describe_all(core.timing.read_index).await;
+    let own = Description::from_wire(core.description(engine).await?);
+    if let Some(floor) = floor_of_all(core.name.node, &own, &answers) {
+        return Ok(Some(floor));
+    }
+    let responding = answers.iter().filter_map(|(node, answer)| Some((*node, answer.as_ref()?)));
+    for (node, _) in responding.filter(|(node, answer)| answer.may_lead(*node)) {
+        if let Some(floor) = floor_of_leader(core, node).await {
+            return Ok(Some(floor));
+        }
+    }
+    Ok(None)
+}
+
+/// Asks `node` to commit a new entry, which it can do only as the leader of a majority that does
+/// not include this node.
+async fn floor_of_leader(core: &Core, node: NodeId) -> Option<Floor> {
+    let peer = core.peer(node).ok()?;
+    let mut client = peer.control();
+    let request = client.read_index(Confirmation { vote: None, is_rejoining: true });
+    let committed = core.peers.call(&peer.name, core.timing.propose, request).await.ok()?.index;
+    let leader = core.describe(node).await.filter(|leader| leader.loss.is_none())?;
+    Some(Floor {
+        group: leader.group,
+        vote: leader.vote,
+        entry: leader.last,
+        committed,
+        generations: leader.generations,
+    })
+}
+
+/// Returns the floor if the answers cover everything that the node `own_id` may have forgotten.
+///
+/// That is so if all other members have kept their data. If some run on copies, as after a move to
+/// other machines, nothing newer can exist anywhere once all have answered.
+fn floor_of_all(own_id: NodeId, own: &Description, answers: &Answers) -> Option<Floor> {
+    let responding = answers.iter().filter_map(|(node, answer)| Some((*node, answer.as_ref()?)));
+    let all: BTreeMap<NodeId, &Description> = responding.chain([(own_id, own)]).collect();
+    let newest = *all.values().filter(|node| node.last.is_some()).max_by_key(|node| node.last)?;
+    // The configuration may list removed nodes. Only an intact log can tell that they are removed.
+    if newest.loss.is_some() && answers.values().any(Option::is_none) {
+        return None;
+    }
+    let others = newest.members.keys().filter(|node| **node != own_id);
+    let others: Vec<&Description> =
+        others.map(|node| all.get(node).copied()).collect::<Option<_>>()?;
+    let is_copy_at_worst = |node: &Description| node.loss <= Some(CatchUpReason::Copied);
+    let is_covered = others.iter().all(|other| other.loss.is_none())
+        || is_copy_at_worst(own) && others.iter().all(|other| is_copy_at_worst(other));
+    // Nodes of version 0.1.0 name neither their newest entry nor their members.
+    let is_complete = all.values().all(|node| node.is_new || node.last.is_some());
+    let is_one_group = all.values().all(|node| !node.group.contradicts(&newest.group));
+    (is_covered && is_complete && is_one_group).then(|| Floor {
+        group: newest.group.clone(),
+        vote: all.values().filter_map(|node| node.vote).max(),
+        entry: newest.last,
+        committed: 0,
+        generations: all.values().flat_map(|node| node.generations.iter()).collect(),
+    })
+}
+
+/// Returns a node whose data looks intact. It waits only for entries of nodes that could be
+/// elected, and only while these answer, so it never keeps an intact majority from a leader.
+async fn compare_with_peers(core: &Core, engine: &Engine) -> Result<(), Stopped> {
+    let electable = async || {
+        let answers = core.describe_all(core.timing.election_min).await;
+        answers.into_values().flatten().filter(|peer| peer.is_electable).collect::<Vec<_>>()
+    };
+    let newest_entry = |peers: &[Description]| peers.iter().filter_map(|peer| peer.last).max();
+    let peers = electable().await;
+    if let Some(vote) = peers.iter().filter_map(|peer| peer.vote).max() {
+        adopt_vote(engine, vote).await?;
+    }
+    let mut floor = newest_entry(&peers);
+    while last_entry(engine).await? < floor {
+        core.rejoining.part.send_replace(Part::CatchesUp(floor));
+        let ask_again = async {
+            sleep(ASK_AGAIN).await;
+            newest_entry(&electable().await)
+        };
+        tokio::select! {
+            synced = wait_until_synced(engine, floor) => return synced,
+            newest = ask_again => floor = floor.min(newest),
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_storage::raft_types::log_id;
+
+    use super::*;
+
+    /// Parses what the nodes 1, 2 and so on say. A number is the term of the vote and last entry.
+    fn floor(nodes: &[&str]) -> Option<u64> {
+        let size = nodes.iter().filter(|node| **node != "removed").count() as u64;
+        let members: BTreeMap<_, _> =
+            (1..=size).map(|node| (NodeId(node), String::new())).collect();
+        let describe = |text: &&str| {
+            let term = text.split(' ').next()?.parse().ok();
+            let loss = match text.rsplit(' ').next()? {
+                "silent" | "removed" => return None,
+                "empty" => Some(CatchUpReason::Empty),
+                "copy" => Some(CatchUpReason::Copied),
+                "behind" => Some(CatchUpReason::Behind),
+                _ => None,
+            };
+            let last = term.map(|term| log_id(term, 1, 9));
+            Some(Description {
+                is_new: last.is_none(),
+                last,
+                vote: last.map(|id| id.leader_id),
+                members: members.clone(),
+                loss,
+                is_electable: false,
+                group: GroupName::default(),
+                generations: Generations::default(),
+            })
+        };
+        let mut answers: Answers = (1..).map(NodeId).zip(nodes.iter().map(describe)).collect();
+        let own = answers.remove(&NodeId(1)).unwrap().unwrap();
+        floor_of_all(NodeId(1), &own, &answers).map(|floor| floor.vote.unwrap().term)
+    }
+
+    #[test]
+    fn answers_give_a_floor_only_if_nothing_newer_can_exist() {
+        assert_eq!(floor(&["empty", "1", "2"]), Some(2));
+        assert_eq!(floor(&["empty", "3"]), Some(3));
+        assert_eq!(floor(&["1 copy"]), Some(1));
+        assert_eq!(floor(&["1 copy", "2 copy", "1"]), Some(2));
+        assert_eq!(floor(&["empty", "3", "removed"]), Some(3));
+        assert_eq!(floor(&["1 copy", "removed"]), None);
+        assert_eq!(floor(&["empty"]), None);
+        assert_eq!(floor(&["empty", "1", "silent"]), None);
+        assert_eq!(floor(&["empty", "1", "empty"]), None);
+        assert_eq!(floor(&["empty", "1", "1 copy"]), None);
+        assert_eq!(floor(&["1 copy", "1", "1 behind"]), None);
+        assert_eq!(floor(&["1 copy", "1 copy", "silent"]), None);
+    }
+}
