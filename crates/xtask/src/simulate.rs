@@ -1,8 +1,9 @@
-//! `cargo simulate`: the simulation of the protocol between Regions, with any number of seeds.
+//! `cargo simulate`: the simulations, with any number of seeds.
 //!
-//! The simulation is a test of `testkit`, and that of a careless operator one of `state`. `cargo
-//! verify` runs both. This task chooses the seeds and builds the tests with optimizations. Overflow
-//! checks and debug assertions stay enabled.
+//! The simulation of the protocol between Regions is a test of `testkit`, that of a careless
+//! operator a test of `state`, and that of one Raft group a test of `consensus`. `cargo verify` runs
+//! all three. This task chooses the seeds and builds the tests with optimizations. Overflow checks
+//! and debug assertions stay enabled.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -58,6 +59,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
             "simulation",
         ])
         .args(["--package", "meridian-state", "--test", "careless"])
+        .args(["--package", "meridian-consensus", "--test", "group_simulation"])
         // This package has no such test, so nothing of it is built. But Cargo then selects the same
         // features of shared dependencies as in other builds.
         .args(["--package", "meridian"])
@@ -87,7 +89,10 @@ const SEEDS_PER_SECOND: u64 = 10_000;
 
 /// The packages in which the simulation spends its time. Only these are optimized, by settings of
 /// the profile `dev`. With a separate profile, all dependencies would be built a second time.
-const OPTIMIZED: [&str; 8] = [
+const OPTIMIZED: [&str; 11] = [
+    "meridian-consensus",
+    "meridian-storage",
+    "turmoil",
     "meridian-hostile",
     "meridian-model",
     "meridian-crypto",

@@ -18,8 +18,8 @@ use crate::{command, simulate, tools, workspace};
 // Filters of nextest.
 const PROCESSES: &str = "(package(=meridian) + package(=meridian-chaos)) & kind(test)";
 const UPGRADE: &str = "test(=a_region_of_two_versions)";
-const SIMULATION: &str =
-    "(binary_id(=meridian-testkit::simulation) + binary_id(=meridian-state::careless))";
+const SIMULATION: &str = "(binary_id(=meridian-testkit::simulation) \
+    + binary_id(=meridian-state::careless) + binary_id(=meridian-consensus::group_simulation))";
 const SEARCHES: &str = "package(=meridian-protocol-model)";
 const LARGEST_SEARCHES: &str = "package(=meridian-protocol-model) & test(/largest::/)";
 

@@ -1,0 +1,243 @@
+//! Sequences of faults that have lost data, each with a few seeds.
+
+use std::time::Duration;
+
+use crate::disk::Disk;
+use crate::faults::ForeignDisks;
+use crate::shared::{MemberChange, lock};
+use crate::world::{Origin, RECOVERY, World};
+
+const SEEDS: std::ops::RangeInclusive<u64> = 1..=5;
+const ALL: [u64; 3] = [1, 2, 3];
+
+/// The roles after a leader was cut off and the other two nodes have acknowledged changes.
+struct Takeover {
+    deposed: u64,
+    leader: u64,
+    follower: u64,
+}
+
+fn depose_leader(world: &mut World) -> Takeover {
+    let deposed = world.leader().unwrap();
+    world.isolate(deposed);
+    world.require_changes(10);
+    let leader = world.leader().unwrap();
+    let follower = ALL.into_iter().find(|node| ![deposed, leader].contains(node)).unwrap();
+    Takeover { deposed, leader, follower }
+}
+
+#[test]
+fn a_node_that_lost_data_does_not_follow_a_deposed_leader() {
+    for seed in SEEDS {
+        let mut world = World::formed(seed, 3, Origin::Production);
+        let copies = ALL.map(|node| world.with_disk(node, Disk::copy));
+        let Takeover { leader, follower, .. } = depose_leader(&mut world);
+        let copy = copies[usize::try_from(follower - 1).unwrap()].copy();
+        let disk = if seed % 2 == 0 { Disk::empty() } else { copy };
+        world.swap_disk(follower, disk, "a disk without the newest changes");
+        world.stop(leader);
+        world.heal();
+        world.start(follower);
+        world.run_for(Duration::from_secs(10));
+        world.start(leader);
+        world.finish(&ALL).unwrap();
+    }
+}
+
+/// The disk looks intact, and the only node with the newest changes is down.
+fn return_of_an_intact_looking_disk(mut world: World, disks: [Disk; 3]) {
+    let Takeover { deposed, leader, follower } = depose_leader(&mut world);
+    // After a restart, it no longer remembers which entries the follower has acknowledged.
+    if world.shared.below(2) == 0 {
+        world.crash(deposed);
+        world.start(deposed);
+    }
+    let disk = disks.into_iter().nth(usize::try_from(follower - 1).unwrap()).unwrap();
+    world.swap_disk(follower, disk, "an outdated disk that looks intact");
+    world.crash(leader);
+    world.heal();
+    world.start(follower);
+    world.run_for(Duration::from_secs(10));
+    world.start(leader);
+    world.finish(&ALL).unwrap();
+}
+
+#[test]
+fn a_node_on_its_former_disk_does_not_follow_a_deposed_leader() {
+    for seed in SEEDS {
+        let mut world = World::formed(seed, 3, Origin::Production);
+        let former_disks = ALL.map(|node| {
+            let former = world.swap_disk(node, Disk::empty(), "an empty disk");
+            world.start(node);
+            let votes = |now: &World| now.group(node).is_some_and(|it| it.has_intact_state());
+            world.require("the node rejoins", RECOVERY, votes);
+            former
+        });
+        world.require_progress();
+        return_of_an_intact_looking_disk(world, former_disks);
+    }
+}
+
+#[test]
+fn a_node_on_an_old_image_does_not_follow_a_deposed_leader() {
+    for seed in SEEDS {
+        let mut world = World::formed(seed, 3, Origin::Production);
+        let images = ALL.map(|node| world.with_disk(node, Disk::image));
+        world.set_idle(true);
+        world.run_for(Duration::from_secs(11));
+        world.set_idle(false);
+        return_of_an_intact_looking_disk(world, images);
+    }
+}
+
+#[test]
+fn an_image_from_before_a_short_run_does_not_follow_a_deposed_leader() {
+    for seed in SEEDS {
+        let mut world = World::formed(seed, 3, Origin::Production);
+        let images = ALL.map(|node| {
+            world.stop(node);
+            let image = world.with_disk(node, Disk::image);
+            world.start(node);
+            let applied = |world: &World| world.group(node).map(|it| *it.applied().borrow());
+            let at_start = applied(&world);
+            world.require("the node follows again", RECOVERY, |now| applied(now) > at_start);
+            world.run_for(Duration::from_secs(1));
+            image
+        });
+        return_of_an_intact_looking_disk(world, images);
+    }
+}
+
+#[test]
+fn the_disk_of_another_group_changes_nothing() {
+    let foreign = ForeignDisks::make(&[3]);
+    for (seed, origin) in SEEDS.zip([Origin::Staging, Origin::EarlierGroup].into_iter().cycle()) {
+        let mut world = World::formed(seed, 3, Origin::Production);
+        let disk = foreign.of(origin, 3, 3).unwrap();
+        world.swap_disk(3, disk.image(), "a disk of another group");
+        world.start(3);
+        world.run_for(Duration::from_secs(10));
+        world.require_progress();
+        let used = world.swap_disk(3, Disk::empty(), "an empty disk");
+        world.start(3);
+        world.finish(&ALL).unwrap();
+        assert!(used.data() == disk.data(), "seed {seed}");
+    }
+}
+
+/// An image from just before a partition cannot be told from a restart. The Region loses changes,
+/// but it must say so, and the node that has them must keep them, even after a power failure.
+#[test]
+fn a_second_history_is_noticed_in_an_idle_region_and_overwrites_nothing() {
+    for seed in SEEDS {
+        let mut world = World::formed(seed, 3, Origin::Production);
+        let images = ALL.map(|node| world.with_disk(node, Disk::image));
+        let Takeover { leader, follower, .. } = depose_leader(&mut world);
+        world.set_idle(true);
+        world.run_for(Duration::from_secs(1));
+        let only_copy = world.group(leader).unwrap().state();
+        let image = images[usize::try_from(follower - 1).unwrap()].image();
+        world.swap_disk(follower, image, "an old image of its disk");
+        world.crash(leader);
+        world.heal();
+        world.set_idle(false);
+        world.start(follower);
+        // With many changes, the leader has only a snapshot to offer.
+        world.require_changes(if seed % 2 == 0 { 100 } else { 3 });
+        world.set_idle(true);
+        world.run_for(Duration::from_secs(1));
+        for _ in 0..2 {
+            world.start(leader);
+            let is_noticed = |world: &World| world.diverged_by_report() == [leader];
+            world.require("the leader reports the divergence", Duration::from_secs(3), is_noticed);
+            world.run_for(RECOVERY);
+            assert_eq!(world.diverged_by_report(), [leader], "seed {seed}");
+            let group = world.group(leader).unwrap();
+            assert!(!group.has_intact_state(), "seed {seed}");
+            assert!(group.state().rows().eq(only_copy.rows()), "seed {seed}");
+            world.stop(leader);
+        }
+        assert!(!world.has_missed_a_deadline(), "seed {seed}");
+        assert!(world.judge().is_err(), "seed {seed}: the ledger must notice the lost changes");
+    }
+}
+
+/// The same node wins the same term twice, so different entries have the same log IDs.
+#[test]
+fn a_second_history_is_noticed_even_if_it_repeats_a_term() {
+    for seed in SEEDS {
+        let mut world = World::formed(seed, 3, Origin::Production);
+        let images = ALL.map(|node| world.with_disk(node, Disk::image));
+        let Takeover { leader, follower, .. } = depose_leader(&mut world);
+        let term = |world: &World| world.group(leader).unwrap().leadership().borrow().term;
+        let first_term = term(&world);
+        let is_ahead = seed % 2 == 1;
+        world.require_changes(if is_ahead { 60 } else { 1 });
+        world.set_idle(true);
+        world.run_for(Duration::from_secs(1));
+        let only_copy = world.group(follower).unwrap().state();
+        let image = images[usize::try_from(leader - 1).unwrap()].image();
+        world.swap_disk(leader, image, "an old image of its disk");
+        world.crash(follower);
+        world.heal();
+        world.start(leader);
+        *lock(&world.shared.member_change) = Some(MemberChange::Transfer(leader));
+        world.require("the node leads again", RECOVERY, |now| now.leader() == Some(leader));
+        assert_eq!(term(&world), first_term, "seed {seed}");
+        if !is_ahead {
+            // The leader then has only a snapshot to offer, and after a restart no old checksum.
+            world.set_idle(false);
+            world.require_changes(150);
+            world.set_idle(true);
+            for node in ALL.into_iter().filter(|node| *node != follower) {
+                world.stop(node);
+                world.start(node);
+            }
+            world.require("a leader is elected", RECOVERY, |now| now.leader().is_some());
+        }
+        world.start(follower);
+        let is_noticed = |world: &World| world.diverged_by_report() == [follower];
+        world.require("the leader reports the divergence", Duration::from_secs(3), is_noticed);
+        world.set_idle(false);
+        world.require_changes(100);
+        assert!(!world.has_missed_a_deadline(), "seed {seed}");
+        assert!(world.group(follower).unwrap().state().rows().eq(only_copy.rows()), "seed {seed}");
+    }
+}
+
+/// The returning node knows that the image was outdated, but the second history has already begun.
+/// Neither history then has a majority that can vote, so the Region waits for an operator.
+#[test]
+fn a_rollback_that_is_revealed_late_stops_the_region_and_overwrites_neither_history() {
+    for seed in SEEDS {
+        let mut world = World::formed(seed, 3, Origin::Production);
+        let images = ALL.map(|node| world.with_disk(node, Disk::image));
+        let Takeover { deposed, leader, follower } = depose_leader(&mut world);
+        world.set_idle(true);
+        world.run_for(Duration::from_secs(35));
+        let first_history = world.group(leader).unwrap().state();
+        let image = images[usize::try_from(follower - 1).unwrap()].image();
+        world.swap_disk(follower, image, "an old image of its disk");
+        world.crash(leader);
+        world.heal();
+        world.set_idle(false);
+        world.start(follower);
+        world.require_progress();
+        world.set_idle(true);
+        world.run_for(Duration::from_secs(1));
+        let second_history = world.group(deposed).unwrap().state();
+        world.start(leader);
+        let is_noticed = |world: &World| world.diverged_by_report().len() == 2;
+        world.require("the leader reports the divergence", Duration::from_secs(5), is_noticed);
+        let acknowledged = world.acknowledged();
+        world.set_idle(false);
+        world.run_for(RECOVERY);
+        assert_eq!(world.acknowledged(), acknowledged, "seed {seed}");
+        for (node, history) in
+            [(leader, &first_history), (deposed, &second_history), (follower, &second_history)]
+        {
+            assert!(world.group(node).unwrap().state().rows().eq(history.rows()), "seed {seed}");
+        }
+        assert!(!world.has_missed_a_deadline(), "seed {seed}");
+    }
+}
