@@ -26,7 +26,7 @@ pub const REGIONS: [&str; 2] = ["us-east-1", "eu-west-1"];
 const NODES_PER_REGION: u8 = 3;
 const API_PORT: u16 = 7_600;
 /// Time limit of clients for one request.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// A node, by the number of its Region and its own number. Both start at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -135,6 +135,16 @@ impl Cluster {
         self.variables.entry(place).or_default().push((name, value));
     }
 
+    /// Undoes [`Cluster::set_variable`].
+    pub(crate) fn remove_variable(&mut self, place: Place, name: &str) {
+        self.variables.entry(place).or_default().retain(|(known, _)| *known != name);
+    }
+
+    /// Returns the access key of the administrator.
+    pub(crate) const fn credentials(&self) -> &Credentials {
+        &self.credentials
+    }
+
     /// Sets the program of a node, from its next start on. `None` is the binary of the cluster.
     pub fn set_program(&mut self, place: Place, program: Option<PathBuf>) {
         match program {
@@ -154,7 +164,7 @@ impl Cluster {
     }
 
     /// Writes the addresses of the relays to the other nodes into the configuration of a node. Also
-    /// removes the settings that the released version does not know.
+    /// removes the settings that older released versions do not know.
     fn write_addresses(&self, place: Place, all: &[Place]) -> Result<()> {
         let path = self.configuration(place);
         let made = std::fs::read_to_string(&path)
@@ -200,6 +210,10 @@ impl Cluster {
             place.region_name(),
             place.node
         ))
+    }
+
+    pub(crate) fn root_key(&self, place: Place) -> PathBuf {
+        self.configuration(place).with_file_name("root.key")
     }
 
     /// The data folder of a node.
@@ -352,18 +366,20 @@ impl Cluster {
     /// # Errors
     /// If the process has ended, or takes too long.
     pub async fn await_ready(&mut self, place: Place) -> Result<()> {
-        let url = format!("http://{}/readyz", api_address(place));
         let log = self.log(place);
         let node =
             self.running.get_mut(&place).with_context(|| format!("{place} is not running"))?;
-        let ready = until(&format!("{place} is ready"), async || {
+        until(&format!("{place} is ready"), async || {
             if let Ok(Some(status)) = node.try_wait() {
                 return Some(Err(anyhow!("{place} ended with {status}; see {}", log.display())));
             }
-            run(Command::new(&self.binary).args(["health", "--url", &url])).ok().map(Ok)
+            is_ready(&self.binary, place).then_some(Ok(()))
         })
-        .await?;
-        ready.map(drop)
+        .await?
+    }
+
+    pub(crate) fn is_ready(&self, place: Place) -> bool {
+        is_ready(&self.binary, place)
     }
 
     /// Checks that the health check of a node succeeds.
@@ -503,7 +519,12 @@ impl Drop for Cluster {
     }
 }
 
-fn api_address(place: Place) -> SocketAddr {
+fn is_ready(binary: &Path, place: Place) -> bool {
+    let url = format!("http://{}/readyz", api_address(place));
+    run(Command::new(binary).args(["health", "--url", &url])).is_ok()
+}
+
+pub(crate) fn api_address(place: Place) -> SocketAddr {
     SocketAddr::new(network::ip_address(place), API_PORT)
 }
 

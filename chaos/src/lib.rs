@@ -11,6 +11,7 @@
 //! | `leader_change` | the waits and failures of requests while a leader is replaced |
 //! | [`binaries`] | additional binaries that some scenarios need |
 //! | `clocks`, `copies`, `disasters`, `disks`, `key_stores`, `versions` | faults that need preparation |
+//! | `robustness` | random combinations of faults, judged by a ledger of all calls |
 //! | [`multi_region_keys`] | multi-Region keys whose primaries move while a Region is lost or cut off |
 //!
 //! The history, its checks and the report are those of the crate `findings`.
@@ -31,7 +32,7 @@ mod key_stores;
 mod leader_change;
 pub mod multi_region_keys;
 pub mod network;
-
+mod robustness;
 pub mod scenarios;
 mod versions;
 mod waiting;

@@ -21,6 +21,7 @@ use crate::disks::{self, Disks};
 use crate::key_stores::{self, KeyStores};
 use crate::leader_change::Followers;
 use crate::multi_region_keys::MultiRegionKeys;
+use crate::robustness::Robustness;
 use crate::versions::Versions;
 use crate::{copies, disasters};
 
@@ -76,6 +77,9 @@ pub enum Scenario {
     /// An operator runs random commands in the first of two Regions: backups, restores, recoveries,
     /// starts with empty or old disks, promotions, admissions, and changes of slots and members.
     CarelessOperator,
+    /// Random combinations of partitions, crashes, pauses, lost and foreign disks and wrong root
+    /// keys, while clients change keys, aliases, grants, policies and IAM users.
+    Robustness,
 }
 
 /// Options of a run.
@@ -114,6 +118,7 @@ impl Scenario {
             Self::MajorityLost => "majority-lost",
             Self::RestoredRegion => "restored-region",
             Self::CarelessOperator => "careless-operator",
+            Self::Robustness => "robustness",
         }
     }
 
@@ -193,9 +198,7 @@ impl Scenario {
     async fn run_in_folder(self, options: &Options, folder: &Path) -> Result<Findings> {
         let mut cluster =
             Cluster::make(&options.binary, folder, self.regions(), &options.settings).await?;
-        let mut stage = self.prepare(&mut cluster, folder)?;
-        cluster.start().await?;
-        stage.begin(&mut cluster).await?;
+        let mut stage = self.start(&mut cluster, folder, options.seed).await?;
         let region = self.regions(); // of two Regions, clients use the second one
         let mut clients = Clients::start(&cluster, region, options.seed).await?;
         let mut seed = options.seed.derive(self.name());
@@ -238,6 +241,21 @@ impl Scenario {
         })
     }
 
+    async fn start(
+        self,
+        cluster: &mut Cluster,
+        folder: &Path,
+        seed: Seed,
+    ) -> Result<ScenarioState> {
+        if self == Self::Robustness {
+            return Ok(ScenarioState::Robustness(Robustness::start(cluster, seed).await?));
+        }
+        let mut stage = self.prepare(cluster, folder)?;
+        cluster.start().await?;
+        stage.begin(cluster).await?;
+        Ok(stage)
+    }
+
     /// Prepares the cluster before the first start of the nodes.
     fn prepare(self, cluster: &mut Cluster, folder: &Path) -> Result<ScenarioState> {
         Ok(match self {
@@ -275,6 +293,7 @@ impl Scenario {
             (Self::RestoredRegion, ScenarioState::Sets(sets)) => sets.restore_region(cluster).await,
             (_, ScenarioState::Sets(sets)) => sets.move_through_cut(cluster, seed).await,
             (_, ScenarioState::Careless(careless)) => careless.strike(cluster, seed).await,
+            (_, ScenarioState::Robustness(test)) => test.strike(cluster, seed).await,
             (_, ScenarioState::Clocks(clocks)) => clocks.strike(cluster, seed).await,
             (_, ScenarioState::Disks(disks)) => disks.strike(cluster, clients).await,
             (_, ScenarioState::KeyStores(stores)) => stores.strike(cluster, clients).await,
@@ -282,7 +301,7 @@ impl Scenario {
             (Self::MajorityLost, _) => disasters::lose_majority(cluster).await,
             (Self::AllKilled, _) => kill_all(cluster).await,
             (Self::Flapping, _) => flap(cluster, seed).await,
-            (Self::Storm, _) => storm(cluster, seed).await,
+            (Self::Storm, _) => storm(cluster, seed, STORM_STEPS).await,
             (Self::RestoredCopy, _) => copies::restore_old_copy(cluster, clients, seed).await,
             _ => self.cause_leader_fault(cluster, clients).await,
         }
@@ -321,6 +340,7 @@ enum ScenarioState {
     Versions(Versions),
     KeyStores(KeyStores),
     Careless(Careless),
+    Robustness(Robustness),
 }
 
 impl ScenarioState {
@@ -331,7 +351,7 @@ impl ScenarioState {
             Self::Versions(versions) => versions.begin(cluster).await?,
             Self::KeyStores(stores) => stores.begin(cluster).await?,
             Self::Careless(careless) => careless.begin(cluster).await?,
-            Self::Bare | Self::Clocks(_) | Self::Disks(_) => {}
+            Self::Bare | Self::Clocks(_) | Self::Disks(_) | Self::Robustness(_) => {}
         }
         Ok(())
     }
@@ -341,6 +361,7 @@ impl ScenarioState {
         match self {
             Self::Sets(sets) => Ok(std::mem::take(&mut sets.violations)),
             Self::Careless(careless) => Ok(std::mem::take(&mut careless.violations)),
+            Self::Robustness(test) => test.finish().await,
             Self::Clocks(clocks) => clocks.set_all_ahead(cluster).await,
             Self::Versions(versions) => versions.start_on_released_data(cluster).await,
             Self::Bare | Self::Disks(_) | Self::KeyStores(_) => Ok(Vec::new()),
@@ -364,16 +385,16 @@ async fn flap(cluster: &Cluster, seed: &mut Seed) -> Result<()> {
     Ok(())
 }
 
-fn close_some(cluster: &Cluster, seed: &mut Seed) {
+pub(crate) fn close_some(cluster: &Cluster, seed: &mut Seed) {
     let nodes = cluster.nodes(1);
     let pairs = nodes.iter().flat_map(|from| nodes.iter().map(move |to| (*from, *to)));
     pairs.for_each(|(from, to)| cluster.network.set(from, to, seed.below(4) != 0));
 }
 
-async fn storm(cluster: &mut Cluster, seed: &mut Seed) -> Result<()> {
+pub(crate) async fn storm(cluster: &mut Cluster, seed: &mut Seed, steps: u32) -> Result<()> {
     let all = cluster.nodes(1);
     let mut frozen = BTreeSet::new();
-    for _ in 0..STORM_STEPS {
+    for _ in 0..steps {
         let place = *seed.pick(&all);
         let is_running = cluster.nodes(1).contains(&place);
         match seed.below(4) {

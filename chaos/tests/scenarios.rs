@@ -61,6 +61,7 @@ hold! {
     a_lost_majority: MajorityLost;
     a_restored_region: RestoredRegion;
     a_careless_operator: CarelessOperator;
+    random_combinations_of_faults: Robustness;
 }
 
 /// Nodes with `on_stale = "serve"` use disabled keys for too long. The checks must find that.
