@@ -10,8 +10,10 @@ use crate::{cache, command, image};
 pub(crate) const V0_1: &str = "01280ce";
 /// The commit of version 0.2.0.
 pub(crate) const V0_2: &str = "db998e3";
+/// The commit of version 0.3.0.
+pub(crate) const V0_3: &str = "c74481c";
 /// The commit of the last released version.
-pub(crate) const LAST: &str = V0_2;
+pub(crate) const LAST: &str = V0_3;
 
 /// The environment variable with which the scenario `mixed-versions` finds its binary.
 pub(crate) const VARIABLE: &str = "MERIDIAN_CHAOS_RELEASED";

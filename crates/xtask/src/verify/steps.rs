@@ -290,6 +290,15 @@ pub(super) static ALL: &[Step] = &[
         run: |_, findings| rust_tests::upgrade(released::V0_2, findings),
     },
     Step {
+        name: "upgrade-0.3.0",
+        tier: Long,
+        lane: Last,
+        needs: Some("build"),
+        about: "a Region of version 0.3.0 is upgraded node by node",
+        advice: AFTER_CHAOS,
+        run: |_, findings| rust_tests::upgrade(released::V0_3, findings),
+    },
+    Step {
         name: "long-chaos",
         tier: Long,
         lane: Last,
