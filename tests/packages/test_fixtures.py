@@ -63,6 +63,9 @@ def test_the_examples_for_failover_tests(python: pathlib.Path, tmp_path: pathlib
         regions = ["us-east-1", "eu-west-1"]
         steps = [{ at = "1s", fault = { kind = "stop", target = "us-east-1", for = "2s" } }]
     """
+    # The first import compiles the SDK. On a busy machine, that outlasts the wait for a request.
+    imports = "import sys; sys.path.append(sys.argv[1]); import failover_encryption_sdk"
+    run(python, "-c", imports, tmp_path / "examples")
     application = [python, "examples/failover_encryption_sdk.py"]
     program = python.with_name("meridian")
     report = chaos_runs.run(tmp_path, scenario, application=application, program=program)

@@ -9,7 +9,7 @@ use clap::ValueEnum;
 
 use crate::image::{self, Profile};
 use crate::tools::{self, Tool};
-use crate::{command, python, workspace};
+use crate::{command, python};
 
 /// The benchmark and its arguments.
 #[derive(clap::Args)]
@@ -77,6 +77,6 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     }
     let mut script = python::tool("python")?;
     script.arg("-u").arg(options.benchmark.script()).args(&options.arguments);
-    script.env("PYTHONPYCACHEPREFIX", workspace::target().join("pycache"));
+    python::cache_bytecode(&mut script);
     command::succeeds(script.env("MERIDIAN_BIN", binary).envs(tools::variables()?))
 }

@@ -18,11 +18,16 @@ pub(crate) fn pytest(folder: &str) -> Result<Command> {
     pytest.args(["--numprocesses=2", "--dist=loadgroup"]);
     // Otherwise an AWS client without credentials asks the metadata address of EC2 for some.
     pytest.env("AWS_EC2_METADATA_DISABLED", "true");
-    // Byte code goes to the target folder, so that tests leave no files in the repository.
-    pytest
-        .env("PYTHONPYCACHEPREFIX", workspace::target().join("pycache"))
-        .env("PYTHONUNBUFFERED", "1");
+    pytest.env("PYTHONUNBUFFERED", "1");
+    cache_bytecode(&mut pytest);
     Ok(pytest)
+}
+
+/// Makes Python keep bytecode in the target directory, so that it leaves no files in the repository.
+pub(crate) fn cache_bytecode(command: &mut Command) {
+    command.env("PYTHONPYCACHEPREFIX", workspace::target().join("pycache"));
+    // Many container images set this. Every process would then compile all its imports again.
+    command.env_remove("PYTHONDONTWRITEBYTECODE");
 }
 
 /// Returns a command for a program in the environment of the client tests.

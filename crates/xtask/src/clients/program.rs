@@ -12,7 +12,7 @@ use anyhow::{Context, Result};
 use super::Outcome;
 use super::cluster::Cluster;
 use super::refusing_proxy::RefusingProxy;
-use crate::{command, workspace};
+use crate::{command, python, workspace};
 
 /// A folder of `tests/clients`.
 pub(super) struct Program {
@@ -110,7 +110,7 @@ impl Program {
         command.env("PATH", path?).env("HOME", home).envs(SETTINGS);
         let modules = ["tests/clients", "tests/python"].map(|it| workspace::root().join(it));
         command.env("PYTHONPATH", std::env::join_paths(modules)?);
-        command.env("PYTHONPYCACHEPREFIX", workspace::target().join("pycache"));
+        python::cache_bytecode(&mut command);
         Ok(command)
     }
 }
