@@ -74,6 +74,12 @@ def is_ready_at(host, port):
             return False
 
 
+def await_later_second() -> None:
+    """Backup names and audit records have whole seconds, so only this puts them in order."""
+    later = time.time() + 1.5
+    wait_until(lambda: time.time() > later, "a later second")
+
+
 def free_ports(count):
     """The first of `count` free TCP ports in a row, which no other test gets until this process ends.
 

@@ -14,7 +14,7 @@ import boto3
 import pytest
 
 from conftest import key_state, refused
-from local_cluster import free_ports, wait_until
+from local_cluster import await_later_second, free_ports, wait_until
 from own_deployment import REGION, OwnDeployment, deployed, eventually, meridian, run
 
 XMLNS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
@@ -135,6 +135,7 @@ def test_the_backups_of_a_region_that_started_empty_are_not_taken(tmp_path):
         await_backup(1)
         own.lose(1)
         full = newest()
+        await_later_second()
         own.spawn(1)
         await_backup(0)
         own.kill(1)
