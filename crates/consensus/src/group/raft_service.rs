@@ -282,8 +282,15 @@ impl Raft for RaftService {
         self.authenticate_member(&request)?;
         let message = wire::transfer_in(request.get_ref())?;
         // The engine starts an election without asking, also when a removed leader has chosen it.
-        if *message.to_node_id() == self.core.name.node.0 && !self.core.may_be_candidate() {
-            return Err(Status::failed_precondition("this node is sealed or has not caught up"));
+        if *message.to_node_id() == self.core.name.node.0 {
+            // A node that has just started may still be comparing its log with those of its peers.
+            let rejoined = self.core.rejoining.wait_until_complete();
+            let _ = tokio::time::timeout(self.core.timing.election_min, rejoined).await;
+            if !self.core.may_be_candidate() {
+                return Err(Status::failed_precondition(
+                    "this node is sealed or has not caught up",
+                ));
+            }
         }
         let response = self.engine()?.handle_transfer_leader(message).await.map_err(stopped)?;
         Ok(Response::new(wire::transfer_reply_out(&response)))

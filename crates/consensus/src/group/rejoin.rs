@@ -78,6 +78,11 @@ impl Rejoining {
     pub(crate) fn is_complete(&self) -> bool {
         *self.part.borrow() == Part::Full
     }
+
+    pub(crate) async fn wait_until_complete(&self) {
+        // The sender is a field of `self`, so the channel cannot close.
+        let _ = self.part.subscribe().wait_for(|part| *part == Part::Full).await;
+    }
 }
 
 impl Core {

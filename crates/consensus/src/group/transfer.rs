@@ -1,5 +1,7 @@
 //! Transfer of the leadership to another node.
 
+use std::time::Duration;
+
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::Instant;
@@ -43,8 +45,7 @@ impl Group {
         let until = Instant::now() + timing.transfer;
         let mut leadership = self.leadership();
         while Instant::now() < until {
-            // The transfer is repeated because a heartbeat may have prevented the others from
-            // voting.
+            // The request may get lost, or arrive before the successor has synced all entries.
             self.0
                 .engine
                 .trigger()
@@ -63,10 +64,15 @@ impl Group {
     }
 
     async fn await_successor(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
-        let until = Instant::now() + self.0.core.timing.transfer;
+        let timing = &self.0.core.timing;
+        let began = Instant::now();
+        let until = began + timing.transfer;
         let mut metrics = self.0.engine.metrics();
         loop {
-            let successor = self.choose_successor(to);
+            // A voter that has not responded during the last lease is probably down. A requested
+            // one must respond anew, because it may have restarted since.
+            let silence_max = if to.is_some() { began.elapsed() } else { timing.election_max };
+            let successor = self.choose_successor(to, silence_max);
             // `to` may be able to lead soon, for example if it is a new member that is catching up.
             if to.is_none()
                 || !matches!(successor, Err(TransferError::NoSuccessor | TransferError::Unfit(..)))
@@ -80,18 +86,21 @@ impl Group {
         }
     }
 
-    fn choose_successor(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
+    fn choose_successor(
+        &self,
+        to: Option<NodeId>,
+        silence_max: Duration,
+    ) -> Result<NodeId, TransferError> {
         let metrics = self.0.engine.metrics().borrow_watched().clone();
         let replication = metrics.replication.as_ref().filter(|_| metrics.state.is_leader());
         let matched = replication.ok_or(TransferError::NotLeader)?;
         let own = self.0.core.name.node.0;
-        // A voter that has not responded during the last lease is probably down.
         let is_responsive = |voter: &u64| {
             let last_response = metrics
                 .heartbeat
                 .as_ref()
                 .and_then(|heartbeat| heartbeat.get(voter).copied().flatten());
-            last_response.is_some_and(|at| at.elapsed() < self.0.core.timing.election_max)
+            last_response.is_some_and(|at| at.elapsed() < silence_max)
         };
         if let Some(to) = to {
             if metrics.membership_config.membership().get_node(&to.0).is_none() {
