@@ -8,6 +8,7 @@ use openraft::errors::{ClientWriteError, RaftError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::MutexGuard;
 
+use crate::group::reports::NodeReport;
 use crate::group::{Group, MemberStatus};
 use crate::names::NodeId;
 use crate::proto::DescribeReply;
@@ -121,10 +122,11 @@ impl Group {
         peers.describe(&*peers.peer(node, Some(address))?).await
     }
 
-    /// Returns whether a member responds and has caught up.
+    /// Returns whether a member responds, has caught up, and shares this history.
     fn can_vote(&self, member: &MemberStatus) -> bool {
+        let is_intact = |report: &NodeReport| report.catching_up.is_none() && !report.has_diverged;
         member.last_contact.is_some_and(|silence| silence < self.core().timing.election_max)
-            && member.report.as_ref().is_none_or(|report| report.catching_up.is_none())
+            && member.report.as_ref().is_none_or(is_intact)
     }
 
     /// Waits briefly, because a new leader may not have heard from all members yet.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_consensus::Unavailable;
+use meridian_consensus::{MembershipError, Unavailable};
 use meridian_model::{AccountId, PolicyArn};
 use meridian_state::records::identity_changes::{IdentityChange, NewPolicy, NewUser};
 use meridian_state::{Command, Op};
@@ -74,5 +74,10 @@ async fn a_leader_whose_state_differs_stops_serving_and_another_node_leads() {
     let known =
         members.iter().find(|member| member.node == strange).unwrap().report.clone().unwrap();
     assert!(known.has_diverged);
+
+    // The diverged node cannot stand in for a healthy one.
+    let healthy = cluster.ids().into_iter().find(|node| ![strange, new_leader].contains(node));
+    let removal = successor.remove_member(healthy.unwrap()).await;
+    assert!(matches!(removal, Err(MembershipError::Refused(_))), "{removal:?}");
     cluster.stop_all().await;
 }
