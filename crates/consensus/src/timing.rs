@@ -69,6 +69,7 @@ impl Timing {
             heartbeat_interval: millis(self.heartbeat),
             election_timeout_min: millis(self.election_min),
             election_timeout_max: millis(self.election_max),
+            install_snapshot_timeout: millis(self.snapshot),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_after_entries),
             max_in_snapshot_log_to_keep: self.entries_kept,
             purge_batch_size: self.entries_kept / 4,
