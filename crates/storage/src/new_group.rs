@@ -16,6 +16,7 @@ use openraft::storage::{RaftLogReader, RaftLogStorage, RaftStateMachine};
 use crate::folder::data_dir::{create_subfolder, sync_folder};
 use crate::folder::identity::{self, CheckedFolder, Lineage, Owner};
 use crate::folder::reset::{has_raft_data, move_aside};
+use crate::machine::apply_blank;
 use crate::raft_types::{Member, Membership, Payload, StoredMembership, Vote, log_id};
 use crate::{
     CatchUp, DataDir, LogStore, NodeLog as _, NodeStorage, Position, Snapshots, StorageError,
@@ -166,7 +167,7 @@ async fn replay(storage: &mut NodeStorage, end: u64) -> io::Result<Survivor> {
     for entry in storage.log.try_get_log_entries(last.map_or(0, |id| id.index + 1)..end).await? {
         last = Some(entry.log_id);
         match entry.payload {
-            Payload::Blank => {}
+            Payload::Blank => drop(apply_blank(&mut state, entry.log_id)),
             Payload::Membership(changed) => membership = changed,
             Payload::Normal(proposal) => {
                 let command = Command::decode(&proposal.0).map_err(io::Error::other)?;

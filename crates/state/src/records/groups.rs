@@ -11,6 +11,9 @@ use crate::records::recovery::{Incarnation, SAFEGUARD_FORMAT};
 /// The storage format from which the data of a group names its deployment and its leaders.
 pub const LINEAGE_FORMAT: u8 = 14;
 
+/// The number of leaders that a group remembers.
+pub(crate) const TENURES_MAX: usize = 1_000;
+
 /// The part of the Raft log that one leader has written. It ends where the next one begins.
 ///
 /// The log is purged, but these rows stay. With them, a node can tell whether a snapshot continues
@@ -29,11 +32,15 @@ pub struct Tenure {
 }
 
 impl Tenure {
+    pub(crate) fn has_leader_of(&self, other: &Self) -> bool {
+        (self.term, self.node) == (other.term, other.node)
+    }
+
     /// Returns whether both name the same leader, but cannot be part of the same history.
     #[must_use]
     pub fn contradicts(&self, other: &Self) -> bool {
         let times = self.first_command_at.zip(other.first_command_at);
-        (self.term, self.node) == (other.term, other.node)
+        self.has_leader_of(other)
             && (self.first_index != other.first_index || times.is_some_and(|(a, b)| a != b))
     }
 }

@@ -9,7 +9,7 @@ use crate::RegionState;
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::groups::{
     GroupChange, GroupId, Introduction, LINEAGE_FORMAT, PeerGroup, PeerMembers, Standing,
-    Successor, Tenure,
+    Successor, TENURES_MAX, Tenure,
 };
 use crate::records::links::LinkCursor;
 use crate::records::messages::Message;
@@ -18,9 +18,6 @@ use crate::records::rows::{Change, Row, RowId};
 use crate::rules::identities::home;
 use crate::rules::key_sets::resync;
 use crate::rules::recovery;
-
-/// The number of leaders that a group remembers.
-const TENURES_MAX: usize = 1_000;
 
 pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
     let state = draft.state;
@@ -65,7 +62,7 @@ pub(crate) fn name_this_group(draft: &mut Draft<'_>) {
 pub(crate) fn begin_tenure(draft: &mut Draft<'_>, tenure: Tenure) {
     let state = draft.state;
     let last = state.tenure_at(tenure.first_index);
-    let is_known = last.is_some_and(|last| (last.term, last.node) == (tenure.term, tenure.node));
+    let is_known = last.is_some_and(|last| last.has_leader_of(&tenure));
     if is_known || state.format() < LINEAGE_FORMAT {
         return;
     }

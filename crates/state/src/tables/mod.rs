@@ -9,6 +9,7 @@ pub mod identities;
 mod imported_material;
 mod key_stores;
 mod keys;
+pub mod log_position;
 pub mod monitoring;
 pub mod plans;
 pub(crate) mod promotion;

@@ -18,7 +18,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use futures::{Stream, StreamExt};
 use meridian_model::{Partition, Region};
 use meridian_state::records::groups::Tenure;
-use meridian_state::{Command, RegionState, RowChange};
+use meridian_state::{Applied, Command, RegionState, RowChange};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
 use tokio::sync::watch;
@@ -135,11 +135,7 @@ impl StateMachine {
         let id = entry.log_id;
         let is_command = matches!(entry.payload, EntryPayload::Normal(_));
         let applied = match entry.payload {
-            EntryPayload::Blank => {
-                let LeaderIdOf { term, node_id: node } = id.leader_id;
-                let tenure = Tenure { first_index: id.index, term, node, first_command_at: None };
-                Some(meridian_state::apply_blank(&mut self.state, tenure))
-            }
+            EntryPayload::Blank => Some(apply_blank(&mut self.state, id)),
             EntryPayload::Normal(proposal) => {
                 self.stores.growth.add(id.index, proposal.0.len());
                 let command = Command::decode(&proposal.0)
@@ -187,6 +183,13 @@ impl StateMachine {
         let entries = self.position.index().saturating_sub(last.position().index());
         entries >= last.rows() / ROWS_PER_ENTRY || self.stores.growth.is_due()
     }
+}
+
+/// Applies the entry `id`, which has no command, and may be the first one of its leader.
+pub(crate) fn apply_blank(state: &mut RegionState, id: LogId) -> Applied {
+    let LeaderIdOf { term, node_id: node } = id.leader_id;
+    let tenure = Tenure { first_index: id.index, term, node, first_command_at: None };
+    meridian_state::apply_blank(state, tenure)
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
