@@ -51,12 +51,25 @@ impl Evidence<'_> {
         self.tenures.iter().any(|theirs| !is_known(theirs) && contradicts(theirs))
     }
 
+    /// Returns whether the snapshot covers the start of `own`'s newest tenure, but lacks it.
+    fn omits_a_leader_of(&self, own: &RegionState) -> bool {
+        let Some((snapshot, tenure)) = self.snapshot.zip(own.tenure_at(u64::MAX)) else {
+            return false;
+        };
+        self.reaches(tenure.first_index)
+            && snapshot.has_other_writer(tenure.first_index, Some(tenure))
+    }
+
+    fn reaches(&self, index: u64) -> bool {
+        self.entries.iter().any(|entry| entry.index >= index)
+    }
+
     /// Returns whether the history of the leader lacks the entry `committed`.
     fn excludes(&self, committed: Option<LogId>) -> bool {
         let Some(committed) = committed else { return false };
         let tenure = self.snapshot.and_then(|snapshot| snapshot.tenure_at(committed.index));
         let writer = tenure.map(|tenure| LeaderId { term: tenure.term, node_id: tenure.node });
-        let has_reached = self.entries.iter().any(|entry| entry.index >= committed.index);
+        let has_reached = self.reaches(committed.index);
         self.entries.iter().any(|entry| !fit_one_log(*entry, committed))
             || has_reached && writer.is_some_and(|writer| writer != committed.leader_id)
     }
@@ -113,9 +126,11 @@ impl Core {
     ) -> Result<bool, Fatal<TypeConfig>> {
         let is_equal = self.has_checksum(evidence.checksum);
         let is_ahead = self.has_checksum(evidence.beyond_log) == Some(true);
+        let own = self.storage.reader().state();
         let has_other_state = is_equal == Some(false)
             || is_ahead
-            || evidence.repeats_a_term_of(&self.storage.reader().state());
+            || evidence.repeats_a_term_of(&own)
+            || evidence.omits_a_leader_of(&own);
         let differs = |committed| has_other_state || evidence.excludes(committed);
         // Saves the question to the engine for nearly all messages.
         let committed = engine.metrics().borrow_watched().local_committed;

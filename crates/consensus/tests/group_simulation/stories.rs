@@ -125,6 +125,24 @@ fn the_disk_of_another_group_changes_nothing() {
     }
 }
 
+/// Starts `node` on its image, and crashes `witness`, the only other node that knows better.
+fn roll_back_unnoticed(world: &mut World, images: &[Disk; 3], node: u64, witness: u64) {
+    let image = images[usize::try_from(node - 1).unwrap()].image();
+    world.swap_disk(node, image, "an old image of its disk");
+    world.crash(witness);
+    world.heal();
+    world.start(node);
+}
+
+/// Afterwards, the running nodes have no checksums of earlier states.
+fn restart_all_but(world: &mut World, absent: u64) {
+    for node in ALL.into_iter().filter(|node| *node != absent) {
+        world.stop(node);
+        world.start(node);
+    }
+    world.require("a leader is elected", RECOVERY, |now| now.leader().is_some());
+}
+
 /// An image from just before a partition cannot be told from a restart. The Region loses changes,
 /// but it must say so, and the node that has them must keep them, even after a power failure.
 #[test]
@@ -136,12 +154,8 @@ fn a_second_history_is_noticed_in_an_idle_region_and_overwrites_nothing() {
         world.set_idle(true);
         world.run_for(Duration::from_secs(1));
         let only_copy = world.group(leader).unwrap().state();
-        let image = images[usize::try_from(follower - 1).unwrap()].image();
-        world.swap_disk(follower, image, "an old image of its disk");
-        world.crash(leader);
-        world.heal();
+        roll_back_unnoticed(&mut world, &images, follower, leader);
         world.set_idle(false);
-        world.start(follower);
         // With many changes, the leader has only a snapshot to offer.
         world.require_changes(if seed % 2 == 0 { 100 } else { 3 });
         world.set_idle(true);
@@ -162,6 +176,30 @@ fn a_second_history_is_noticed_in_an_idle_region_and_overwrites_nothing() {
     }
 }
 
+/// No row names a group's first leader, so the snapshot cannot say who wrote the disputed entries.
+#[test]
+fn a_snapshot_in_which_the_first_leader_went_on_overwrites_nothing() {
+    for seed in SEEDS {
+        let mut world = World::formed(seed, 3, Origin::Production);
+        let images = ALL.map(|node| world.with_disk(node, Disk::image));
+        let Takeover { leader, follower, .. } = depose_leader(&mut world);
+        world.set_idle(true);
+        world.run_for(Duration::from_secs(1));
+        let only_copy = world.group(leader).unwrap().state();
+        roll_back_unnoticed(&mut world, &images, follower, leader);
+        world.set_idle(false);
+        for _ in 0..3 {
+            world.require_changes(100);
+            restart_all_but(&mut world, leader);
+        }
+        world.start(leader);
+        world.run_for(Duration::from_secs(5));
+        assert!(world.group(leader).unwrap().state().rows().eq(only_copy.rows()), "seed {seed}");
+        assert_eq!(world.diverged_by_report(), [leader], "seed {seed}");
+        assert!(!world.has_missed_a_deadline(), "seed {seed}");
+    }
+}
+
 /// The same node wins the same term twice, so different entries have the same log IDs.
 #[test]
 fn a_second_history_is_noticed_even_if_it_repeats_a_term() {
@@ -172,15 +210,12 @@ fn a_second_history_is_noticed_even_if_it_repeats_a_term() {
         let term = |world: &World| world.group(leader).unwrap().leadership().borrow().term;
         let first_term = term(&world);
         let is_ahead = seed % 2 == 1;
-        world.require_changes(if is_ahead { 60 } else { 1 });
+        // Few enough to end before the next generation, which would reveal the rollback instead.
+        world.require_changes(if is_ahead { 30 } else { 1 });
         world.set_idle(true);
         world.run_for(Duration::from_secs(1));
         let only_copy = world.group(follower).unwrap().state();
-        let image = images[usize::try_from(leader - 1).unwrap()].image();
-        world.swap_disk(leader, image, "an old image of its disk");
-        world.crash(follower);
-        world.heal();
-        world.start(leader);
+        roll_back_unnoticed(&mut world, &images, leader, follower);
         *lock(&world.shared.member_change) = Some(MemberChange::Transfer(leader));
         world.require("the node leads again", RECOVERY, |now| now.leader() == Some(leader));
         assert_eq!(term(&world), first_term, "seed {seed}");
@@ -189,11 +224,7 @@ fn a_second_history_is_noticed_even_if_it_repeats_a_term() {
             world.set_idle(false);
             world.require_changes(150);
             world.set_idle(true);
-            for node in ALL.into_iter().filter(|node| *node != follower) {
-                world.stop(node);
-                world.start(node);
-            }
-            world.require("a leader is elected", RECOVERY, |now| now.leader().is_some());
+            restart_all_but(&mut world, follower);
         }
         world.start(follower);
         let is_noticed = |world: &World| world.diverged_by_report() == [follower];
@@ -216,12 +247,8 @@ fn a_rollback_that_is_revealed_late_stops_the_region_and_overwrites_neither_hist
         world.set_idle(true);
         world.run_for(Duration::from_secs(35));
         let first_history = world.group(leader).unwrap().state();
-        let image = images[usize::try_from(follower - 1).unwrap()].image();
-        world.swap_disk(follower, image, "an old image of its disk");
-        world.crash(leader);
-        world.heal();
+        roll_back_unnoticed(&mut world, &images, follower, leader);
         world.set_idle(false);
-        world.start(follower);
         world.require_progress();
         world.set_idle(true);
         world.run_for(Duration::from_secs(1));
