@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use meridian_model::{Region, ServiceError, Timestamp};
@@ -15,6 +15,9 @@ use crate::verify::LINE_BYTES_MAX;
 /// The object of a change that the leader has executed for another node or Region. Only the trail
 /// there has the other objects and the outcome.
 pub const FORWARDED_BY: &str = "forwardedBy";
+
+/// The event that a node records while its state differs from its leader's.
+pub const DIVERGENCE: &str = "DetectDivergence";
 
 /// Members of requests and responses that name the object of a change, or its new value.
 const OBJECTS: [&str; 19] = [
@@ -73,6 +76,10 @@ const CLOCK_DIFFERENCE_MAX: Duration = Duration::from_hours(48);
 pub struct Change {
     /// The same in all records and copies of one event.
     pub event: String,
+    /// The request ID, which only requests of clients have.
+    pub request: Option<String>,
+    /// A position in the Raft log that includes the change. Versions before 0.4.0 record none.
+    pub log_position: Option<String>,
     /// The time in whole seconds, ISO 8601.
     pub time: String,
     /// The event name.
@@ -85,55 +92,99 @@ pub struct Change {
     pub objects: BTreeMap<&'static str, String>,
 }
 
-/// The part of a trail after some time.
+/// The part of a trail that some data may lack.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changes {
     /// The node that wrote the trail, such as `us-east-1/1`; `None` if its first line is damaged.
     pub node: Option<String>,
-    /// True if the trail has records from before and after that time, and none is damaged.
+    /// True if the trail has records from before and after the time of the data, and
+    /// none is damaged.
     pub is_complete: bool,
+    /// True if the node has diverged, or has recorded a change from another history.
+    pub shows_other_history: bool,
     /// The changes, in the order of the trail.
     pub changes: Vec<Change>,
 }
 
-/// Returns the changes in `region` from the second of `since` on; `None` if `directory` has no
-/// trail. Skips damaged lines and files, because the trail may come from a damaged disk.
+/// The data of a backup or a surviving node, as far as it is compared with a trail.
+pub struct KeptData<'a> {
+    /// Its Region.
+    pub region: &'a Region,
+    /// Changes from this second on may be missing.
+    pub time: Timestamp,
+    /// Returns whether the data lacks a change, according to its log position.
+    pub lacks: &'a dyn Fn(&Change) -> bool,
+    /// Returns whether a change belongs to another history than the data.
+    pub contradicts: &'a dyn Fn(&Change) -> bool,
+}
+
+/// Returns the changes that `data` may lack; `None` if `directory` has no trail. Skips damaged
+/// lines and files, because the trail may come from a damaged disk.
 ///
 /// # Errors
 /// If the folder or its first file cannot be opened.
-pub fn since(directory: &Path, region: &Region, since: Timestamp) -> io::Result<Option<Changes>> {
+pub fn missing_from(data: &KeptData<'_>, directory: &Path) -> io::Result<Option<Changes>> {
     let files = list_files(directory)?;
     let Some(first) = files.first() else { return Ok(None) };
     let (node, began) = beginning(open_content(first)?);
-    let mut scan =
-        Scan { region, start: iso_seconds(since), changes: Vec::new(), last: Vec::new() };
-    let mut is_intact = true;
-    for file in files.iter().filter(|file| !is_closed_before(file, since)) {
-        is_intact &= open_content(file).and_then(|content| scan.read(content)).unwrap_or(false);
+    let mut scan = Scan::of(data, files.iter().filter(|file| !is_closed_before(file, data.time)));
+    if scan.shows_other_history {
+        // The histories may have split long ago.
+        scan = Scan::of(data, files.iter());
     }
-    let is_complete = is_intact
+    let is_complete = scan.is_intact
         && began.is_some_and(|began| began <= scan.start)
         && time_of(&scan.last).is_some_and(|ended| ended >= scan.start);
-    Ok(Some(Changes { node, is_complete, changes: scan.changes }))
+    let Scan { shows_other_history, changes, .. } = scan;
+    Ok(Some(Changes { node, is_complete, shows_other_history, changes }))
 }
 
 struct Scan<'a> {
-    region: &'a Region,
+    data: &'a KeptData<'a>,
     start: String,
     changes: Vec<Change>,
+    shows_other_history: bool,
+    is_intact: bool,
     /// The last line with a record.
     last: Vec<u8>,
 }
 
-impl Scan<'_> {
+impl<'a> Scan<'a> {
+    fn of<'f>(data: &'a KeptData<'a>, files: impl Iterator<Item = &'f PathBuf>) -> Self {
+        let mut scan = Self {
+            data,
+            start: iso_seconds(data.time),
+            changes: Vec::new(),
+            shows_other_history: false,
+            is_intact: true,
+            last: Vec::new(),
+        };
+        for file in files {
+            let read = open_content(file).and_then(|content| scan.read(content));
+            scan.is_intact &= read.unwrap_or(false);
+        }
+        scan
+    }
+
+    fn add_if_missing(&mut self, change: Change) {
+        if change.time < self.start && !(self.data.lacks)(&change) {
+            return;
+        }
+        self.shows_other_history |= (self.data.contradicts)(&change) || change.name == DIVERGENCE;
+        if change.name != DIVERGENCE {
+            self.changes.push(change);
+        }
+    }
+
     /// Returns whether all lines look like records.
     fn read(&mut self, content: impl Read) -> io::Result<bool> {
         let mut content = BufReader::new(content);
         let mut is_intact = next_line(&mut content)?.is_some(); // the header
         while let Some(line) = next_line(&mut content)? {
             if line.starts_with(b"{\"sequence\":") && line.ends_with(b"}\n") {
-                let change = parse(&line, self.region);
-                self.changes.extend(change.filter(|change| change.time >= self.start));
+                if let Some(change) = parse(&line, self.data.region) {
+                    self.add_if_missing(change);
+                }
                 self.last = line;
             } else {
                 // The request of an unfinished last line was not answered.
@@ -187,6 +238,8 @@ fn parse(line: &[u8], region: &Region) -> Option<Change> {
     let objects = OBJECTS.into_iter().filter(|name| *name != "keyId" || resources.is_empty());
     is_change.then_some(Change {
         event: text(&record["sharedEventID"]).or_else(|| text(&record["eventID"]))?,
+        request: text(&record["requestID"]),
+        log_position: text(&record["logPosition"]),
         time: text(&record["eventTime"])?,
         name,
         is_certain: is_certain && !is_forwarded,
@@ -274,12 +327,47 @@ mod tests {
             (line(3), false),
         ] {
             let folder = tempfile::tempdir().unwrap();
-            let content = format!("{{\"node\":\"us-east-1/1\"}}\n{lines}");
-            std::fs::write(folder.path().join(crate::files::file_name(1)), content).unwrap();
-            let region = "us-east-1".parse().unwrap();
-            let found = since(folder.path(), &region, Timestamp::from_millis(2_000)).unwrap();
-            assert_eq!(found.unwrap().is_complete, is_complete, "{lines}");
+            write_file(folder.path(), 1, &lines);
+            assert_eq!(read_at(folder.path(), 2).is_complete, is_complete, "{lines}");
         }
+    }
+
+    fn write_file(folder: &Path, first: u64, lines: &str) -> std::fs::File {
+        let path = folder.join(crate::files::file_name(first));
+        std::fs::write(&path, format!("{{\"node\":\"us-east-1/1\"}}\n{lines}")).unwrap();
+        std::fs::File::open(path).unwrap()
+    }
+
+    fn read_at(folder: &Path, second: u64) -> Changes {
+        let data = KeptData {
+            region: &"us-east-1".parse().unwrap(),
+            time: Timestamp::from_millis(second * 1_000),
+            lacks: &|change| change.log_position.as_deref() == Some("lost"),
+            contradicts: &|_| false,
+        };
+        missing_from(&data, folder).unwrap().unwrap()
+    }
+
+    #[test]
+    fn changes_of_another_history_are_found_however_old_they_are() {
+        const DAY: u64 = 86_400;
+        let line = |day: u64, name: &str, position: &str| {
+            let record = json!({
+                "eventName": name, "eventID": name, "readOnly": false, "awsRegion": "us-east-1",
+                "eventTime": iso_seconds(Timestamp::from_millis(day * DAY * 1_000)),
+                "logPosition": position,
+            });
+            format!("{{\"sequence\":{day},\"record\":{record}}}\n")
+        };
+        let folder = tempfile::tempdir().unwrap();
+        let old = line(3, "CreateKey", "kept") + &line(4, "DisableKey", "lost");
+        let closed_at = UNIX_EPOCH + Duration::from_secs(4 * DAY);
+        write_file(folder.path(), 3, &old).set_modified(closed_at).unwrap();
+        write_file(folder.path(), 21, &line(21, DIVERGENCE, "lost"));
+        let found = read_at(folder.path(), 20 * DAY);
+        let names: Vec<&str> = found.changes.iter().map(|change| change.name.as_str()).collect();
+        assert_eq!(names, ["DisableKey"]);
+        assert!(found.shows_other_history);
     }
 
     #[test]

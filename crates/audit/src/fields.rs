@@ -219,6 +219,7 @@ impl<'a> Scanner<'a> {
             self.expect("}");
         }
         self.ignore(r#","sessionCredentialFromConsole":""#);
+        self.ignore(r#","logPosition":""#);
         self.0 == "}"
     }
 

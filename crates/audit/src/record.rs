@@ -74,8 +74,11 @@ impl AuditRecord<'_> {
         JsonText::object(|object| self.write_members(object))
     }
 
-    pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        write_object(out, |object| self.write_members(object));
+    pub(crate) fn write(&self, out: &mut Vec<u8>, log_position: Option<&str>) {
+        write_object(out, |object| {
+            self.write_members(object);
+            object.optional("logPosition", log_position);
+        });
     }
 
     fn write_members(&self, object: &mut Object<'_>) {

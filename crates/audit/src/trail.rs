@@ -16,8 +16,8 @@ use std::fs::File;
 use std::future::Future;
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use meridian_model::Region;
@@ -160,7 +160,10 @@ pub struct Trail {
     shared: Arc<Shared>,
     recovery: Recovery,
     reader: TrailReader,
+    log_position: OnceLock<PositionSource>,
 }
+
+type PositionSource = Box<dyn Fn() -> Option<String> + Send + Sync>;
 
 impl std::fmt::Debug for Trail {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -199,7 +202,17 @@ impl Trail {
             shared,
             recovery: opened.recovery,
             reader,
+            log_position: OnceLock::new(),
         })
+    }
+
+    /// Adds the field `logPosition` to the records of all later changes. `source` returns how far
+    /// the node has applied the Raft log. Only the first call has an effect.
+    pub fn record_log_positions(
+        &self,
+        source: impl Fn() -> Option<String> + Send + Sync + 'static,
+    ) {
+        self.log_position.get_or_init(|| Box::new(source));
     }
 
     /// Writes `record`, or queues it if another thread is writing or records arrive at short
@@ -332,7 +345,8 @@ impl Trail {
             })?;
         }
         let mut text = Vec::with_capacity(RECORD_BYTES_TYPICAL);
-        record.write(&mut text);
+        let source = self.log_position.get().filter(|_| !record.read_only);
+        record.write(&mut text, source.and_then(|source| source()).as_deref());
         Ok(text)
     }
 

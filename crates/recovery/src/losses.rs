@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use meridian_audit::changes::{self, Change, Changes, FORWARDED_BY};
+use meridian_audit::changes::{self, Change, Changes, FORWARDED_BY, KeptData};
+use meridian_audit::record::iso_seconds;
 use meridian_model::{AccountId, Clock, Region, Timestamp, UniqueId};
 use meridian_state::RegionState;
 use meridian_state::records::identities::{AccessKeyRecord, AccessKeyStatus};
+use meridian_state::tables::log_position::LogPosition;
 use meridian_system::SystemClock;
 use meridian_system::error_text::with_causes;
 use meridian_system::private_files::FileError;
@@ -40,6 +42,9 @@ pub struct Losses {
     pub without_access_key: BTreeSet<String>,
     /// The nodes whose changes are unknown, because no trail of the whole time was read.
     pub nodes_without_trail: BTreeSet<u64>,
+    /// True if the trails show a second history. A rolled-back disk has then lost audit records
+    /// too, so the list of missing changes may be incomplete.
+    pub has_other_history: bool,
     /// The reason why the node's own trail was not read.
     pub own_trail_problem: Option<String>,
 }
@@ -77,25 +82,40 @@ impl Losses {
         let unknown = self.nodes_without_trail.iter().map(|node| {
             format!("the changes through node {node}, if there were any: its trail is incomplete")
         });
-        unknown.chain(self.missing_changes.iter().map(ToString::to_string)).collect()
+        let unrecorded = self.has_other_history.then(|| {
+            "the changes of another history whose audit records were lost, if there were any"
+                .to_owned()
+        });
+        let known = self.missing_changes.iter().map(ToString::to_string);
+        unknown.chain(unrecorded).chain(known).collect()
     }
 
-    /// Reads the changes after `since`, and repeats in `state` those that take access away.
+    /// Reads the changes that `state` may lack, which ends at the time `since` and at `log_index`.
+    /// Repeats those after that time that take access away.
     pub(crate) fn find_and_repeat(
         trails: &Trails,
         nodes: BTreeSet<u64>,
         state: &mut RegionState,
         since: Timestamp,
+        log_index: u64,
     ) -> Result<Self> {
         let region = state.region().clone();
         let mut losses = Self { nodes_without_trail: nodes, ..Self::default() };
+        let data = KeptData {
+            region: &region,
+            time: since,
+            lacks: &|change| lacks(state, log_index, change),
+            contradicts: &|change| {
+                position_of(change).is_some_and(|position| state.contradicts(&position, log_index))
+            },
+        };
         let mut read = Vec::new();
         for folder in &trails.given {
-            let found = read_trail(folder, &region, since)?;
+            let found = read_trail(folder, &data)?;
             read.push(found.ok_or_else(|| Refusal::NoTrail(folder.clone()))?);
         }
         if let Some(folder) = trails.own.as_ref().filter(|folder| folder.exists()) {
-            match read_trail(folder, &region, since) {
+            match read_trail(folder, &data) {
                 Ok(found) => read.extend(found),
                 Err(error) => losses.own_trail_problem = Some(with_causes(&error)),
             }
@@ -103,9 +123,11 @@ impl Losses {
         for node in read.iter().filter(|trail| trail.is_complete).filter_map(node_of) {
             losses.nodes_without_trail.remove(&node);
         }
+        losses.has_other_history = read.iter().any(|trail| trail.shows_other_history);
         let changes = without_known_forwards(read, &region);
-        let settled = losses.repeat(&changes, state, since);
-        losses.missing_changes = missing(changes, &settled);
+        let (repeatable, only_listed) = split_repeatable(changes, since, losses.has_other_history);
+        let settled = losses.repeat(&repeatable, state, since);
+        losses.missing_changes = missing(repeatable, &settled, only_listed);
         Ok(losses)
     }
 
@@ -118,8 +140,8 @@ impl Losses {
     ) -> BTreeSet<Subject> {
         let mut settled = BTreeSet::new();
         let mut owners = BTreeSet::new();
-        for (subject, last) in repetitions::last_values(trails, self.nodes_without_trail.is_empty())
-        {
+        let has_all_records = self.nodes_without_trail.is_empty() && !self.has_other_history;
+        for (subject, last) in repetitions::last_values(trails, has_all_records) {
             if let Subject::AccessKey(id) = &subject
                 && last.value != Value::Enabled
             {
@@ -147,6 +169,16 @@ impl Losses {
     }
 }
 
+fn position_of(change: &Change) -> Option<LogPosition> {
+    LogPosition::parse(change.log_position.as_deref()?)
+}
+
+fn lacks(state: &RegionState, log_index: u64, change: &Change) -> bool {
+    let Some(position) = position_of(change) else { return false };
+    state.lacks(&position, log_index)
+        || state.replaced_at(&position).is_some_and(|at| change.time > iso_seconds(at))
+}
+
 fn is_active(key: &AccessKeyRecord) -> bool {
     key.status == AccessKeyStatus::Active
 }
@@ -167,11 +199,11 @@ fn name_if_locked_out(
     }
 }
 
-fn read_trail(folder: &Path, region: &Region, since: Timestamp) -> Result<Option<Changes>> {
+fn read_trail(folder: &Path, data: &KeptData<'_>) -> Result<Option<Changes>> {
     let found =
-        changes::since(folder, region, since).map_err(FileError::during("reading", folder))?;
+        changes::missing_from(data, folder).map_err(FileError::during("reading", folder))?;
     match found.as_ref().and_then(|trail| trail.node.clone()) {
-        Some(node) if node.split('/').next() != Some(region.as_str()) => {
+        Some(node) if node.split('/').next() != Some(data.region.as_str()) => {
             Err(Refusal::OtherTrail { folder: folder.to_owned(), node }.into())
         }
         Some(_) | None => Ok(found),
@@ -181,26 +213,55 @@ fn read_trail(folder: &Path, region: &Region, since: Timestamp) -> Result<Option
 /// Returns the changes of each trail. A leader's records of forwarded requests stay only if they
 /// are the last evidence of them.
 fn without_known_forwards(trails: Vec<Changes>, region: &Region) -> Vec<Vec<Change>> {
-    let read: BTreeSet<String> = trails.iter().filter_map(|trail| trail.node.clone()).collect();
+    // Operator commands have no request ID, so they are matched by name.
+    let request = |change: &Change| change.request.as_ref().unwrap_or(&change.name).clone();
+    let mut received = BTreeSet::new();
+    for trail in &trails {
+        let own = trail.changes.iter().filter(|change| !change.objects.contains_key(FORWARDED_BY));
+        received.extend(own.filter_map(|change| Some((trail.node.clone()?, request(change)))));
+    }
     let own_nodes = format!("{region}/");
     let is_needed = |change: &Change| {
         let sender = change.objects.get(FORWARDED_BY);
-        sender.is_none_or(|sender| sender.starts_with(&own_nodes) && !read.contains(sender))
+        sender.is_none_or(|sender| {
+            sender.starts_with(&own_nodes) && !received.contains(&(sender.clone(), request(change)))
+        })
     };
     trails.into_iter().map(|trail| trail.changes.into_iter().filter(is_needed).collect()).collect()
+}
+
+/// Separates the changes that the kept history may have overruled, and that are therefore only
+/// listed: those before `since`, and deletions in another history, which it may have cancelled.
+fn split_repeatable(
+    mut trails: Vec<Vec<Change>>,
+    since: Timestamp,
+    has_other_history: bool,
+) -> (Vec<Vec<Change>>, Vec<Change>) {
+    let start = iso_seconds(since);
+    let may_be_overruled = |change: &mut Change| {
+        change.time < start || has_other_history && change.name == "DeleteKey"
+    };
+    let only_listed =
+        trails.iter_mut().flat_map(|trail| trail.extract_if(.., may_be_overruled)).collect();
+    (trails, only_listed)
 }
 
 fn node_of(trail: &Changes) -> Option<u64> {
     trail.node.as_ref()?.split_once('/')?.1.parse().ok()
 }
 
-fn missing(trails: Vec<Vec<Change>>, settled: &BTreeSet<Subject>) -> Vec<MissingChange> {
+fn missing(
+    trails: Vec<Vec<Change>>,
+    settled: &BTreeSet<Subject>,
+    only_listed: Vec<Change>,
+) -> Vec<MissingChange> {
     let is_present = |change: &Change| {
         repetitions::effect(change).is_some_and(|(subject, _)| settled.contains(&subject))
     };
     let mut events = BTreeSet::new();
-    let mut changes: Vec<Change> = trails.into_iter().flatten().collect();
-    changes.retain(|change| !is_present(change) && events.insert(change.event.clone()));
+    let mut changes = only_listed;
+    changes.extend(trails.into_iter().flatten().filter(|change| !is_present(change)));
+    changes.retain(|change| events.insert(change.event.clone()));
     changes.sort_by(|first, second| first.time.cmp(&second.time));
     let listed = |Change { time, name, is_certain, resources, objects, .. }| MissingChange {
         time,
@@ -210,4 +271,51 @@ fn missing(trails: Vec<Vec<Change>>, settled: &BTreeSet<Subject>) -> Vec<Missing
         objects,
     };
     changes.into_iter().map(listed).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn change(second: u64, name: &str) -> Change {
+        Change {
+            event: name.to_owned(),
+            request: Some(format!("request {second}")),
+            log_position: None,
+            time: iso_seconds(Timestamp::from_millis(second * 1_000)),
+            name: name.to_owned(),
+            is_certain: true,
+            resources: Vec::new(),
+            objects: BTreeMap::new(),
+        }
+    }
+
+    #[test]
+    fn changes_that_the_kept_history_may_have_overruled_are_only_listed() {
+        let only_listed = |has_other_history| {
+            let trail =
+                vec![change(1, "DisableKey"), change(2, "DisableKey"), change(3, "DeleteKey")];
+            split_repeatable(vec![trail], Timestamp::from_millis(2_500), has_other_history).1
+        };
+        assert_eq!(only_listed(false), [change(1, "DisableKey")]);
+        assert_eq!(only_listed(true), [change(1, "DisableKey"), change(3, "DeleteKey")]);
+    }
+
+    #[test]
+    fn a_forwarded_request_stays_if_its_sender_has_lost_the_record() {
+        let trail = |node: u64, changes| Changes {
+            node: Some(format!("us-east-1/{node}")),
+            is_complete: true,
+            shows_other_history: false,
+            changes,
+        };
+        let forwarded = |second| Change {
+            objects: [(FORWARDED_BY, "us-east-1/2".to_owned())].into(),
+            ..change(second, "DisableKey")
+        };
+        let leader = trail(1, vec![forwarded(1), forwarded(2)]);
+        let sender = trail(2, vec![change(2, "DisableKey")]);
+        let changes = without_known_forwards(vec![leader, sender], &"us-east-1".parse().unwrap());
+        assert_eq!(changes, [[forwarded(1)], [change(2, "DisableKey")]]);
+    }
 }

@@ -233,7 +233,7 @@ impl Plan {
             action,
         } = source;
         nodes.extend(config.iter().flat_map(|config| &config.members).map(|member| member.id));
-        let losses = Losses::find_and_repeat(trails, nodes, &mut state, complete_until)?;
+        let losses = Losses::find_and_repeat(trails, nodes, &mut state, complete_until, log_index)?;
         let (backup, other_backups) = backup.unzip();
         let pending = state.keys().filter(|key| key.state == KeyState::PendingDeletion);
         let preview = Preview {

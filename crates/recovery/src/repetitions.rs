@@ -148,6 +148,8 @@ pub(crate) fn is_stricter(state: &RegionState, subject: &Subject, value: Value) 
         (Subject::Key(id), Value::Enabled) => {
             state.key(*id).is_none_or(|key| key.state != KeyState::Enabled)
         }
+        // The owner could still have enabled this key again, so its loss must be listed.
+        (Subject::Key(id), Value::Disabled | Value::Scheduled) => state.key(*id).is_none(),
         (Subject::AccessKey(id), Value::Enabled) => {
             let key = state.identities().access_key(id.as_str());
             key.is_none_or(|key| key.status != AccessKeyStatus::Active)
@@ -170,6 +172,8 @@ mod tests {
             let (second, name) = text.split_once(' ').unwrap();
             Change {
                 event: text.to_owned(),
+                request: None,
+                log_position: None,
                 time: format!("2026-01-01T00:00:0{second}Z"),
                 name: name.trim_end_matches('?').to_owned(),
                 is_certain: !name.ends_with('?'),
@@ -215,6 +219,14 @@ mod tests {
             let last: Vec<Last> = last_values(&[trail(text)], false).into_values().collect();
             assert_eq!(last, [Last { value, is_certain }], "{text}");
         }
+    }
+
+    #[test]
+    fn a_key_that_the_state_lacks_is_lost_unless_it_was_deleted() {
+        let state = RegionState::new("us-east-1".parse().unwrap(), meridian_model::Partition::Aws);
+        let is_lost = |value| is_stricter(&state, &Subject::Key(KEY.parse().unwrap()), value);
+        let values = [Value::Enabled, Value::Disabled, Value::Scheduled, Value::Ended];
+        assert_eq!(values.map(is_lost), [true, true, true, false]);
     }
 
     #[test]

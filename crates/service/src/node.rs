@@ -258,6 +258,12 @@ impl Service {
         if let Some(ring) = &ring {
             require_fitting_root_key(&group, Arc::clone(ring));
         }
+        let reader = group.reader().clone();
+        files.trail.record_log_positions(move || {
+            // Read first, so that the state is at least as new.
+            let index = *reader.applied().borrow();
+            Some(reader.state().position_at(index)?.to_string())
+        });
         Self(Arc::new(Inner {
             schedule_wakeup: Notify::new(),
             monitoring: MonitoringState::new(&files.monitoring, group.name().node.0),

@@ -182,7 +182,8 @@ fn next_steps(
         let nodes: Vec<String> = preview.expected_nodes.keys().map(u64::to_string).collect();
         let _ = writeln!(
             text,
-            "Do not restore the other nodes ({}). Start them without Raft data, and they join.",
+            "Do not restore the other nodes ({}). Start them without Raft data, and they join. \
+             If one still has data, `meridian node reset --force` moves it aside.",
             nodes.join(", ")
         );
     }

@@ -59,6 +59,13 @@ pub(super) fn plan(preview: &Preview, has_other_regions: bool) -> String {
 
 fn losses(losses: &Losses) -> String {
     let mut text = String::new();
+    if losses.has_other_history {
+        text.push_str(
+            "Warning: the audit trails show a second history, so earlier changes may be missing \
+             too. Those are listed, but never repeated. If a disk was rolled back, it lost audit \
+             records, and the list may be incomplete. Keep a copy of every node's data.\n",
+        );
+    }
     if !losses.repeated.is_empty() {
         text.push_str("Repeated from the audit trails:\n");
         for effect in &losses.repeated {

@@ -446,7 +446,13 @@ impl Group {
     /// back from. It may still be outdated.
     #[must_use]
     pub fn has_intact_state(&self) -> bool {
-        !self.0.core.has_diverged() && !self.storage().newcomer().must_catch_up()
+        !self.has_diverged() && !self.storage().newcomer().must_catch_up()
+    }
+
+    /// Returns whether the state of this node differs from its leader's.
+    #[must_use]
+    pub fn has_diverged(&self) -> bool {
+        self.0.core.has_diverged()
     }
 
     /// Returns a receiver for the leader and term that this node knows.
@@ -568,7 +574,9 @@ impl Group {
         &self.0.engine
     }
 
-    fn reader(&self) -> &StateReader {
+    /// Returns a handle for the applied state, which does not keep the group alive.
+    #[must_use]
+    pub fn reader(&self) -> &StateReader {
         self.storage().reader()
     }
 

@@ -2,6 +2,7 @@
 
 mod alarms;
 mod deliveries;
+mod divergence;
 mod greetings;
 mod immediate;
 mod key_stores;

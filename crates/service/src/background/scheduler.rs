@@ -60,6 +60,7 @@ impl Service {
             self.run_shares(),
             self.run_alarms(),
             self.run_deliveries(),
+            self.run_divergence_records(),
             self.run_position_store()
         );
     }

@@ -1,0 +1,98 @@
+"""Recovery of a Region whose nodes have acknowledged changes in two different histories."""
+
+import json
+import shutil
+
+from local_cluster import await_later_second, wait_until
+from own_deployment import deployed, eventually, meridian
+
+
+def roll_back(data, image):
+    """Like a disk image, this keeps the inode by which a node would notice a copied directory."""
+    (data / "IDENTITY").replace(image / "IDENTITY")
+    shutil.rmtree(data)
+    image.rename(data)
+
+
+def trail_text(own, node):
+    return "".join(file.read_text() for file in own.file("data/audit", node).glob("*.jsonl"))
+
+
+def test_a_recovery_lists_the_earlier_changes_of_the_other_history(tmp_path):
+    with deployed(tmp_path, 3) as own:
+        own.await_format(14)
+        shared = [own.message(node)["KeyId"] for node in (1, 2, 3)]
+        own.kill(1, 2, 3)
+        shutil.copytree(own.file("data", 1), tmp_path / "image")
+
+        own.start(1, 3)
+        lost = own.message(3)["KeyId"]
+        eventually(lambda: own.kms(3).disable_key(KeyId=shared[0]))
+        own.processes[3].terminate()
+        own.processes[3].wait(60)
+        own.kill(1, 3)
+
+        roll_back(own.file("data", 1), tmp_path / "image")
+        own.start(1, 2)
+        kept = own.message(2)["KeyId"]
+        await_later_second()
+        newest = own.message(2)
+        own.kill(1, 2)
+
+        trails = [f"--audit-trail={own.file('data/audit', node)}" for node in (1, 3)]
+        recover = ["node", "recover", own.config(2), *trails]
+        plan = json.loads(meridian(*recover, "--dry-run", "--json"))
+        missing = [(change["name"], *change["resources"]) for change in plan["missingChanges"]]
+        assert {("CreateKey", lost), ("DisableKey", shared[0])} <= set(missing)
+        assert not {("CreateKey", key) for key in [*shared, kept]} & set(missing)
+
+        for node in (1, 2, 3):
+            own.spawn(node)
+        wait_until(
+            lambda: any("DetectDivergence" in trail_text(own, node) for node in (1, 2, 3)),
+            "a record of the divergence",
+        )
+        own.kill(1, 2, 3)
+        assert "the audit trails show a second history" in meridian(*recover, "--yes")
+        own.start(2)
+        own.assert_decrypts(newest, 2)
+        own.await_output(f"DisableKey {shared[0]}", 2)
+
+
+def test_a_recovery_lists_what_the_former_nodes_acknowledged_after_the_last_one(tmp_path):
+    with deployed(tmp_path, 3) as own:
+        own.await_format(14)
+        key = own.message(2)["KeyId"]
+        eventually(lambda: own.kms(1).describe_key(KeyId=key))
+        own.kill(1, 2, 3)
+        meridian("node", "recover", own.config(1), "--yes")
+        await_later_second()
+        own.start(2, 3)
+        eventually(lambda: own.kms(2).disable_key(KeyId=key))
+        own.kill(2, 3)
+        own.start(1)
+        await_later_second()
+        own.message(1)
+        backup = own.backup("backup")
+        own.kill(1)
+        trail = f"--audit-trail={own.file('data/audit', 2)}"
+        plan = own.restore(backup, "--replace-data", trail)
+        assert f"DisableKey {key}" in plan
+        assert f"CreateKey {key}" not in plan
+
+
+def test_elections_are_no_second_history(tmp_path):
+    with deployed(tmp_path, 3) as own:
+        own.await_format(14)
+        kept = []
+        for _ in range(2):
+            kept += [own.message(node)["KeyId"] for node in (1, 2, 3)]
+            own.kill(1, 2, 3)
+            own.start(1, 2, 3)
+        await_later_second()
+        own.message(2)
+        own.kill(1, 2, 3)
+        trails = [f"--audit-trail={own.file('data/audit', node)}" for node in (1, 3)]
+        plan = meridian("node", "recover", own.config(2), *trails, "--dry-run")
+        assert "second history" not in plan
+        assert not [key for key in kept if key in plan]
