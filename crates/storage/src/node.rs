@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use meridian_model::{Partition, Region};
+use meridian_model::{Partition, Region, Timestamp};
 use meridian_state::RegionState;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
@@ -22,6 +22,7 @@ use crate::folder::disk::{Disk, DiskSpace};
 use crate::folder::divergence::DivergenceMark;
 use crate::folder::generations::{GenerationFile, Generations};
 use crate::folder::identity::{self, CheckedFolder, Lineage, Owner};
+use crate::folder::log_origin::LogOrigin;
 use crate::folder::reserve::Reserve;
 use crate::image::store::Images;
 use crate::image::writer::ImageWriter;
@@ -56,6 +57,7 @@ pub struct StorageHandle {
     newcomer: Arc<CatchUp>,
     divergence: Arc<DivergenceMark>,
     generations: Arc<GenerationFile>,
+    origin: Arc<LogOrigin>,
     folder: Arc<CheckedFolder>,
     /// `None` once closed.
     dir: Arc<Mutex<Option<DataDir>>>,
@@ -203,6 +205,21 @@ impl StorageHandle {
         self.change_folder(move || Ok(folder.write()?)).await
     }
 
+    /// Returns when the group that has written this node's log began, if a leader has said so.
+    #[must_use]
+    pub fn log_origin(&self) -> Option<Timestamp> {
+        self.origin.stored()
+    }
+
+    /// Durably stores the [`Self::log_origin`], unless there is one already.
+    ///
+    /// # Errors
+    /// If the file cannot be written. Nothing has changed then.
+    pub async fn store_log_origin(&self, began_at: Timestamp) -> std::io::Result<()> {
+        let file = Arc::clone(&self.origin);
+        self.change_folder(move || file.store(began_at)).await
+    }
+
     /// Returns how recent the data of each node is, as far as this one knows.
     #[must_use]
     pub fn generations(&self) -> Generations {
@@ -328,6 +345,7 @@ struct Marks {
     newcomer: CatchUp,
     divergence: DivergenceMark,
     generations: GenerationFile,
+    origin: LogOrigin,
 }
 
 impl Start<LogStore> {
@@ -373,7 +391,8 @@ impl<L: NodeLog + Clone> Start<L> {
             divergence.set(false).map_err(|source| StorageError::io("change", path, source))?;
         }
         let generations = GenerationFile::open(create_subfolder(path, "raft")?, !is_pristine)?;
-        Ok(Marks { newcomer, divergence, generations })
+        let origin = LogOrigin::open(path.join("raft"), !is_pristine)?;
+        Ok(Marks { newcomer, divergence, generations, origin })
     }
 
     fn finish(
@@ -404,6 +423,7 @@ impl<L: NodeLog + Clone> Start<L> {
             newcomer: Arc::new(marks.newcomer),
             divergence: Arc::new(marks.divergence),
             generations: Arc::new(marks.generations),
+            origin: Arc::new(marks.origin),
             folder: Arc::new(self.folder),
             dir,
         };

@@ -102,7 +102,7 @@ impl RaftService {
         }
         let identity = request.extensions().get::<PeerIdentity>();
         let connection = identity.map(|identity| identity.connection.clone()).unwrap_or_default();
-        let message = request.into_inner();
+        let (headers, _, message) = request.into_parts();
         let append = wire::append_in(&message)?;
         let leader = append.vote.leader_id;
         let sent = append.entries.iter().map(|entry| entry.log_id);
@@ -127,6 +127,7 @@ impl RaftService {
         if !self.accepts(&evidence).await? {
             return Ok(None);
         }
+        self.core.peers.group.remember_leader(&headers).await.map_err(stopped)?;
         self.core.hear_generations(&generations.unwrap_or_default()).await;
         let response = engine.append_entries(append).await.map_err(stopped)?;
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {

@@ -207,6 +207,7 @@ impl OwnGroup {
         let Some(storage) = &self.storage else { return GroupName::default() };
         let only = |deployment: Option<&Arc<str>>| GroupName {
             deployment: deployment.cloned(),
+            began_at: storage.log_origin(),
             ..GroupName::default()
         };
         let stored = if *storage.reader().applied().borrow() == 0 {
@@ -220,6 +221,17 @@ impl OwnGroup {
     /// Refuses all other groups from now on, although the data of `group` has not arrived yet.
     pub(crate) fn join(&self, group: GroupName) {
         *self.joined.lock().unwrap_or_else(PoisonError::into_inner) = group;
+    }
+
+    /// Stores the group of the leader that has sent `headers`, before any of its entries. Otherwise
+    /// a crash could leave this node with acknowledged changes, but ready to follow any group.
+    pub(crate) async fn remember_leader(&self, headers: &MetadataMap) -> std::io::Result<()> {
+        let unnamed = self.storage.as_ref().filter(|storage| storage.log_origin().is_none());
+        let Some(storage) = unnamed else { return Ok(()) };
+        let Some(began_at) = GroupName::from_headers(headers).began_at else { return Ok(()) };
+        let stored = storage.store_log_origin(began_at).await;
+        // With a full disk, a node whose state names its group must still confirm its leader.
+        if storage.reader().state().began_at().is_some() { Ok(()) } else { stored }
     }
 
     /// Refuses a request of `node` if it belongs to another group.

@@ -5,18 +5,16 @@
 //! file lies next to the log, so that it is copied, moved and lost together with the log.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
+use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError, RwLock};
 
 use serde::{Deserialize, Serialize};
 
 use crate::StorageError;
-use crate::folder::data_dir::{private_file, remove_if_present, sync_folder};
+use crate::folder::log_companion;
 
 const NAME: &str = "GENERATIONS";
-/// Name of a new file until it is complete.
-const NEXT: &str = "GENERATIONS.part";
 
 /// How recent the data of one node is. Greater is more recent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -69,18 +67,7 @@ impl GenerationFile {
     /// Reads the file. It is ignored if it is damaged or the log is empty. The node then looks
     /// outdated to its peers, and learns everything again when it rejoins.
     pub(crate) fn open(folder: PathBuf, has_log: bool) -> Result<Self, StorageError> {
-        let path = folder.join(NAME);
-        if !has_log {
-            remove_if_present(&path).map_err(|source| StorageError::io("remove", &path, source))?;
-        }
-        let stored = match std::fs::read(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes).unwrap_or_else(|error| {
-                tracing::warn!(path = %path.display(), %error, "the file is damaged and ignored");
-                Generations::default()
-            }),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Generations::default(),
-            Err(source) => return Err(StorageError::io("read", &path, source)),
-        };
+        let stored = log_companion::read(&folder, NAME, has_log)?.unwrap_or_default();
         Ok(Self { folder: Mutex::new(folder), stored: RwLock::new(stored) })
     }
 
@@ -97,11 +84,7 @@ impl GenerationFile {
         if merged == stored {
             return Ok(());
         }
-        let mut file = private_file().create(true).truncate(true).open(folder.join(NEXT))?;
-        file.write_all(&serde_json::to_vec(&merged)?)?;
-        file.sync_all()?;
-        std::fs::rename(folder.join(NEXT), folder.join(NAME))?;
-        sync_folder(&folder)?;
+        log_companion::write(&folder, NAME, &merged)?;
         *self.stored.write().unwrap_or_else(PoisonError::into_inner) = merged;
         Ok(())
     }

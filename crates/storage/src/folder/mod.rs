@@ -6,6 +6,8 @@ pub(crate) mod disk;
 pub(crate) mod divergence;
 pub(crate) mod generations;
 pub(crate) mod identity;
+mod log_companion;
+pub(crate) mod log_origin;
 pub(crate) mod reserve;
 pub(crate) mod reset;
 pub(crate) mod temporary_file;
