@@ -70,3 +70,13 @@ pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>
 pub fn log_id(term: u64, node: u64, index: u64) -> LogId {
     LogId::new(LeaderId { term, node_id: node }, index)
 }
+
+/// Returns the entries that were read for a follower, or none if the one at `start` is purged.
+///
+/// openraft may still ask for a purged entry, and would send the later ones with a gap before them.
+/// Without entries, it sends a heartbeat instead.
+#[must_use]
+pub fn without_gap(start: u64, entries: Vec<Entry>) -> Vec<Entry> {
+    let has_start = entries.first().is_some_and(|first| first.log_id.index == start);
+    if has_start { entries } else { Vec::new() }
+}

@@ -9,7 +9,7 @@ use std::io;
 use std::ops::RangeBounds;
 use std::sync::{Arc, Mutex};
 
-use meridian_storage::raft_types::{Entry, LogId, TypeConfig, Vote};
+use meridian_storage::raft_types::{Entry, LogId, TypeConfig, Vote, without_gap};
 use meridian_storage::{NodeLog, encode_entry};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::{Notify, oneshot};
@@ -171,6 +171,10 @@ impl RaftLogReader<TypeConfig> for SimulatedLog {
         R: RangeBounds<u64> + Clone + Debug + Send,
     {
         Ok(lock(&self.0.written).entries.range(range).map(|(_, entry)| entry.clone()).collect())
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+        Ok(without_gap(start, self.try_get_log_entries(start..end).await?))
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
