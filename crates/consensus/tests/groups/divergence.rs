@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_consensus::{MembershipError, Unavailable};
+use meridian_consensus::{Group, MembershipError, NodeId, Unavailable};
 use meridian_model::{AccountId, PolicyArn};
 use meridian_state::records::identity_changes::{IdentityChange, NewPolicy, NewUser};
 use meridian_state::{Command, Op};
@@ -41,6 +41,13 @@ fn user_with_boundary() -> Vec<Command> {
         .into()
 }
 
+/// Returns whether all members have reported to `leader`, and only `node` has diverged.
+fn is_only_diverged_node(leader: &Group, node: NodeId) -> bool {
+    leader.status().members.into_iter().all(|member| {
+        member.report.is_some_and(|report| report.has_diverged == (member.node == node))
+    })
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_state_differs_stops_serving_and_another_node_leads() {
     let mut cluster = Cluster::start(3).await;
@@ -55,25 +62,27 @@ async fn a_leader_whose_state_differs_stops_serving_and_another_node_leads() {
     for command in user_with_boundary() {
         drop(group.propose(&command).await);
     }
-    // No further request arrives. The node is marked when it meets the new leader.
-    let is_marked = async {
-        while group.has_intact_state() {
+    // No further request arrives. The followers first take themselves for the diverged nodes, until
+    // they have elected one of them.
+    let outvoted = async {
+        loop {
+            let leader = cluster.leader().await;
+            if is_only_diverged_node(&cluster.group(leader), strange) {
+                return leader;
+            }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout_at(deadline(), is_marked).await.expect("the difference is noticed");
+    let new_leader =
+        tokio::time::timeout_at(deadline(), outvoted).await.expect("the difference is noticed");
+    assert_ne!(new_leader, strange);
+    assert!(!group.has_intact_state());
     assert_eq!(group.read_barrier(Instant::now()).await, Err(Unavailable::Diverged));
     assert_eq!(group.freshness(), None);
 
-    let new_leader = cluster.leader().await;
-    assert_ne!(new_leader, strange);
     let successor = cluster.group(new_leader);
     successor.propose(&create_key(1)).await.unwrap().outcome.unwrap();
     successor.read_barrier(deadline()).await.unwrap();
-    let members = successor.status().members;
-    let known =
-        members.iter().find(|member| member.node == strange).unwrap().report.clone().unwrap();
-    assert!(known.has_diverged);
 
     // The diverged node cannot stand in for a healthy one.
     let healthy = cluster.ids().into_iter().find(|node| ![strange, new_leader].contains(node));
