@@ -29,6 +29,8 @@ pub(crate) enum WireError {
     Missing(&'static str),
     #[error("an entry cannot be decoded")]
     Entry(#[from] CodecError),
+    #[error("the entries would leave a gap in the log")]
+    Gap,
 }
 
 impl From<WireError> for tonic::Status {
@@ -128,12 +130,21 @@ pub(crate) fn append_out(request: &AppendEntriesRequest<TypeConfig>) -> proto::A
 pub(crate) fn append_in(
     request: &proto::AppendRequest,
 ) -> Result<AppendEntriesRequest<TypeConfig>, WireError> {
-    Ok(AppendEntriesRequest {
+    let append = AppendEntriesRequest::<TypeConfig> {
         vote: vote_in(request.vote)?,
         prev_log_id: request.previous.map(log_id_in),
         entries: request.entries.iter().map(decode_entry).collect::<Result<_, CodecError>>()?,
         leader_commit: request.leader_commit.map(log_id_in),
-    })
+    };
+    // openraft checks this only in debug builds, and a leader before 0.4.0 can send such a gap.
+    let mut previous = append.prev_log_id.map(|id| id.index);
+    for entry in &append.entries {
+        if entry.log_id.index.checked_sub(1) != previous {
+            return Err(WireError::Gap);
+        }
+        previous = Some(entry.log_id.index);
+    }
+    Ok(append)
 }
 
 /// Converts a response. `None` is an abstention.
@@ -255,4 +266,33 @@ pub(crate) fn transfer_reply_in(
 /// Returns the message for one part of a snapshot.
 pub(crate) fn chunk(bytes: Vec<u8>) -> proto::SnapshotPart {
     proto::SnapshotPart { part: Some(proto::snapshot_part::Part::Chunk(Bytes::from(bytes))) }
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_storage::raft_types::{Entry, Payload};
+
+    use super::*;
+
+    fn is_refused_for_a_gap(previous: Option<u64>, indexes: &[u64]) -> bool {
+        let entry = |index: &u64| Entry { log_id: log_id(1, 1, *index), payload: Payload::Blank };
+        let request = proto::AppendRequest {
+            vote: Some(vote_out(&Vote::new(1, 1))),
+            previous: previous.map(|index| log_id_out(&log_id(1, 1, index))),
+            entries: indexes.iter().map(|index| encode_entry(&entry(index))).collect(),
+            ..proto::AppendRequest::default()
+        };
+        matches!(append_in(&request), Err(WireError::Gap))
+    }
+
+    #[test]
+    fn entries_must_follow_each_other_without_a_gap() {
+        assert!(!is_refused_for_a_gap(None, &[0, 1]));
+        assert!(!is_refused_for_a_gap(Some(4), &[]));
+        assert!(!is_refused_for_a_gap(Some(4), &[5, 6]));
+        assert!(is_refused_for_a_gap(None, &[1]));
+        assert!(is_refused_for_a_gap(Some(4), &[6, 7]));
+        assert!(is_refused_for_a_gap(Some(4), &[5, 7]));
+        assert!(is_refused_for_a_gap(Some(u64::MAX), &[0]));
+    }
 }
