@@ -3,6 +3,8 @@
 import json
 import shutil
 
+from botocore.exceptions import ClientError, EndpointConnectionError
+
 from local_cluster import await_later_second, wait_until
 from own_deployment import deployed, eventually, meridian
 
@@ -16,6 +18,14 @@ def roll_back(data, image):
 
 def trail_text(own, node):
     return "".join(file.read_text() for file in own.file("data/audit", node).glob("*.jsonl"))
+
+
+def refuses_reads_as_diverged(own, node):
+    try:
+        own.kms(node).list_keys()
+    except (ClientError, EndpointConnectionError) as error:
+        return "This node's data differs" in str(error)
+    return False
 
 
 def test_a_recovery_lists_the_earlier_changes_of_the_other_history(tmp_path):
@@ -49,8 +59,11 @@ def test_a_recovery_lists_the_earlier_changes_of_the_other_history(tmp_path):
         for node in (1, 2, 3):
             own.spawn(node)
         wait_until(
-            lambda: any("DetectDivergence" in trail_text(own, node) for node in (1, 2, 3)),
-            "a record of the divergence",
+            lambda: any(
+                "DetectDivergence" in trail_text(own, node) and refuses_reads_as_diverged(own, node)
+                for node in (1, 2, 3)
+            ),
+            "a node that records its divergence and tells clients",
         )
         own.kill(1, 2, 3)
         assert "the audit trails show a second history" in meridian(*recover, "--yes")

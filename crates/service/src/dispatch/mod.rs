@@ -22,7 +22,7 @@ use crate::authorization::grant_tokens::NamedGrants;
 use crate::authorization::service_calls;
 use crate::changes::forwarding::ChangeRequest;
 use crate::changes::plan::ResponseElements;
-use crate::node::{Service, read_deadline};
+use crate::node::{Service, diverged_node, read_deadline};
 use crate::operations::work::Work;
 use crate::operations::{
     cryptography, data_key_pairs, grants, key_stores, macs, recipients, shared_secrets, signatures,
@@ -287,8 +287,7 @@ impl Service {
         if !self.may_use_state() {
             self.group().read_barrier(read_deadline()).await.map_err(|error| {
                 if error == Unavailable::Diverged {
-                    let message = "This node's data differs from its Region's. Use another node.";
-                    return ServiceError::new(code, message);
+                    return diverged_node(code);
                 }
                 tracing::warn!(
                     error = &error as &dyn std::error::Error,
