@@ -89,9 +89,9 @@ pub enum Refusal {
     LastCopy,
     /// The node has entries that no other running node has.
     #[error(
-        "this node has newer data than every other node that responds, so it may hold the only \
-         copy of some changes. Start it again, or start the nodes that are down; to give up those \
-         changes, add --force"
+        "this node has log entries that no responding node has, so it may hold the only copy of \
+         some changes. Start it again, or start the nodes that are down. To give up those \
+         changes, or if the data is from an earlier installation, add --force"
     )]
     NewestCopy,
     /// The history of the node differs from its leader's.
@@ -251,8 +251,8 @@ pub enum OtherCopy {
     Possible,
 }
 
-/// Checks that another node may have the data that `own` is to give up. `last` is the term and index
-/// of its last entry, if its log can be read.
+/// Checks that another node may have the data that `own` is to give up. `last` is the term and
+/// index of its last entry, if its log can be read.
 pub(crate) fn other_copy(
     own: NodeId,
     last: Option<(u64, u64)>,

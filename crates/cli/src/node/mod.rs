@@ -57,7 +57,8 @@ enum Command {
         /// Configuration of the node.
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
-        /// Reset it even if it may have the only copy of some data, as after a restore or divergence.
+        /// Reset it even if it may have the only copy of some data, as after a restore or
+        /// divergence.
         #[arg(long)]
         force: bool,
         #[command(flatten)]

@@ -86,9 +86,10 @@ fn losses(losses: &Losses) -> String {
         let _ = writeln!(
             text,
             "Nodes without a complete audit trail of this time: {}. Theirs is missing or damaged, \
-             or has no record before or after that time; give it with --audit-trail. Changes that \
-             are in no trail are undone, also revocations. As one of them may have cancelled a \
-             deletion, keys that were scheduled for it are only disabled.",
+             or has no record before or after that time. If you have a more complete copy, pass \
+             it with --audit-trail. Changes that are in no trail are undone, also revocations. As \
+             one of them may have cancelled a deletion, keys that were scheduled for it are only \
+             disabled.",
             nodes.join(", ")
         );
     } else if text.is_empty() {
