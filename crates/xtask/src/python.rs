@@ -23,7 +23,7 @@ pub(crate) fn pytest(folder: &str) -> Result<Command> {
     Ok(pytest)
 }
 
-/// Makes Python keep bytecode in the target directory, so that it leaves no files in the repository.
+/// Makes Python keep bytecode in the target directory, so that the source tree stays clean.
 pub(crate) fn cache_bytecode(command: &mut Command) {
     command.env("PYTHONPYCACHEPREFIX", workspace::target().join("pycache"));
     // Many container images set this. Every process would then compile all its imports again.

@@ -1,9 +1,11 @@
 //! `cargo simulate`: the simulations, with any number of seeds.
 //!
 //! The simulation of the protocol between Regions is a test of `testkit`, that of a careless
-//! operator a test of `state`, and that of one Raft group a test of `consensus`. `cargo verify` runs
-//! all three. This task chooses the seeds and builds the tests with optimizations. Overflow checks
-//! and debug assertions stay enabled.
+//! operator a test of `state`, and that of one Raft group a test of `consensus`. `cargo verify`
+//! runs all three.
+//!
+//! This task chooses the seeds and builds the tests with optimizations. Overflow checks and debug
+//! assertions stay enabled.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

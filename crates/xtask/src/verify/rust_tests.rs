@@ -18,8 +18,9 @@ use crate::{command, simulate, tools, workspace};
 // Filters of nextest.
 const PROCESSES: &str = "(package(=meridian) + package(=meridian-chaos)) & kind(test)";
 const UPGRADE: &str = "test(=a_region_of_two_versions)";
-const SIMULATION: &str = "(binary_id(=meridian-testkit::simulation) \
-    + binary_id(=meridian-state::careless) + binary_id(=meridian-consensus::group_simulation))";
+const SIMULATION: &str =
+    "(binary_id(=meridian-testkit::simulation) + binary_id(=meridian-state::careless))";
+const RAFT_SIMULATION: &str = "binary_id(=meridian-consensus::group_simulation)";
 const SEARCHES: &str = "package(=meridian-protocol-model)";
 const LARGEST_SEARCHES: &str = "package(=meridian-protocol-model) & test(/largest::/)";
 
@@ -36,7 +37,7 @@ pub(super) fn in_process(findings: &mut Findings) -> Result<Ending> {
     let threads = std::thread::available_parallelism().map_or(1, NonZero::get) + 1;
     let mut nextest = binaries::nextest()?;
     nextest.arg(format!("--test-threads={threads}"));
-    let filter = format!("not (({PROCESSES}) + {SIMULATION} + {SEARCHES})");
+    let filter = format!("not (({PROCESSES}) + {SIMULATION} + {RAFT_SIMULATION} + {SEARCHES})");
     run(nextest, WITH_DEADLINES, &filter, findings)
 }
 
@@ -46,14 +47,27 @@ pub(super) fn processes(findings: &mut Findings) -> Result<Ending> {
 }
 
 pub(super) fn simulation(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    let mut nextest = binaries::nextest()?;
     let seeds = match tier {
         Tier::Quick => "200",
         Tier::Ci => "500",
         Tier::Long => "2000",
     };
+    run_seeds(SIMULATION, seeds, findings)
+}
+
+/// A seed of this simulation takes much longer, so CI runs fewer of them.
+pub(super) fn raft_simulation(tier: Tier, findings: &mut Findings) -> Result<Ending> {
+    let seeds = match tier {
+        Tier::Quick | Tier::Ci => "200",
+        Tier::Long => "2000",
+    };
+    run_seeds(RAFT_SIMULATION, seeds, findings)
+}
+
+fn run_seeds(filter: &str, seeds: &str, findings: &mut Findings) -> Result<Ending> {
+    let mut nextest = binaries::nextest()?;
     nextest.env("MERIDIAN_SIMULATION_SEEDS", seeds);
-    run(nextest, BACKGROUND, SIMULATION, findings)
+    run(nextest, BACKGROUND, filter, findings)
 }
 
 pub(super) fn searches(findings: &mut Findings) -> Result<Ending> {

@@ -200,6 +200,15 @@ pub(super) static ALL: &[Step] = &[
         run: rust_tests::simulation,
     },
     Step {
+        name: "raft-simulation",
+        tier: Quick,
+        lane: Background,
+        needs: Some("build"),
+        about: "one Raft group with 200 seeds, or 2,000 in a long run",
+        advice: AFTER_SEED,
+        run: rust_tests::raft_simulation,
+    },
+    Step {
         name: "searches",
         tier: Ci,
         lane: Background,
