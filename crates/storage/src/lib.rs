@@ -22,7 +22,8 @@
 //! that own the folder and shows whether it is a copy; `RESERVE`, which reserves disk space for the
 //! log; `NEWCOMER`, only while the node must catch up before it votes, with the reason; `DIVERGED`,
 //! only while its state differs from its leader's; `raft/GENERATIONS`, with which nodes notice each
-//! other's outdated disks; and the folders to which [`reset()`] has moved old Raft data.
+//! other's outdated disks; `raft/ORIGIN`, which identifies the group that wrote the log; and the
+//! folders to which [`reset()`] has moved old Raft data.
 //!
 //! No type of `raft-log` or `sled` is public, so that both can be replaced. All files are in one
 //! [`DataDir`], which only its owner can read and which is locked while the node runs.

@@ -107,7 +107,8 @@ impl Core {
     /// even if a rolled-back node has won the same term twice and has not applied a command yet.
     pub(crate) async fn beyond_log(&self, follower: NodeId) -> Option<StateChecksum> {
         // The first comparison saves the question to the engine for nearly all messages.
-        let reported = self.reports.checksum(follower).filter(|it| it.index > self.applied())?;
+        let reported =
+            self.reports.checksum(follower).filter(|checksum| checksum.index > self.applied())?;
         let last = last_entry(self.engine()?).await.ok()??;
         (reported.index > last.index).then_some(reported)
     }

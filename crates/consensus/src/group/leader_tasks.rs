@@ -144,7 +144,9 @@ impl Group {
         let is_due = state.format() >= LINEAGE_FORMAT && state.deployment().is_none();
         let is_shared = |name: &&Arc<str>| {
             let mut reports = self.status().members.into_iter().map(|member| member.report);
-            reports.all(|report| report.is_some_and(|it| it.cluster_id.as_ref() == Some(*name)))
+            reports.all(|report| {
+                report.is_some_and(|report| report.cluster_id.as_ref() == Some(*name))
+            })
         };
         match self.core().storage.configured_deployment().filter(|_| is_due).filter(is_shared) {
             Some(name) => self.write_op(GroupChange::NameDeployment(name.to_string()).into()).await,

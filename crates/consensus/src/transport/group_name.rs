@@ -252,7 +252,8 @@ impl OwnGroup {
         let Some(relation) = self.meet(node, &own, theirs) else { return Ok(()) };
         let mut refusal = Status::permission_denied(match relation {
             OtherGroup::Restore => {
-                "the Region was restored or recovered, and one of the two nodes has data from before"
+                "the Region was restored or recovered, and one of the two nodes has data from \
+                 before"
             }
             OtherGroup::Unrelated => "the two nodes belong to different deployments or Raft groups",
         });

@@ -264,7 +264,7 @@ impl Peers {
         let own = self.own_name();
         let guarded = async {
             self.faults.pass(own, to).await.map_err(|_| CallError::Cut)?;
-            let answer = call.await.inspect_err(|it| self.group.on_refusal(to.node, it))?;
+            let answer = call.await.inspect_err(|status| self.group.on_refusal(to.node, status))?;
             self.faults.pass(to, own).await.map_err(|_| CallError::Cut)?;
             Ok(answer.into_inner())
         };

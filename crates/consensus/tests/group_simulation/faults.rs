@@ -343,7 +343,9 @@ impl Run<'_> {
         }
         let has_data_back = |node, lost_at| {
             let group = self.world.group(node).filter(|_| !self.swapped.contains_key(&node));
-            group.is_some_and(|it| !it.status().is_newcomer && *it.applied().borrow() > lost_at)
+            group.is_some_and(|group| {
+                !group.status().is_newcomer && *group.applied().borrow() > lost_at
+            })
         };
         self.lost.retain(|node, lost_at| !has_data_back(*node, *lost_at));
     }
@@ -364,8 +366,9 @@ impl Run<'_> {
         let Some(MemberChange::Add(node)) = self.change else { return };
         self.world.require_progress();
         let leader = self.world.leader().and_then(|leader| self.world.group(leader));
-        let is_unknown = leader.is_some_and(|it| !it.other_members().contains(&NodeId(node)));
-        let has_data = self.world.group(node).is_some_and(|it| !it.other_members().is_empty());
+        let is_unknown = leader.is_some_and(|group| !group.other_members().contains(&NodeId(node)));
+        let has_data =
+            self.world.group(node).is_some_and(|group| !group.other_members().is_empty());
         if is_unknown && has_data && self.world.leader() != Some(node) {
             self.world.swap_disk(node, Disk::empty(), "an empty disk, to be added again");
             self.world.start(node);

@@ -17,6 +17,19 @@ struct Takeover {
     follower: u64,
 }
 
+/// Returns a new group, and an image of each disk.
+fn formed_with_images(seed: u64) -> (World, [Disk; 3]) {
+    let world = World::formed(seed, 3, Origin::Production);
+    let images = ALL.map(|node| world.with_disk(node, Disk::image));
+    (world, images)
+}
+
+/// Pauses the clients, and gives the nodes time to store what they have committed.
+fn rest(world: &mut World, seconds: u64) {
+    world.set_idle(true);
+    world.run_for(Duration::from_secs(seconds));
+}
+
 fn depose_leader(world: &mut World) -> Takeover {
     let deposed = world.leader().unwrap();
     world.isolate(deposed);
@@ -69,7 +82,7 @@ fn a_node_on_its_former_disk_does_not_follow_a_deposed_leader() {
         let former_disks = ALL.map(|node| {
             let former = world.swap_disk(node, Disk::empty(), "an empty disk");
             world.start(node);
-            let votes = |now: &World| now.group(node).is_some_and(|it| it.has_intact_state());
+            let votes = |now: &World| now.group(node).is_some_and(|group| group.has_intact_state());
             world.require("the node rejoins", RECOVERY, votes);
             former
         });
@@ -81,10 +94,8 @@ fn a_node_on_its_former_disk_does_not_follow_a_deposed_leader() {
 #[test]
 fn a_node_on_an_old_image_does_not_follow_a_deposed_leader() {
     for seed in SEEDS {
-        let mut world = World::formed(seed, 3, Origin::Production);
-        let images = ALL.map(|node| world.with_disk(node, Disk::image));
-        world.set_idle(true);
-        world.run_for(Duration::from_secs(11));
+        let (mut world, images) = formed_with_images(seed);
+        rest(&mut world, 11);
         world.set_idle(false);
         return_of_an_intact_looking_disk(world, images);
     }
@@ -98,7 +109,7 @@ fn an_image_from_before_a_short_run_does_not_follow_a_deposed_leader() {
             world.stop(node);
             let image = world.with_disk(node, Disk::image);
             world.start(node);
-            let applied = |world: &World| world.group(node).map(|it| *it.applied().borrow());
+            let applied = |world: &World| world.group(node).map(|group| *group.applied().borrow());
             let at_start = applied(&world);
             world.require("the node follows again", RECOVERY, |now| applied(now) > at_start);
             world.run_for(Duration::from_secs(1));
@@ -148,18 +159,15 @@ fn restart_all_but(world: &mut World, absent: u64) {
 #[test]
 fn a_second_history_is_noticed_in_an_idle_region_and_overwrites_nothing() {
     for seed in SEEDS {
-        let mut world = World::formed(seed, 3, Origin::Production);
-        let images = ALL.map(|node| world.with_disk(node, Disk::image));
+        let (mut world, images) = formed_with_images(seed);
         let Takeover { leader, follower, .. } = depose_leader(&mut world);
-        world.set_idle(true);
-        world.run_for(Duration::from_secs(1));
+        rest(&mut world, 1);
         let only_copy = world.group(leader).unwrap().state();
         roll_back_unnoticed(&mut world, &images, follower, leader);
         world.set_idle(false);
         // With many changes, the leader has only a snapshot to offer.
         world.require_changes(if seed % 2 == 0 { 100 } else { 3 });
-        world.set_idle(true);
-        world.run_for(Duration::from_secs(1));
+        rest(&mut world, 1);
         for _ in 0..2 {
             world.start(leader);
             let is_noticed = |world: &World| world.diverged_by_report() == [leader];
@@ -180,11 +188,9 @@ fn a_second_history_is_noticed_in_an_idle_region_and_overwrites_nothing() {
 #[test]
 fn a_snapshot_in_which_the_first_leader_went_on_overwrites_nothing() {
     for seed in SEEDS {
-        let mut world = World::formed(seed, 3, Origin::Production);
-        let images = ALL.map(|node| world.with_disk(node, Disk::image));
+        let (mut world, images) = formed_with_images(seed);
         let Takeover { leader, follower, .. } = depose_leader(&mut world);
-        world.set_idle(true);
-        world.run_for(Duration::from_secs(1));
+        rest(&mut world, 1);
         let only_copy = world.group(leader).unwrap().state();
         roll_back_unnoticed(&mut world, &images, follower, leader);
         world.set_idle(false);
@@ -204,16 +210,14 @@ fn a_snapshot_in_which_the_first_leader_went_on_overwrites_nothing() {
 #[test]
 fn a_second_history_is_noticed_even_if_it_repeats_a_term() {
     for seed in SEEDS {
-        let mut world = World::formed(seed, 3, Origin::Production);
-        let images = ALL.map(|node| world.with_disk(node, Disk::image));
+        let (mut world, images) = formed_with_images(seed);
         let Takeover { leader, follower, .. } = depose_leader(&mut world);
         let term = |world: &World| world.group(leader).unwrap().leadership().borrow().term;
         let first_term = term(&world);
         let is_ahead = seed % 2 == 1;
         // Few enough to end before the next generation, which would reveal the rollback instead.
         world.require_changes(if is_ahead { 30 } else { 1 });
-        world.set_idle(true);
-        world.run_for(Duration::from_secs(1));
+        rest(&mut world, 1);
         let only_copy = world.group(follower).unwrap().state();
         roll_back_unnoticed(&mut world, &images, leader, follower);
         *lock(&world.shared.member_change) = Some(MemberChange::Transfer(leader));
@@ -241,17 +245,14 @@ fn a_second_history_is_noticed_even_if_it_repeats_a_term() {
 #[test]
 fn a_rollback_that_is_revealed_late_stops_the_region_and_overwrites_neither_history() {
     for seed in SEEDS {
-        let mut world = World::formed(seed, 3, Origin::Production);
-        let images = ALL.map(|node| world.with_disk(node, Disk::image));
+        let (mut world, images) = formed_with_images(seed);
         let Takeover { deposed, leader, follower } = depose_leader(&mut world);
-        world.set_idle(true);
-        world.run_for(Duration::from_secs(35));
+        rest(&mut world, 35);
         let first_history = world.group(leader).unwrap().state();
         roll_back_unnoticed(&mut world, &images, follower, leader);
         world.set_idle(false);
         world.require_progress();
-        world.set_idle(true);
-        world.run_for(Duration::from_secs(1));
+        rest(&mut world, 1);
         let second_history = world.group(deposed).unwrap().state();
         world.start(leader);
         let is_noticed = |world: &World| world.diverged_by_report().len() == 2;

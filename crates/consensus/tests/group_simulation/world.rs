@@ -203,7 +203,9 @@ impl World {
     pub(crate) fn diverged_by_report(&self) -> Vec<u64> {
         let leader = self.leader().and_then(|leader| self.group(leader));
         let members = leader.map(|leader| leader.status().members).unwrap_or_default();
-        let has_diverged = |it: &MemberStatus| it.report.as_ref().is_some_and(|it| it.has_diverged);
+        let has_diverged = |member: &MemberStatus| {
+            member.report.as_ref().is_some_and(|report| report.has_diverged)
+        };
         members.into_iter().filter(has_diverged).map(|member| member.node.0).collect()
     }
 

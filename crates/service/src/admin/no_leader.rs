@@ -37,10 +37,11 @@ pub(super) fn explain(
     if !asked.contains(&own) {
         return NOT_A_VOTER.to_owned();
     }
-    if let Some(nodes) = node_list(answered.iter().filter(|it| it.has_diverged).map(|it| it.node)) {
+    let diverged = answered.iter().filter(|answer| answer.has_diverged);
+    if let Some(nodes) = node_list(diverged.map(|answer| answer.node)) {
         return format!(
-            "the data of {nodes} differs from that of the last leader. The other nodes may still have \
-             a leader. Keep every data directory, and see \"A node has diverged\" in the \
+            "the data of {nodes} differs from that of the last leader. The other nodes may still \
+             have a leader. Keep every data directory, and see \"A node has diverged\" in the \
              troubleshooting guide"
         );
     }

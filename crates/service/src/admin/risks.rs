@@ -208,8 +208,9 @@ impl Situation<'_> {
 }
 
 fn diverged_nodes(situation: &Situation<'_>) -> Option<String> {
-    let has_diverged = |it: &&MemberStatus| it.report.as_ref().is_some_and(|it| it.has_diverged);
-    let nodes = node_list(situation.members.iter().filter(has_diverged).map(|it| it.node))?;
+    let has_diverged =
+        |member: &&MemberStatus| member.report.as_ref().is_some_and(|report| report.has_diverged);
+    let nodes = node_list(situation.members.iter().filter(has_diverged).map(|member| member.node))?;
     Some(format!(
         "the data of {nodes} differs from the leader's and is not being served. It may hold the \
          only copy of some changes, so keep it, and see \"A node has diverged\" in the \

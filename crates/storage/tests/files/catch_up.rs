@@ -53,7 +53,8 @@ async fn prepared_with(commands: &[Command]) -> TempDir {
     storage.handle.newcomer().finish().unwrap();
     storage.log.save_vote(&Vote::new_committed(1, 1)).await.unwrap();
     let blanks = std::iter::repeat_n(Payload::Blank, 10 - commands.len());
-    let proposals = commands.iter().map(|it| Payload::Normal(Proposal(it.encode().into())));
+    let proposals =
+        commands.iter().map(|command| Payload::Normal(Proposal(command.encode().into())));
     let entries: Vec<_> = (0..)
         .zip(blanks.chain(proposals))
         .map(|(index, payload)| Entry { log_id: log_id(1, 1, index), payload })
