@@ -10,8 +10,9 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use meridian_model::{Partition, Region, Timestamp};
+use meridian_model::{Partition, Region};
 use meridian_state::RegionState;
+use meridian_state::records::groups::GroupId;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 
@@ -205,9 +206,9 @@ impl StorageHandle {
         self.change_folder(move || Ok(folder.write()?)).await
     }
 
-    /// Returns when the group that has written this node's log began, if a leader has said so.
+    /// Returns the group that has written this node's log, if a leader has named it.
     #[must_use]
-    pub fn log_origin(&self) -> Option<Timestamp> {
+    pub fn log_origin(&self) -> Option<GroupId> {
         self.origin.stored()
     }
 
@@ -215,9 +216,9 @@ impl StorageHandle {
     ///
     /// # Errors
     /// If the file cannot be written. Nothing has changed then.
-    pub async fn store_log_origin(&self, began_at: Timestamp) -> std::io::Result<()> {
+    pub async fn store_log_origin(&self, group: GroupId) -> std::io::Result<()> {
         let file = Arc::clone(&self.origin);
-        self.change_folder(move || file.store(began_at)).await
+        self.change_folder(move || file.store(group)).await
     }
 
     /// Returns how recent the data of each node is, as far as this one knows.
@@ -390,8 +391,11 @@ impl<L: NodeLog + Clone> Start<L> {
         if is_pristine {
             divergence.set(false).map_err(|source| StorageError::io("change", path, source))?;
         }
-        let generations = GenerationFile::open(create_subfolder(path, "raft")?, !is_pristine)?;
-        let origin = LogOrigin::open(path.join("raft"), !is_pristine)?;
+        // A node without entries may join any group, and must not bring the generations of another.
+        let has_entries = self.span()?.1.is_some() || self.snapshots.current().is_some();
+        let has_log = has_entries && !is_pristine;
+        let generations = GenerationFile::open(create_subfolder(path, "raft")?, has_log)?;
+        let origin = LogOrigin::open(path.join("raft"), has_log)?;
         Ok(Marks { newcomer, divergence, generations, origin })
     }
 

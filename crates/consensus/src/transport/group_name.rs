@@ -81,6 +81,11 @@ impl GroupName {
         self.began_at.is_some_and(|own| Some(own) != other.began_at) && restored_at < other_began_at
     }
 
+    fn id(&self) -> Option<GroupId> {
+        let (incarnation, founder) = self.restore?;
+        Some(GroupId { incarnation, founder, began_at: self.began_at? })
+    }
+
     /// Fills the unknown parts from `other`.
     fn or(self, other: Self) -> Self {
         Self {
@@ -205,10 +210,11 @@ impl OwnGroup {
     /// its configuration.
     pub(crate) fn name(&self) -> GroupName {
         let Some(storage) = &self.storage else { return GroupName::default() };
+        let origin = storage.log_origin();
         let only = |deployment: Option<&Arc<str>>| GroupName {
             deployment: deployment.cloned(),
-            began_at: storage.log_origin(),
-            ..GroupName::default()
+            restore: origin.map(|group| (group.incarnation, group.founder)),
+            began_at: origin.map(|group| group.began_at),
         };
         let stored = if *storage.reader().applied().borrow() == 0 {
             only(storage.configured_deployment())
@@ -228,8 +234,8 @@ impl OwnGroup {
     pub(crate) async fn remember_leader(&self, headers: &MetadataMap) -> std::io::Result<()> {
         let unnamed = self.storage.as_ref().filter(|storage| storage.log_origin().is_none());
         let Some(storage) = unnamed else { return Ok(()) };
-        let Some(began_at) = GroupName::from_headers(headers).began_at else { return Ok(()) };
-        let stored = storage.store_log_origin(began_at).await;
+        let Some(group) = GroupName::from_headers(headers).id() else { return Ok(()) };
+        let stored = storage.store_log_origin(group).await;
         // With a full disk, a node whose state names its group must still confirm its leader.
         if storage.reader().state().began_at().is_some() { Ok(()) } else { stored }
     }
@@ -312,6 +318,9 @@ impl Interceptor for OwnGroup {
 
 #[cfg(test)]
 mod tests {
+    use meridian_model::Partition;
+    use meridian_storage::{NodeStorage, Owner};
+
     use super::OtherGroup::{Restore, Unrelated};
     use super::*;
 
@@ -360,5 +369,25 @@ mod tests {
             assert_eq!(GroupName::from_headers(&headers), name(text));
             assert_eq!(GroupName::from_wire(name(text).to_wire()), name(text));
         }
+    }
+
+    #[tokio::test]
+    async fn a_node_that_has_applied_nothing_tells_its_group_from_a_recovered_one() {
+        let directory = tempfile::tempdir().unwrap();
+        let owner = Owner { deployment: None, region: "us-east-1".parse().unwrap(), node: Some(3) };
+        let path = directory.path().join("node");
+        let storage = NodeStorage::open_node(&path, &owner, Partition::Aws).unwrap();
+        let own = OwnGroup::new(Some(storage.handle.clone()));
+        let group = |incarnation, founder| GroupName {
+            deployment: None,
+            restore: Some((Incarnation(incarnation), founder)),
+            began_at: Some(Timestamp::from_millis(1_000)),
+        };
+        let mut headers = MetadataMap::new();
+        group(0, 0).add_to_headers(&mut headers);
+        own.remember_leader(&headers).await.unwrap();
+        assert!(own.check_name(NodeId(1), &group(0, 0)).is_ok());
+        assert!(own.check_name(NodeId(1), &group(7, 1)).is_err());
+        storage.handle.close(true).await;
     }
 }

@@ -1,4 +1,4 @@
-//! The file `raft/ORIGIN`, which says when the group that has written this log began.
+//! The file `raft/ORIGIN`, which names the group that has written this log.
 //!
 //! The state says so too, but only once the node has applied the group's first entries. After a
 //! crash, a node can have those entries without knowing that they are committed.
@@ -7,7 +7,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use meridian_model::Timestamp;
+use meridian_state::records::groups::GroupId;
 
 use crate::StorageError;
 use crate::folder::log_companion;
@@ -18,26 +18,26 @@ const NAME: &str = "ORIGIN";
 pub(crate) struct LogOrigin {
     /// Locked while the file is written.
     folder: Mutex<PathBuf>,
-    began_at: OnceLock<Timestamp>,
+    group: OnceLock<GroupId>,
 }
 
 impl LogOrigin {
     pub(crate) fn open(folder: PathBuf, has_log: bool) -> Result<Self, StorageError> {
-        let stored = log_companion::read(&folder, NAME, has_log)?.map(Timestamp::from_millis);
-        let began_at = stored.map_or_else(OnceLock::new, OnceLock::from);
-        Ok(Self { folder: Mutex::new(folder), began_at })
+        let stored: Option<GroupId> = log_companion::read(&folder, NAME, has_log)?;
+        let group = stored.map_or_else(OnceLock::new, OnceLock::from);
+        Ok(Self { folder: Mutex::new(folder), group })
     }
 
-    pub(crate) fn stored(&self) -> Option<Timestamp> {
-        self.began_at.get().copied()
+    pub(crate) fn stored(&self) -> Option<GroupId> {
+        self.group.get().copied()
     }
 
-    /// Stores the time, unless one is stored already. Blocks the thread for two syncs.
-    pub(crate) fn store(&self, began_at: Timestamp) -> io::Result<()> {
+    /// Stores the group, unless one is stored already. Blocks the thread for two syncs.
+    pub(crate) fn store(&self, group: GroupId) -> io::Result<()> {
         let folder = self.folder.lock().unwrap_or_else(PoisonError::into_inner);
         if self.stored().is_none() {
-            log_companion::write(&folder, NAME, &began_at.as_millis())?;
-            self.began_at.get_or_init(|| began_at);
+            log_companion::write(&folder, NAME, &group)?;
+            self.group.get_or_init(|| group);
         }
         Ok(())
     }
@@ -50,11 +50,13 @@ mod tests {
     #[test]
     fn the_first_origin_lasts_as_long_as_the_log() {
         let folder = tempfile::tempdir().unwrap();
+        let group = |founder| GroupId { founder, ..GroupId::default() };
         let open = |has_log| LogOrigin::open(folder.path().to_owned(), has_log).unwrap();
-        open(true).store(Timestamp::from_millis(7)).unwrap();
-        open(true).store(Timestamp::from_millis(8)).unwrap();
-        assert_eq!(std::fs::read(folder.path().join(NAME)).unwrap(), b"7");
-        assert_eq!(open(true).stored(), Some(Timestamp::from_millis(7)));
+        open(true).store(group(7)).unwrap();
+        open(true).store(group(8)).unwrap();
+        let stored = std::fs::read_to_string(folder.path().join(NAME)).unwrap();
+        assert_eq!(stored, r#"{"incarnation":0,"founder":7,"began_at":0}"#);
+        assert_eq!(open(true).stored(), Some(group(7)));
         assert_eq!(open(false).stored(), None);
     }
 }

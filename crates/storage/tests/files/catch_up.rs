@@ -7,7 +7,9 @@ use meridian_model::{Partition, Region, Timestamp};
 use meridian_state::records::groups::{GroupChange, LINEAGE_FORMAT};
 use meridian_state::{Command, Op};
 use meridian_storage::raft_types::{Entry, Payload, Proposal, TypeConfig, Vote, log_id};
-use meridian_storage::{CatchUpReason, NodeStorage, Owner, StorageError, reset};
+use meridian_storage::{
+    CatchUpReason, Generation, Generations, NodeStorage, Owner, StorageError, reset,
+};
 use openraft::RaftSnapshotBuilder;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine, StorageHelper};
 use openraft::type_config::TypeConfigExt;
@@ -215,4 +217,24 @@ async fn a_reset_moves_the_raft_data_and_nothing_else() {
     assert!(matches!(reset(&node).unwrap_err(), StorageError::NoNode { .. }));
     assert!(matches!(reset(&temp.path().join("absent")).unwrap_err(), StorageError::NoNode { .. }));
     assert_eq!(reason(&node).await, Some(CatchUpReason::Empty));
+}
+
+/// In another group, these generations would make healthy nodes believe that they are outdated.
+#[tokio::test]
+async fn a_node_that_stops_before_its_first_entry_forgets_the_generations() {
+    let generations = Generations::from_iter([(1, Generation { disk: 3, age: 0 })]);
+    let cases = [
+        (prepared().await, generations.clone()),
+        (TempDir::new().unwrap(), Generations::default()),
+    ];
+    for (temp, expected) in cases {
+        let mut storage = open(&temp.path().join("node")).unwrap();
+        storage.log.save_vote(&Vote::new(2, 1)).await.unwrap();
+        storage.handle.raise_generations(generations.clone()).await.unwrap();
+        storage.handle.close(true).await;
+        drop(storage);
+        let storage = open(&temp.path().join("node")).unwrap();
+        assert_eq!(storage.handle.generations(), expected);
+        storage.handle.close(true).await;
+    }
 }
