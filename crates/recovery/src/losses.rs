@@ -258,9 +258,16 @@ fn missing(
     let is_present = |change: &Change| {
         repetitions::effect(change).is_some_and(|(subject, _)| settled.contains(&subject))
     };
+    // If only the first changes of a subject were listed, repeating them could undo a revocation.
+    let absent = trails.iter().flatten().filter(|change| !is_present(change));
+    let listed_subjects: BTreeSet<Subject> =
+        absent.chain(&only_listed).filter_map(repetitions::subject_of).collect();
+    let is_listed = |change: &Change| {
+        repetitions::subject_of(change).is_none_or(|subject| listed_subjects.contains(&subject))
+    };
     let mut events = BTreeSet::new();
     let mut changes = only_listed;
-    changes.extend(trails.into_iter().flatten().filter(|change| !is_present(change)));
+    changes.extend(trails.into_iter().flatten().filter(is_listed));
     changes.retain(|change| events.insert(change.event.clone()));
     changes.sort_by(|first, second| first.time.cmp(&second.time));
     let listed = |Change { time, name, is_certain, resources, objects, .. }| MissingChange {
@@ -299,6 +306,28 @@ mod tests {
         };
         assert_eq!(only_listed(false), [change(1, "DisableKey")]);
         assert_eq!(only_listed(true), [change(1, "DisableKey"), change(3, "DeleteKey")]);
+    }
+
+    #[test]
+    fn a_revocation_is_listed_whenever_the_change_that_it_undoes_is() {
+        let objects = [
+            ("keyId", "01234567-89ab-cdef-0123-456789abcdef".to_owned()),
+            ("grantId", "a".repeat(64)),
+            ("accessKeyId", "AKIAIOSFODNN7EXAMPLE".to_owned()),
+        ];
+        let change =
+            |second, name| Change { objects: objects.clone().into(), ..change(second, name) };
+        let listed = |trail: Vec<Change>, only_listed| -> Vec<String> {
+            let settled = [repetitions::effect(trail.last().unwrap()).unwrap().0].into();
+            let missing = missing(vec![trail], &settled, only_listed);
+            missing.into_iter().map(|change| change.name).collect()
+        };
+        for names in [["CreateGrant", "RevokeGrant"], ["CreateAccessKey", "DeleteAccessKey"]] {
+            assert_eq!(listed(vec![change(1, names[0]), change(2, names[1])], vec![]), names);
+            assert!(listed(vec![change(2, names[1])], vec![]).is_empty());
+        }
+        let names = listed(vec![change(2, "DisableKey")], vec![change(1, "EnableKey")]);
+        assert_eq!(names, ["EnableKey", "DisableKey"]);
     }
 
     #[test]

@@ -53,12 +53,19 @@ fn key_of(change: &Change) -> Option<KeyId> {
     names.find_map(|name| name.rsplit(":key/").next()?.parse().ok())
 }
 
+fn grant_of(change: &Change) -> Option<Subject> {
+    Some(Subject::Grant(key_of(change)?, change.objects.get("grantId")?.parse().ok()?))
+}
+
+fn access_key_of(change: &Change) -> Option<Subject> {
+    Some(Subject::AccessKey(change.objects.get("accessKeyId")?.parse().ok()?))
+}
+
 /// Returns the subject that a change sets, and its new value.
 pub(crate) fn effect(change: &Change) -> Option<(Subject, Value)> {
     let object = |name: &str| change.objects.get(name).map(String::as_str);
     let key = |value| Some((Subject::Key(key_of(change)?), value));
-    let access_key =
-        |value| Some((Subject::AccessKey(object("accessKeyId")?.parse().ok()?), value));
+    let access_key = |value| Some((access_key_of(change)?, value));
     let protection = |name, value| Some((Subject::Protection(object(name)?.parse().ok()?), value));
     match change.name.as_str() {
         // A deleted replica can be created again.
@@ -66,9 +73,7 @@ pub(crate) fn effect(change: &Change) -> Option<(Subject, Value)> {
         "DisableKey" | "CancelKeyDeletion" => key(Value::Disabled),
         "ScheduleKeyDeletion" => key(Value::Scheduled),
         "DeleteKey" => key(Value::Ended),
-        "RevokeGrant" | "RetireGrant" => {
-            Some((Subject::Grant(key_of(change)?, object("grantId")?.parse().ok()?), Value::Ended))
-        }
+        "RevokeGrant" | "RetireGrant" => Some((grant_of(change)?, Value::Ended)),
         "DeleteAccessKey" => access_key(Value::Ended),
         "UpdateAccessKey" if object("status")? == "Active" => access_key(Value::Enabled),
         "UpdateAccessKey" => access_key(Value::Disabled),
@@ -78,6 +83,15 @@ pub(crate) fn effect(change: &Change) -> Option<(Subject, Value)> {
         "ProtectKey" => protection("protectKey", Value::Protected),
         "UnprotectKey" => protection("unprotectKey", Value::Unprotected),
         _ => None,
+    }
+}
+
+/// Returns the subject that a change sets or creates.
+pub(crate) fn subject_of(change: &Change) -> Option<Subject> {
+    match change.name.as_str() {
+        "CreateGrant" => grant_of(change),
+        "CreateAccessKey" => access_key_of(change),
+        _ => effect(change).map(|(subject, _)| subject),
     }
 }
 
