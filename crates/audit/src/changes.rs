@@ -71,6 +71,9 @@ const WITHOUT_LASTING_EFFECT: [&str; 22] = [
 /// Files are dated by the clock of the machine, and records by the time of the Region.
 const CLOCK_DIFFERENCE_MAX: Duration = Duration::from_hours(48);
 
+/// No request takes longer to reach the Raft log.
+const COMMIT_MILLIS_MAX: u64 = 60_000;
+
 /// A change by a client, an operator or the service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
@@ -170,7 +173,11 @@ impl<'a> Scan<'a> {
         if change.time < self.start && !(self.data.lacks)(&change) {
             return;
         }
-        self.shows_other_history |= (self.data.contradicts)(&change) || change.name == DIVERGENCE;
+        // In a single history, the data would include a change that is this much older.
+        let committed_by = self.data.time.as_millis().saturating_sub(COMMIT_MILLIS_MAX);
+        let is_overdue = change.time < iso_seconds(Timestamp::from_millis(committed_by));
+        self.shows_other_history |=
+            is_overdue || (self.data.contradicts)(&change) || change.name == DIVERGENCE;
         if change.name != DIVERGENCE {
             self.changes.push(change);
         }
@@ -363,6 +370,8 @@ mod tests {
         let old = line(3, "CreateKey", "kept") + &line(4, "DisableKey", "lost");
         let closed_at = UNIX_EPOCH + Duration::from_secs(4 * DAY);
         write_file(folder.path(), 3, &old).set_modified(closed_at).unwrap();
+        assert!(!read_at(folder.path(), 4 * DAY + 10).shows_other_history, "still in flight");
+        assert!(read_at(folder.path(), 5 * DAY).shows_other_history);
         write_file(folder.path(), 21, &line(21, DIVERGENCE, "lost"));
         let found = read_at(folder.path(), 20 * DAY);
         let names: Vec<&str> = found.changes.iter().map(|change| change.name.as_str()).collect();
