@@ -177,8 +177,11 @@ class OwnDeployment:
         return "".join(file.read_text() for file in self.folder.glob("nodes.log"))
 
     def kms(self, node: int = 1) -> BaseClient:
+        return self.node_client("kms", node)
+
+    def node_client(self, service: str, node: int = 1) -> BaseClient:
         return boto3.client(
-            "kms",
+            service,
             region_name=self.region,
             endpoint_url=self.url(node),
             aws_access_key_id=self.access_key[0],

@@ -20,9 +20,9 @@ def trail_text(own, node):
     return "".join(file.read_text() for file in own.file("data/audit", node).glob("*.jsonl"))
 
 
-def refuses_reads_as_diverged(own, node):
+def is_refused_as_diverged(call):
     try:
-        own.kms(node).list_keys()
+        call()
     except (ClientError, EndpointConnectionError) as error:
         return "This node's data differs" in str(error)
     return False
@@ -60,7 +60,9 @@ def test_a_recovery_lists_the_earlier_changes_of_the_other_history(tmp_path):
             own.spawn(node)
         wait_until(
             lambda: any(
-                "DetectDivergence" in trail_text(own, node) and refuses_reads_as_diverged(own, node)
+                "DetectDivergence" in trail_text(own, node)
+                and is_refused_as_diverged(own.kms(node).list_keys)
+                and is_refused_as_diverged(own.node_client("sts", node).get_caller_identity)
                 for node in (1, 2, 3)
             ),
             "a node that records its divergence and tells clients",

@@ -15,12 +15,13 @@ use meridian_identity::query::{
     ActionOutput, Members, QueryCode, QueryError, StsCall, StsRequest, Tag, Value,
 };
 use meridian_identity::{CallContext, Caller, CallerKind, Session};
-use meridian_model::{AccountId, EntityName, PolicyArn, ServiceError};
+use meridian_model::{AccountId, EntityName, ErrorCode, PolicyArn, ServiceError};
 use meridian_policy::{Policy, PolicyKind, StoredPolicy, managed};
 use meridian_state::RegionState;
 use meridian_state::records::identities::RoleRecord;
 
 use crate::audit_context::AuditContext;
+use crate::credentials::check_current;
 use crate::credentials::sessions::{SessionGrant, SessionHolder, TemporaryCredentials};
 use crate::iam::authority::Authority;
 use crate::iam::managed_policies;
@@ -45,6 +46,9 @@ impl Service {
         audit_context: &mut AuditContext,
     ) -> Result<ActionOutput, QueryError> {
         if call.request == StsRequest::GetCallerIdentity {
+            // Services such as Vault authenticate their users with this call.
+            let state = self.state_for_use(ErrorCode::ServiceUnavailable).await?;
+            check_current(&state, &context.caller)?;
             return Ok(Some(caller_identity(&context.caller)));
         }
         self.await_current_state().await?;
