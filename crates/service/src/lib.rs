@@ -16,7 +16,7 @@
 //! | [`operations`] | the KMS operations, by resource |
 //! | [`changes`] | plans, commits and forwarding to the leader |
 //! | [`authorization`] | access to a key: policies, grants and conditions |
-//! | [`credentials`], [`audit`] | access keys and sessions, audit records |
+//! | [`credentials`], [`audit`], [`freshness`] | access keys and sessions, audit records, waiting for recent state |
 //! | [`node`] | the objects that all requests on a node share |
 //!
 //! Not here: HTTP and signatures (see `server` and `identity`), and the Raft engine (see
@@ -35,6 +35,7 @@ mod credential_store;
 mod credentials;
 mod dispatch;
 mod expiry_metrics;
+mod freshness;
 mod iam;
 mod issuer_keys;
 mod key_ring;

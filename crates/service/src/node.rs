@@ -558,11 +558,6 @@ fn require_fitting_root_key(group: &Group, ring: Arc<KeyRing>) {
     group.set_root_key_check(move |state| ring.can_open(state));
 }
 
-/// Returns the refusal of a node whose state differs from its leader's.
-pub(crate) fn diverged_node(code: ErrorCode) -> ServiceError {
-    ServiceError::new(code, "This node's data differs from its Region's. Use another node.")
-}
-
 /// Returns the time until which a read that starts now may wait for the leader.
 pub(crate) fn read_deadline() -> Instant {
     Instant::now() + READ_DEADLINE

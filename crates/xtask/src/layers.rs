@@ -82,7 +82,7 @@ const CRATES: [(&str, Layers<'static>); 7] = [
             &["iam"],
             &["operations"],
             &["changes", "credential_store"],
-            &["audit"],
+            &["audit", "freshness"],
             &["node"],
             &["authorization"],
             &["credentials", "monitoring_state", "pending_usage", "refusal_rates"],

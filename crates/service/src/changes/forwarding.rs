@@ -20,7 +20,7 @@ use crate::audit_context::AuditContext;
 use crate::changes::plan::{LeaderReply, ResponseElements};
 use crate::changes::signed_calls;
 use crate::changes::signed_calls::{Attachment, VerifiedRequest};
-use crate::node::{Service, diverged_node};
+use crate::node::Service;
 
 /// Maximum time that a change waits for a leader before it is refused.
 pub(crate) const LEADER_DEADLINE: Duration = Duration::from_secs(8);
@@ -348,11 +348,8 @@ impl Service {
         deadline: Instant,
     ) -> Result<(), ServiceError> {
         if Instant::now() >= deadline {
-            return Err(if self.group().has_diverged() {
-                diverged_node(ErrorCode::KmsInternal)
-            } else {
-                ServiceError::nothing_changed_without_leader()
-            });
+            self.refuse_if_diverged(ErrorCode::KmsInternal)?;
+            return Err(ServiceError::nothing_changed_without_leader());
         }
         let pause = (Instant::now() + RETRY_PAUSE).min(deadline);
         // The caller tries again in every case. A closed watch means that the node is stopping; the

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use meridian_audit::{JsonText, response_elements};
-use meridian_consensus::Unavailable;
 use meridian_crypto::AttestedRecipient;
 use meridian_identity::CallContext;
 use meridian_model::{ErrorCode, Operation, Request, Response, ServiceError};
@@ -22,7 +21,7 @@ use crate::authorization::grant_tokens::NamedGrants;
 use crate::authorization::service_calls;
 use crate::changes::forwarding::ChangeRequest;
 use crate::changes::plan::ResponseElements;
-use crate::node::{Service, diverged_node, read_deadline};
+use crate::node::{Service, read_deadline};
 use crate::operations::work::Work;
 use crate::operations::{
     cryptography, data_key_pairs, grants, key_stores, macs, recipients, shared_secrets, signatures,
@@ -275,29 +274,6 @@ impl Service {
             Request::Decapsulate(request) => shared_secrets::decapsulate(access, ring, request),
             route!(Read: Request(_)) | route!(Change: Request(_)) => Err(unsupported(request)),
         }
-    }
-
-    /// Returns the newest applied state. If it may be older than the allowed staleness, this waits
-    /// for the leader first, or uses it as it is, depending on the configuration. A refusal has
-    /// `code`.
-    pub(crate) async fn state_for_use(
-        &self,
-        code: ErrorCode,
-    ) -> Result<Arc<RegionState>, ServiceError> {
-        if !self.may_use_state() {
-            self.group().read_barrier(read_deadline()).await.map_err(|error| {
-                if error == Unavailable::Diverged {
-                    return diverged_node(code);
-                }
-                tracing::warn!(
-                    error = &error as &dyn std::error::Error,
-                    "this node is cut off from its leader"
-                );
-                let message = "This node has lost contact with its Region. Try the request again.";
-                ServiceError::new(code, message)
-            })?;
-        }
-        Ok(self.state())
     }
 }
 

@@ -1,14 +1,13 @@
 //! Dispatch of control plane reads. They are linearizable: an acknowledged change is visible on
 //! every node.
 
-use meridian_consensus::Unavailable;
 use meridian_identity::CallContext;
-use meridian_model::{ErrorCode, Request, Response, ServiceError};
+use meridian_model::{Request, Response, ServiceError};
 
 use crate::audit_context::AuditContext;
 use crate::authorization::access::Access;
 use crate::authorization::grant_tokens::NamedGrants;
-use crate::node::{Service, diverged_node, read_deadline};
+use crate::node::Service;
 use crate::operations::{aliases, grants, key_stores, keys, policies, rotation, tags};
 use crate::route::{route, unsupported};
 
@@ -37,25 +36,6 @@ impl Service {
         };
         *audit_context = access.audit_context;
         response
-    }
-}
-
-impl Service {
-    /// Waits until this node has applied every command that is committed now.
-    ///
-    /// # Errors
-    /// If the Region has no leader, or this node has diverged.
-    pub(crate) async fn await_current_state(&self) -> Result<(), ServiceError> {
-        self.group().read_barrier(read_deadline()).await.map_err(|error| {
-            if error == Unavailable::Diverged {
-                return diverged_node(ErrorCode::KmsInternal);
-            }
-            tracing::warn!(
-                error = &error as &dyn std::error::Error,
-                "a read could not be made linearizable"
-            );
-            ServiceError::no_leader()
-        })
     }
 }
 

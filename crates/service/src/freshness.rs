@@ -1,0 +1,57 @@
+//! Waiting until this node's state is recent enough for a request.
+
+use std::sync::Arc;
+
+use meridian_model::{ErrorCode, ServiceError};
+use meridian_state::RegionState;
+
+use crate::node::{Service, read_deadline};
+
+impl Service {
+    /// Waits until this node has applied every command that is committed now.
+    ///
+    /// # Errors
+    /// If the Region has no leader, or this node has diverged.
+    pub(crate) async fn await_current_state(&self) -> Result<(), ServiceError> {
+        self.catch_up_or(ServiceError::no_leader).await
+    }
+
+    /// Returns the newest applied state. If it may be older than the allowed staleness, this waits
+    /// for the leader first, or uses it as it is, depending on the configuration. A refusal has
+    /// `code`.
+    pub(crate) async fn state_for_use(
+        &self,
+        code: ErrorCode,
+    ) -> Result<Arc<RegionState>, ServiceError> {
+        if !self.may_use_state() {
+            let message = "This node has lost contact with its Region. Try the request again.";
+            self.catch_up_or(|| ServiceError::new(code, message)).await?;
+        }
+        Ok(self.state())
+    }
+
+    /// Like [`Self::await_current_state`], with the caller's own refusal for a missing leader.
+    pub(crate) async fn catch_up_or(
+        &self,
+        refusal: impl FnOnce() -> ServiceError,
+    ) -> Result<(), ServiceError> {
+        let Err(error) = self.group().read_barrier(read_deadline()).await else { return Ok(()) };
+        let refusal = refusal();
+        self.refuse_if_diverged(refusal.code)?;
+        tracing::warn!(
+            error = &error as &dyn std::error::Error,
+            "this node is cut off from its leader"
+        );
+        Err(refusal)
+    }
+
+    /// Refuses with `code` if this node's state differs from its leader's. Such a node knows no
+    /// leader either, but a retry on it would never succeed.
+    pub(crate) fn refuse_if_diverged(&self, code: ErrorCode) -> Result<(), ServiceError> {
+        if self.group().has_diverged() {
+            let message = "This node's data differs from its Region's. Use another node.";
+            return Err(ServiceError::new(code, message));
+        }
+        Ok(())
+    }
+}
