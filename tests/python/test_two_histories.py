@@ -6,7 +6,9 @@ import shutil
 from botocore.exceptions import ClientError, EndpointConnectionError
 
 from local_cluster import await_later_second, wait_until
-from own_deployment import deployed, eventually, meridian
+from own_deployment import deployed, eventually, meridian, run
+
+DIVERGED = "This node's data differs"
 
 
 def roll_back(data, image):
@@ -24,8 +26,18 @@ def is_refused_as_diverged(call):
     try:
         call()
     except (ClientError, EndpointConnectionError) as error:
-        return "This node's data differs" in str(error)
+        return DIVERGED in str(error)
     return False
+
+
+def tells_operators_of_its_divergence(own, node, key_arn):
+    commands = [
+        ["policy", "check"],
+        ["status", f"--key-id={key_arn.rpartition('/')[2]}"],
+        ["cluster", "backup", own.folder / "refused-backup"],
+    ]
+    results = (run(*command, own.socket(node)) for command in commands)
+    return all(DIVERGED in result.stdout + result.stderr for result in results)
 
 
 def test_a_recovery_lists_the_earlier_changes_of_the_other_history(tmp_path):
@@ -63,9 +75,10 @@ def test_a_recovery_lists_the_earlier_changes_of_the_other_history(tmp_path):
                 "DetectDivergence" in trail_text(own, node)
                 and is_refused_as_diverged(own.kms(node).list_keys)
                 and is_refused_as_diverged(own.node_client("sts", node).get_caller_identity)
+                and tells_operators_of_its_divergence(own, node, kept)
                 for node in (1, 2, 3)
             ),
-            "a node that records its divergence and tells clients",
+            "a node that records its divergence and tells clients and operators",
         )
         own.kill(1, 2, 3)
         assert "the audit trails show a second history" in meridian(*recover, "--yes")
@@ -111,3 +124,13 @@ def test_elections_are_no_second_history(tmp_path):
         plan = meridian("node", "recover", own.config(2), *trails, "--dry-run")
         assert "second history" not in plan
         assert not [key for key in kept if key in plan]
+
+
+def test_an_empty_node_does_not_report_that_all_policies_are_valid(tmp_path):
+    with deployed(tmp_path, 3) as own:
+        own.message()
+        own.kill(2, 3)
+        own.lose(1)
+        own.spawn(1)
+        own.await_output("knows no leader")
+        meridian("policy", "check", own.socket(1), fails="no leader")

@@ -44,7 +44,7 @@ use crate::authorization::simulation::simulate;
 use crate::changes::commit::Rejected;
 use crate::changes::forwarding::LEADER_DEADLINE;
 use crate::changes::plan::{CommittedChange, LeaderReply};
-use crate::node::{Service, read_deadline};
+use crate::node::Service;
 
 /// A request that the leader has executed.
 struct Executed {
@@ -90,13 +90,14 @@ impl Service {
         request: &Administration,
     ) -> Result<Response, ServiceError> {
         if let Administration::Simulate(simulation) = request {
-            self.group().read_barrier(read_deadline()).await.map_err(|_| no_leader())?;
+            self.catch_up_or(no_leader).await?;
             return Ok(Response::Simulated(simulate(&self.state(), simulation, self.now())?));
         }
         if let Administration::SearchAudit(search) = request {
             return self.search_audit(search).await;
         }
         if let Administration::CheckPolicies = request {
+            self.catch_up_or(no_leader).await?;
             return Ok(Response::PolicyCheck(self.check_policies().await?));
         }
         if let Administration::Relay { to, request } = request {
@@ -261,10 +262,12 @@ impl Service {
         &self,
         request: &Administration,
     ) -> Result<Response, ServiceError> {
+        if let Administration::Status { key_set: None } = request {
+            return Ok(Response::Status(Box::new(self.region_status().await)));
+        }
+        // Only the status of the Region can say that this node's data is in doubt.
+        self.refuse_if_diverged(ErrorCode::ServiceUnavailable)?;
         match request {
-            Administration::Status { key_set: None } => {
-                Ok(Response::Status(Box::new(self.region_status().await)))
-            }
             Administration::Status { key_set: Some(key_id) } => {
                 Ok(Response::KeySet(Box::new(self.key_set_status(key_id)?)))
             }

@@ -33,7 +33,7 @@ impl Service {
     pub async fn backup_source(&self) -> Result<BackupSource, ServiceError> {
         self.ring()?; // a sealed node says so without waiting for a leader
         let at = self.now();
-        self.group().read_barrier(read_deadline()).await.map_err(|_| no_leader())?;
+        self.catch_up_or(no_leader).await?;
         let log_index = self.applied_index();
         let state = self.state();
         let ring = Arc::clone(self.shared_ring()?);
