@@ -1,6 +1,6 @@
 //! What all nodes, clients and the driver of one simulation share. They run on one thread.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -36,6 +36,8 @@ pub(crate) struct Shared {
     pub(crate) member_change: Mutex<Option<MemberChange>>,
     /// While this is set, clients send no requests.
     pub(crate) is_idle: AtomicBool,
+    /// The nodes whose clients have yet to read every key at the end of the run.
+    pub(crate) final_readers: Mutex<BTreeSet<u64>>,
 }
 
 impl Shared {
@@ -51,6 +53,7 @@ impl Shared {
             reached: Mutex::default(),
             member_change: Mutex::default(),
             is_idle: AtomicBool::new(false),
+            final_readers: Mutex::default(),
         }
     }
 

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use meridian_consensus::{Effects, ForwardError, ForwardHandler, Group, NodeName, ProposeError};
+use meridian_consensus::{
+    Effects, ForwardError, ForwardHandler, Group, NodeName, ProposeError, Unavailable,
+};
 use meridian_crypto::{DomainKeyId, SealedMaterial};
 use meridian_ledger::{ABSENT, Change, Outcome, Read, Span};
 use meridian_model::{Clock as _, KeyId, KeyMaterialId, KeySpec, KeyUsageType, OriginType};
@@ -38,7 +40,7 @@ impl Keys {
         Self { numbers: first..first, created: Vec::new() }
     }
 
-    pub(crate) fn all(&self) -> Vec<u64> {
+    fn all(&self) -> Vec<u64> {
         self.numbers.clone().collect()
     }
 
@@ -55,6 +57,12 @@ pub(crate) async fn run(machine: Arc<Machine>, process: Arc<Process>) {
         machine.wait_until_resumed().await;
         if !machine.shared.is_idle.load(Ordering::Relaxed) {
             tokio::spawn(call(Arc::clone(&machine.shared), process.group.clone()));
+        }
+        if lock(&machine.shared.final_readers).contains(&machine.node) {
+            let keys = lock(&machine.shared.keys).all();
+            if read_current(&machine.shared, &process.group, &keys).await.is_ok() {
+                lock(&machine.shared.final_readers).remove(&machine.node);
+            }
         }
     }
 }
@@ -73,12 +81,7 @@ async fn call(shared: Arc<Shared>, group: Group) {
                 Op::UpdateKeyDescription { key_id: key_id(key), description: description.clone() };
             change(&shared, &group, description_of(key), description, op).await;
         }
-        (5 | 6, Some(_)) => {
-            let from = shared.now();
-            if group.read_barrier(Instant::now() + Duration::from_secs(3)).await.is_ok() {
-                read(&shared, &group, &recent, from, Duration::ZERO);
-            }
-        }
+        (5 | 6, Some(_)) => drop(read_current(&shared, &group, &recent).await),
         (_, Some(_)) => {
             // Like Encrypt, which uses the state of the node if that is fresh enough. The clocks of
             // two hosts differ by up to one step.
@@ -166,14 +169,16 @@ impl ForwardHandler for Leader {
     }
 }
 
+/// Reads like DescribeKey, which must see every change that was acknowledged before the call.
+async fn read_current(shared: &Shared, group: &Group, keys: &[u64]) -> Result<(), Unavailable> {
+    let from = shared.now();
+    group.read_barrier(Instant::now() + Duration::from_secs(3)).await?;
+    read(shared, group, keys, from, Duration::ZERO);
+    Ok(())
+}
+
 /// Records what the state of `group` says about `keys`, and about the first foreign key.
-pub(crate) fn read(
-    shared: &Shared,
-    group: &Group,
-    keys: &[u64],
-    from: Duration,
-    staleness: Duration,
-) {
+fn read(shared: &Shared, group: &Group, keys: &[u64], from: Duration, staleness: Duration) {
     let state = group.state();
     let span = Span { from, to: shared.now() };
     let node = host(group.name().node.0);

@@ -17,7 +17,7 @@ use turmoil::Sim;
 use crate::disk::Disk;
 use crate::node::{Hindrance, Machine, Settings, host};
 use crate::shared::{Shared, TICK, lock};
-use crate::workload::{self, FOREIGN_KEY};
+use crate::workload::FOREIGN_KEY;
 
 /// The time within which a group without faults must have repaired itself.
 pub(crate) const RECOVERY: Duration = Duration::from_secs(20);
@@ -311,10 +311,10 @@ impl World {
             self.require_progress();
             self.set_idle(true);
             self.require("all members have one state", RECOVERY, |world| world.agree(members));
-            let keys = lock(&self.shared.keys).all();
-            for group in members.iter().filter_map(|node| self.group(*node)) {
-                workload::read(&self.shared, &group, &keys, self.shared.now(), Duration::ZERO);
-            }
+            // Equal states may all lack the newest committed entries, so clients do the reading.
+            lock(&self.shared.final_readers).extend(members);
+            let have_read = |world: &Self| lock(&world.shared.final_readers).is_empty();
+            self.require("all members return every key", RECOVERY, have_read);
         }
         self.judge()
     }
