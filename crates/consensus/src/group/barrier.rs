@@ -146,7 +146,12 @@ pub(crate) async fn confirmation(core: &Core) -> Result<(Vote, Confirmation), Un
     // Read first, because a node that has lost data counts only after it has adopted a vote.
     let counts = core.counts_for_leader();
     let vote = newest_vote(engine).await.map_err(|_| Unavailable::Stopped)?;
-    Ok((vote, Confirmation { vote: counts.then(|| wire::vote_out(&vote)), is_rejoining: false }))
+    let confirmation = Confirmation {
+        vote: counts.then(|| wire::vote_out(&vote)),
+        is_rejoining: false,
+        checksum: core.storage.reader().checksums().newest().map(wire::checksum_out),
+    };
+    Ok((vote, confirmation))
 }
 
 /// Asks the follower that has responded last, if one is enough.

@@ -101,20 +101,24 @@ impl Core {
         tenures
     }
 
-    /// Returns the checksum that `follower` has last reported, if this node's log ends before it.
+    /// Returns the checksum of a follower if this node's log ends before it.
     ///
     /// A leader has every committed entry, so such a follower has another history. This shows it
     /// even if a rolled-back node has won the same term twice and has not applied a command yet.
-    pub(crate) async fn beyond_log(&self, follower: NodeId) -> Option<StateChecksum> {
+    pub(crate) async fn beyond_log(&self, theirs: Option<StateChecksum>) -> Option<StateChecksum> {
         // The first comparison saves the question to the engine for nearly all messages.
-        let reported =
-            self.reports.checksum(follower).filter(|checksum| checksum.index > self.applied())?;
+        let theirs = theirs.filter(|checksum| checksum.index > self.applied())?;
         let last = last_entry(self.engine()?).await.ok()??;
-        (reported.index > last.index).then_some(reported)
+        (theirs.index > last.index).then_some(theirs)
+    }
+
+    /// Returns whether the checksum of a follower shows that it differs from this leader.
+    pub(crate) async fn differs_from(&self, theirs: Option<StateChecksum>) -> bool {
+        self.has_checksum(theirs) == Some(false) || self.beyond_log(theirs).await.is_some()
     }
 
     /// Returns whether this node had the same state at that index; `None` if it cannot tell.
-    pub(crate) fn has_checksum(&self, theirs: Option<StateChecksum>) -> Option<bool> {
+    fn has_checksum(&self, theirs: Option<StateChecksum>) -> Option<bool> {
         Some(self.storage.reader().checksums().at(theirs?.index)? == theirs?)
     }
 

@@ -84,7 +84,8 @@ impl PeerClient {
         }
         let peer = self.peer()?;
         let mut message = wire::append_out(request);
-        message.beyond_log = self.core.beyond_log(peer.name.node).await.map(wire::checksum_out);
+        let reported = self.core.reports.checksum(peer.name.node);
+        message.beyond_log = self.core.beyond_log(reported).await.map(wire::checksum_out);
         let sent = request.entries.iter().map(|entry| entry.log_id);
         let indexes = request.prev_log_id.into_iter().chain(sent).map(|id| id.index);
         message.tenures = self.core.tenures_at(indexes).iter().map(wire::tenure_out).collect();
@@ -105,8 +106,7 @@ impl PeerClient {
         self.core.on_response(peer.name.node, sent_at, reply.report);
         let response = wire::append_reply_in(reply.result).map_err(malformed)?;
         let response = response.ok_or(CallError::Abstains)?;
-        let differs = self.core.has_checksum(checksum.map(wire::checksum_in)) == Some(false)
-            || self.core.beyond_log(peer.name.node).await.is_some();
+        let differs = self.core.differs_from(checksum.map(wire::checksum_in)).await;
         if differs && !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             // The follower notices it with the next message.
             return Err(CallError::Abstains);

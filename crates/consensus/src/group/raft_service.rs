@@ -332,6 +332,10 @@ impl Raft for RaftService {
         let from = self.authenticate_member(&request)?;
         let generations = wire::generations_of(request.metadata());
         let is_trusted = self.trusts(&from, generations.as_ref()).await;
+        // Heartbeats would reveal this too, but the follower may be unable to receive them.
+        if self.core.differs_from(request.get_ref().checksum.map(wire::checksum_in)).await {
+            return Err(Status::failed_precondition("the two nodes have different states"));
+        }
         let vote = wire::vote_in(request.get_ref().vote).ok().filter(|_| is_trusted);
         let index = if request.get_ref().is_rejoining {
             self.barrier.index_for_rejoining(&self.core).await

@@ -216,7 +216,7 @@ async fn find_floor(core: &Core, engine: &Engine) -> Result<Option<Floor>, Stopp
 async fn floor_of_leader(core: &Core, node: NodeId) -> Option<Floor> {
     let peer = core.peer(node).ok()?;
     let mut client = peer.control();
-    let request = client.read_index(Confirmation { vote: None, is_rejoining: true });
+    let request = client.read_index(Confirmation { is_rejoining: true, ..Confirmation::default() });
     let committed = core.peers.call(&peer.name, core.timing.propose, request).await.ok()?.index;
     let leader = core.describe(node).await.filter(|leader| leader.loss.is_none())?;
     Some(Floor {
