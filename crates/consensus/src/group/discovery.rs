@@ -44,6 +44,8 @@ pub(crate) struct Description {
     /// True if it has no log.
     pub(crate) is_new: bool,
     pub(crate) last: Option<LogId>,
+    /// The newest entry that it knows to be committed, unless it has diverged.
+    pub(crate) committed: Option<LogId>,
     pub(crate) vote: Option<LeaderId>,
     /// The members in its log. Nodes before version 0.4.0 leave the addresses empty.
     pub(crate) members: BTreeMap<NodeId, String>,
@@ -65,6 +67,7 @@ impl Description {
         Self {
             is_new: reply.is_new,
             last,
+            committed: reply.committed.map(wire::log_id_in).filter(|_| !report.has_diverged),
             vote: vote.max(last.map(|id| id.leader_id)),
             members: numbers.chain(addresses).collect(),
             loss: report.loss(),
@@ -72,6 +75,12 @@ impl Description {
             group: reply.group.map(GroupName::from_wire).unwrap_or_default(),
             generations: reply.generations.map(wire::generations_in).unwrap_or_default(),
         }
+    }
+
+    /// Returns the entry that a starting node waits for. Waiting for the rest of an unelectable
+    /// node's log could block the others for good, but every leader has the committed part.
+    pub(crate) const fn awaited_entry(&self) -> Option<LogId> {
+        if self.is_electable { self.last } else { self.committed }
     }
 
     /// Returns whether this is possibly the description of a leader, whose number is `node`.
@@ -134,10 +143,11 @@ impl Core {
     ) -> Result<DescribeReply, Fatal<TypeConfig>> {
         // Read first, so that a node that calls itself intact has the entries that make it so.
         let report = self.report();
-        let (last, vote, members) = engine
+        let (last, committed, vote, members) = engine
             .with_raft_state(|state| {
                 let members = Arc::clone(state.membership_state.effective());
-                (state.log_ids.last().copied(), *state.vote_ref(), members)
+                let committed = state.local_committed().copied();
+                (state.log_ids.last().copied(), committed, *state.vote_ref(), members)
             })
             .await?;
         let address = |(node, member): (&u64, &Member)| Address {
@@ -147,6 +157,7 @@ impl Core {
         Ok(DescribeReply {
             is_new: last.is_none(),
             last: last.as_ref().map(wire::log_id_out),
+            committed: committed.as_ref().map(wire::log_id_out),
             members: members.nodes().map(|(node, _)| *node).collect(),
             format: report.format.into(),
             // Only a leader uses the clock in a report.

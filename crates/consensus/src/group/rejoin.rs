@@ -258,24 +258,27 @@ fn floor_of_all(own_id: NodeId, own: &Description, answers: &Answers) -> Option<
     })
 }
 
-/// Returns a node whose data looks intact. It waits only for entries of nodes that could be
-/// elected, and only while these answer, so it never keeps an intact majority from a leader.
+/// Returns a node whose data looks intact. It waits only for entries that are committed or belong
+/// to nodes that could be elected, and only while these answer, so it never keeps an intact
+/// majority from a leader.
 async fn compare_with_peers(core: &Core, engine: &Engine) -> Result<(), Stopped> {
-    let electable = async || {
+    let responding = async || {
         let answers = core.describe_all(core.timing.election_min).await;
-        answers.into_values().flatten().filter(|peer| peer.is_electable).collect::<Vec<_>>()
+        answers.into_values().flatten().collect::<Vec<_>>()
     };
-    let newest_entry = |peers: &[Description]| peers.iter().filter_map(|peer| peer.last).max();
-    let peers = electable().await;
-    if let Some(vote) = peers.iter().filter_map(|peer| peer.vote).max() {
+    let newest_entry =
+        |peers: &[Description]| peers.iter().filter_map(Description::awaited_entry).max();
+    let peers = responding().await;
+    let mut floor = newest_entry(&peers);
+    let votes = peers.iter().filter(|peer| peer.is_electable).filter_map(|peer| peer.vote);
+    if let Some(vote) = votes.chain(floor.map(|entry| entry.leader_id)).max() {
         adopt_vote(engine, vote).await?;
     }
-    let mut floor = newest_entry(&peers);
     while last_entry(engine).await? < floor {
         core.rejoining.part.send_replace(Part::CatchesUp(floor));
         let ask_again = async {
             sleep(ASK_AGAIN).await;
-            newest_entry(&electable().await)
+            newest_entry(&responding().await)
         };
         tokio::select! {
             synced = wait_until_synced(engine, floor) => return synced,
@@ -309,6 +312,7 @@ mod tests {
             Some(Description {
                 is_new: last.is_none(),
                 last,
+                committed: last,
                 vote: last.map(|id| id.leader_id),
                 members: members.clone(),
                 loss,

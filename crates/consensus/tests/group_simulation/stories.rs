@@ -184,6 +184,30 @@ fn a_second_history_is_noticed_in_an_idle_region_and_overwrites_nothing() {
     }
 }
 
+#[test]
+fn a_sealed_node_that_knows_better_reveals_a_rollback() {
+    for seed in SEEDS {
+        let (mut world, images) = formed_with_images(seed);
+        let Takeover { deposed, leader, follower } = depose_leader(&mut world);
+        rest(&mut world, 1);
+        world.crash(deposed);
+        world.crash(follower);
+        world.crash(leader);
+        world.start(leader);
+        world.require("the node runs", RECOVERY, |now| now.is_running(leader));
+        world.group(leader).unwrap().change_facts(|facts| facts.is_sealed = true);
+        let image = images[usize::try_from(follower - 1).unwrap()].image();
+        world.swap_disk(follower, image, "an old image of its disk");
+        world.heal();
+        world.start(follower);
+        world.start(deposed);
+        world.set_idle(false);
+        world.run_for(Duration::from_secs(10));
+        world.group(leader).unwrap().change_facts(|facts| facts.is_sealed = false);
+        world.finish(&ALL).unwrap();
+    }
+}
+
 /// No row names a group's first leader, so the snapshot cannot say who wrote the disputed entries.
 #[test]
 fn a_snapshot_in_which_the_first_leader_went_on_overwrites_nothing() {
