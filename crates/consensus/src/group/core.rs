@@ -167,6 +167,13 @@ impl Core {
         (others.len() + 1 - short) * 2 > others.len() + 1
     }
 
+    /// Returns whether this node is a majority by itself, according to its own log.
+    pub(crate) fn is_only_voter(&self) -> bool {
+        self.engine().map(Engine::metrics).is_some_and(|metrics| {
+            metrics.borrow_watched().membership_config.voter_ids().eq([self.name.node.0])
+        })
+    }
+
     /// Returns all voters except this node.
     pub(crate) fn other_voters(&self) -> Vec<NodeId> {
         let Some(engine) = self.engine() else { return Vec::new() };

@@ -181,6 +181,16 @@ impl Core {
         Ok(())
     }
 
+    /// Marks an only voter whose group has grown and gone on without it.
+    pub(crate) async fn diverge_alone(&self) {
+        tracing::error!(
+            node = %self.name, data = %self.storage.path().display(),
+            "this node's data is from a time when it was the only node of its Region, so it serves \
+             no requests. Keep its data, which may hold changes that the other nodes lack"
+        );
+        self.mark_diverged(true).await;
+    }
+
     /// Lets this node serve again, because its leader or its followers have the same state.
     pub(crate) async fn end_divergence(&self) {
         if self.has_diverged() {

@@ -13,11 +13,14 @@
 use std::io;
 use std::time::Duration;
 
+use meridian_storage::raft_types::LeaderId;
 use meridian_storage::{CatchUpReason, Generation, Generations};
+use openraft::async_runtime::WatchReceiver;
 use tokio::time::sleep;
 
 use crate::group::Group;
-use crate::group::core::Core;
+use crate::group::core::{Core, Engine};
+use crate::group::elections::adopt_vote;
 use crate::names::NodeId;
 
 /// Interval at which a node raises its generation. A younger image of its disk can go unnoticed.
@@ -33,17 +36,33 @@ impl Core {
     /// Returns whether this node is current according to `peer`. Otherwise makes it rejoin.
     pub(crate) async fn check_own_generation(&self, peer: NodeId, theirs: &Generations) -> bool {
         let own = self.name.node.0;
-        let is_current = self.storage.generations().of(own) >= theirs.of(own);
-        let is_rejoining = self.storage.newcomer().must_catch_up() && !self.rejoining.may_follow();
-        if !is_current && !is_rejoining {
+        if self.storage.generations().of(own) >= theirs.of(own) {
+            return true;
+        }
+        // The only voter on a mere copy would take its own log for the newest one.
+        let is_alone = self.is_only_voter();
+        let reason = if is_alone { CatchUpReason::Behind } else { CatchUpReason::Copied };
+        if self.storage.newcomer().reason() < Some(reason) || self.rejoining.may_follow() {
             tracing::error!(
                 node = %self.name, told_by = %peer, data = %self.storage.path().display(),
                 "this node runs on an earlier disk or an old image of its disk; it must catch up \
                  before it votes"
             );
-            self.rejoin(CatchUpReason::Copied).await;
+            self.rejoin(reason).await;
         }
-        is_current
+        if is_alone {
+            self.step_down_for(peer).await;
+        }
+        false
+    }
+
+    /// Ends the leadership of an only voter, which no other node could end.
+    async fn step_down_for(&self, peer: NodeId) {
+        let leads = |engine: &&Engine| engine.metrics().borrow_watched().state.is_leader();
+        let Some(engine) = self.engine().filter(leads) else { return };
+        let term = Self::own_vote(engine).leader_id.term.saturating_add(1);
+        // An engine that has stopped does not lead either.
+        drop(adopt_vote(engine, LeaderId { term, node_id: peer.0 }).await);
     }
 
     /// Stores what a peer knows about the other nodes, unless this node has yet to choose a group.
@@ -88,17 +107,15 @@ pub(crate) async fn run(group: Group) {
     let may_renew = || {
         // An outdated node that is cut off must not count up until it looks current.
         let is_in_quorum = group.freshness().is_some_and(|age| age < core.timing.election_max);
-        is_in_quorum && core.rejoining.is_complete()
+        is_in_quorum && core.rejoining.is_complete() && !group.other_members().is_empty()
     };
     loop {
         while !may_renew() {
             sleep(core.timing.heartbeat).await;
         }
-        if !group.other_members().is_empty() {
-            match core.renew_generation().await {
-                Ok(()) => drop(core.describe_all(core.timing.read_index).await),
-                Err(error) => tracing::debug!(%error, "this node cannot store its generation"),
-            }
+        match core.renew_generation().await {
+            Ok(()) => drop(core.describe_all(core.timing.read_index).await),
+            Err(error) => tracing::debug!(%error, "this node cannot store its generation"),
         }
         sleep(RENEWAL).await;
     }

@@ -91,7 +91,7 @@ pub(crate) async fn send(core: &Arc<Core>, engine: &Engine) -> Result<(), Fatal<
                 tokio::spawn(ping(Arc::clone(core), node));
             }
         }
-        if core.has_diverged() && core.last_confirmation().is_some() {
+        if core.has_diverged() && !core.is_only_voter() && core.last_confirmation().is_some() {
             core.end_divergence().await;
         }
         engine.trigger().heartbeat().await?;

@@ -54,6 +54,25 @@ impl RaftService {
 
     /// Returns the name of the sender if it is a member of the group.
     fn authenticate_member<T>(&self, request: &Request<T>) -> Result<NodeName, Status> {
+        self.require_member(self.identify(request)?)
+    }
+
+    /// Like [`Self::authenticate_member`], but first lets any node of the group tell this one that
+    /// it is outdated. An outdated log may lack the very members that know it.
+    async fn listen_to_member<T: Sync>(&self, request: &Request<T>) -> Result<NodeName, Status> {
+        let name = self.identify(request)?;
+        if name.region == self.core.name.region
+            && !self.core.is_member(&name)
+            && self.core.peers.group.includes(request)
+            && let Some(generations) = wire::generations_of(request.metadata())
+        {
+            self.core.check_own_generation(name.node, &generations).await;
+        }
+        self.require_member(name)
+    }
+
+    /// Returns the name of the sender, unless it has the data of another group of this Region.
+    fn identify<T>(&self, request: &Request<T>) -> Result<NodeName, Status> {
         let identity = request.extensions().get::<PeerIdentity>();
         let name = identity
             .ok_or_else(|| Status::unauthenticated("the peer did not identify itself"))?
@@ -62,6 +81,10 @@ impl RaftService {
         if name.region == self.core.name.region {
             self.core.peers.group.check(name.node, request)?;
         }
+        Ok(name)
+    }
+
+    fn require_member(&self, name: NodeName) -> Result<NodeName, Status> {
         if self.core.is_member(&name) {
             Ok(name)
         } else {
@@ -233,7 +256,7 @@ type Reply<T> = Result<Response<T>, Status>;
 #[tonic::async_trait]
 impl Raft for RaftService {
     async fn append(&self, request: Request<proto::AppendRequest>) -> Reply<proto::AppendReply> {
-        let from = self.authenticate_member(&request)?;
+        let from = self.listen_to_member(&request).await?;
         let response = self.follow(&from, request).await?;
         Ok(Response::new(proto::AppendReply {
             result: Some(wire::append_reply_out(response.as_ref())),
@@ -267,7 +290,7 @@ impl Raft for RaftService {
     }
 
     async fn pre_vote(&self, request: Request<proto::VoteRequest>) -> Reply<proto::VoteReply> {
-        let from = self.authenticate_member(&request)?;
+        let from = self.listen_to_member(&request).await?;
         let engine = self.engine()?;
         let response = match self.check_vote(engine, &from, &request).await? {
             Ok(request) => engine.pre_vote(request).await.map_err(stopped)?,
@@ -396,7 +419,7 @@ impl Raft for RaftService {
         &self,
         request: Request<proto::DescribeRequest>,
     ) -> Reply<proto::DescribeReply> {
-        let from = self.authenticate_member(&request)?;
+        let from = self.listen_to_member(&request).await?;
         let generations = wire::generations_of(request.metadata()).unwrap_or_default();
         self.core.check_own_generation(from.node, &generations).await;
         // The generations of another group would make healthy nodes of this one look outdated.

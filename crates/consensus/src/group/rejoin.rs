@@ -151,8 +151,33 @@ async fn end_catch_up(core: &Core) -> std::io::Result<()> {
 async fn recover(core: &Core, engine: &Engine) -> Result<(), Stopped> {
     core.rejoining.part.send_replace(Part::Abstains);
     // The first floor tells this node its former generation. The second spreads the new one.
-    let known = take_floor(core, engine).await?.generations;
-    while let Err(error) = core.begin_generation(&known).await {
+    let first = take_floor(core, engine).await?;
+    let has_newest_log = first.entry.is_some() && first.entry <= last_entry(engine).await?;
+    if has_newest_log && core.is_only_voter() {
+        continue_alone(core).await;
+    } else {
+        follow_group(core, engine, &first.generations).await?;
+    }
+    while let Err(error) = end_catch_up(core).await {
+        tracing::error!(%error, "this node has caught up but cannot vote");
+        sleep(core.timing.propose).await;
+    }
+    tracing::info!("this node has caught up and votes again");
+    Ok(())
+}
+
+/// Lets an only voter go on with its own log. It keeps its generation, so that nodes which joined
+/// after the copy was made can still tell it that it is outdated. Once they have, it never goes on.
+async fn continue_alone(core: &Core) {
+    if core.storage.newcomer().reason() == Some(CatchUpReason::Behind) {
+        core.diverge_alone().await;
+        std::future::pending::<()>().await;
+    }
+}
+
+/// Begins a generation above the `known` ones, and waits for the entries of the group.
+async fn follow_group(core: &Core, engine: &Engine, known: &Generations) -> Result<(), Stopped> {
+    while let Err(error) = core.begin_generation(known).await {
         tracing::error!(%error, "this node cannot store that it rejoins");
         sleep(core.timing.propose).await;
     }
@@ -166,13 +191,7 @@ async fn recover(core: &Core, engine: &Engine) -> Result<(), Stopped> {
     let committed = engine.with_raft_state(|state| state.local_committed().copied()).await?;
     let committed = committed.map_or(0, |id| id.index).max(floor.committed);
     let mut applied = core.storage.reader().applied();
-    applied.wait_for(|applied| *applied >= committed).await.map_err(|_| Fatal::Stopped)?;
-    while let Err(error) = end_catch_up(core).await {
-        tracing::error!(%error, "this node has caught up but cannot vote");
-        sleep(core.timing.propose).await;
-    }
-    tracing::info!("this node has caught up and votes again");
-    Ok(())
+    applied.wait_for(|applied| *applied >= committed).await.map(drop).map_err(|_| Fatal::Stopped)
 }
 
 /// Waits for a floor, and then refuses other groups and earlier leaders.

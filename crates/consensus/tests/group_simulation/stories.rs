@@ -293,3 +293,47 @@ fn a_rollback_that_is_revealed_late_stops_the_region_and_overwrites_neither_hist
         assert!(!world.has_missed_a_deadline(), "seed {seed}");
     }
 }
+
+/// Returns a group that has grown from one node to two, and the disk of node 1 from before that.
+fn grown_from_one_node(seed: u64) -> (World, Disk) {
+    let mut world = World::formed(seed, 1, Origin::Production);
+    world.stop(1);
+    let disk = world.with_disk(1, if seed.is_multiple_of(2) { Disk::copy } else { Disk::image });
+    world.start(1);
+    world.start(2);
+    *lock(&world.shared.member_change) = Some(MemberChange::Add(2));
+    world.require("node 2 votes", RECOVERY, |now| lock(&now.shared.member_change).is_none());
+    world.require_changes(10);
+    rest(&mut world, 1);
+    (world, disk)
+}
+
+/// Such a node is a majority by itself, and takes the other node for a stranger.
+#[test]
+fn a_node_on_a_disk_from_its_time_as_the_only_voter_stops_once_it_meets_its_group() {
+    for seed in SEEDS {
+        let (mut world, disk) = grown_from_one_node(seed);
+        world.crash(2);
+        world.swap_disk(1, disk, "a disk from before the group grew");
+        world.set_idle(false);
+        world.start(1);
+        world.require_progress();
+        rest(&mut world, 1);
+        let only_copy = world.group(1).unwrap().state();
+        world.start(2);
+        let has_diverged = |now: &World| now.group(1).is_some_and(|group| group.has_diverged());
+        world.require("node 1 notices", Duration::from_secs(3), has_diverged);
+        let acknowledged = world.acknowledged();
+        world.set_idle(false);
+        for _ in 0..2 {
+            world.run_for(Duration::from_secs(10));
+            assert!(has_diverged(&world), "seed {seed}");
+            assert_eq!(world.acknowledged(), acknowledged, "seed {seed}");
+            assert!(world.group(1).unwrap().state().rows().eq(only_copy.rows()), "seed {seed}");
+            world.crash(2);
+            world.stop(1);
+            world.start(1);
+        }
+        assert!(!world.has_missed_a_deadline(), "seed {seed}");
+    }
+}
