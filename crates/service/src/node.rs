@@ -394,8 +394,8 @@ impl Service {
     /// Returns whether cryptographic operations may use the applied state without asking the
     /// leader. Even `on_stale = "serve"` does not allow a state that the node knows to be wrong.
     pub(crate) fn may_use_state(&self) -> bool {
-        self.is_fresh()
-            || self.0.config.on_stale == OnStale::Serve && self.group().has_intact_state()
+        let is_only_stale = || self.group().has_intact_state() && !self.group().may_be_foreign();
+        self.is_fresh() || self.0.config.on_stale == OnStale::Serve && is_only_stale()
     }
 
     pub(crate) fn schedule_wakeup(&self) -> &Notify {

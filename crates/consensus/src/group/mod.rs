@@ -449,6 +449,14 @@ impl Group {
         !self.has_diverged() && !self.storage().newcomer().must_catch_up()
     }
 
+    /// Returns whether the state may be that of another group: no leader has confirmed it since
+    /// the start, and the peers have either refused it or not been asked yet.
+    #[must_use]
+    pub fn may_be_foreign(&self) -> bool {
+        self.freshness().is_none()
+            && (!self.0.core.rejoining.may_follow() || !self.nodes_of_other_groups().is_empty())
+    }
+
     /// Returns whether the state of this node differs from its leader's.
     #[must_use]
     pub fn has_diverged(&self) -> bool {
