@@ -102,6 +102,7 @@ impl PeerClient {
         let sent_at = self.core.clock.uptime();
         let reply = self.core.peers.call(&peer.name, deadline, client.append(message)).await?;
         peer.store_echo(reply.clock);
+        self.core.peers.group.met.add_reported(reply.met);
         let checksum = reply.report.as_ref().and_then(|report| report.checksum);
         self.core.on_response(peer.name.node, sent_at, reply.report);
         let response = wire::append_reply_in(reply.result).map_err(malformed)?;

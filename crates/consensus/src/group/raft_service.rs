@@ -261,6 +261,7 @@ impl Raft for RaftService {
         Ok(Response::new(proto::AppendReply {
             result: Some(wire::append_reply_out(response.as_ref())),
             clock: Some(self.core.freshness.reading()),
+            met: self.core.peers.group.met.to_wire(),
             report: Some(self.core.report().to_wire(self.core.clock.own_time())),
         }))
     }

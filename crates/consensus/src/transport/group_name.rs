@@ -185,6 +185,20 @@ impl MetGroups {
         self.has_any.load(Ordering::Acquire).then(|| self.lock().newest).flatten()
     }
 
+    /// Returns the newest group, for a reply to the leader.
+    pub(crate) fn to_wire(&self) -> Option<proto::GroupName> {
+        let group = self.newest()?;
+        let restore = Some((group.incarnation, group.founder));
+        Some(GroupName { deployment: None, restore, began_at: Some(group.began_at) }.to_wire())
+    }
+
+    /// Adds the group in the reply of a follower.
+    pub(crate) fn add_reported(&self, reported: Option<proto::GroupName>) {
+        if let Some(group) = reported.and_then(|name| GroupName::from_wire(name).id()) {
+            self.add(group);
+        }
+    }
+
     /// Returns the nodes that run with the data of another group.
     pub(crate) fn nodes(&self) -> BTreeMap<NodeId, OtherGroup> {
         let met = self.lock();
