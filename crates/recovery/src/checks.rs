@@ -90,8 +90,8 @@ pub enum Refusal {
     /// The node has entries that no other running node has.
     #[error(
         "this node has log entries that no responding node has, so it may hold the only copy of \
-         some changes. Start it again, or start the nodes that are down. To give up those \
-         changes, or if the data is from an earlier installation, add --force"
+         some changes. Start it again, or start the nodes that are down. Add --force only if \
+         you need none of its keys and changes"
     )]
     NewestCopy,
     /// The history of the node differs from its leader's.
@@ -208,7 +208,9 @@ pub(crate) fn region_is_lost(
     for (node, data) in running {
         match data {
             PeerData::Empty => {}
-            PeerData::Until(..) | PeerData::OtherGroup => return Err(Refusal::NodeRuns(*node)),
+            PeerData::Until(..) | PeerData::OtherGroup | PeerData::Unrelated => {
+                return Err(Refusal::NodeRuns(*node));
+            }
         }
     }
     Ok(())
@@ -232,7 +234,7 @@ pub(crate) fn majority_is_lost(
 pub(crate) fn has_newest_data(last: (u64, u64), running: &Running) -> Result<(), Refusal> {
     for (node, data) in running {
         match *data {
-            PeerData::OtherGroup => return Err(Refusal::OtherGroup(*node)),
+            PeerData::OtherGroup | PeerData::Unrelated => return Err(Refusal::OtherGroup(*node)),
             PeerData::Until(term, index) if (term, index) > last => {
                 return Err(Refusal::NewerData(*node));
             }
@@ -261,7 +263,7 @@ pub(crate) fn other_copy(
 ) -> Result<OtherCopy, Refusal> {
     let mut others = voters.iter().filter(|node| **node != own).peekable();
     let has_all = |data: &PeerData| match *data {
-        PeerData::Empty => false,
+        PeerData::Empty | PeerData::Unrelated => false,
         PeerData::Until(term, index) => Some((term, index)) >= last,
         PeerData::OtherGroup => true,
     };

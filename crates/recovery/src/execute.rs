@@ -141,7 +141,9 @@ pub(crate) async fn running(config: &NodeConfig, survivor: Option<&Survivor>) ->
     let mut addresses: BTreeMap<NodeId, String> =
         stored.map(|(node, address)| (NodeId(*node), address.clone())).collect();
     addresses.extend(config.member_addresses());
-    Ok(probe(config.peer_tls().map_err(RecoveryError::configuration)?, addresses).await)
+    let tls = config.peer_tls().map_err(RecoveryError::configuration)?;
+    let cluster_id = config.cluster_id().map_err(RecoveryError::configuration)?.into();
+    Ok(probe(tls, addresses, survivor.map(|survivor| &survivor.state), &cluster_id).await)
 }
 
 /// Returns whether a process has the data of the node open.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use meridian_model::Timestamp;
+use meridian_state::RegionState;
 use meridian_storage::raft_types::{LeaderId, LogId, Member, TypeConfig};
 use meridian_storage::{CatchUpReason, Generations};
 use openraft::async_runtime::WatchReceiver;
@@ -22,7 +23,7 @@ use crate::group::reports::NodeReport;
 use crate::names::{NodeId, NodeName};
 use crate::proto::{Address, DescribeReply};
 use crate::transport::faults::NoFaults;
-use crate::transport::group_name::{GroupName, OwnGroup};
+use crate::transport::group_name::{GroupName, OtherGroup, OwnGroup, relation};
 use crate::transport::peers::Peers;
 use crate::transport::tls::PeerTls;
 use crate::transport::wire;
@@ -218,18 +219,29 @@ pub enum PeerData {
     Until(u64, u64),
     /// It belongs to a group of which the asking node is not a member.
     OtherGroup,
+    /// Its data is from another deployment or installation.
+    Unrelated,
 }
 
 /// Asks the other nodes in `addresses` for their data. Nodes that do not respond are left out.
+/// `own` is the state of the asking node, if it has one, and `cluster_id` is in its configuration.
 pub async fn probe(
     tls: PeerTls,
     addresses: BTreeMap<NodeId, String>,
+    own: Option<&RegionState>,
+    cluster_id: &Arc<str>,
 ) -> BTreeMap<NodeId, PeerData> {
     let others: Vec<NodeId> =
         addresses.keys().copied().filter(|node| *node != tls.name().node).collect();
     let peers = Peers::new(Arc::new(tls), Arc::new(NoFaults), addresses, OwnGroup::new(None));
+    let own = own.map(GroupName::of).unwrap_or_default();
+    let is_unrelated = |reply: &DescribeReply| {
+        let theirs = reply.group.clone().map(GroupName::from_wire).unwrap_or_default();
+        relation(&own, &theirs, Some(cluster_id)) == Some(OtherGroup::Unrelated)
+    };
     let ask = async |node: NodeId| match peers.describe(&*peers.peer(node, None).ok()?).await {
         Ok(reply) if reply.is_new => Some((node, PeerData::Empty)),
+        Ok(reply) if is_unrelated(&reply) => Some((node, PeerData::Unrelated)),
         Ok(reply) => {
             let last = reply.last.unwrap_or_default(); // the first version does not send it
             Some((node, PeerData::Until(last.term, last.index)))

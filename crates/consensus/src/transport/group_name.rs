@@ -303,7 +303,7 @@ impl OwnGroup {
 }
 
 /// Returns `None` if the two names can belong to the same group.
-fn relation(
+pub(crate) fn relation(
     own: &GroupName,
     theirs: &GroupName,
     configured: Option<&Arc<str>>,
