@@ -63,8 +63,8 @@ impl<'a> NewGroup<'a> {
         let node = LockedNode::lock(config)?;
         let survivor = node.read(config).await?.ok_or(Refusal::NoData)?;
         let running = running(config, Some(&survivor)).await?;
-        if survivor.voters.len() == 1 && !config.peer_regions.is_empty() {
-            // It has a majority, but may need a new group to be admitted with outdated data.
+        if survivor.voters.len() == 1 {
+            // It is a majority, but only a new group lets it continue with outdated data.
             checks::has_newest_data(survivor.last, &running)?;
         } else {
             let voters = survivor.voters.keys().copied().map(NodeId).collect();
