@@ -161,6 +161,17 @@ pub(crate) fn check(folder: &Path, owner: &Owner) -> Result<CheckedFolder, Stora
     Ok(checked)
 }
 
+/// Copies the file to where the Raft data is about to be moved. That data could not be put back
+/// without it, once the node has joined another group.
+pub(crate) fn copy(folder: &Path, to: &Path) -> Result<(), StorageError> {
+    let path = folder.join(NAME);
+    let copy = to.join(NAME);
+    match std::fs::copy(&path, &copy).and_then(|_| File::open(&copy)?.sync_all()) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        copied => copied.map_err(|source| StorageError::io("copy", &path, source)),
+    }
+}
+
 /// Removes the file, because the folder is about to get the data of a new group.
 pub(crate) fn remove(folder: &Path) -> Result<(), StorageError> {
     let path = folder.join(NAME);

@@ -9,7 +9,7 @@ use time::macros::format_description;
 
 use crate::StorageError;
 use crate::folder::data_dir::{DataDir, sync_folder};
-use crate::folder::divergence;
+use crate::folder::{divergence, identity};
 
 /// The folders with the Raft data of a node. The log is moved first: a node without a log must
 /// catch up, even if the reset is interrupted and the other folders stay.
@@ -45,6 +45,7 @@ pub(crate) fn has_raft_data(path: &Path) -> bool {
 pub(crate) fn move_aside(dir: &DataDir) -> Result<PathBuf, StorageError> {
     let path = dir.path();
     let aside = new_folder(path)?;
+    identity::copy(path, &aside)?;
     for name in RAFT_DATA.into_iter().chain([divergence::NAME]) {
         let from = path.join(name);
         if from.exists() {
