@@ -216,7 +216,10 @@ fn describe(event: &MemberEvent) -> String {
         MemberEvent::CatchingUp { node } => format!("Node {node} copies the data.\n"),
         MemberEvent::Added { node, .. } => format!("Node {node} votes.\n"),
         MemberEvent::Removed { node, .. } => {
-            format!("Node {node} is removed. Stop it, save its audit trail, and erase its disk.\n")
+            format!(
+                "Node {node} is removed. Stop it, and save its audit trail. Keep its data \
+                 directory until you are sure that no key is missing.\n"
+            )
         }
     }
 }

@@ -41,8 +41,8 @@ pub(crate) use setup::{certified, peer_addresses, raft_timing, read};
 
 /// The reason why a node exits if its root key and its data do not belong together.
 pub(crate) const WRONG_ROOT_KEY: &str = "the root key of this node does not open the Region's \
-    data. Either the root key file or the data directory comes from another Region or deployment; \
-    compare both with those of the other nodes";
+    data. Either the root key file or the data directory comes from another Region or deployment. \
+    Compare the root key of every node with the one in the deployment directory";
 
 /// Settings and resources for starting a node.
 pub struct NodeSetup {

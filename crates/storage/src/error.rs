@@ -120,8 +120,8 @@ pub enum StorageError {
     /// The data belongs to another deployment.
     #[error(
         "{} holds the data of the deployment \"{found}\", but this node belongs to \
-         \"{expected}\"; check data_dir and [tls] cluster_id in the configuration. If the \
-         directory is this node's own, set cluster_id to \"{found}\"",
+         \"{expected}\"; check data_dir in the configuration. Change [tls] cluster_id only if \
+         it is wrong: it must be the same on all nodes",
         path.display()
     )]
     OtherDeployment {

@@ -157,7 +157,10 @@ impl Kind {
                 .then(|| "the Region has one node; without its disk, only a backup remains".into()),
             Self::NoSpareNode => no_spare_node(situation),
             Self::SealedNodes => situation.nodes_with(|facts| facts.is_sealed).map(|nodes| {
-                format!("{nodes} cannot lead or serve requests until `meridian node unseal`")
+                format!(
+                    "{nodes} cannot lead or serve requests until `meridian node unseal`. If a \
+                     node has exited, check its log for a wrong root key"
+                )
             }),
             Self::UnfinishedMemberChange => unfinished_member_change(situation),
             Self::OutdatedMembers => outdated_members(situation),

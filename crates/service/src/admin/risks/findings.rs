@@ -36,10 +36,11 @@ impl Findings {
             (true, true) => "the Region was restored or recovered again, on another node",
         };
         Some(format!(
-            "these nodes serve no requests, because {cause}. Stop them. If other nodes have the \
-             data, run `meridian node reset --force` on these, and start them; otherwise restore \
-             one with `meridian node restore --replace-data`, and reset the others. Only if these \
-             nodes have the right data, run `meridian region resume`"
+            "these nodes serve no requests, because {cause}. First find out which nodes have the \
+             keys that you need. If these do, stop the others and run `meridian region resume`. \
+             If other nodes do, stop these, run `meridian node reset --force` on each, and start \
+             them. If none do, stop all nodes, restore one with `meridian node restore \
+             --replace-data`, and reset the others"
         ))
     }
 
