@@ -97,6 +97,7 @@ impl RaftService {
     async fn trusts(&self, from: &NodeName, theirs: Option<&Generations>) -> bool {
         match theirs {
             Some(theirs) => self.core.are_both_current(from.node, theirs).await,
+            None if self.core.peers.group.is_upgraded() => false,
             // Versions before 0.4.0 cannot tell us if our data is foreign. Only the root key can.
             None => self.core.applied() == 0 || !self.core.report().facts.is_sealed,
         }
@@ -258,7 +259,7 @@ impl Raft for RaftService {
     async fn append(&self, request: Request<proto::AppendRequest>) -> Reply<proto::AppendReply> {
         let from = self.listen_to_member(&request).await?;
         let response = self.follow(&from, request).await?;
-        Ok(Response::new(proto::AppendReply {
+        Ok(wire::response(proto::AppendReply {
             result: Some(wire::append_reply_out(response.as_ref())),
             clock: Some(self.core.freshness.reading()),
             met: self.core.peers.group.met.to_wire(),
@@ -271,13 +272,13 @@ impl Raft for RaftService {
         let handler = self.core.questions.read().ok().and_then(|handler| handler.clone());
         let handler = handler.ok_or_else(|| Status::unavailable("the node is starting"))?;
         let body = handler.handle(&from, request.into_inner().body).await;
-        Ok(Response::new(proto::Answer { body }))
+        Ok(wire::response(proto::Answer { body }))
     }
 
     async fn ping(&self, request: Request<proto::Done>) -> Reply<proto::Done> {
         let from = self.authenticate_member(&request)?;
         self.require_to_count(&from, request.metadata()).await?;
-        Ok(Response::new(proto::Done {}))
+        Ok(wire::response(proto::Done {}))
     }
 
     async fn vote(&self, request: Request<proto::VoteRequest>) -> Reply<proto::VoteReply> {
@@ -287,7 +288,7 @@ impl Raft for RaftService {
             Ok(request) => engine.vote(request).await.map_err(stopped)?,
             Err(refusal) => refusal,
         };
-        Ok(Response::new(wire::vote_reply_out(&response)))
+        Ok(wire::response(wire::vote_reply_out(&response)))
     }
 
     async fn pre_vote(&self, request: Request<proto::VoteRequest>) -> Reply<proto::VoteReply> {
@@ -297,7 +298,7 @@ impl Raft for RaftService {
             Ok(request) => engine.pre_vote(request).await.map_err(stopped)?,
             Err(refusal) => refusal,
         };
-        Ok(Response::new(wire::vote_reply_out(&response)))
+        Ok(wire::response(wire::vote_reply_out(&response)))
     }
 
     async fn transfer_leader(
@@ -318,7 +319,7 @@ impl Raft for RaftService {
             }
         }
         let response = self.engine()?.handle_transfer_leader(message).await.map_err(stopped)?;
-        Ok(Response::new(wire::transfer_reply_out(&response)))
+        Ok(wire::response(wire::transfer_reply_out(&response)))
     }
 
     async fn install_snapshot(
@@ -346,7 +347,7 @@ impl Raft for RaftService {
         let snapshot = Snapshot { meta: snapshot_meta(file.position()), snapshot: file };
         let response =
             self.engine()?.install_full_snapshot(vote, snapshot).await.map_err(stopped)?;
-        Ok(Response::new(proto::SnapshotReply { vote: Some(wire::vote_out(&response.vote)) }))
+        Ok(wire::response(proto::SnapshotReply { vote: Some(wire::vote_out(&response.vote)) }))
     }
 
     async fn read_index(
@@ -367,7 +368,7 @@ impl Raft for RaftService {
             self.barrier.index_for(&self.core, from.node, vote).await
         };
         match index {
-            Ok(index) => Ok(Response::new(proto::ReadIndexReply { index })),
+            Ok(index) => Ok(wire::response(proto::ReadIndexReply { index })),
             Err(error @ (Unavailable::NoLeader | Unavailable::NoQuorum)) => {
                 Err(Status::failed_precondition(error.to_string()))
             }
@@ -378,7 +379,7 @@ impl Raft for RaftService {
     async fn confirm(&self, request: Request<proto::Done>) -> Reply<proto::Confirmation> {
         let from = self.authenticate_member(&request)?;
         self.require_to_count(&from, request.metadata()).await?;
-        Ok(Response::new(confirmation(&self.core).await.map_err(stopped)?.1))
+        Ok(wire::response(confirmation(&self.core).await.map_err(stopped)?.1))
     }
 
     type ForwardStream = BoxStream<'static, Result<proto::ForwardReply, Status>>;
@@ -413,7 +414,7 @@ impl Raft for RaftService {
                 }
             })
             .collect();
-        Ok(Response::new(replies.boxed()))
+        Ok(wire::response(replies.boxed()))
     }
 
     async fn describe(
@@ -427,7 +428,7 @@ impl Raft for RaftService {
         if self.core.peers.group.includes(&request) {
             self.core.hear_generations(&generations).await;
         }
-        self.core.description(self.engine()?).await.map(Response::new).map_err(stopped)
+        self.core.description(self.engine()?).await.map(wire::response).map_err(stopped)
     }
 
     async fn form(&self, request: Request<proto::FormRequest>) -> Reply<proto::FormReply> {
@@ -437,6 +438,6 @@ impl Raft for RaftService {
             return Err(Status::failed_precondition("this node belongs to a group already"));
         }
         rejoin::found_group(&self.core).await.map_err(stopped)?;
-        Ok(Response::new(proto::FormReply {}))
+        Ok(wire::response(proto::FormReply {}))
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use meridian_model::Timestamp;
 use meridian_state::RegionState;
-use meridian_state::records::groups::GroupId;
+use meridian_state::records::groups::{GroupId, LINEAGE_FORMAT};
 use meridian_state::records::recovery::Incarnation;
 use meridian_storage::StorageHandle;
 use tokio::time::Instant;
@@ -236,6 +236,13 @@ impl OwnGroup {
             GroupName::of(&storage.reader().state()).or(only(storage.recorded_deployment()))
         };
         stored.or(self.joined.lock().unwrap_or_else(PoisonError::into_inner).clone())
+    }
+
+    /// Returns whether all members have run version 0.4.0 or later. A node with an earlier version
+    /// is then on an image from before the upgrade, and cannot notice that itself.
+    pub(crate) fn is_upgraded(&self) -> bool {
+        let format = self.storage.as_ref().map(|storage| storage.reader().state().format());
+        format >= Some(LINEAGE_FORMAT)
     }
 
     /// Refuses all other groups from now on, although the data of `group` has not arrived yet.

@@ -9,6 +9,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::time::Instant;
@@ -26,6 +27,7 @@ use crate::proto::{DescribeReply, DescribeRequest, Done, Echo};
 use crate::transport::faults::FaultGate;
 use crate::transport::group_name::OwnGroup;
 use crate::transport::tls::PeerTls;
+use crate::transport::wire;
 
 /// Maximum length of a message of the peer protocol, in bytes. Much longer than a batch of entries
 /// (2 MiB and one command of maximum length) or a part of a snapshot.
@@ -201,9 +203,11 @@ impl Peers {
         self.configured.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Asks a peer about its log.
+    /// Asks a peer of any version about its log.
     pub(crate) async fn describe(&self, peer: &Peer) -> Result<DescribeReply, CallError> {
-        self.call(&peer.name, DESCRIBE, peer.control().describe(DescribeRequest {})).await
+        let mut client = peer.control();
+        let response = self.exchange(&peer.name, DESCRIBE, client.describe(DescribeRequest {}));
+        Ok(response.await?.into_inner())
     }
 
     /// Returns whether a peer responds to a ping in time, if only by not knowing the call.
@@ -254,19 +258,36 @@ impl Peers {
         Ok(peer)
     }
 
-    /// Makes a call with a deadline. Request and response pass the fault gate.
-    pub(crate) async fn call<T>(
+    /// Makes a call whose response may count toward a quorum.
+    pub(crate) fn call<T>(
         &self,
         to: &NodeName,
         deadline: Duration,
         call: impl Future<Output = Result<tonic::Response<T>, Status>>,
-    ) -> Result<T, CallError> {
+    ) -> impl Future<Output = Result<T, CallError>> {
+        // Not an `async fn`, whose future would hold the large `call` once more.
+        self.exchange(to, deadline, call).map(|response| {
+            let response = response?;
+            if wire::is_from_earlier_version(&response) && self.group.is_upgraded() {
+                return Err(CallError::Abstains);
+            }
+            Ok(response.into_inner())
+        })
+    }
+
+    /// Makes a call with a deadline. Request and response pass the fault gate.
+    async fn exchange<T>(
+        &self,
+        to: &NodeName,
+        deadline: Duration,
+        call: impl Future<Output = Result<tonic::Response<T>, Status>>,
+    ) -> Result<tonic::Response<T>, CallError> {
         let own = self.own_name();
         let guarded = async {
             self.faults.pass(own, to).await.map_err(|_| CallError::Cut)?;
             let answer = call.await.inspect_err(|status| self.group.on_refusal(to.node, status))?;
             self.faults.pass(to, own).await.map_err(|_| CallError::Cut)?;
-            Ok(answer.into_inner())
+            Ok(answer)
         };
         tokio::time::timeout(deadline, guarded).await.unwrap_or(Err(CallError::Timeout(deadline)))
     }

@@ -16,11 +16,13 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use prost::Message as _;
+use tonic::Response;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
 use crate::proto;
 
 const GENERATIONS: &str = "meridian-generations-bin";
+const HAS_GENERATION: &str = "meridian-has-generation";
 
 /// A reason why a message was refused.
 #[derive(Debug, thiserror::Error)]
@@ -95,6 +97,18 @@ pub(crate) fn add_generations(headers: &mut MetadataMap, generations: &Generatio
 pub(crate) fn generations_of(headers: &MetadataMap) -> Option<Generations> {
     let bytes = headers.get_bin(GENERATIONS)?.to_bytes().unwrap_or_default();
     Some(generations_in(proto::Generations::decode(bytes).unwrap_or_default()))
+}
+
+/// Returns a response that shows that it is not from a version before 0.4.0.
+pub(crate) fn response<T>(message: T) -> Response<T> {
+    let mut response = Response::new(message);
+    response.metadata_mut().insert(HAS_GENERATION, MetadataValue::from_static("1"));
+    response
+}
+
+/// Returns whether a response is from a version before 0.4.0.
+pub(crate) fn is_from_earlier_version<T>(response: &Response<T>) -> bool {
+    !response.metadata().contains_key(HAS_GENERATION)
 }
 
 pub(crate) fn tenure_out(tenure: &Tenure) -> proto::Tenure {

@@ -31,6 +31,15 @@ enum Message {
     Response(u64, Response<Body>),
 }
 
+impl Message {
+    fn remove_generations(&mut self) {
+        match self {
+            Self::Request(_, request) => request.headers_mut().remove("meridian-generations-bin"),
+            Self::Response(_, response) => response.headers_mut().remove("meridian-has-generation"),
+        };
+    }
+}
+
 /// The messages that are on their way, and the calls that wait for a response.
 #[derive(Default)]
 pub(crate) struct Mail {
@@ -40,6 +49,8 @@ pub(crate) struct Mail {
     calls: BTreeMap<u64, (u64, oneshot::Sender<Response<Body>>)>,
     /// The share of the messages that get lost.
     pub(crate) loss_percent: u64,
+    /// A node whose messages lack the headers about generations, as in version 0.3.0.
+    pub(crate) earlier_version: Option<u64>,
 }
 
 impl Mail {
@@ -128,11 +139,14 @@ impl Interface {
         response.ok_or_else(|| Status::unavailable("the connection was reset"))
     }
 
-    async fn send(&self, to: IpAddr, message: Message) {
+    async fn send(&self, to: IpAddr, mut message: Message) {
         self.machine.wait_until_resumed().await;
         let shared = &self.machine.shared;
         let (number, loss_percent) = {
             let mut mail = lock(&shared.mail);
+            if mail.earlier_version == Some(self.machine.node) {
+                message.remove_generations();
+            }
             let number = mail.next_number();
             mail.messages.insert(number, message);
             (number, mail.loss_percent)

@@ -120,6 +120,23 @@ fn an_image_from_before_a_short_run_does_not_follow_a_deposed_leader() {
 }
 
 #[test]
+fn a_machine_that_is_reverted_to_before_its_upgrade_counts_toward_no_quorum() {
+    for seed in SEEDS {
+        let (mut world, images) = formed_with_images(seed);
+        let Takeover { leader, follower, .. } = depose_leader(&mut world);
+        world.crash(follower);
+        lock(&world.shared.mail).earlier_version = Some(follower);
+        roll_back_unnoticed(&mut world, &images, follower, leader);
+        world.run_for(Duration::from_secs(10));
+        world.swap_disk(follower, Disk::empty(), "an empty disk");
+        lock(&world.shared.mail).earlier_version = None;
+        world.start(leader);
+        world.start(follower);
+        world.finish(&ALL).unwrap();
+    }
+}
+
+#[test]
 fn the_disk_of_another_group_changes_nothing() {
     let foreign = ForeignDisks::make(&[3]);
     for (seed, origin) in SEEDS.zip([Origin::Staging, Origin::EarlierGroup].into_iter().cycle()) {
