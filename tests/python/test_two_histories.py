@@ -134,3 +134,118 @@ def test_an_empty_node_does_not_report_that_all_policies_are_valid(tmp_path):
         own.spawn(1)
         own.await_output("knows no leader")
         meridian("policy", "check", own.socket(1), fails="no leader")
+
+
+def make_leader(own, node):
+    def leads():
+        run("cluster", "transfer-leader", f"--to={node}", own.socket(node))
+        return own.status(node)["leader"] == node
+
+    wait_until(leads, f"node {node} as the leader")
+
+
+def spawn_unreachable(own, node):
+    """The node can connect to the others, but listens where they don't look for it."""
+    own.settings = {"MERIDIAN_PEER__LISTEN": own.address(9)}
+    own.spawn(node)
+    own.settings = {}
+
+
+def refusal_of_encrypt(own, node, key):
+    def refusal():
+        try:
+            own.kms(node).encrypt(KeyId=key, Plaintext=b"x")
+        except EndpointConnectionError:
+            return None
+        except ClientError as error:
+            return str(error)
+        raise AssertionError(f"node {node} has encrypted with {key}")
+
+    return wait_until(refusal, f"a response of node {node}")
+
+
+def test_a_node_that_gets_no_heartbeats_does_not_serve_the_other_history(tmp_path):
+    with deployed(tmp_path, 3) as own:
+        own.await_format(14)
+        key = own.message()["KeyId"]
+        for node in (2, 3):
+            eventually(lambda node=node: own.kms(node).describe_key(KeyId=key))
+        own.kill(1, 2, 3)
+        shutil.copytree(own.file("data", 1), tmp_path / "image")
+
+        # Node 3 ends up with the longer log and the later term, and takes node 1 for its leader.
+        own.start(1, 3)
+        for leader in (3, 1, 3, 1, 3, 1):
+            make_leader(own, leader)
+        for _ in range(20):
+            own.message(3)
+        own.processes[3].terminate()
+        own.processes[3].wait(60)
+        own.kill(1, 3)
+
+        roll_back(own.file("data", 1), tmp_path / "image")
+        own.start(1, 2)
+        make_leader(own, 1)
+        eventually(lambda: own.kms(1).disable_key(KeyId=key))
+        spawn_unreachable(own, 3)
+        assert "lost contact" in refusal_of_encrypt(own, 3, key)
+
+
+def test_the_data_of_an_earlier_installation_is_neither_served_nor_lost(tmp_path):
+    with deployed(tmp_path, 3) as own:
+        own.await_format(14)
+        earlier = own.message(3)
+        own.kill(3)
+        own.lose(1, 2)
+        own.file("data", 3).rename(tmp_path / "earlier")
+        for node in (1, 2, 3):
+            shutil.copy(own.files / "ca/admin.secret", own.file("admin.secret", node))
+        own.start(1, 2, 3)
+        own.await_format(14)
+        own.lose(3)
+        (tmp_path / "earlier").rename(own.file("data", 3))
+
+        own.settings = {"MERIDIAN_CONSISTENCY__ON_STALE": "serve"}
+        own.spawn(3)
+        assert "lost contact" in refusal_of_encrypt(own, 3, earlier["KeyId"])
+        own.kill(3)
+        meridian("node", "reset", own.config(3), fails="may hold the only copy")
+        meridian("node", "reset", own.config(3), "--force")
+        own.start(3)
+        own.kill(1, 2, 3)
+
+        data = own.file("data", 3)
+        (kept,) = data.glob("reset-*")
+        for name in ("raft", "snapshots", "state"):
+            shutil.rmtree(data / name)
+        for entry in list(kept.iterdir()):
+            entry.replace(data / entry.name)
+        meridian("node", "recover", own.config(3), "--yes")
+        own.start(3)
+        own.assert_decrypts(earlier, 3)
+
+
+def test_the_status_names_a_recovery_that_only_the_followers_have_met(tmp_path):
+    with deployed(tmp_path, 3) as own:
+        own.await_format(14)
+        message = own.message()
+        own.kill(1, 2, 3)
+        shutil.copytree(own.file("", 1), own.file("", 9))
+        meridian("node", "recover", own.config(9), "--yes")
+        own.start(1, 2, 3)
+        make_leader(own, 1)
+        spawn_unreachable(own, 9)
+        own.await_output("these nodes serve no requests")
+        own.kill(9)
+        meridian("region", "resume", "--yes", own.socket(1))
+        for node in (1, 2, 3):
+            own.assert_decrypts(message, node)
+
+
+def test_the_only_node_of_a_region_can_be_recovered(tmp_path):
+    with deployed(tmp_path) as own:
+        message = own.message()
+        own.kill(1)
+        meridian("node", "recover", own.config(), "--yes")
+        own.start(1)
+        own.assert_decrypts(message)

@@ -107,6 +107,7 @@ fn a_reset_leaves_a_copy() {
     let three = &[1, 2, 3][..];
     for (voters, others, expected) in [
         (three, &[][..], Ok(OtherCopy::Possible)),
+        (three, &[(2, Empty), (3, PeerData::Unrelated)], Err(Refusal::NewestCopy)),
         (three, &[(2, Empty)], Ok(OtherCopy::Possible)),
         (three, &[(2, Empty), (3, Until(2, 10))], Ok(OtherCopy::Seen)),
         (three, &[(2, Until(2, 9)), (3, Until(3, 11))], Ok(OtherCopy::Seen)),
