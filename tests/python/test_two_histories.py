@@ -6,7 +6,7 @@ import shutil
 from botocore.exceptions import ClientError, EndpointConnectionError
 
 from local_cluster import await_later_second, wait_until
-from own_deployment import deployed, eventually, meridian, run
+from own_deployment import OwnDeployment, deployed, eventually, meridian, run
 
 DIVERGED = "This node's data differs"
 
@@ -242,10 +242,15 @@ def test_the_status_names_a_recovery_that_only_the_followers_have_met(tmp_path):
             own.assert_decrypts(message, node)
 
 
-def test_the_only_node_of_a_region_can_be_recovered(tmp_path):
+def test_the_only_node_of_a_region_can_be_recovered_with_its_own_root_key(tmp_path):
     with deployed(tmp_path) as own:
         message = own.message()
         own.kill(1)
+        root_key = own.file("root.key").read_bytes()
+        other = OwnDeployment(tmp_path / "other")
+        shutil.copy(other.file("root.key"), own.file("root.key"))
+        meridian("node", "recover", own.config(), "--yes", fails="does not open its data")
+        own.file("root.key").write_bytes(root_key)
         meridian("node", "recover", own.config(), "--yes")
         own.start(1)
         own.assert_decrypts(message)

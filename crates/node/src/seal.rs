@@ -55,6 +55,12 @@ pub(crate) fn open_at_start(seal: &SealSection) -> Result<Option<RootKey>> {
     Ok(opened.ok())
 }
 
+/// Returns the root key if its file alone opens it.
+#[must_use]
+pub fn open_if_clear(seal: &SealSection) -> Option<RootKey> {
+    SealFile::read(seal.path()).ok().filter(SealFile::is_clear)?.open(&Unlock::Automatic).ok()
+}
+
 /// Reads the passphrase in a file.
 ///
 /// # Errors

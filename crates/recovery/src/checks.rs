@@ -5,7 +5,9 @@ use std::path::PathBuf;
 
 use meridian_backup::{Header, Stored};
 use meridian_consensus::{NodeId, PeerData};
+use meridian_crypto::RootKey;
 use meridian_model::{KeyId, Partition, Region};
+use meridian_state::RegionState;
 
 /// The other nodes that respond, with their data.
 pub(crate) type Running = BTreeMap<NodeId, PeerData>;
@@ -61,6 +63,12 @@ pub enum Refusal {
     /// The node has nothing to recover.
     #[error("this node has no data; use another one, or `meridian node restore`")]
     NoData,
+    /// The recovered node would not start.
+    #[error(
+        "the root key of this node does not open its data; copy the Region's root key from the \
+         deployment directory, or check data_dir"
+    )]
+    WrongRootKey,
     /// The group can continue as it is.
     #[error("{left} of {all} nodes have their data, which is a majority; start this node instead")]
     Majority {
@@ -214,6 +222,16 @@ pub(crate) fn region_is_lost(
         }
     }
     Ok(())
+}
+
+/// Checks that a node with `root_key` can use `state`.
+pub(crate) fn root_key_opens(root_key: &RootKey, state: &RegionState) -> Result<(), Refusal> {
+    match state.oldest_domain_key() {
+        Some(oldest) if root_key.unwrap(oldest, state.region()).is_err() => {
+            Err(Refusal::WrongRootKey)
+        }
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Checks that a node whose log ends with `last` (term and index) is the one to recover.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use meridian_consensus::{NodeId, NodeName, probe};
 use meridian_model::Clock;
 use meridian_node::config::NodeConfig;
+use meridian_node::seal;
 use meridian_storage::{DataDir, StoppedNode, StorageError, Survivor};
 use meridian_system::SystemClock;
 use serde::Serialize;
@@ -62,6 +63,9 @@ impl<'a> NewGroup<'a> {
     pub async fn recover(config: &'a NodeConfig, trails: &Trails) -> Result<Self> {
         let node = LockedNode::lock(config)?;
         let survivor = node.read(config).await?.ok_or(Refusal::NoData)?;
+        if let Some(root_key) = seal::open_if_clear(&config.seal) {
+            checks::root_key_opens(&root_key, &survivor.state)?;
+        }
         let running = running(config, Some(&survivor)).await?;
         if survivor.voters.len() == 1 {
             // It is a majority, but only a new group lets it continue with outdated data.
