@@ -45,7 +45,7 @@ pub(crate) struct Description {
     /// True if it has no log.
     pub(crate) is_new: bool,
     pub(crate) last: Option<LogId>,
-    /// The newest entry that it knows to be committed, unless it has diverged.
+    /// The newest entry that it knows to be committed, unless its history is in doubt.
     pub(crate) committed: Option<LogId>,
     pub(crate) vote: Option<LeaderId>,
     /// The members in its log. Nodes before version 0.4.0 leave the addresses empty.
@@ -63,12 +63,13 @@ impl Description {
         let last = reply.last.map(wire::log_id_in);
         let vote = wire::vote_in(reply.vote).ok().map(|vote| vote.leader_id);
         let report = reply.report.map(NodeReport::from_wire).unwrap_or_default();
+        let is_intact = !report.has_diverged && report.catching_up.is_none();
         let numbers = reply.members.into_iter().map(|node| (NodeId(node), String::new()));
         let addresses = reply.addresses.into_iter().map(|one| (NodeId(one.node), one.address));
         Self {
             is_new: reply.is_new,
             last,
-            committed: reply.committed.map(wire::log_id_in).filter(|_| !report.has_diverged),
+            committed: reply.committed.map(wire::log_id_in).filter(|_| is_intact),
             vote: vote.max(last.map(|id| id.leader_id)),
             members: numbers.chain(addresses).collect(),
             loss: report.loss(),
