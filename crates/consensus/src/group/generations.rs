@@ -105,9 +105,10 @@ impl Core {
 pub(crate) async fn run(group: Group) {
     let core = group.core();
     let may_renew = || {
-        // An outdated node that is cut off must not count up until it looks current.
+        // An outdated node must not count up until it looks current, so another voter has to
+        // confirm it.
         let is_in_quorum = group.freshness().is_some_and(|age| age < core.timing.election_max);
-        is_in_quorum && core.rejoining.is_complete() && !group.other_members().is_empty()
+        is_in_quorum && core.rejoining.is_complete() && !core.is_only_voter()
     };
     loop {
         while !may_renew() {
