@@ -259,12 +259,17 @@ fn floor_of_all(own_id: NodeId, own: &Description, answers: &Answers) -> Option<
     if newest.loss.is_some() && answers.values().any(Option::is_none) {
         return None;
     }
+    let generations: Generations = all.values().flat_map(|node| node.generations.iter()).collect();
+    // A node may not know that it is outdated, and versions before 0.4.0 never do.
+    let loss_of = |node: &NodeId| {
+        let answer = all.get(node)?;
+        let is_outdated = answer.generations.of(node.0) < generations.of(node.0);
+        Some(answer.loss.max(is_outdated.then_some(CatchUpReason::Copied)))
+    };
     let others = newest.members.keys().filter(|node| **node != own_id);
-    let others: Vec<&Description> =
-        others.map(|node| all.get(node).copied()).collect::<Option<_>>()?;
-    let is_copy_at_worst = |node: &Description| node.loss <= Some(CatchUpReason::Copied);
-    let is_covered = others.iter().all(|other| other.loss.is_none())
-        || is_copy_at_worst(own) && others.iter().all(|other| is_copy_at_worst(other));
+    let worst_loss = others.map(loss_of).collect::<Option<Vec<_>>>()?.into_iter().max().flatten();
+    let is_covered =
+        worst_loss.is_none() || worst_loss.max(own.loss) == Some(CatchUpReason::Copied);
     // Nodes of version 0.1.0 name neither their newest entry nor their members.
     let is_complete = all.values().all(|node| node.is_new || node.last.is_some());
     let is_one_group = all.values().all(|node| !node.group.contradicts(&newest.group));
@@ -273,7 +278,7 @@ fn floor_of_all(own_id: NodeId, own: &Description, answers: &Answers) -> Option<
         vote: all.values().filter_map(|node| node.vote).max(),
         entry: newest.last,
         committed: 0,
-        generations: all.values().flat_map(|node| node.generations.iter()).collect(),
+        generations,
     })
 }
 
@@ -309,6 +314,7 @@ async fn compare_with_peers(core: &Core, engine: &Engine) -> Result<(), Stopped>
 
 #[cfg(test)]
 mod tests {
+    use meridian_storage::Generation;
     use meridian_storage::raft_types::log_id;
 
     use super::*;
@@ -337,7 +343,10 @@ mod tests {
                 loss,
                 is_electable: false,
                 group: GroupName::default(),
-                generations: Generations::default(),
+                generations: (1..=size)
+                    .filter(|_| !text.ends_with("reverted"))
+                    .map(|node| (node, Generation { disk: 1, age: 1 }))
+                    .collect(),
             })
         };
         let mut answers: Answers = (1..).map(NodeId).zip(nodes.iter().map(describe)).collect();
@@ -357,6 +366,7 @@ mod tests {
         assert_eq!(floor(&["empty", "1", "silent"]), None);
         assert_eq!(floor(&["empty", "1", "empty"]), None);
         assert_eq!(floor(&["empty", "1", "1 copy"]), None);
+        assert_eq!(floor(&["empty", "1", "1 reverted"]), None);
         assert_eq!(floor(&["1 copy", "1", "1 behind"]), None);
         assert_eq!(floor(&["1 copy", "1 copy", "silent"]), None);
     }
