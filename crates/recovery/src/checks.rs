@@ -252,7 +252,8 @@ pub(crate) fn majority_is_lost(
 pub(crate) fn has_newest_data(last: (u64, u64), running: &Running) -> Result<(), Refusal> {
     for (node, data) in running {
         match *data {
-            PeerData::OtherGroup | PeerData::Unrelated => return Err(Refusal::OtherGroup(*node)),
+            PeerData::OtherGroup => return Err(Refusal::OtherGroup(*node)),
+            PeerData::Unrelated => return Err(Refusal::NodeRuns(*node)),
             PeerData::Until(term, index) if (term, index) > last => {
                 return Err(Refusal::NewerData(*node));
             }

@@ -220,7 +220,7 @@ pub enum PeerData {
     Until(u64, u64),
     /// It belongs to a group of which the asking node is not a member.
     OtherGroup,
-    /// Its data is from another deployment or installation.
+    /// Its data is from another deployment or installation, or it has diverged.
     Unrelated,
 }
 
@@ -239,6 +239,7 @@ pub async fn probe(
     let is_unrelated = |reply: &DescribeReply| {
         let theirs = reply.group.clone().map(GroupName::from_wire).unwrap_or_default();
         relation(&own, &theirs, Some(cluster_id)) == Some(OtherGroup::Unrelated)
+            || reply.report.as_ref().is_some_and(|report| report.has_diverged)
     };
     let ask = async |node: NodeId| match peers.describe(&*peers.peer(node, None).ok()?).await {
         Ok(reply) if reply.is_new => Some((node, PeerData::Empty)),

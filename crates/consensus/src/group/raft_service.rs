@@ -87,6 +87,9 @@ impl RaftService {
     fn require_member(&self, name: NodeName) -> Result<NodeName, Status> {
         if self.core.is_member(&name) {
             Ok(name)
+        } else if self.core.has_diverged() {
+            // Its list of members is in doubt, so the sender must not think that it was removed.
+            Err(abstention())
         } else {
             let text = format!("{name} is not a member of the group of {}", self.core.name.region);
             Err(Status::permission_denied(text))
