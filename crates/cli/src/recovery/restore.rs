@@ -215,10 +215,15 @@ pub(crate) async fn reset(
         confirmation.require(&format!("No other node with data responds. {question}"))?;
     }
     let aside = meridian_recovery::reset(&config)?.display().to_string();
+    let next_step = if config.members.len() == 1 {
+        "The configuration lists no other node, so this one would start a new, empty Region. To \
+         join the existing one, first list all its nodes under [[members]]."
+    } else {
+        "Start the node: it copies everything from the other nodes, and then it votes again."
+    };
     let text = format!(
-        "The Raft data was moved to {aside}. Start the node: it copies everything from the other \
-         nodes, and then it votes again. Keep the old data until you are sure that no key is \
-         missing.\n"
+        "The Raft data was moved to {aside}. {next_step} Keep the old data until you are sure that \
+         no key is missing.\n"
     );
     Output::new(&json!({"formerData": aside}), text)
 }
