@@ -19,9 +19,11 @@ struct Voter {
     has_diverged: bool,
 }
 
-/// Returns the explanation for the node `own`. `voters` are those in its log.
+/// Returns the explanation for the node `own`. `voters` are those in its log, and `format` is the
+/// one that its data uses.
 pub(super) fn explain(
     own: NodeId,
+    format: u8,
     voters: &BTreeSet<NodeId>,
     survey: &BTreeMap<NodeId, Surveyed>,
 ) -> String {
@@ -32,7 +34,7 @@ pub(super) fn explain(
         node_list(asked.iter().copied().filter(|node| survey.get(node) == Some(&response)))
     };
     let answered: Vec<Voter> =
-        asked.iter().filter_map(|node| voter(*node, survey.get(node)?)).collect();
+        asked.iter().filter_map(|node| voter(*node, format, survey.get(node)?)).collect();
     let majority = asked.len() / 2 + 1;
     if !asked.contains(&own) {
         return NOT_A_VOTER.to_owned();
@@ -62,11 +64,12 @@ pub(super) fn explain(
 const NOT_A_VOTER: &str = "this node does not vote: it was removed, or is being added. Ask \
                            `meridian status` at another node";
 
-fn voter(node: NodeId, response: &Surveyed) -> Option<Voter> {
+fn voter(node: NodeId, format: u8, response: &Surveyed) -> Option<Voter> {
     let Surveyed::Answers { last, report } = response else { return None };
     let has = |applies: fn(&NodeReport) -> bool| report.as_deref().is_some_and(applies);
     let is_sealed = has(|report| report.facts.is_sealed);
-    let may_vote = last.is_some() && !has(|report| report.catching_up.is_some());
+    let is_reverted = report.as_deref().is_some_and(|report| report.format < format);
+    let may_vote = last.is_some() && !is_reverted && !has(|report| report.catching_up.is_some());
     let has_diverged = has(|report| report.has_diverged);
     Some(Voter { node, last: *last, may_vote, is_sealed, has_diverged })
 }
@@ -130,6 +133,7 @@ mod tests {
             "refuses" => Surveyed::Refuses,
             text => {
                 let mut report = NodeReport::default();
+                report.format = if text.ends_with("reverted") { 13 } else { 14 };
                 report.facts.is_sealed = text.ends_with("sealed");
                 report.has_diverged = text.ends_with("diverged");
                 report.catching_up = (text == "empty").then(String::new);
@@ -156,6 +160,7 @@ mod tests {
             (three, &["5", "6 diverged", "silent"], "node 2 differs from that of the last leader"),
             (three, &["5", "silent", "silent"], "no response from nodes 2 and 3. Start"),
             (three, &["5", "empty", "silent"], "node 3, and node 2 must copy"),
+            (three, &["5", "4 reverted", "silent"], "node 3, and node 2 must copy"),
             (
                 three,
                 &["5", "empty", "empty"],
@@ -169,7 +174,7 @@ mod tests {
             (&[2, 3], &["5", "refuses", "refuses"], "it was removed"),
         ] {
             let voters = voters.iter().copied().map(NodeId).collect();
-            let text = explain(NodeId(1), &voters, &survey(responses));
+            let text = explain(NodeId(1), 14, &voters, &survey(responses));
             assert!(text.contains(expected), "{responses:?}: {text}");
         }
     }

@@ -93,7 +93,8 @@ impl Service {
             }
         }
         let voters = group.members.iter().filter(|member| member.is_voter);
-        no_leader::explain(group.name.node, &voters.map(|member| member.node).collect(), &survey)
+        let voters = voters.map(|member| member.node).collect();
+        no_leader::explain(group.name.node, self.state().format(), &voters, &survey)
     }
 
     /// Returns the facts from which risks follow.
