@@ -311,13 +311,20 @@ fn a_rollback_that_is_revealed_late_stops_the_region_and_overwrites_neither_hist
     }
 }
 
-/// Returns a group that has grown from one node to two, and the disk of node 1 from before that.
+/// Returns a group that has grown from one node to two, and a disk of node 1 on which it is still
+/// the only voter. With later seeds, that disk lists node 2 as a learner.
 fn grown_from_one_node(seed: u64) -> (World, Disk) {
     let mut world = World::formed(seed, 1, Origin::Production);
-    world.stop(1);
-    let disk = world.with_disk(1, if seed.is_multiple_of(2) { Disk::copy } else { Disk::image });
-    world.start(1);
     world.start(2);
+    if seed > 3 {
+        *lock(&world.shared.member_change) = Some(MemberChange::Add(2));
+        let has_learner = |now: &World| !now.group(1).unwrap().other_members().is_empty();
+        world.require("node 2 is a learner", RECOVERY, has_learner);
+        *lock(&world.shared.member_change) = None;
+    }
+    world.stop(1);
+    let disk = world.with_disk(1, if seed == 2 { Disk::copy } else { Disk::image });
+    world.start(1);
     *lock(&world.shared.member_change) = Some(MemberChange::Add(2));
     world.require("node 2 votes", RECOVERY, |now| lock(&now.shared.member_change).is_none());
     world.require_changes(10);
@@ -335,7 +342,8 @@ fn a_node_on_a_disk_from_its_time_as_the_only_voter_stops_once_it_meets_its_grou
         world.set_idle(false);
         world.start(1);
         world.require_progress();
-        rest(&mut world, 1);
+        // Long enough to count up past the generation that node 2 knows, if it did that.
+        rest(&mut world, 25);
         let only_copy = world.group(1).unwrap().state();
         world.start(2);
         let has_diverged = |now: &World| now.group(1).is_some_and(|group| group.has_diverged());
