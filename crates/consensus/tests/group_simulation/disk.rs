@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use meridian_storage::{Generation, Generations};
 use tempfile::TempDir;
 
 use crate::log::Records;
@@ -40,6 +41,13 @@ impl Disk {
             fs::hard_link(self.path().join("IDENTITY"), identity).unwrap();
         }
         image
+    }
+
+    pub(crate) fn generation_of(&self, node: u64) -> Generation {
+        let Ok(file) = fs::read(self.path().join("raft/GENERATIONS")) else {
+            return Generation::default();
+        };
+        serde_json::from_slice::<Generations>(&file).unwrap().of(node)
     }
 
     /// Returns the Raft data: the log and the snapshots.

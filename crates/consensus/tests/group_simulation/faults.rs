@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_consensus::NodeId;
-use meridian_storage::DivergenceMark;
+use meridian_storage::{DivergenceMark, Generation};
 
 use crate::disk::Disk;
 use crate::node::Hindrance;
@@ -78,6 +78,7 @@ pub(crate) fn run(seed: u64, foreign: &ForeignDisks) -> Result<Passed, Failure> 
         backups: BTreeMap::new(),
         former_disks: BTreeMap::new(),
         lost: BTreeMap::new(),
+        removed_generations: BTreeMap::new(),
         swapped: BTreeMap::new(),
     };
     run.form_group();
@@ -116,6 +117,9 @@ struct Run<'a> {
     /// The nodes that have lost data, with the last index that was committed before. A node has its
     /// data back once it votes and has applied a later entry.
     lost: BTreeMap<u64, u64>,
+    /// The highest generation on the disks that each node has had before. A node on a lower one
+    /// still counts as lost, because it must rejoin as soon as it hears of the higher one.
+    removed_generations: BTreeMap<u64, Generation>,
     swapped: BTreeMap<u64, Swap<'a>>,
 }
 
@@ -244,6 +248,8 @@ impl Run<'_> {
 
     fn replace_disk(&mut self, node: u64, disk: Disk, description: &str) {
         let former = self.world.swap_disk(node, disk, description);
+        let highest = self.removed_generations.entry(node).or_default();
+        *highest = former.generation_of(node).max(*highest);
         self.former_disks.insert(node, former);
     }
 
@@ -343,8 +349,10 @@ impl Run<'_> {
         }
         let has_data_back = |node, lost_at| {
             let group = self.world.group(node).filter(|_| !self.swapped.contains_key(&node));
+            let generation = self.world.with_disk(node, |disk| disk.generation_of(node));
+            let is_current = Some(&generation) >= self.removed_generations.get(&node);
             group.is_some_and(|group| {
-                !group.status().is_newcomer && *group.applied().borrow() > lost_at
+                is_current && !group.status().is_newcomer && *group.applied().borrow() > lost_at
             })
         };
         self.lost.retain(|node, lost_at| !has_data_back(*node, *lost_at));
