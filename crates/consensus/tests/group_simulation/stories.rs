@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::disk::Disk;
 use crate::faults::ForeignDisks;
-use crate::shared::{MemberChange, lock};
+use crate::shared::{MemberChange, TICK, lock};
 use crate::world::{Origin, RECOVERY, World};
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=5;
@@ -133,6 +133,35 @@ fn a_machine_that_is_reverted_to_before_its_upgrade_counts_toward_no_quorum() {
         world.start(leader);
         world.start(follower);
         world.finish(&ALL).unwrap();
+    }
+}
+
+/// Such a leader cannot say which data it has, and a sealed node cannot check its own.
+#[test]
+fn during_an_upgrade_only_an_unsealed_node_follows_an_earlier_version() {
+    for seed in SEEDS {
+        let mut world = World::new(seed, 3, Origin::Production);
+        for node in ALL {
+            world.start(node);
+        }
+        while world.group(1).is_none_or(|group| group.other_members().is_empty()) {
+            world.run_for(TICK);
+        }
+        // Node 3 never reports its version, so the Region keeps the oldest format.
+        world.crash(3);
+        world.require_progress();
+        let leader = world.leader().unwrap();
+        let follower = world.group(if leader == 1 { 2 } else { 1 }).unwrap();
+        lock(&world.shared.mail).earlier_version = Some(leader);
+        world.require_changes(10);
+
+        follower.change_facts(|facts| facts.is_sealed = true);
+        world.run_for(Duration::from_secs(1));
+        let acknowledged = world.acknowledged();
+        world.run_for(Duration::from_secs(5));
+        assert_eq!(world.acknowledged(), acknowledged, "seed {seed}");
+        follower.change_facts(|facts| facts.is_sealed = false);
+        world.finish(&[1, 2]).unwrap();
     }
 }
 

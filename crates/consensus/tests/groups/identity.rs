@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use meridian_consensus::tls::{CertifiedPem, ClusterCa, PeerTls};
 use meridian_consensus::{NodeId, NodeName, connect};
+use meridian_state::records::groups::LINEAGE_FORMAT;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
-use crate::cluster::{Cluster, WAIT_MAX, create_key};
+use crate::cluster::{Cluster, WAIT_MAX};
 
 /// Calls `method` with an empty message, the certificate `own`, and none of the headers that
 /// version 0.4.0 has added.
@@ -66,17 +67,17 @@ async fn only_nodes_of_the_group_are_answered() {
     cluster.stop_all().await;
 }
 
-/// Such nodes cannot say which data they have, and a sealed node cannot check its own.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_sealed_node_forms_no_quorum_with_nodes_of_earlier_versions() {
+async fn an_upgraded_region_forms_no_quorum_with_nodes_of_earlier_versions() {
     let mut cluster = Cluster::start(3).await;
     let to = cluster.settled_leader().await;
-    cluster.propose(&[to], &create_key(1)).await;
+    let leader = cluster.group(to);
+    let is_upgraded = |_: &u64| leader.state().format() >= LINEAGE_FORMAT;
+    let mut applied = leader.applied();
+    tokio::time::timeout(WAIT_MAX, applied.wait_for(is_upgraded)).await.unwrap().map(drop).unwrap();
     let from = cluster.ids().into_iter().find(|node| *node != to).unwrap();
     let authority = cluster.ca.pem().cert_pem.clone();
     let earlier = cluster.ca.issue_node(&Cluster::name(from), &[], &[]).unwrap();
-    call("Ping", &cluster, &authority, &earlier, to).await.expect("an unsealed node counts");
-    cluster.group(to).change_facts(|facts| facts.is_sealed = true);
     let refused = call("Ping", &cluster, &authority, &earlier, to).await.unwrap_err();
     assert!(refused.message().contains("counts toward no quorum"), "{refused}");
     cluster.stop_all().await;
