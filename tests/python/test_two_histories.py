@@ -242,10 +242,12 @@ def test_the_status_names_a_recovery_that_only_the_followers_have_met(tmp_path):
             own.assert_decrypts(message, node)
 
 
-def test_the_only_node_of_a_region_can_be_recovered_with_its_own_root_key(tmp_path):
+def test_a_copy_of_the_only_node_can_be_recovered_with_its_own_root_key(tmp_path):
     with deployed(tmp_path) as own:
         message = own.message()
         own.kill(1)
+        own.file("data").rename(tmp_path / "original")
+        shutil.copytree(tmp_path / "original", own.file("data"))
         root_key = own.file("root.key").read_bytes()
         other = OwnDeployment(tmp_path / "other")
         shutil.copy(other.file("root.key"), own.file("root.key"))

@@ -67,8 +67,9 @@ impl<'a> NewGroup<'a> {
             checks::root_key_opens(&root_key, &survivor.state)?;
         }
         let running = running(config, Some(&survivor)).await?;
-        if survivor.voters.len() == 1 {
-            // It is a majority, but only a new group lets it continue with outdated data.
+        let may_be_outdated = survivor.must_catch_up || !config.peer_regions.is_empty();
+        if survivor.voters.len() == 1 && may_be_outdated {
+            // It is a majority, but may need a new group to vote, or to be admitted.
             checks::has_newest_data(survivor.last, &running)?;
         } else {
             let voters = survivor.voters.keys().copied().map(NodeId).collect();

@@ -46,6 +46,8 @@ pub struct Survivor {
     pub last: (u64, u64),
     /// The voters of its group, with their addresses.
     pub voters: BTreeMap<u64, String>,
+    /// True if it may have lost data, and so doesn't vote until it has heard from the others.
+    pub must_catch_up: bool,
 }
 
 impl StoppedNode {
@@ -177,7 +179,8 @@ async fn replay(storage: &mut NodeStorage, end: u64) -> io::Result<Survivor> {
     }
     let address = |node: u64| Some((node, membership.get_node(&node)?.address.clone()));
     let voters = membership.voter_ids().filter_map(address).collect();
-    Ok(Survivor { state, last: last.map_or((0, 0), |id| (id.leader_id.term, id.index)), voters })
+    let last = last.map_or((0, 0), |id| (id.leader_id.term, id.index));
+    Ok(Survivor { state, last, voters, must_catch_up: storage.handle.newcomer().must_catch_up() })
 }
 
 /// Replaces the Raft data by that of a new group, if there is one. Can be repeated after a crash.

@@ -92,6 +92,7 @@ fn a_recovery_needs_a_lost_majority_and_the_newest_data() {
         (three, &[(2, Empty), (3, Empty)], Ok(())),
         (five, &[(2, Until(2, 10))], Ok(())),
         (five, &[(2, Until(1, 99))], Ok(())),
+        (&[1], &[], Err(Refusal::Majority { left: 1, all: 1 })),
         (three, &[(2, Until(1, 1))], Err(Refusal::Majority { left: 2, all: 3 })),
         (five, &[(2, Until(2, 11))], Err(Refusal::NewerData(NodeId(2)))),
         (five, &[(2, Until(3, 1))], Err(Refusal::NewerData(NodeId(2)))),
