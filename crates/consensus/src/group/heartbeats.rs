@@ -2,13 +2,15 @@
 //!
 //! A follower responds to a heartbeat only after it has synced all earlier entries. If responses
 //! are overdue, the leader therefore also sends pings, so that stalled disks cause no election.
-//! Pings do not count for long: the other nodes may be a majority without a disk that hangs.
+//! Pings do not count for long: the other nodes may be a majority without a disk that hangs. For
+//! the same reason, the leader stops counting itself if its own disk hangs.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use meridian_storage::raft_types::TypeConfig;
+use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -65,12 +67,12 @@ impl Responses {
         *self.lock() = Known::default();
     }
 
-    fn count(&self, other_voters: &[NodeId]) {
-        let now = Instant::now();
+    fn count(&self, leader: NodeId, other_voters: &[NodeId]) {
         let mut known = self.lock();
-        let responses = other_voters.iter().map(|node| known.nodes.get(node).copied());
-        let majority = response_of_majority(now, responses.collect());
-        known.majority = majority.max(known.majority.or(Some(now)));
+        let response = |node| known.nodes.get(node).copied();
+        let majority =
+            response_of_majority(response(&leader), other_voters.iter().map(response).collect());
+        known.majority = majority.max(known.majority.or_else(|| Some(Instant::now())));
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {
@@ -83,9 +85,11 @@ impl Responses {
 pub(crate) async fn send(core: &Arc<Core>, engine: &Engine) -> Result<(), Fatal<TypeConfig>> {
     // The first heartbeat of an established leader tells the followers that their state is fresh.
     let _ = timeout(core.timing.heartbeat, core.wait_until_established()).await;
+    let mut last_synced = None;
     loop {
+        last_synced = respond_to_self(core, engine, last_synced);
         let others = core.other_voters();
-        core.responses.count(&others);
+        core.responses.count(core.name.node, &others);
         if core.responses.unanswered() > core.timing.overdue() {
             for node in others {
                 tokio::spawn(ping(Arc::clone(core), node));
@@ -99,6 +103,19 @@ pub(crate) async fn send(core: &Arc<Core>, engine: &Engine) -> Result<(), Fatal<
     }
 }
 
+/// Notes the leader's own response, which counts like a ping if its disk has had entries to sync
+/// but is still at the index `synced_before`. Returns the index that is synced now.
+fn respond_to_self(core: &Core, engine: &Engine, synced_before: Option<u64>) -> Option<u64> {
+    let appended = engine.metrics().borrow_watched().last_log_index;
+    let synced = engine.watch_log_progress().get().and_then(|at| at.last_log_id).map(|id| id.index);
+    if synced == synced_before && synced < appended {
+        core.responses.add_ping(core.name.node, &core.timing);
+    } else {
+        core.responses.add(core.name.node);
+    }
+    synced
+}
+
 async fn ping(core: Arc<Core>, node: NodeId) {
     let Ok(peer) = core.peer(node) else { return };
     if core.peers.responds(&peer, core.timing.election_min).await {
@@ -106,9 +123,9 @@ async fn ping(core: Arc<Core>, node: NodeId) {
     }
 }
 
-/// Returns the last moment since which a majority has responded. The leader itself responds `now`.
-fn response_of_majority(now: Instant, mut others: Vec<Option<Instant>>) -> Option<Instant> {
-    others.push(Some(now));
+/// Returns the last moment since which a majority has responded.
+fn response_of_majority(own: Option<Instant>, mut others: Vec<Option<Instant>>) -> Option<Instant> {
+    others.push(own);
     others.sort_unstable();
     others[(others.len() - 1) / 2]
 }
@@ -129,7 +146,7 @@ mod tests {
         let now = Instant::now();
         let silence = |others: &[Option<u64>]| {
             let others = others.iter().map(|ms| ms.map(|ms| now - Duration::from_millis(ms)));
-            response_of_majority(now, others.collect()).map(|at| (now - at).as_millis())
+            response_of_majority(Some(now), others.collect()).map(|at| (now - at).as_millis())
         };
         assert_eq!(silence(&[]), Some(0));
         assert_eq!(silence(&[Some(5)]), Some(5));
@@ -147,8 +164,9 @@ mod tests {
         responses.add(NodeId(2));
         for unanswered_seconds in [0, 0, 0, 2, 4] {
             tokio::time::advance(Duration::from_secs(2)).await;
+            responses.add(NodeId(1));
             responses.add_ping(NodeId(2), &Timing::default());
-            responses.count(&others);
+            responses.count(NodeId(1), &others);
             assert_eq!(responses.unanswered().as_secs(), unanswered_seconds);
         }
     }

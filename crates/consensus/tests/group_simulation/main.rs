@@ -37,7 +37,7 @@ fn all_invariants_hold_after_every_step_of_every_seed() {
 #[test]
 fn seeds_that_have_found_rare_faults_pass() {
     let foreign = ForeignDisks::make(&[3, 5]);
-    for seed in [703_915, 705_527, 709_775, 821_686, 834_711, 909_156, 1_207_998] {
+    for seed in [703_915, 705_527, 709_775, 821_686, 834_711, 909_156, 1_207_998, 1_305_698] {
         faults::run(seed, &foreign).unwrap();
     }
 }

@@ -1,9 +1,10 @@
-//! Sequences of faults that have lost data, each with a few seeds.
+//! Sequences of faults that have lost data or stopped a Region, each with a few seeds.
 
 use std::time::Duration;
 
 use crate::disk::Disk;
 use crate::faults::ForeignDisks;
+use crate::node::Hindrance;
 use crate::shared::{MemberChange, TICK, lock};
 use crate::world::{Origin, RECOVERY, World};
 
@@ -37,6 +38,21 @@ fn depose_leader(world: &mut World) -> Takeover {
     let leader = world.leader().unwrap();
     let follower = ALL.into_iter().find(|node| ![deposed, leader].contains(node)).unwrap();
     Takeover { deposed, leader, follower }
+}
+
+/// The leader still hears one follower, but the two of them cannot commit anything.
+#[test]
+fn a_leader_whose_disk_hangs_gives_way_to_an_intact_majority() {
+    let mut world = World::formed(1, 3, Origin::Production);
+    let leader = world.leader().unwrap();
+    world.hinder(leader, Hindrance::StalledDisk);
+    world.cut(leader % 3 + 1, leader);
+    world.run_for(Duration::from_secs(5));
+    assert_eq!(world.leader(), Some(leader), "a short stall causes no election");
+    world.require_progress();
+    world.heal();
+    world.hinder(leader, Hindrance::None);
+    world.finish(&ALL).unwrap();
 }
 
 #[test]
