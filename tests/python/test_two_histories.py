@@ -256,3 +256,5 @@ def test_a_copy_of_the_only_node_can_be_recovered_with_its_own_root_key(tmp_path
         meridian("node", "recover", own.config(), "--yes")
         own.start(1)
         own.assert_decrypts(message)
+        own.kill(1)
+        assert "a new, empty Region" in meridian("node", "reset", own.config(), "--force")

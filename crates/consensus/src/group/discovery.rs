@@ -236,20 +236,65 @@ pub async fn probe(
         addresses.keys().copied().filter(|node| *node != tls.name().node).collect();
     let peers = Peers::new(Arc::new(tls), Arc::new(NoFaults), addresses, OwnGroup::new(None));
     let own = own.map(GroupName::of).unwrap_or_default();
-    let is_unrelated = |reply: &DescribeReply| {
-        let theirs = reply.group.clone().map(GroupName::from_wire).unwrap_or_default();
-        relation(&own, &theirs, Some(cluster_id)) == Some(OtherGroup::Unrelated)
-            || reply.report.as_ref().is_some_and(|report| report.has_diverged)
-    };
     let ask = async |node: NodeId| match peers.describe(&*peers.peer(node, None).ok()?).await {
-        Ok(reply) if reply.is_new => Some((node, PeerData::Empty)),
-        Ok(reply) if is_unrelated(&reply) => Some((node, PeerData::Unrelated)),
-        Ok(reply) => {
-            let last = reply.last.unwrap_or_default(); // the first version does not send it
-            Some((node, PeerData::Until(last.term, last.index)))
-        }
+        Ok(reply) => Some((node, peer_data(reply, &own, cluster_id))),
         Err(crate::transport::peers::CallError::Refused(_)) => Some((node, PeerData::OtherGroup)),
         Err(_) => None,
     };
     join_all(others.into_iter().map(ask)).await.into_iter().flatten().collect()
+}
+
+fn peer_data(reply: DescribeReply, own: &GroupName, cluster_id: &Arc<str>) -> PeerData {
+    let theirs = reply.group.map(GroupName::from_wire).unwrap_or_default();
+    let is_unrelated = relation(own, &theirs, Some(cluster_id)) == Some(OtherGroup::Unrelated)
+        || reply.report.is_some_and(|report| report.has_diverged);
+    if reply.is_new {
+        PeerData::Empty
+    } else if is_unrelated {
+        PeerData::Unrelated
+    } else {
+        let last = reply.last.unwrap_or_default(); // the first version does not send it
+        PeerData::Until(last.term, last.index)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_storage::raft_types::log_id;
+
+    use super::*;
+    use crate::proto;
+
+    /// Returns the reply of a node that has entry 9, and knows that entry 7 is committed.
+    fn reply(report: proto::NodeReport) -> DescribeReply {
+        DescribeReply {
+            last: Some(wire::log_id_out(&log_id(2, 1, 9))),
+            committed: Some(wire::log_id_out(&log_id(2, 1, 7))),
+            is_voter: true,
+            report: Some(report),
+            ..DescribeReply::default()
+        }
+    }
+
+    fn diverged() -> proto::NodeReport {
+        proto::NodeReport { has_diverged: true, ..Default::default() }
+    }
+
+    #[test]
+    fn an_unelectable_node_is_awaited_only_for_committed_entries_that_are_not_in_doubt() {
+        let awaited =
+            |report| Description::from_wire(reply(report)).awaited_entry().map(|id| id.index);
+        assert_eq!(awaited(proto::NodeReport::default()), Some(9));
+        assert_eq!(awaited(proto::NodeReport { is_sealed: true, ..Default::default() }), Some(7));
+        let catching_up = "it has lost data".to_owned();
+        assert_eq!(awaited(proto::NodeReport { catching_up, ..Default::default() }), None);
+        assert_eq!(awaited(proto::NodeReport { is_sealed: true, ..diverged() }), None);
+    }
+
+    #[test]
+    fn a_diverged_node_is_not_a_copy() {
+        let data = |report| peer_data(reply(report), &GroupName::default(), &"production".into());
+        assert_eq!(data(proto::NodeReport::default()), PeerData::Until(2, 9));
+        assert_eq!(data(diverged()), PeerData::Unrelated);
+    }
 }
