@@ -40,10 +40,17 @@ impl Freshness {
         Self { run, started: Instant::now(), known: Mutex::default() }
     }
 
-    /// Returns a reading of this node's clock, which the leader sends back.
-    pub(crate) fn reading(&self) -> Echo {
+    /// Returns a reading of this node's clocks, which the leader sends back.
+    pub(crate) fn reading(&self, uptime: Duration) -> Echo {
         let micros = u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX);
-        Echo { run: self.run, micros }
+        let uptime_ms = u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX);
+        Echo { run: self.run, micros, uptime_ms }
+    }
+
+    /// Returns an uptime of this machine after which the leader wrote the message with `echo`.
+    pub(crate) fn written_after(&self, echo: Option<Echo>) -> Duration {
+        let echo = echo.filter(|echo| echo.run == self.run);
+        Duration::from_millis(echo.map_or(0, |echo| echo.uptime_ms))
     }
 
     /// Processes an accepted message of the leader. `echo` is a reading of this node's clock, and
@@ -93,6 +100,8 @@ impl Freshness {
 mod tests {
     use super::*;
 
+    const UPTIME: Duration = Duration::from_hours(1);
+
     fn standing(age: Duration, applied: u64) -> Standing {
         let quorum_age_micros = u64::try_from(age.as_micros()).unwrap();
         Standing { quorum_age_micros, applied, echo_age_micros: 0 }
@@ -103,7 +112,7 @@ mod tests {
         for (quorum_age_ms, age_ms) in [(0, 100), (100, 100), (103, 103), (700, 700)] {
             let freshness = Freshness::new(1);
             tokio::time::advance(Duration::from_secs(10)).await;
-            let echo = freshness.reading();
+            let echo = freshness.reading(UPTIME);
             tokio::time::advance(Duration::from_millis(100)).await;
             let standing = standing(Duration::from_millis(quorum_age_ms), 1);
             let standing = Standing { echo_age_micros: 100_000, ..standing };
@@ -118,13 +127,14 @@ mod tests {
         tokio::time::advance(Duration::from_secs(10)).await;
         assert_eq!(freshness.age(5), None);
         freshness.on_leader_message(
-            Some(freshness.reading()),
+            Some(freshness.reading(UPTIME)),
             Some(standing(Duration::from_millis(30), 6)),
         );
         assert_eq!(freshness.age(5), None, "entry 6 is not applied yet");
         tokio::time::advance(Duration::from_millis(70)).await;
         assert_eq!(freshness.age(6), Some(Duration::from_millis(100)));
-        freshness.on_leader_message(Some(freshness.reading()), Some(standing(Duration::ZERO, 9)));
+        freshness
+            .on_leader_message(Some(freshness.reading(UPTIME)), Some(standing(Duration::ZERO, 9)));
         assert_eq!(
             freshness.age(6),
             Some(Duration::from_millis(100)),
@@ -137,10 +147,10 @@ mod tests {
     async fn a_leader_without_quorum_does_not_refresh_followers() {
         let freshness = Freshness::new(1);
         tokio::time::advance(Duration::from_secs(10)).await;
-        freshness.on_leader_message(Some(freshness.reading()), None);
+        freshness.on_leader_message(Some(freshness.reading(UPTIME)), None);
         assert_eq!(freshness.age(u64::MAX), None);
         freshness.on_leader_message(
-            Some(freshness.reading()),
+            Some(freshness.reading(UPTIME)),
             Some(standing(Duration::from_secs(5), 1)),
         );
         assert_eq!(freshness.age(1), Some(Duration::from_secs(5)));
@@ -151,13 +161,21 @@ mod tests {
         let freshness = Freshness::new(2);
         tokio::time::advance(Duration::from_secs(10)).await;
         freshness.on_leader_message(
-            Some(Echo { run: 1, micros: 9_000_000 }),
+            Some(Echo { run: 1, micros: 9_000_000, uptime_ms: 0 }),
             Some(standing(Duration::ZERO, 1)),
         );
         freshness.on_leader_message(
-            Some(Echo { run: 2, micros: 1_000 }),
+            Some(Echo { run: 2, micros: 1_000, uptime_ms: 0 }),
             Some(standing(Duration::from_secs(1), 1)),
         );
         assert_eq!(freshness.age(1), None);
+    }
+
+    #[test]
+    fn only_a_reading_of_this_run_dates_a_message() {
+        let echo = Freshness::new(1).reading(UPTIME);
+        assert_eq!(Freshness::new(1).written_after(Some(echo)), UPTIME);
+        assert_eq!(Freshness::new(2).written_after(Some(echo)), Duration::ZERO);
+        assert_eq!(Freshness::new(1).written_after(None), Duration::ZERO);
     }
 }

@@ -5,6 +5,9 @@
 //! Between two messages the time advances with the uptime of the machine, which cannot be set.
 //! Nodes also use this clock for signatures, sessions, grants and import tokens.
 //!
+//! A message may be delayed for any time, so a time in it only gives bounds: the sender read its
+//! clock before the message arrived, and after it received the message that it responds to.
+//!
 //! Always true: the time is corrected forward only to a time that the clocks of a majority have
 //! reached, and back only to a time that the clocks of a majority have not passed.
 
@@ -17,9 +20,8 @@ use meridian_model::{Clock, Timestamp};
 
 use crate::names::NodeId;
 
-/// A time that is ahead by at most this many milliseconds is not corrected. Readings of other nodes
-/// are always slightly old, because messages take time, and synchronized clocks differ by less. For
-/// the same reason, a time that is behind is corrected at once.
+/// A time that is ahead by at most this many milliseconds is not corrected, because synchronized
+/// clocks differ by less. A time that is behind is corrected at once.
 const TOLERANCE_MS: i64 = 500;
 
 /// A correction by more than this many milliseconds is logged. Late responses of a busy machine
@@ -49,11 +51,17 @@ struct Inner {
     readings: Mutex<BTreeMap<NodeId, Reading>>,
 }
 
-/// A reading of another node's clock: its time minus the uptime of this machine, in milliseconds,
-/// and the uptime at which it was requested.
+/// The bounds of a clock's time minus the uptime of this machine, in milliseconds.
+#[derive(Clone, Copy, Debug)]
+struct Offsets {
+    earliest: i64,
+    latest: i64,
+}
+
+/// A reading of another node's clock, and the uptime at which it was requested.
 #[derive(Clone, Copy, Debug)]
 struct Reading {
-    offset: i64,
+    offsets: Offsets,
     at: Duration,
 }
 
@@ -89,17 +97,17 @@ impl RegionClock {
         Timestamp::from_millis(self.0.observed_since.load(Ordering::Acquire))
     }
 
-    /// Sets the time of the Region to that of the leader.
-    pub fn follow_leader(&self, leader: Timestamp) {
-        let offset = self.offset_of(leader);
-        self.correct(offset, offset);
+    /// Sets the time of the Region to that of the leader, which read its clock after the uptime
+    /// `read_after`.
+    pub fn follow_leader(&self, leader: Timestamp, read_after: Duration) {
+        self.correct(self.offsets_of(leader, read_after));
     }
 
     /// Stores a reading of the clock of `node`, which was requested at the uptime `sent_at`. The
     /// age of a reading counts from its request, because the response may have waited while this
     /// machine was suspended.
     pub fn add_reading(&self, node: NodeId, sent_at: Duration, time: Timestamp) {
-        let reading = Reading { offset: self.offset_of(time), at: sent_at };
+        let reading = Reading { offsets: self.offsets_of(time, sent_at), at: sent_at };
         self.readings().insert(node, reading);
     }
 
@@ -107,17 +115,17 @@ impl RegionClock {
     /// and the other voters.
     pub fn follow_majority(&self, others: &[NodeId]) {
         let now = self.0.own.uptime();
-        let mut offsets = vec![self.offset_of(self.own_time())];
+        let mut offsets = vec![self.offsets_of(self.own_time(), now)];
         let readings = self.readings();
         let known = others.iter().filter_map(|node| readings.get(node));
         offsets.extend(
             known
                 .filter(|reading| now.saturating_sub(reading.at) < READING_MAX)
-                .map(|reading| reading.offset),
+                .map(|reading| reading.offsets),
         );
         drop(readings);
-        if let Some((earliest, latest)) = majority(offsets, others.len() + 1) {
-            self.correct(earliest, latest);
+        if let Some(offsets) = majority(offsets, others.len() + 1) {
+            self.correct(offsets);
         }
     }
 
@@ -125,7 +133,7 @@ impl RegionClock {
     /// milliseconds. Negative if the clock is behind.
     pub(crate) fn ahead_ms(&self, node: NodeId) -> Option<i64> {
         let reading = *self.readings().get(&node)?;
-        Some(reading.offset.saturating_sub(self.offset_of(self.now())))
+        Some(reading.offsets.earliest.saturating_sub(self.offset_of(self.now())))
     }
 
     /// Returns the difference between the clock of this machine and the time of the Region, in
@@ -134,9 +142,9 @@ impl RegionClock {
         self.offset_of(self.own_time()).saturating_sub(self.offset_of(self.now()))
     }
 
-    fn correct(&self, earliest: i64, latest: i64) {
+    fn correct(&self, Offsets { earliest, latest }: Offsets) {
         let known = self.0.offset.load(Ordering::Acquire);
-        if known != UNKNOWN && (earliest..=latest + TOLERANCE_MS).contains(&known) {
+        if known != UNKNOWN && (earliest..=latest.saturating_add(TOLERANCE_MS)).contains(&known) {
             return;
         }
         let corrected = if known == UNKNOWN { earliest } else { known.clamp(earliest, latest) };
@@ -152,15 +160,18 @@ impl RegionClock {
     }
 
     fn time_with(&self, offset: i64) -> Timestamp {
-        Timestamp::from_millis(u64::try_from(offset.saturating_add(self.uptime_ms())).unwrap_or(0))
+        let time = offset.saturating_add(millis(self.uptime().as_millis()));
+        Timestamp::from_millis(u64::try_from(time).unwrap_or(0))
     }
 
     fn offset_of(&self, time: Timestamp) -> i64 {
-        millis(time.as_millis()).saturating_sub(self.uptime_ms())
+        offset_at(time, self.uptime())
     }
 
-    fn uptime_ms(&self) -> i64 {
-        millis(u64::try_from(self.0.own.uptime().as_millis()).unwrap_or(u64::MAX))
+    /// Returns the offsets of a clock that showed `time` between the uptime `read_after` and now.
+    fn offsets_of(&self, time: Timestamp, read_after: Duration) -> Offsets {
+        let earliest = self.offset_of(time);
+        Offsets { earliest, latest: offset_at(time, read_after).max(earliest) }
     }
 
     fn readings(&self) -> std::sync::MutexGuard<'_, BTreeMap<NodeId, Reading>> {
@@ -182,17 +193,22 @@ impl Clock for RegionClock {
 }
 
 /// Returns the latest time that a majority has reached, and the earliest one that a majority has
-/// not passed. They are equal if the number of voters is odd and all times are known. `None` if the
-/// times of too few nodes are known.
-fn majority(mut times: Vec<i64>, voters: usize) -> Option<(i64, i64)> {
+/// not passed. `None` if the times of too few nodes are known.
+fn majority(mut clocks: Vec<Offsets>, voters: usize) -> Option<Offsets> {
     let quorum = voters / 2 + 1;
-    times.sort_unstable();
-    let reached = times.len().checked_sub(quorum)?;
-    Some((times[reached], times[quorum - 1]))
+    let reached = clocks.len().checked_sub(quorum)?;
+    clocks.sort_unstable_by_key(|clock| clock.earliest);
+    let earliest = clocks[reached].earliest;
+    clocks.sort_unstable_by_key(|clock| clock.latest);
+    Some(Offsets { earliest, latest: clocks[quorum - 1].latest })
+}
+
+fn offset_at(time: Timestamp, uptime: Duration) -> i64 {
+    millis(time.as_millis().into()).saturating_sub(millis(uptime.as_millis()))
 }
 
 /// Converts a time. Values that do not fit saturate, because no valid clock shows them.
-fn millis(value: u64) -> i64 {
+fn millis(value: u128) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
@@ -304,7 +320,7 @@ mod tests {
             if let Some(region) = self.region.get().filter(|region| region.is_set()) {
                 let time = region.0.offset.load(Ordering::SeqCst)
                     + i64::try_from(uptime.as_millis()).unwrap();
-                let unnoticed = time - millis(region.observed_since().as_millis());
+                let unnoticed = time - millis(region.observed_since().as_millis().into());
                 assert!(unnoticed < JUMP_MS, "{unnoticed} ms were skipped but count as observed");
             }
             uptime
@@ -347,18 +363,34 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_waited_while_the_machine_was_suspended_do_not_turn_the_time_back() {
-        let own = Settable::at(NOW);
-        let clock = RegionClock::new(Arc::clone(&own) as Arc<dyn Clock>);
-        hear(&clock, &[NOW, NOW]);
-        let sent_at = clock.uptime();
-        own.pass(MONTH);
-        for node in OTHERS {
-            clock.add_reading(node, sent_at, Timestamp::from_millis(NOW));
+    fn late_responses_do_not_turn_the_time_back() {
+        for delay in [600, 9_000, MONTH] {
+            let own = Settable::at(NOW);
+            let clock = RegionClock::new(Arc::clone(&own) as Arc<dyn Clock>);
+            hear(&clock, &[NOW, NOW]);
+            let sent_at = clock.uptime();
+            own.pass(delay);
+            for node in OTHERS {
+                clock.add_reading(node, sent_at, Timestamp::from_millis(NOW));
+            }
+            clock.follow_majority(&OTHERS);
+            assert_eq!(clock.now().as_millis(), NOW + delay);
+            assert!(clock.observed_since().as_millis() <= NOW, "the delay is not a gap");
         }
-        clock.follow_majority(&OTHERS);
-        assert_eq!(clock.now().as_millis(), NOW + MONTH);
-        assert!(clock.observed_since().as_millis() <= NOW, "late readings do not count as a gap");
+    }
+
+    #[test]
+    fn a_late_message_of_the_leader_does_not_turn_the_time_back() {
+        for delay in [600, 9_000, MONTH] {
+            let own = Settable::at(NOW);
+            let clock = RegionClock::new(Arc::clone(&own) as Arc<dyn Clock>);
+            let responded_at = clock.uptime();
+            clock.follow_leader(Timestamp::from_millis(NOW), responded_at);
+            own.pass(delay);
+            clock.follow_leader(Timestamp::from_millis(NOW), responded_at);
+            assert_eq!(clock.now().as_millis(), NOW + delay);
+            assert!(clock.observed_since().as_millis() <= NOW, "the delay is not a gap");
+        }
     }
 
     #[test]
@@ -370,23 +402,21 @@ mod tests {
             NOW + MONTH,
             "its own clock is used until the leader's time is known"
         );
-        clock.follow_leader(Timestamp::from_millis(NOW));
+        clock.follow_leader(Timestamp::from_millis(NOW), clock.uptime());
         own.pass(5_000);
         own.time.store(0, Ordering::SeqCst);
         assert_eq!(clock.now().as_millis(), NOW + 5_000);
-        clock.follow_leader(Timestamp::from_millis(NOW + 4_900));
-        assert_eq!(
-            clock.now().as_millis(),
-            NOW + 5_000,
-            "a delayed message does not turn the time back"
-        );
+        clock.follow_leader(Timestamp::from_millis(NOW + 4_900), clock.uptime());
+        assert_eq!(clock.now().as_millis(), NOW + 5_000, "a small difference is tolerated");
+        clock.follow_leader(Timestamp::from_millis(NOW), clock.uptime());
+        assert_eq!(clock.now().as_millis(), NOW, "the leader also moves it back");
     }
 
     #[test]
     fn a_node_that_heard_late_messages_first_catches_up() {
         let clock = RegionClock::new(Settable::at(NOW));
         for late in [400, 90, 250, 1, 30] {
-            clock.follow_leader(Timestamp::from_millis(NOW - late));
+            clock.follow_leader(Timestamp::from_millis(NOW - late), Duration::ZERO);
         }
         assert_eq!(clock.now().as_millis(), NOW - 1);
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::{BoxStream, FuturesUnordered};
-use meridian_model::Timestamp;
+use meridian_model::{Clock as _, Timestamp};
 use meridian_state::RegionState;
 use meridian_storage::raft_types::{LogId, TypeConfig, Vote};
 use meridian_storage::{Generations, SnapshotFile, snapshot_meta};
@@ -160,7 +160,8 @@ impl RaftService {
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.core.freshness.on_leader_message(message.echo, message.standing);
             if let Some(time) = message.region_time_ms {
-                self.core.clock.follow_leader(Timestamp::from_millis(time));
+                let read_after = self.core.freshness.written_after(message.echo);
+                self.core.clock.follow_leader(Timestamp::from_millis(time), read_after);
             }
         }
         Ok(Some(response))
@@ -264,7 +265,7 @@ impl Raft for RaftService {
         let response = self.follow(&from, request).await?;
         Ok(wire::response(proto::AppendReply {
             result: Some(wire::append_reply_out(response.as_ref())),
-            clock: Some(self.core.freshness.reading()),
+            clock: Some(self.core.freshness.reading(self.core.clock.uptime())),
             met: self.core.peers.group.met.to_wire(),
             report: Some(self.core.report().to_wire(self.core.clock.own_time())),
         }))

@@ -184,7 +184,8 @@ impl Clocks {
             clock.follow_majority(&others);
         }
         for node in reached {
-            self.agreed[*node].follow_leader(clock.now());
+            let follower = &self.agreed[*node];
+            follower.follow_leader(clock.now(), follower.uptime());
         }
     }
 
