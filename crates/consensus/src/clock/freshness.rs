@@ -43,14 +43,15 @@ impl Freshness {
     /// Returns a reading of this node's clocks, which the leader sends back.
     pub(crate) fn reading(&self, uptime: Duration) -> Echo {
         let micros = u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX);
-        let uptime_ms = u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX);
+        let uptime_ms = u64::try_from(uptime.as_millis()).ok();
         Echo { run: self.run, micros, uptime_ms }
     }
 
     /// Returns an uptime of this machine after which the leader wrote the message with `echo`.
-    pub(crate) fn written_after(&self, echo: Option<Echo>) -> Duration {
-        let echo = echo.filter(|echo| echo.run == self.run);
-        Duration::from_millis(echo.map_or(0, |echo| echo.uptime_ms))
+    /// Messages of leaders before 0.4.0 cannot be dated, and count as written `now`.
+    pub(crate) fn written_after(&self, echo: Option<Echo>, now: Duration) -> Option<Duration> {
+        let echo = echo.filter(|echo| echo.run == self.run)?;
+        Some(echo.uptime_ms.map_or(now, Duration::from_millis))
     }
 
     /// Processes an accepted message of the leader. `echo` is a reading of this node's clock, and
@@ -161,11 +162,11 @@ mod tests {
         let freshness = Freshness::new(2);
         tokio::time::advance(Duration::from_secs(10)).await;
         freshness.on_leader_message(
-            Some(Echo { run: 1, micros: 9_000_000, uptime_ms: 0 }),
+            Some(Echo { run: 1, micros: 9_000_000, uptime_ms: None }),
             Some(standing(Duration::ZERO, 1)),
         );
         freshness.on_leader_message(
-            Some(Echo { run: 2, micros: 1_000, uptime_ms: 0 }),
+            Some(Echo { run: 2, micros: 1_000, uptime_ms: None }),
             Some(standing(Duration::from_secs(1), 1)),
         );
         assert_eq!(freshness.age(1), None);
@@ -174,8 +175,10 @@ mod tests {
     #[test]
     fn only_a_reading_of_this_run_dates_a_message() {
         let echo = Freshness::new(1).reading(UPTIME);
-        assert_eq!(Freshness::new(1).written_after(Some(echo)), UPTIME);
-        assert_eq!(Freshness::new(2).written_after(Some(echo)), Duration::ZERO);
-        assert_eq!(Freshness::new(1).written_after(None), Duration::ZERO);
+        let written_after = |run, echo| Freshness::new(run).written_after(echo, 2 * UPTIME);
+        assert_eq!(written_after(1, Some(echo)), Some(UPTIME));
+        assert_eq!(written_after(2, Some(echo)), None);
+        assert_eq!(written_after(1, None), None);
+        assert_eq!(written_after(1, Some(Echo { uptime_ms: None, ..echo })), Some(2 * UPTIME));
     }
 }

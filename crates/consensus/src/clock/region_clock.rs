@@ -13,7 +13,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use meridian_model::{Clock, Timestamp};
@@ -49,6 +49,8 @@ struct Inner {
     offset: AtomicI64,
     observed_since: AtomicU64,
     readings: Mutex<BTreeMap<NodeId, Reading>>,
+    /// The uptime at which a leader last corrected the time, in milliseconds.
+    followed_at: Mutex<u128>,
 }
 
 /// The bounds of a clock's time minus the uptime of this machine, in milliseconds.
@@ -74,6 +76,7 @@ impl RegionClock {
             offset: AtomicI64::new(UNKNOWN),
             observed_since: AtomicU64::new(0),
             readings: Mutex::default(),
+            followed_at: Mutex::default(),
         };
         Self(Arc::new(inner))
     }
@@ -100,7 +103,12 @@ impl RegionClock {
     /// Sets the time of the Region to that of the leader, which read its clock after the uptime
     /// `read_after`.
     pub fn follow_leader(&self, leader: Timestamp, read_after: Duration) {
-        self.correct(self.offsets_of(leader, read_after));
+        let mut followed_at = lock(&self.0.followed_at);
+        // A message that may be older than the last correction could undo it.
+        let is_newer = read_after.as_millis() >= *followed_at;
+        if is_newer && self.correct(self.offsets_of(leader, read_after)) {
+            *followed_at = self.uptime().as_millis();
+        }
     }
 
     /// Stores a reading of the clock of `node`, which was requested at the uptime `sent_at`. The
@@ -108,7 +116,10 @@ impl RegionClock {
     /// machine was suspended.
     pub fn add_reading(&self, node: NodeId, sent_at: Duration, time: Timestamp) {
         let reading = Reading { offsets: self.offsets_of(time, sent_at), at: sent_at };
-        self.readings().insert(node, reading);
+        let mut readings = lock(&self.0.readings);
+        if readings.get(&node).is_none_or(|known| known.at <= sent_at) {
+            readings.insert(node, reading);
+        }
     }
 
     /// Sets the time of the Region to that of the majority of this node, which must be the leader,
@@ -116,7 +127,7 @@ impl RegionClock {
     pub fn follow_majority(&self, others: &[NodeId]) {
         let now = self.0.own.uptime();
         let mut offsets = vec![self.offsets_of(self.own_time(), now)];
-        let readings = self.readings();
+        let readings = lock(&self.0.readings);
         let known = others.iter().filter_map(|node| readings.get(node));
         offsets.extend(
             known
@@ -124,15 +135,16 @@ impl RegionClock {
                 .map(|reading| reading.offsets),
         );
         drop(readings);
-        if let Some(offsets) = majority(offsets, others.len() + 1) {
-            self.correct(offsets);
-        }
+        let Some((reached, not_passed)) = majority(&offsets, others.len() + 1) else { return };
+        // If the clocks disagree, a node that has no time yet takes the earlier one.
+        let latest = if self.is_set() { not_passed.latest } else { reached.latest };
+        self.correct(Offsets { earliest: reached.earliest, latest });
     }
 
     /// Returns the difference between the clock of `node` and the time of the Region, in
     /// milliseconds. Negative if the clock is behind.
     pub(crate) fn ahead_ms(&self, node: NodeId) -> Option<i64> {
-        let reading = *self.readings().get(&node)?;
+        let reading = *lock(&self.0.readings).get(&node)?;
         Some(reading.offsets.earliest.saturating_sub(self.offset_of(self.now())))
     }
 
@@ -142,12 +154,14 @@ impl RegionClock {
         self.offset_of(self.own_time()).saturating_sub(self.offset_of(self.now()))
     }
 
-    fn correct(&self, Offsets { earliest, latest }: Offsets) {
+    /// Moves the time into the bounds. Returns false if it is kept.
+    fn correct(&self, Offsets { earliest, latest }: Offsets) -> bool {
         let known = self.0.offset.load(Ordering::Acquire);
         if known != UNKNOWN && (earliest..=latest.saturating_add(TOLERANCE_MS)).contains(&known) {
-            return;
+            return false;
         }
-        let corrected = if known == UNKNOWN { earliest } else { known.clamp(earliest, latest) };
+        let shown = if known == UNKNOWN { self.offset_of(self.own_time()) } else { known };
+        let corrected = shown.clamp(earliest, latest);
         // The gap must be stored before the new time: no command may have the new time before the
         // leader knows that time was skipped.
         if known == UNKNOWN || known.abs_diff(corrected) > JUMP_MS.unsigned_abs() {
@@ -157,6 +171,7 @@ impl RegionClock {
         if known != UNKNOWN && known.abs_diff(corrected) > LOGGED_CORRECTION_MS {
             tracing::warn!(by_ms = corrected - known, "the time of the Region was corrected");
         }
+        true
     }
 
     fn time_with(&self, offset: i64) -> Timestamp {
@@ -172,10 +187,6 @@ impl RegionClock {
     fn offsets_of(&self, time: Timestamp, read_after: Duration) -> Offsets {
         let earliest = self.offset_of(time);
         Offsets { earliest, latest: offset_at(time, read_after).max(earliest) }
-    }
-
-    fn readings(&self) -> std::sync::MutexGuard<'_, BTreeMap<NodeId, Reading>> {
-        self.0.readings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -194,13 +205,19 @@ impl Clock for RegionClock {
 
 /// Returns the latest time that a majority has reached, and the earliest one that a majority has
 /// not passed. `None` if the times of too few nodes are known.
-fn majority(mut clocks: Vec<Offsets>, voters: usize) -> Option<Offsets> {
+fn majority(clocks: &[Offsets], voters: usize) -> Option<(Offsets, Offsets)> {
     let quorum = voters / 2 + 1;
     let reached = clocks.len().checked_sub(quorum)?;
-    clocks.sort_unstable_by_key(|clock| clock.earliest);
-    let earliest = clocks[reached].earliest;
-    clocks.sort_unstable_by_key(|clock| clock.latest);
-    Some(Offsets { earliest, latest: clocks[quorum - 1].latest })
+    let mut earliest: Vec<i64> = clocks.iter().map(|clock| clock.earliest).collect();
+    let mut latest: Vec<i64> = clocks.iter().map(|clock| clock.latest).collect();
+    earliest.sort_unstable();
+    latest.sort_unstable();
+    let ranked = |rank: usize| Offsets { earliest: earliest[rank], latest: latest[rank] };
+    Some((ranked(reached), ranked(quorum - 1)))
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn offset_at(time: Timestamp, uptime: Duration) -> i64 {
@@ -394,6 +411,40 @@ mod tests {
     }
 
     #[test]
+    fn a_late_first_message_does_not_turn_the_time_back() {
+        let own = Settable::at(NOW);
+        let [follower, leader] = [(); 2].map(|()| RegionClock::new(own.clone()));
+        let sent_at = own.uptime();
+        own.pass(8_000);
+        follower.follow_leader(Timestamp::from_millis(NOW), sent_at);
+        leader.add_reading(NodeId(2), sent_at, Timestamp::from_millis(NOW));
+        leader.follow_majority(&OTHERS);
+        for clock in [follower, leader] {
+            assert!(clock.is_set());
+            assert_eq!(clock.now().as_millis(), NOW + 8_000);
+        }
+    }
+
+    #[test]
+    fn a_message_from_before_a_correction_does_not_undo_it() {
+        for set_to in [NOW + MONTH, NOW - MONTH] {
+            let own = Settable::at(NOW);
+            let [follower, leader] = [(); 2].map(|()| RegionClock::new(own.clone()));
+            hear(&leader, &[NOW, NOW]);
+            let sent_at = own.uptime();
+            own.pass(100);
+            own.time.store(set_to, Ordering::SeqCst);
+            hear(&leader, &[set_to]);
+            follower.follow_leader(Timestamp::from_millis(set_to), sent_at);
+
+            follower.follow_leader(Timestamp::from_millis(NOW), sent_at);
+            leader.add_reading(NodeId(2), sent_at, Timestamp::from_millis(NOW));
+            leader.follow_majority(&OTHERS);
+            assert_eq!([follower, leader].map(|clock| clock.now().as_millis()), [set_to; 2]);
+        }
+    }
+
+    #[test]
     fn a_follower_takes_the_time_of_its_leader_and_goes_on_without_it() {
         let own = Settable::at(NOW + MONTH);
         let clock = RegionClock::new(Arc::clone(&own) as Arc<dyn Clock>);
@@ -414,9 +465,9 @@ mod tests {
 
     #[test]
     fn a_node_that_heard_late_messages_first_catches_up() {
-        let clock = RegionClock::new(Settable::at(NOW));
+        let clock = RegionClock::new(Settable::at(NOW - MONTH));
         for late in [400, 90, 250, 1, 30] {
-            clock.follow_leader(Timestamp::from_millis(NOW - late), Duration::ZERO);
+            clock.follow_leader(Timestamp::from_millis(NOW - late), clock.uptime());
         }
         assert_eq!(clock.now().as_millis(), NOW - 1);
     }

@@ -159,8 +159,8 @@ impl RaftService {
         let response = engine.append_entries(append).await.map_err(stopped)?;
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.core.freshness.on_leader_message(message.echo, message.standing);
-            if let Some(time) = message.region_time_ms {
-                let read_after = self.core.freshness.written_after(message.echo);
+            let written = self.core.freshness.written_after(message.echo, self.core.clock.uptime());
+            if let Some((time, read_after)) = message.region_time_ms.zip(written) {
                 self.core.clock.follow_leader(Timestamp::from_millis(time), read_after);
             }
         }
