@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_storage::raft_types::{LogId, Member, TypeConfig};
-use openraft::error::Fatal;
+use openraft::error::{Fatal, RaftError};
 
 use crate::group::core::{Core, Engine};
 use crate::group::rejoin::found_group;
@@ -108,6 +108,8 @@ async fn initialize(core: &Core, engine: &Engine) {
         .collect();
     match engine.initialize(members).await {
         Ok(()) => tracing::info!(region = %core.name.region, "the group is formed"),
-        Err(error) => tracing::error!(%error, "the group cannot be formed"),
+        // The node is stopping, or `Group::stopped` reports why the engine has ended.
+        Err(RaftError::Fatal(_)) => {}
+        Err(RaftError::APIError(error)) => tracing::error!(%error, "the group cannot be formed"),
     }
 }

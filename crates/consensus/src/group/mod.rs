@@ -593,9 +593,17 @@ impl Group {
     }
 }
 
-/// Runs a task that changes files, and so must end before the storage is closed.
+/// Runs a task that changes files, and so must end before the storage is closed. The task isn't
+/// resumed after the stop, even if the stop itself has ended the call that the task waits for.
 fn until<F: Future>(stop: &CancellationToken, task: F) -> impl Future<Output = ()> + use<F> {
-    stop.clone().run_until_cancelled_owned(task).map(drop)
+    let stopped = stop.clone().cancelled_owned();
+    async move {
+        tokio::select! {
+            biased;
+            () = stopped => {}
+            _ = task => {}
+        }
+    }
 }
 
 async fn sync_when_idle(core: Arc<Core>) {
@@ -606,4 +614,23 @@ async fn sync_when_idle(core: Arc<Core>) {
 fn new_run() -> u64 {
     use std::hash::{BuildHasher, RandomState};
     RandomState::new().hash_one(std::time::SystemTime::now())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_task_does_not_see_the_errors_that_the_stop_causes() {
+        let stop = CancellationToken::new();
+        let (engine, response) = tokio::sync::oneshot::channel::<()>();
+        let mut task = Box::pin(until(&stop, async {
+            let result = response.await;
+            panic!("the task was resumed with {result:?}");
+        }));
+        assert!(futures::poll!(&mut task).is_pending());
+        stop.cancel();
+        drop(engine);
+        task.await;
+    }
 }
