@@ -202,8 +202,8 @@ impl Node {
     }
 
     /// Transfers leadership, and stops cleanly.
-    pub async fn shutdown(self) {
-        self.schedule.abort();
+    pub async fn shutdown(mut self) {
+        self.stop_background_work().await;
         self.service.flush_usage().await;
         self.replicator.shutdown().await;
         self.group.shutdown().await;
@@ -211,11 +211,17 @@ impl Node {
     }
 
     /// Stops cleanly together with all nodes of its Region, without a transfer of leadership.
-    pub async fn shutdown_with_region(self) {
-        self.schedule.abort();
+    pub async fn shutdown_with_region(mut self) {
+        self.stop_background_work().await;
         self.replicator.shutdown().await;
         self.group.close().await;
         self.finish().await;
+    }
+
+    /// Returns once the work has ended, so that it can't mistake the stop for a failure.
+    async fn stop_background_work(&mut self) {
+        self.schedule.abort();
+        let _aborted = (&mut self.schedule).await;
     }
 
     async fn finish(self) {
@@ -227,8 +233,8 @@ impl Node {
     }
 
     /// Stops at once, and leaves files as after a crash.
-    pub async fn halt(self) {
-        self.schedule.abort();
+    pub async fn halt(mut self) {
+        self.stop_background_work().await;
         self.group.stop_like_crash().await;
         self.replicator.shutdown().await;
         self.server.shutdown().await;
