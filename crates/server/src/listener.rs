@@ -9,7 +9,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use http::{Method, Request};
+use bytes::Bytes;
+use http::{Method, Request, Response};
+use http_body_util::{BodyExt as _, Either, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -30,6 +32,7 @@ use crate::body::BodySource;
 use crate::connection::Connection;
 use crate::handler::{Handler, Protocol, ProtocolHandler};
 use crate::limits::Limits;
+use crate::relay::{Relay, StreamedBody};
 use crate::threads::ConnectionThreads;
 use crate::tls;
 
@@ -39,6 +42,7 @@ pub struct Listener {
     http: Arc<auto::Builder<TokioExecutor>>,
     tls: Option<TlsAcceptor>,
     threads: Arc<ConnectionThreads>,
+    relay: Option<Arc<dyn Relay>>,
 }
 
 impl std::fmt::Debug for Listener {
@@ -55,7 +59,14 @@ impl Listener {
     /// If the operating system cannot create a thread or a file descriptor.
     pub fn new(limits: &Limits, tls: Option<Arc<ServerConfig>>) -> io::Result<Self> {
         let threads = Arc::new(ConnectionThreads::start()?);
-        Ok(Self { http: Arc::new(http_builder(limits)), tls: tls.map(tls::acceptor), threads })
+        let http = Arc::new(http_builder(limits));
+        Ok(Self { http, tls: tls.map(tls::acceptor), threads, relay: None })
+    }
+
+    /// Lets a relay take requests before the handler sees them.
+    #[must_use]
+    pub fn with_relay(self, relay: Arc<dyn Relay>) -> Self {
+        Self { relay: Some(relay), ..self }
     }
 
     /// Returns a listener for TLS connections with these settings. It shares the threads of this
@@ -232,17 +243,9 @@ impl<H: Handler> ConnectionTask<H> {
         let io = TokioIo::new(ActivityStream::new(stream, Arc::clone(&activity)));
         let handler = Arc::clone(&self.handler);
         let connection = Arc::new(connection);
+        let relay = self.listener.relay.clone();
         let service = service_fn(move |request: Request<Incoming>| {
-            let handler = Arc::clone(&handler);
-            let connection = Arc::clone(&connection);
-            async move {
-                let _under_way = connection.activity.start_request();
-                let (parts, body) = request.into_parts();
-                let answer = handler.answer(&connection, &parts, BodySource::Incoming(body)).await;
-                let answer =
-                    if parts.method == Method::HEAD { answer.map(without_body) } else { answer };
-                answer.ok_or_else(|| io::Error::from(io::ErrorKind::ConnectionAborted))
-            }
+            respond(Arc::clone(&handler), relay.clone(), Arc::clone(&connection), request)
         });
         let mut served = pin!(self.listener.http.serve_connection(io, service));
         let mut checks = interval((limits.head_time_max / 2).max(CHECK_INTERVAL_MIN));
@@ -270,6 +273,30 @@ impl<H: Handler> ConnectionTask<H> {
             }
         }
     }
+}
+
+/// Has the relay or the handler respond to a request. An error closes the connection.
+async fn respond(
+    handler: Arc<impl Handler>,
+    relay: Option<Arc<dyn Relay>>,
+    connection: Arc<Connection>,
+    request: Request<Incoming>,
+) -> io::Result<Response<Either<Full<Bytes>, StreamedBody>>> {
+    let under_way = connection.activity.start_request();
+    let (parts, body) = request.into_parts();
+    if let Some(relay) = relay.filter(|relay| relay.takes(&parts)) {
+        // The connection is not idle as long as the response is arriving.
+        let keep_busy = move |frame| {
+            let _under_way = &under_way;
+            frame
+        };
+        let response = relay.forward(parts, body).await;
+        return Ok(response.map(|body| Either::Right(body.map_frame(keep_busy).boxed_unsync())));
+    }
+    let answer = handler.answer(&connection, &parts, BodySource::Incoming(body)).await;
+    let answer = answer.ok_or(io::ErrorKind::ConnectionAborted)?;
+    let answer = if parts.method == Method::HEAD { without_body(answer) } else { answer };
+    Ok(answer.map(Either::Left))
 }
 
 /// Pause after a connection could not be accepted.

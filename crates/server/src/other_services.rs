@@ -1,4 +1,4 @@
-//! Refusals of requests for other services of AWS, in the protocol that their client reads.
+//! Errors for requests to other services of AWS, in the protocol that their client reads.
 //!
 //! Clients send all services to one endpoint if `AWS_ENDPOINT_URL` is set. The forms of the errors
 //! are those of the Smithy specification, "AWS protocols".
@@ -12,7 +12,6 @@ use meridian_identity::sigv4::{TARGET, claimed_scope};
 use crate::answer::{Answer, api_answer};
 use crate::api::{is_call, is_query};
 
-const CODE: &str = "UnknownOperationException";
 const CBOR_PROTOCOL: HeaderValue = HeaderValue::from_static("rpc-v2-cbor");
 const SMITHY_PROTOCOL: HeaderName = HeaderName::from_static("smithy-protocol");
 const ERROR_TYPE: HeaderName = HeaderName::from_static("x-amzn-errortype");
@@ -32,33 +31,53 @@ enum Form {
 
 /// Returns the refusal of a request that is signed for another service, and is not one of AWS KMS.
 pub(crate) fn refusal(parts: &Parts) -> Option<Answer> {
-    if parts.headers.get(TARGET).is_some_and(|it| it.as_bytes().starts_with(b"TrentService.")) {
+    refusal_with_advice(parts, "")
+}
+
+/// Returns the same refusal, with `advice` at the end of its message.
+#[must_use]
+pub fn refusal_with_advice(parts: &Parts, advice: &str) -> Option<Answer> {
+    if is_for_kms(parts) {
         return None;
     }
     let service = claimed_scope(parts)?.other_service.filter(|name| is_name(name))?;
     let own = Service::ALL.map(Service::as_str).join(", ");
-    let message = format!("The service {service} is not available here. Meridian has {own}.");
-    let form = Form::of(parts, &service);
-    let (content_type, body) = form.encode(&message);
+    let message =
+        format!("The service {service} is not available here. Meridian has {own}.{advice}");
+    Some(error(parts, StatusCode::BAD_REQUEST, "UnknownOperationException", &message))
+}
+
+/// Returns whether a request names an operation of AWS KMS, whatever it is signed for.
+#[must_use]
+pub fn is_for_kms(parts: &Parts) -> bool {
+    parts.headers.get(TARGET).is_some_and(|it| it.as_bytes().starts_with(b"TrentService."))
+}
+
+/// Returns an error in the form that the sender of a request to any service can read.
+#[must_use]
+pub fn error(parts: &Parts, status: StatusCode, code: &'static str, message: &str) -> Answer {
+    let form = Form::of(parts);
+    let (content_type, body) = form.encode(code, message);
     let content_type = HeaderValue::from_static(content_type);
     let request_id = ids::unique_id().to_string();
-    let mut answer = api_answer(StatusCode::BAD_REQUEST, content_type, body.into(), &request_id);
-    answer.headers_mut().insert(ERROR_TYPE, HeaderValue::from_static(CODE));
+    let mut answer = api_answer(status, content_type, body.into(), &request_id);
+    answer.headers_mut().insert(ERROR_TYPE, HeaderValue::from_static(code));
     if form == Form::Cbor {
         answer.headers_mut().insert(SMITHY_PROTOCOL, CBOR_PROTOCOL);
     }
-    Some(answer)
+    answer
 }
 
-/// Returns whether a text can be the name of a service. Such a name needs no escapes.
+/// Returns whether a text can be the name of a service.
 fn is_name(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-.".contains(&byte);
     (1..=NAME_LENGTH_MAX).contains(&text.len()) && text.bytes().all(is_allowed)
 }
 
 impl Form {
-    fn of(parts: &Parts, service: &str) -> Self {
-        match service {
+    fn of(parts: &Parts) -> Self {
+        let service = claimed_scope(parts).and_then(|scope| scope.other_service);
+        match service.as_deref().unwrap_or_default() {
             _ if parts.headers.get(SMITHY_PROTOCOL) == Some(&CBOR_PROTOCOL) => Self::Cbor,
             "ec2" => Self::Ec2,
             "s3" | "s3express" => Self::S3,
@@ -69,15 +88,16 @@ impl Form {
     }
 
     /// Returns the content type and the body of an error.
-    fn encode(self, message: &str) -> (&'static str, Vec<u8>) {
-        let error = format!("<Error><Code>{CODE}</Code><Message>{message}</Message></Error>");
+    fn encode(self, code: &str, message: &str) -> (&'static str, Vec<u8>) {
+        let escaped = message.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+        let error = format!("<Error><Code>{code}</Code><Message>{escaped}</Message></Error>");
         let xml = |text: String| ("text/xml", text.into_bytes());
         match self {
             Self::Json => {
-                let body = serde_json::json!({"__type": CODE, "message": message});
+                let body = serde_json::json!({"__type": code, "message": message});
                 ("application/x-amz-json-1.1", body.to_string().into_bytes())
             }
-            Self::Cbor => ("application/cbor", cbor_error(message)),
+            Self::Cbor => ("application/cbor", cbor_error(code, message)),
             Self::Xml => xml(format!("<ErrorResponse>{error}</ErrorResponse>")),
             Self::Ec2 => xml(format!("<Response><Errors>{error}</Errors></Response>")),
             Self::S3 => xml(error),
@@ -86,13 +106,13 @@ impl Form {
 }
 
 /// Returns a map of two pairs of texts (RFC 8949, section 3.1).
-fn cbor_error(message: &str) -> Vec<u8> {
+fn cbor_error(code: &str, message: &str) -> Vec<u8> {
     const MAP_OF_TWO: u8 = 0xa2;
-    const TEXT_WITH_LENGTH_BYTE: u8 = 0x78;
+    const TEXT_WITH_LONG_LENGTH: u8 = 0x7b;
     let mut body = vec![MAP_OF_TWO];
-    for text in ["__type", CODE, "message", message] {
-        let length = u8::try_from(text.len()).expect("the name of the service is short");
-        body.extend([TEXT_WITH_LENGTH_BYTE, length]);
+    for text in ["__type", code, "message", message] {
+        body.push(TEXT_WITH_LONG_LENGTH);
+        body.extend((text.len() as u64).to_be_bytes());
         body.extend(text.as_bytes());
     }
     body
