@@ -5,6 +5,7 @@
 //! implements [`CredentialStore`].
 
 mod dev;
+mod emulator;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,6 +17,7 @@ use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
 pub use self::dev::{DEV_ACCESS_KEY, DEV_ACCOUNT, DevCredentials, MadeUpKeys};
+pub use self::emulator::{EmulatorKeys, RoleSession};
 use crate::caller::{Caller, CallerSource};
 
 /// The maximum length of an access key ID; those of AWS have 20 characters.
@@ -146,6 +148,12 @@ pub trait CredentialStore: fmt::Debug + Send + Sync {
         false
     }
 
+    /// Returns whether policies may name users, roles and AWS managed policies that are unknown
+    /// here, because an emulator may have them. Only a local cluster allows that.
+    fn danger_accepts_unknown_names(&self) -> bool {
+        false
+    }
+
     /// Returns the caller of a request whose signature is not to be verified. Only a local cluster
     /// has such callers.
     fn danger_unverified_caller(&self, _claimed: ClaimedCredentials<'_>) -> Option<Arc<Caller>> {
@@ -173,6 +181,10 @@ impl<S: CredentialStore + ?Sized> CredentialStore for Arc<S> {
 
     fn has_configured_user(&self, arn: &str) -> bool {
         (**self).has_configured_user(arn)
+    }
+
+    fn danger_accepts_unknown_names(&self) -> bool {
+        (**self).danger_accepts_unknown_names()
     }
 
     fn danger_unverified_caller(&self, claimed: ClaimedCredentials<'_>) -> Option<Arc<Caller>> {
@@ -383,6 +395,10 @@ impl<A: CredentialStore, B: CredentialStore> CredentialStore for FallbackStore<A
 
     fn has_configured_user(&self, arn: &str) -> bool {
         self.0.has_configured_user(arn) || self.1.has_configured_user(arn)
+    }
+
+    fn danger_accepts_unknown_names(&self) -> bool {
+        self.0.danger_accepts_unknown_names() || self.1.danger_accepts_unknown_names()
     }
 
     fn danger_unverified_caller(&self, claimed: ClaimedCredentials<'_>) -> Option<Arc<Caller>> {

@@ -162,6 +162,24 @@ pub fn document_of(arn: &PolicyArn) -> Option<&'static StoredPolicy> {
     position(arn).map(|at| &DOCUMENTS[at])
 }
 
+/// Stands in for an AWS managed policy that is not included. It allows nothing that Meridian does.
+pub const UNKNOWN: ManagedPolicy = ManagedPolicy {
+    path: "/",
+    name: "Unknown",
+    description: "Meridian does not know this policy. Here it allows and denies nothing.",
+    document: concat!(
+        r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","#,
+        r#""Action":"none:Nothing","Resource":"*"}]}"#
+    ),
+};
+
+/// Returns the document of [`UNKNOWN`].
+#[must_use]
+pub fn unknown_document() -> &'static StoredPolicy {
+    static DOCUMENT: LazyLock<StoredPolicy> = LazyLock::new(|| UNKNOWN.document.into());
+    &DOCUMENT
+}
+
 /// Returns whether nodes of every released version have the policy.
 #[must_use]
 pub fn is_known_to_all_versions(arn: &PolicyArn) -> bool {
@@ -177,6 +195,13 @@ fn position(arn: &PolicyArn) -> Option<usize> {
 mod tests {
     use super::*;
     use crate::document::{Policy, PolicyKind};
+
+    /// A node that doesn't know a policy yet ignores it, which must not give anyone more rights.
+    #[test]
+    fn no_included_policy_denies_anything() {
+        assert!(ALL.iter().all(|policy| !policy.document.contains("Deny")));
+        assert!(crate::Policy::parse(UNKNOWN.document, crate::PolicyKind::Identity).is_ok());
+    }
 
     #[test]
     fn all_are_valid() {

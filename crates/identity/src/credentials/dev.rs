@@ -7,7 +7,7 @@ use meridian_model::entities::id_prefix;
 use meridian_model::{AccountId, Partition, Region};
 
 use super::{
-    AccessKey, ClaimedCredentials, CredentialFault, CredentialStore, SecretAccessKey,
+    AccessKey, ClaimedCredentials, CredentialFault, CredentialStore, EmulatorKeys, SecretAccessKey,
     is_service_principal,
 };
 use crate::caller::{Caller, CallerSource, ServiceCall};
@@ -28,6 +28,7 @@ pub struct DevCredentials {
     secret: SecretAccessKey,
     administrators: BTreeMap<Partition, Arc<Caller>>,
     made_up: MadeUpKeys,
+    emulator_keys: Arc<EmulatorKeys>,
 }
 
 /// The treatment of unknown access keys that cannot have been issued, such as `foo`.
@@ -37,7 +38,8 @@ pub enum MadeUpKeys {
     Unknown,
     /// They are refused with advice for users of `meridian dev`.
     Explained,
-    /// They belong to the administrator. Their secrets, and those of the known keys, are ignored.
+    /// They belong to the administrator, and so do an emulator's credentials. Their secrets, and
+    /// those of the known keys, are ignored.
     Accepted,
 }
 
@@ -69,7 +71,14 @@ impl DevCredentials {
         let partitions = [Partition::Aws, Partition::AwsCn, Partition::AwsUsGov];
         let administrators =
             partitions.into_iter().map(|partition| (partition, administrator(partition))).collect();
-        Self { secret: DEV_ACCESS_KEY.into(), administrators, made_up }
+        let emulator_keys = Arc::default();
+        Self { secret: DEV_ACCESS_KEY.into(), administrators, made_up, emulator_keys }
+    }
+
+    /// Returns the list of the emulator's access keys, which count like made-up ones.
+    #[must_use]
+    pub fn emulator_keys(&self) -> Arc<EmulatorKeys> {
+        Arc::clone(&self.emulator_keys)
     }
 
     /// Returns the administrator or a root user.
@@ -125,12 +134,18 @@ impl CredentialStore for DevCredentials {
         self.administrators.values().any(|administrator| administrator.arn == arn)
     }
 
+    fn danger_accepts_unknown_names(&self) -> bool {
+        self.made_up == MadeUpKeys::Accepted
+    }
+
     fn danger_unverified_caller(&self, claimed: ClaimedCredentials<'_>) -> Option<Arc<Caller>> {
-        if self.made_up != MadeUpKeys::Accepted || looks_issued(claimed.access_key_id) {
+        if self.made_up != MadeUpKeys::Accepted {
             return None;
         }
         let administrator = &self.administrators[&claimed.region.aws_partition()];
-        Some(self.caller(claimed).unwrap_or_else(|_| Arc::clone(administrator)))
+        let made_up = || (!looks_issued(claimed.access_key_id)).then(|| Arc::clone(administrator));
+        let of_emulator = || self.emulator_keys.caller(claimed, administrator);
+        self.caller(claimed).ok().or_else(of_emulator).or_else(made_up)
     }
 
     fn principal_for_service(

@@ -93,7 +93,9 @@ fn is_missing(
         }
         _ => true, // federated users are not stored
     };
-    is_kept && !is_there && !configured.has_configured_user(principal.as_str())
+    let is_elsewhere = configured.danger_accepts_unknown_names()
+        || configured.has_configured_user(principal.as_str());
+    is_kept && !is_there && !is_elsewhere
 }
 
 /// Returns the unique ID of a user or role; `None` if none has exactly this ARN.

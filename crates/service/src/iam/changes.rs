@@ -169,7 +169,12 @@ impl Planner<'_> {
             }
             IamRequest::Attach { entity, policy } => {
                 let (entity, policy) = self.allowed_attachment(&entity, &policy)?;
-                Ok(Plan::without_output(IdentityChange::AttachPolicy { entity, policy }))
+                let is_emulated = managed_policies::is_emulated(self.authority, &policy);
+                Ok(Plan::without_output(if is_emulated {
+                    IdentityChange::AttachUnknownPolicy { entity, policy }
+                } else {
+                    IdentityChange::AttachPolicy { entity, policy }
+                }))
             }
             IamRequest::Detach { entity, policy } => {
                 let (entity, policy) = self.allowed_attachment(&entity, &policy)?;
@@ -520,7 +525,7 @@ impl Planner<'_> {
     ) -> Result<(AccountId, EntityName), ServiceError> {
         let Authority { state, .. } = self.authority;
         if arn.owner().is_none() {
-            managed_policies::find_aws_managed_policy(arn, state.partition())?;
+            managed_policies::find_aws_managed_policy(self.authority, arn)?;
             return Err(refusals::invalid_input(&format!(
                 "Policy {arn} belongs to the provider and cannot be changed."
             )));

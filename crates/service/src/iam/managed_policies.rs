@@ -9,6 +9,7 @@ use meridian_state::rules::identities::refusals;
 use meridian_state::tables::identities::PolicyUse;
 use sha2::{Digest as _, Sha256};
 
+use crate::iam::authority::Authority;
 use crate::iam::response_members::Uses;
 
 /// The only version of an AWS managed policy.
@@ -28,30 +29,41 @@ pub(super) struct AwsManagedPolicy {
     pub(super) document: &'static str,
 }
 
+impl AwsManagedPolicy {
+    fn new(arn: PolicyArn, policy: &ManagedPolicy) -> Self {
+        let ManagedPolicy { description, document, .. } = *policy;
+        Self { id: id(arn.name().as_str()), arn, description, document }
+    }
+}
+
 /// Returns all AWS managed policies, ordered by name.
 pub(super) fn aws_managed_policies(partition: Partition) -> impl Iterator<Item = AwsManagedPolicy> {
     let mut all: Vec<&ManagedPolicy> = managed::ALL.iter().collect();
     all.sort_unstable_by_key(|policy| policy.name);
     all.into_iter().map(move |policy| {
         let text = format!("arn:{partition}:iam::aws:policy{}{}", policy.path, policy.name);
-        let arn: PolicyArn = text.parse().expect("AWS managed policies have valid ARNs");
-        AwsManagedPolicy {
-            id: id(policy.name),
-            arn,
-            description: policy.description,
-            document: policy.document,
-        }
+        AwsManagedPolicy::new(text.parse().expect("AWS managed policies have valid ARNs"), policy)
     })
 }
 
 /// Returns the AWS managed policy with the ARN `arn`.
 pub(super) fn find_aws_managed_policy(
+    authority: &Authority<'_>,
     arn: &PolicyArn,
-    partition: Partition,
 ) -> Result<AwsManagedPolicy, ServiceError> {
-    aws_managed_policies(partition)
+    if is_emulated(authority, arn) {
+        return Ok(AwsManagedPolicy::new(arn.clone(), &managed::UNKNOWN));
+    }
+    aws_managed_policies(authority.state.partition())
         .find(|policy| policy.arn == *arn)
         .ok_or_else(|| refusals::no_such_policy(arn))
+}
+
+/// Returns whether this is an AWS managed policy that Meridian lacks, in a cluster that accepts it.
+pub(super) fn is_emulated(authority: &Authority<'_>, arn: &PolicyArn) -> bool {
+    authority.configured.danger_accepts_unknown_names()
+        && arn.owner().is_none()
+        && managed::document_of(arn).is_none()
 }
 
 /// Returns an ID that is derived from the name: `ANPA` and 17 base32 characters.

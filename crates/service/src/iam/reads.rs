@@ -291,7 +291,7 @@ impl Reader<'_> {
                 self.authority.allow_on_policy(&self.action, &arn, RequestConditions::default())?;
                 match arn.owner() {
                     Some(_) => &self.own_policy(&arn)?.tags,
-                    None => managed_policies::find_aws_managed_policy(&arn, state.partition())
+                    None => managed_policies::find_aws_managed_policy(self.authority, &arn)
                         .map(|_| &none)?,
                 }
             }
@@ -307,7 +307,7 @@ impl Reader<'_> {
         let policy = if arn.owner().is_some() {
             response_members::policy(self.own_policy(&arn)?, state.partition(), uses)
         } else {
-            let provided = managed_policies::find_aws_managed_policy(&arn, state.partition())?;
+            let provided = managed_policies::find_aws_managed_policy(self.authority, &arn)?;
             response_members::provided_policy(&provided, uses)
                 .text("Description", provided.description)
                 .list("Tags", [])
@@ -370,7 +370,7 @@ impl Reader<'_> {
             let found = identities.policy_version(row, number).ok_or_else(missing)?;
             (response_members::version(found, row.default_version == number), found.document.text())
         } else {
-            let provided = managed_policies::find_aws_managed_policy(&arn, state.partition())?;
+            let provided = managed_policies::find_aws_managed_policy(self.authority, &arn)?;
             if number != managed_policies::PROVIDED_VERSION {
                 return Err(refusals::no_such_version(&arn, number));
             }
@@ -396,7 +396,7 @@ impl Reader<'_> {
                 })
                 .collect()
         } else {
-            managed_policies::find_aws_managed_policy(&arn, state.partition())?;
+            managed_policies::find_aws_managed_policy(self.authority, &arn)?;
             vec![response_members::listed_version(
                 managed_policies::PROVIDED_VERSION,
                 true,
@@ -419,7 +419,7 @@ impl Reader<'_> {
         let arn = self.allowed_policy(arn)?;
         match arn.owner() {
             Some(_) => drop(self.own_policy(&arn)?),
-            None => drop(managed_policies::find_aws_managed_policy(&arn, state.partition())?),
+            None => drop(managed_policies::find_aws_managed_policy(self.authority, &arn)?),
         }
         let is_used_so = |policy_use: PolicyUse| match filter.usage {
             Some(PolicyUsage::Permissions) => policy_use == PolicyUse::Attached,

@@ -116,7 +116,7 @@ impl Service {
         }
         let transitive = inherited.transitive(&request.tags, &request.transitive_tag_keys)?;
         let seconds = role_seconds(authority.caller, role, request.seconds)?;
-        let (policies, policy_arns) = session_policies(state, role.account, &request.policies)?;
+        let (policies, policy_arns) = session_policies(authority, role.account, &request.policies)?;
         let session = Session {
             tags,
             transitive,
@@ -168,8 +168,7 @@ impl Service {
             authority.allow("sts:TagSession", &arn, &facts)?;
         }
         let seconds = user_seconds(authority.caller, request.seconds);
-        let (policies, policy_arns) =
-            session_policies(&authority.state, account, &request.policies)?;
+        let (policies, policy_arns) = session_policies(authority, account, &request.policies)?;
         let tags = request.tags.iter().map(|tag| (tag.key.clone(), tag.value.clone())).collect();
         let session = Session { tags, policies, policy_arns, ..new_session(authority, seconds) };
         let is_packed = is_packed(&session);
@@ -391,10 +390,11 @@ fn user_seconds(caller: &Caller, wanted: Option<u32>) -> u32 {
 /// Returns the session policies. Managed policies must be AWS managed, or belong to the account of
 /// the session.
 pub(super) fn session_policies(
-    state: &RegionState,
+    authority: &Authority<'_>,
     account: AccountId,
     policies: &SessionPolicies,
 ) -> Result<(Vec<StoredPolicy>, Vec<PolicyArn>), ServiceError> {
+    let state = &authority.state;
     if let Some(document) = &policies.document {
         Policy::parse(document, PolicyKind::Session)?;
     }
@@ -403,7 +403,7 @@ pub(super) fn session_policies(
         let arn = text.parse::<PolicyArn>().ok().filter(|arn| match arn.owner() {
             Some(owner) => owner == account && state.identities().policy_by_arn(arn).is_some(),
             None => {
-                managed_policies::find_aws_managed_policy(arn, state.partition()).is_ok()
+                managed_policies::find_aws_managed_policy(authority, arn).is_ok()
                     && (state.has_safeguards() || managed::is_known_to_all_versions(arn))
             }
         });

@@ -99,7 +99,7 @@ impl Service {
             allow("sts:SetSourceIdentity")?;
         }
         let seconds = role_seconds(authority.caller, role, request.seconds)?;
-        let (policies, policy_arns) = session_policies(state, role.account, &request.policies)?;
+        let (policies, policy_arns) = session_policies(authority, role.account, &request.policies)?;
         let session = Session {
             tags: identity.tags.clone(),
             transitive: Inherited::default().transitive(&tags, &identity.transitive_tag_keys)?,

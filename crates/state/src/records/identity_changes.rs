@@ -263,6 +263,14 @@ pub enum IdentityChange {
         /// See [`OidcProviderRecord::url`](crate::records::identities::OidcProviderRecord).
         url: String,
     },
+    /// Attaches an AWS managed policy that Meridian doesn't include. Only a local cluster that
+    /// works with an emulator proposes this.
+    AttachUnknownPolicy {
+        /// The user, group or role.
+        entity: Entity,
+        /// The policy.
+        policy: PolicyArn,
+    },
 }
 
 impl IdentityChange {
@@ -270,6 +278,7 @@ impl IdentityChange {
     #[must_use]
     pub const fn format(&self) -> u8 {
         match self {
+            Self::AttachUnknownPolicy { .. } => 14,
             Self::ReplaceSessionKeys(_) => 5,
             Self::CreateInstanceProfile(_)
             | Self::DeleteInstanceProfile { .. }

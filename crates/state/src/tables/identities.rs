@@ -431,7 +431,7 @@ impl IdentityTable {
     #[must_use]
     pub fn managed<'a>(&'a self, arn: &'a PolicyArn) -> AttachedPolicy<'a> {
         let document = if arn.owner().is_none() {
-            managed::document_of(arn)
+            managed::document_of(arn).or_else(|| Some(managed::unknown_document()))
         } else {
             let row = self.policy_by_arn(arn);
             row.and_then(|row| self.policy_version(row, row.default_version))

@@ -86,6 +86,9 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
             policies::delete_inline(draft, entity, policy)
         }
         IdentityChange::AttachPolicy { entity, policy } => policies::attach(draft, entity, policy),
+        IdentityChange::AttachUnknownPolicy { entity, policy } => {
+            policies::attach_unknown(draft, entity, policy)
+        }
         IdentityChange::DetachPolicy { entity, policy } => policies::detach(draft, entity, policy),
         IdentityChange::SetBoundary { entity, boundary } => {
             policies::set_boundary(draft, entity, boundary.as_ref())

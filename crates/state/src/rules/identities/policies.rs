@@ -53,9 +53,20 @@ pub(super) fn delete_inline(
 
 /// Attaches a managed policy. Has no effect if it is already attached.
 pub(super) fn attach(draft: &mut Draft<'_>, entity: &Entity, policy: &PolicyArn) -> Outcome {
-    let is_known = require_attachable(draft, policy);
+    match require_attachable(draft, policy) {
+        Ok(()) => attach_unknown(draft, entity, policy),
+        // An error about the entity comes first.
+        Err(refusal) => change(draft, entity, |_| Err(refusal)),
+    }
+}
+
+/// Attaches a managed policy without checking that it exists.
+pub(super) fn attach_unknown(
+    draft: &mut Draft<'_>,
+    entity: &Entity,
+    policy: &PolicyArn,
+) -> Outcome {
     change(draft, entity, |policies| {
-        is_known?;
         policies.attached.insert(policy.clone());
         if policies.attached.len() <= ATTACHED_POLICIES {
             return Ok(());
