@@ -16,6 +16,8 @@
 #   MERIDIAN_PROFILE                `release`, or `dev`, which compiles sooner and runs slower
 #   MERIDIAN_PORT                   port of the gateway; 0 for any free port
 #   MERIDIAN_PORT_<REGION>_<NODE>   port of a node; 0 for any free port
+#   MERIDIAN_GATEWAY_UPSTREAM       URL of an emulator for other AWS services (docs/guides/other-services.md)
+#   MERIDIAN_GATEWAY_UPSTREAM_SERVICES   services that it serves instead of Meridian, such as sns,events
 #   MERIDIAN_HEALTH_INTERVAL        time between health checks. With 2s, a new node is reported as healthy sooner, but
 #                                   idle nodes need more processor time
 #
@@ -102,7 +104,9 @@ services:
       - --nodes=us-east-1=http://us-east-1-node-1:7600,http://us-east-1-node-2:7600,http://us-east-1-node-3:7600
       - --nodes=us-west-2=http://us-west-2-node-1:7600,http://us-west-2-node-2:7600,http://us-west-2-node-3:7600
       - --nodes=eu-west-1=http://eu-west-1-node-1:7600,http://eu-west-1-node-2:7600,http://eu-west-1-node-3:7600
-    environment: {}
+    environment:  # passed on only if they are set
+      MERIDIAN_GATEWAY_UPSTREAM:
+      MERIDIAN_GATEWAY_UPSTREAM_SERVICES:
     networks: [between]
     ports: ["127.0.0.1:${MERIDIAN_PORT:-7600}:7600"]
 

@@ -2,9 +2,11 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::{Args, ValueEnum};
 use meridian_deployment::failover::parse_after;
+use meridian_gateway::{SharedService, Upstream};
 use meridian_identity::credentials::{DEV_ACCOUNT, DevCredentials, MadeUpKeys};
 use meridian_model::{AccountId, Region};
 use meridian_monitoring::topics::{AllowedUrl, Receivers};
@@ -78,10 +80,19 @@ pub struct DevArguments {
     /// Account of the access key `test`, and of seed keys that name none.
     #[arg(long, env = "MERIDIAN_DEV_ACCOUNT", default_value = DEV_ACCOUNT)]
     pub account: AccountId,
-    /// Accept made-up access keys such as `foo`, with any secret, like the access key `test`.
-    /// Access keys of IAM and STS are still verified.
+    /// Treat made-up access keys such as `foo`, and an emulator's credentials, like the access key
+    /// `test`, and let policies name roles and AWS managed policies that Meridian doesn't know.
+    /// Credentials from Meridian's own IAM and STS are still verified.
     #[arg(long, env = "MERIDIAN_DEV_ANY_CREDENTIALS")]
     pub any_credentials: bool,
+    /// Forward requests for other AWS services to this emulator, such as moto or LocalStack.
+    #[arg(long, env = "MERIDIAN_DEV_UPSTREAM", value_name = "URL")]
+    pub upstream: Option<String>,
+    /// Services that the emulator serves instead of Meridian, separated by commas. `iam` and `sts`
+    /// imply --any-credentials.
+    #[arg(long, env = "MERIDIAN_DEV_UPSTREAM_SERVICES", value_name = "SERVICES", value_enum)]
+    #[arg(value_delimiter = ',', ignore_case = true, requires = "upstream")]
+    pub upstream_services: Vec<SharedService>,
     /// Source of the time in all Regions.
     #[arg(long, env = "MERIDIAN_DEV_CLOCK", value_enum, default_value_t = ClockKind::System)]
     pub clock: ClockKind,
@@ -136,10 +147,19 @@ impl DevArguments {
 
     /// Returns the access keys that every client may use.
     pub(crate) fn credentials(&self) -> DevCredentials {
-        let made_up =
-            if self.any_credentials { MadeUpKeys::Accepted } else { MadeUpKeys::Explained };
+        let accepts_any = self.any_credentials
+            || self.upstream_services.iter().any(|service| service.issues_credentials());
+        let made_up = if accepts_any { MadeUpKeys::Accepted } else { MadeUpKeys::Explained };
         DevCredentials::danger_of_account(self.account, made_up)
     }
+}
+
+/// Returns the emulator that this process's own AWS clients would use: `AWS_ENDPOINT_URL`, if that
+/// is the URL of a server.
+#[must_use]
+pub fn inherited_upstream() -> Option<String> {
+    let url = std::env::var("AWS_ENDPOINT_URL").ok()?;
+    Upstream::new(&url, &[], Arc::default()).is_ok().then_some(url)
 }
 
 /// A source of time.

@@ -9,6 +9,7 @@ use meridian_consensus::NodeName;
 use meridian_console::{Access, Console, Operator, WithConsole};
 use meridian_faults::Faults;
 use meridian_gateway::{Control, Gateway, Regions, Settings};
+use meridian_identity::credentials::DevCredentials;
 use meridian_identity::{CredentialStore, FallbackStore, Verifier};
 use meridian_model::Region;
 use meridian_node::console::RegionSessions;
@@ -28,6 +29,7 @@ pub(crate) struct Gateways<'a> {
     pub(crate) arguments: &'a DevArguments,
     pub(crate) ready: &'a Ready,
     pub(crate) cluster: &'a LocalCluster,
+    pub(crate) credentials: &'a Arc<DevCredentials>,
     pub(crate) metrics: &'a Metrics,
     pub(crate) faults: &'a Arc<Faults>,
 }
@@ -39,7 +41,7 @@ impl Gateways<'_> {
         let identities =
             IdentityCredentials::new(regions.iter().map(|it| self.endpoint(it)).collect());
         let store: Arc<dyn CredentialStore> =
-            Arc::new(FallbackStore(self.arguments.credentials(), identities));
+            Arc::new(FallbackStore(Arc::clone(self.credentials), identities));
         let verifier = Arc::new(Verifier::new(store));
         let all = self.nodes(regions, &verifier, "`meridian dev --regions` adds others.");
         let link_delay = Duration::from_millis(self.arguments.link_delay_ms);

@@ -24,7 +24,7 @@ mod seed;
 pub mod simulated_links;
 
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,6 +34,9 @@ use meridian_audit::Metrics;
 use meridian_consensus::Timing;
 use meridian_faults::Faults;
 use meridian_faults::links::LinkConditions;
+pub use meridian_gateway::SharedService;
+use meridian_gateway::Upstream;
+use meridian_identity::credentials::DevCredentials;
 use meridian_model::clock::VirtualClock;
 use meridian_model::{Clock, Region};
 use meridian_node::attestation;
@@ -50,7 +53,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-pub use crate::arguments::{ClockKind, DevArguments};
+pub use crate::arguments::{ClockKind, DevArguments, inherited_upstream};
 use crate::gateways::Gateways;
 use crate::listeners::Sockets;
 use crate::local_cluster::{LocalCluster, LocalClusterConfig};
@@ -73,6 +76,8 @@ pub async fn run(
     stop: impl Future<Output = ()>,
 ) -> Result<()> {
     let plans = plans::wanted(arguments)?;
+    let credentials = Arc::new(arguments.credentials());
+    let upstream = upstream(arguments, &credentials)?;
     let sockets = listeners::bind_all(arguments).await?;
     let read_seed = |file| seed::read(file, &arguments.regions, arguments.account);
     let keys = arguments.seed.as_deref().map(read_seed).transpose()?.unwrap_or_default();
@@ -81,11 +86,13 @@ pub async fn run(
     let metrics = Metrics::new();
     let (clock, virtual_clock) = clocks(arguments);
     let faults = Arc::new(Faults::default());
-    let config = cluster_config(arguments, data_dir.clone(), clock, &metrics, &faults).await?;
+    let config =
+        cluster_config(arguments, data_dir, clock, &credentials, &metrics, &faults).await?;
     let mut running = Running {
         arguments,
         data_dir,
         cluster: LocalCluster::start(config).await?,
+        credentials,
         faults,
         serving: JoinSet::new(),
         stop: CancellationToken::new(),
@@ -99,12 +106,17 @@ pub async fn run(
         }
         let _clock = virtual_clock.map(|clock| running.serve_clock(clock)).transpose()?;
         let changes = running.serve_operators()?;
-        on_ready(running.serve_clients(sockets, &metrics)?);
+        on_ready(running.serve_clients(sockets, upstream, &metrics)?);
         running.change_regions(changes, stop).await
     };
     let outcome = outcome.await;
     running.shut_down().await;
     outcome
+}
+
+fn upstream(arguments: &DevArguments, credentials: &DevCredentials) -> Result<Option<Upstream>> {
+    let at = |url| Upstream::new(url, &arguments.upstream_services, credentials.emulator_keys());
+    arguments.upstream.as_deref().map(at).transpose().context("--upstream")
 }
 
 fn temporary_folder(arguments: &DevArguments) -> Result<Option<TemporaryFolder>> {
@@ -119,6 +131,7 @@ struct Running<'a> {
     arguments: &'a DevArguments,
     data_dir: &'a Path,
     cluster: LocalCluster,
+    credentials: Arc<DevCredentials>,
     faults: Arc<Faults>,
     serving: JoinSet<()>,
     /// Stops the listeners.
@@ -154,7 +167,12 @@ impl Running<'_> {
         Ok(requested)
     }
 
-    fn serve_clients(&mut self, sockets: Sockets, metrics: &Metrics) -> Result<Ready> {
+    fn serve_clients(
+        &mut self,
+        sockets: Sockets,
+        upstream: Option<Upstream>,
+        metrics: &Metrics,
+    ) -> Result<Ready> {
         let arguments = self.arguments;
         let tls = || LocalTls::load_or_make(self.data_dir, &listeners::hosts(arguments));
         let tls = arguments.tls.then(tls).transpose()?;
@@ -165,9 +183,10 @@ impl Running<'_> {
             data_dir: self.data_dir.to_owned(),
             ca_file: tls.as_ref().map(|tls| tls.authority_file.clone()),
         };
-        let Self { cluster, faults, .. } = &*self;
-        let gateways = Gateways { arguments, ready: &ready, cluster, metrics, faults }.make();
-        listeners::serve(sockets, &gateways, tls, &self.stop, &mut self.serving)?;
+        let Self { cluster, credentials, faults, .. } = &*self;
+        let gateways =
+            Gateways { arguments, ready: &ready, cluster, credentials, metrics, faults }.make();
+        listeners::serve(sockets, &gateways, tls, upstream, &self.stop, &mut self.serving)?;
         Ok(ready)
     }
 
@@ -238,8 +257,9 @@ fn clocks(arguments: &DevArguments) -> (Arc<dyn Clock>, Option<Arc<VirtualClock>
 
 async fn cluster_config(
     arguments: &DevArguments,
-    data_dir: PathBuf,
+    data_dir: &Path,
     clock: Arc<dyn Clock>,
+    credentials: &Arc<DevCredentials>,
     metrics: &Metrics,
     faults: &Arc<Faults>,
 ) -> Result<LocalClusterConfig> {
@@ -254,8 +274,8 @@ async fn cluster_config(
         regions: arguments.regions.clone(),
         nodes_per_region: arguments.nodes_per_region,
         peer_ip: Ipv4Addr::LOCALHOST.into(),
-        witness: plans::witness(arguments, &data_dir),
-        data_dir,
+        witness: plans::witness(arguments, data_dir),
+        data_dir: data_dir.to_owned(),
         clock,
         gate: Arc::new(LinksWithFaults { links, faults: Arc::clone(faults) }),
         timing: Timing::default(),
@@ -266,7 +286,7 @@ async fn cluster_config(
         },
         service: ServiceConfig {
             attestation_roots: Arc::new(attestation_roots),
-            credentials: Arc::new(arguments.credentials()),
+            credentials: Arc::<DevCredentials>::clone(credentials),
             danger_obey_emulator_tags: true,
             issuer_keys: Arc::new(issuer_keys),
             key_store_backends: Arc::new(backends.unwrap_or_default()),

@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
+use meridian_gateway::Upstream;
 use meridian_server::{Limits, Listener};
 use rustls::pki_types::ServerName;
 use tokio::net::TcpListener;
@@ -94,11 +95,15 @@ pub(crate) fn serve(
     sockets: Sockets,
     gateways: &[Arc<Port>],
     tls: Option<LocalTls>,
+    upstream: Option<Upstream>,
     stop: &CancellationToken,
     serving: &mut JoinSet<()>,
 ) -> Result<()> {
-    let plain =
+    let mut plain =
         Listener::new(&Limits::default(), None).context("starting the threads for connections")?;
+    if let Some(upstream) = upstream {
+        plain = plain.with_relay(Arc::new(upstream));
+    }
     let secure = tls.map(|tls| plain.with_tls(tls.config));
 
     for (listener, sockets) in [(Some(plain), sockets.plain), (secure, sockets.tls)] {

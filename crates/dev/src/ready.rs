@@ -41,6 +41,9 @@ pub fn welcome(arguments: &DevArguments, ready: &Ready) -> String {
     if let Some(file) = &ready.ca_file {
         text.push_str(&describe_tls(arguments, file));
     }
+    if let Some(url) = &arguments.upstream {
+        let _ = writeln!(text, "\nRequests for other AWS services go to {url}.");
+    }
     if arguments.failover {
         let seconds = arguments.failover_after;
         let _ = writeln!(text, "\nIf a Region is silent for {seconds} s, the next one takes over.");

@@ -3,6 +3,8 @@
 //! `call` finds out where a request belongs, and `delivery` sends it to a [`Node`] there. Nodes are
 //! other processes (`remote`), or those of a local cluster. In clusters for tests, [`Control`]
 //! serves the API of faults, `injection` applies them to requests, and [`FaultyNode`] to a node.
+//! `recorder` keeps an `observation` of each request during a failover test, and [`Upstream`]
+//! passes requests for other AWS services on to an emulator.
 //!
 //! Always true: a request that can change something reaches at most one node. A request to KMS
 //! reaches only the Region in its signature. The gateway verifies no signature, and has no keys.
@@ -18,6 +20,7 @@ mod node;
 mod process;
 mod recorder;
 mod remote;
+mod upstream;
 
 pub use control::Control;
 pub use failover::fail_over;
@@ -25,3 +28,4 @@ pub use faulty_node::FaultyNode;
 pub use handler::{Gateway, Settings};
 pub use node::{Condition, Node, Regions, Request, Undelivered};
 pub use process::{GatewayArguments, run};
+pub use upstream::{SharedService, Upstream};

@@ -24,6 +24,7 @@ use crate::delivery::Counters;
 use crate::handler::{Gateway, Settings};
 use crate::node::{Condition, Node, Regions};
 use crate::remote::{CHECK_INTERVAL, RemoteNode};
+use crate::upstream::{SharedService, Upstream};
 
 /// Run one endpoint for all Regions, which survives the loss of nodes.
 ///
@@ -60,6 +61,15 @@ pub struct GatewayArguments {
     /// to /console/ go to the nodes.
     #[arg(long)]
     dev_console: bool,
+    /// Forward requests for other AWS services to this emulator, such as moto or LocalStack. Only
+    /// for tests.
+    #[arg(long, env = "MERIDIAN_GATEWAY_UPSTREAM", value_name = "URL")]
+    #[arg(requires = "danger_allow_faults")]
+    upstream: Option<String>,
+    /// Services that the emulator serves instead of Meridian, separated by commas.
+    #[arg(long, env = "MERIDIAN_GATEWAY_UPSTREAM_SERVICES", value_name = "SERVICES", value_enum)]
+    #[arg(value_delimiter = ',', ignore_case = true, requires = "upstream")]
+    upstream_services: Vec<SharedService>,
 }
 
 fn parse_nodes(text: &str) -> Result<(Region, Vec<String>), String> {
@@ -113,7 +123,11 @@ impl GatewayArguments {
         if tls.is_none() {
             tracing::warn!("the gateway speaks plain HTTP; see --tls-certificate");
         }
-        Listener::new(&self.limits(), tls).context("starting the threads for connections")
+        let listener =
+            Listener::new(&self.limits(), tls).context("starting the threads for connections")?;
+        let Some(url) = &self.upstream else { return Ok(listener) };
+        let upstream = Upstream::new(url, &self.upstream_services, Arc::default());
+        Ok(listener.with_relay(Arc::new(upstream.context("--upstream")?)))
     }
 }
 

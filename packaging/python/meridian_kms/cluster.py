@@ -7,6 +7,7 @@ import datetime
 import functools
 import json
 import os
+import re
 import selectors
 import subprocess
 import tempfile
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     import boto3
 
 _TIMEOUT_SECONDS = 120
+_SERVER_URL = re.compile(r"https?://[\w.:\[\]-]+/?", re.ASCII)
 
 
 class Cluster:
@@ -30,6 +32,8 @@ class Cluster:
 
     `seed` is a file of keys with fixed IDs and material. `options` are passed to `meridian dev`.
     With `failover`, the next Region takes over when one has been silent for 5 s.
+    Requests for other AWS services go to the emulator at `upstream`, by default the one in
+    `AWS_ENDPOINT_URL`. So do those for `upstream_services`, such as `["sns", "sts"]`.
     """
 
     def __init__(
@@ -40,6 +44,8 @@ class Cluster:
         seed: str | os.PathLike[str] | None = None,
         virtual_clock: bool = True,
         failover: bool = False,
+        upstream: str | None = None,
+        upstream_services: str | Sequence[str] = (),
         options: Sequence[str] = (),
     ) -> None:
         self.regions: list[str] = regions.split(",") if isinstance(regions, str) else list(regions)
@@ -53,6 +59,7 @@ class Cluster:
             f"--clock={'virtual' if virtual_clock else 'system'}",
             *([] if seed is None else [f"--seed={os.fspath(seed)}"]),
             *(["--failover", "--failover-after=5s"] if failover else []),
+            *_upstream_options(upstream, upstream_services, options),
             *options,
         ]
         self._ready: dict[str, Any] = {}
@@ -159,6 +166,18 @@ class Cluster:
         if not self._ready:
             raise MeridianError("the cluster does not run; use it in a `with` statement")
         return self._ready[name]
+
+
+def _upstream_options(
+    url: str | None, services: str | Sequence[str], options: Sequence[str]
+) -> list[str]:
+    inherited = os.environ.get("AWS_ENDPOINT_URL", "")
+    is_chosen = url is not None or any(it.partition("=")[0] == "--upstream" for it in options)
+    if not is_chosen and _SERVER_URL.fullmatch(inherited):
+        url = inherited
+    names = services if isinstance(services, str) else ",".join(services)
+    given = {"--upstream": url, "--upstream-services": names}
+    return [f"{name}={value}" for name, value in given.items() if value]
 
 
 @functools.cache

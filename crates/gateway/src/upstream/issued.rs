@@ -1,0 +1,27 @@
+//! Finds the credentials in a response from the emulator's IAM or STS.
+
+use meridian_identity::credentials::{EmulatorKeys, RoleSession};
+use meridian_identity::query::Form;
+
+/// Remembers the access key in `response`, if it has a new one. `request` holds the query string
+/// and the body of the request.
+pub(super) fn note_credentials(keys: &EmulatorKeys, request: &[&[u8]], response: &[u8]) {
+    let response = String::from_utf8_lossy(response);
+    let is_new = element(&response, "SecretAccessKey").is_some();
+    if let Some(id) = element(&response, "AccessKeyId").filter(|_| is_new) {
+        keys.add(id, Form::parse(request).ok().as_ref().and_then(requested_session));
+    }
+}
+
+fn requested_session(form: &Form) -> Option<RoleSession> {
+    let parameter = |wanted: &str| {
+        form.parameters().find(|(name, _)| *name == wanted).map(|(_, value)| value.to_owned())
+    };
+    Some(RoleSession { role_arn: parameter("RoleArn")?, name: parameter("RoleSessionName")? })
+}
+
+/// Returns the content of the first XML element with this name.
+fn element<'a>(document: &'a str, name: &str) -> Option<&'a str> {
+    let (_, rest) = document.split_once(&format!("<{name}>"))?;
+    Some(rest.split_once('<')?.0.trim())
+}
