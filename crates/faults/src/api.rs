@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use meridian_findings::tally::{Tally, Work};
+use meridian_findings::application::requests::{Burst, RequestKind};
 use meridian_model::Region;
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ pub const TRAFFIC: &str = "/faults/traffic";
 /// Executes a [`Failover`].
 pub const FAILOVER: &str = "/faults/failover";
 
-/// The `User-Agent` of requests that a gateway does not count as those of an application.
+/// The `User-Agent` of probes. A gateway doesn't count requests whose `User-Agent` contains it.
 pub const PROBE_AGENT: &str = "meridian-probe";
 
 /// A fault that is active, or has ended.
@@ -84,10 +84,14 @@ impl fmt::Display for Failover {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Traffic {
-    /// The present time on the clock of the tallies.
+    /// The present time on the gateway's clock.
     pub now_ms: u64,
-    /// The requests by Region and kind.
-    pub tallies: Vec<(Region, Work, Tally)>,
+    /// False if the gateway has not been counting since the last request for this.
+    pub is_complete: bool,
+    /// The requests that have ended since then.
+    pub ended: Vec<(RequestKind, Burst)>,
+    /// The requests that have no response yet.
+    pub pending: Vec<(RequestKind, Burst)>,
 }
 
 /// A response that has only a message.

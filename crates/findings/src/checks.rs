@@ -27,6 +27,8 @@ pub struct Check {
     pub evidence: String,
     /// The reasons why it is not true, one sentence for each.
     pub violations: Vec<String>,
+    /// True if it is about the user's application, and not about the cluster.
+    pub is_about_application: bool,
 }
 
 impl Check {
@@ -40,7 +42,14 @@ impl Check {
         let mut violations: Vec<String> = all.by_ref().take(VIOLATIONS_MAX).collect();
         violations
             .extend(Some(all.count()).filter(|more| *more > 0).map(|it| format!("and {it} more")));
-        Self { name: name.into(), evidence: evidence.into(), violations }
+        let (name, evidence) = (name.into(), evidence.into());
+        Self { name, evidence, violations, is_about_application: false }
+    }
+
+    /// Returns the same check as one about the user's application.
+    #[must_use]
+    pub fn about_application(self) -> Self {
+        Self { is_about_application: true, ..self }
     }
 }
 

@@ -2,10 +2,12 @@
 //! `cargo chaos` both use them.
 //!
 //! A [`history`] has single requests, and a [`timeline`] has [`tally`]s of many. [`checks`] judges
-//! a history. A [`report`] shows the result as text, HTML, JSON and JUnit XML.
+//! a history, and [`application`] the requests of the user's application. A [`report`] shows the
+//! result as text, HTML, JSON and JUnit XML.
 //!
 //! Always true: no report contains the body of a request or of a response.
 
+pub mod application;
 pub mod checks;
 pub mod history;
 pub mod report;

@@ -94,19 +94,6 @@ impl Tally {
         self.failing_since_ms = earlier(self.failing_since_ms, other.failing_since_ms);
         self.last_ms = self.last_ms.max(other.last_ms);
     }
-
-    /// Returns the same requests on a clock that shows `to_ms` when this one shows `from_ms`.
-    #[must_use]
-    pub fn shifted(self, from_ms: u64, to_ms: u64) -> Self {
-        let shift = |time: u64| time.saturating_add(to_ms).saturating_sub(from_ms);
-        Self {
-            first_success_ms: self.first_success_ms.map(shift),
-            last_success_ms: self.last_success_ms.map(shift),
-            failing_since_ms: self.failing_since_ms.map(shift),
-            last_ms: shift(self.last_ms),
-            ..self
-        }
-    }
 }
 
 impl<'a> Sum<&'a Self> for Tally {

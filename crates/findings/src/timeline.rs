@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::application::requests::{Burst, RequestKind, Requests};
 use crate::tally::{Tally, Work, millis};
 
 /// The length of a slot.
@@ -53,6 +54,8 @@ pub struct Timeline {
     pub(crate) leaders: BTreeMap<String, Vec<Tenure>>,
     /// The homes of identities.
     pub(crate) homes: Vec<Tenure>,
+    /// The requests of the application, in more detail than their series.
+    pub(crate) application: Requests,
 }
 
 impl Timeline {
@@ -66,6 +69,24 @@ impl Timeline {
             self.series.len() - 1
         });
         self.series[at].slots.entry(tally.last_ms / SLOT_MS).or_default().merge(tally);
+    }
+
+    /// Adds requests of the application that have ended, and replaces those that have not.
+    pub fn note_application(
+        &mut self,
+        ended: Vec<(RequestKind, Burst)>,
+        pending: Vec<(RequestKind, Burst)>,
+    ) {
+        for (kind, burst) in ended {
+            self.count(
+                Source::Application,
+                kind.work,
+                Some(&kind.region),
+                burst.tally(&kind.reply),
+            );
+            self.application.add(kind, burst);
+        }
+        self.application.set_pending(pending);
     }
 
     /// Records the age of the oldest shared change that a Region lacks.
@@ -142,26 +163,6 @@ pub(crate) fn longest_gap(slots: &Slots, end_ms: u64) -> u64 {
     end_ms.saturating_sub(since).max(longest)
 }
 
-/// Returns the longest time from a request to the next success, for a client that may pause. If the
-/// last requests have failed, that time lasts until `end_ms`. Also returns whether it has ended.
-pub(crate) fn longest_wait(slots: &Slots, end_ms: u64) -> (u64, bool) {
-    let mut longest = total(slots).slowest_us / 1_000;
-    let mut last_success = 0;
-    let mut failing_since: Option<u64> = None;
-    for tally in slots.values() {
-        if let (Some(since), Some(success)) = (failing_since, tally.first_success_ms) {
-            longest = success.saturating_sub(since).max(longest);
-            failing_since = None;
-        }
-        last_success = tally.last_success_ms.unwrap_or(last_success);
-        if tally.failures > 0 && tally.last_ms > last_success {
-            failing_since = failing_since.or(tally.failing_since_ms.map(|it| it.max(last_success)));
-        }
-    }
-    let lasting = failing_since.map_or(0, |since| end_ms.saturating_sub(since));
-    (lasting.max(longest), lasting <= longest)
-}
-
 #[cfg(test)]
 mod tests {
     use crate::tally::Outcome;
@@ -189,20 +190,16 @@ mod tests {
 
     #[test]
     fn times_without_a_success() {
-        for (requests, gap, wait) in [
-            ("", 10_000, 0),
-            ("+100 +5000 +9900", 4_900, 0),
-            ("+100 +1000 -1100 -4000 +7010 +9900", 6_010, 5_910),
-            ("+1000 -5000/2000 +6000 +9900", 5_000, 3_000),
-            ("+1000 +4000/2500 +7000 +9900", 3_000, 2_500),
-            ("+1000 -2000", 9_000, 8_000),
-            ("-1000 +1010 -6000 +6020 +9900", 5_010, 0),
-            ("+3000 -5000/4000 +6000 +9000", 3_000, 3_000),
+        for (requests, gap) in [
+            ("", 10_000),
+            ("+100 +5000 +9900", 4_900),
+            ("+100 +1000 -1100 -4000 +7010 +9900", 6_010),
+            ("+1000 -5000/2000 +6000 +9900", 5_000),
+            ("+1000 +4000/2500 +7000 +9900", 3_000),
+            ("+1000 -2000", 9_000),
+            ("-1000 +1010 -6000 +6020 +9900", 5_010),
         ] {
-            let slots = slots(requests);
-            assert_eq!(longest_gap(&slots, 10_000), gap, "{requests}");
-            let has_ended = !requests.ends_with("-2000");
-            assert_eq!(longest_wait(&slots, 10_000), (wait, has_ended), "{requests}");
+            assert_eq!(longest_gap(&slots(requests), 10_000), gap, "{requests}");
         }
     }
 

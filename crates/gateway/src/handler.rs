@@ -2,17 +2,19 @@
 
 use std::sync::Arc;
 
+use http::Method;
 use http::header::USER_AGENT;
 use http::request::Parts;
-use http::{Method, StatusCode};
+use http_body_util::BodyExt as _;
 use meridian_audit::Metrics;
 use meridian_audit::metrics::Reader;
 use meridian_faults::ActiveFault;
 use meridian_faults::api::PROBE_AGENT;
-use meridian_findings::tally::Outcome;
+use meridian_findings::application::requests::{Reply, RequestKind};
 use meridian_server::answer::{Answer, error_for, refuse_faults};
 use meridian_server::body::{self, BodyMemory, BodySource};
 use meridian_server::health::{self, Readiness};
+use meridian_server::other_services::refusal_with_advice;
 use meridian_server::{AllowedPages, Connection, Handler, Limits, is_about_faults};
 
 use crate::call::{Call, Destination};
@@ -20,6 +22,9 @@ use crate::control::Control;
 use crate::delivery::{Counters, Delivery, halting};
 use crate::injection::{self, Fate};
 use crate::node::{Condition, Node, RegionNodes, Regions, Request};
+use crate::{observation, upstream};
+
+const NO_UPSTREAM: &str = " With --upstream, it forwards other services to an emulator.";
 
 /// The settings of a gateway.
 pub struct Settings<N> {
@@ -61,6 +66,12 @@ impl<N: Node> Gateway<N> {
         body: BodySource,
     ) -> Option<Answer> {
         let Settings { limits, control, .. } = &self.settings;
+        if control.is_some()
+            && let Some(refusal) = refusal_with_advice(parts, NO_UPSTREAM)
+        {
+            body::skip(body, limits).await;
+            return Some(refusal);
+        }
         let body = match body::read(body, limits, &self.body_memory).await {
             Ok(body) => body,
             Err(error) => return Some(error_for(parts, &error.to_service_error(limits))),
@@ -90,6 +101,9 @@ impl<N: Node> Gateway<N> {
             "/readyz/any" => Some(self.readiness(&self.faults()).of_any().answer()),
             "/readyz/home" => Some(self.readiness(&self.faults()).of_home().answer()),
             "/metrics" => Some(health::metrics(&self.settings.metrics, Reader::Public)),
+            upstream::HEALTH_PATH if self.settings.control.is_some() => {
+                Some(upstream::health::page(&[]))
+            }
             _ => None,
         }
     }
@@ -115,11 +129,28 @@ impl<N: Node> Gateway<N> {
         let Some((operation, work)) = call.operation else { return Some(delivery.run().await) };
         let parts = delivery.request.parts;
         let region = &delivery.region.region;
-        let is_probe = parts.headers.get(USER_AGENT).is_some_and(|agent| agent == PROBE_AGENT);
-        let mut recording =
-            (control.recorder.is_on() && !is_probe).then(|| control.recorder.begin(region, work));
+        let is_recorded = control.recorder.is_on() && !is_probe(parts);
+        let mut recording = is_recorded.then(|| {
+            let meant_for = match &call.destination {
+                Destination::Region(named) => named,
+                Destination::Home | Destination::HomeFirst => region,
+            };
+            control.recorder.begin(RequestKind {
+                operation: operation.to_owned(),
+                work,
+                region: meant_for.to_string(),
+                key: observation::key_use(delivery.request.body, meant_for),
+                reply: Reply::Pending,
+            })
+        });
         let fate = injection::apply(delivery.faults, parts, region, operation).await;
         if let Fate::Refused(answer) = fate {
+            // Whatever its code is, the error of a fault is no decision of the service.
+            if let Some(recording) = &mut recording
+                && reply(&answer).await == Reply::Throttled
+            {
+                recording.reply = Reply::Throttled;
+            }
             return Some(*answer);
         }
         // Faults may have begun or ended while the request has hung.
@@ -128,7 +159,7 @@ impl<N: Node> Gateway<N> {
             return None;
         }
         if let Some(recording) = &mut recording {
-            recording.outcome = outcome(answer.status());
+            recording.reply = reply(&answer).await;
         }
         Some(answer)
     }
@@ -187,12 +218,13 @@ impl<N: Node> Handler for Gateway<N> {
     }
 }
 
-fn outcome(status: StatusCode) -> Outcome {
-    if status.is_success() {
-        Outcome::Success
-    } else if status.is_client_error() {
-        Outcome::Refusal
-    } else {
-        Outcome::Failure
-    }
+/// Returns whether a request is a probe or a health check, which tests don't count.
+fn is_probe(parts: &Parts) -> bool {
+    let agent = parts.headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok());
+    agent.is_some_and(|agent| agent.contains(PROBE_AGENT))
+}
+
+async fn reply(answer: &Answer) -> Reply {
+    let Ok(body) = answer.body().clone().collect().await;
+    observation::reply(answer.status(), body.to_bytes())
 }

@@ -17,6 +17,7 @@ mod faulty_node;
 mod handler;
 mod injection;
 mod node;
+mod observation;
 mod process;
 mod recorder;
 mod remote;

@@ -7,5 +7,5 @@ pub mod junit;
 mod page;
 mod text;
 
-pub use page::{Cell, Page, Tone, badge, card, stat, table};
+pub use page::{Cell, Page, Tone, badge, card, part, stat, table};
 pub use text::{duration, printable};

@@ -76,6 +76,12 @@ impl Page {
     }
 }
 
+/// Returns the heading of a part of the page, with a sentence about it.
+#[must_use]
+pub fn part(title: &str, sentence: &str) -> Markup {
+    html! { header.part { h2 { (title) } p.muted { (sentence) } } }
+}
+
 /// Returns a card over the whole width.
 #[must_use]
 pub fn card(title: &str, note: &str, content: &Markup) -> Markup {

@@ -9,17 +9,20 @@ use meridian_system::text_file;
 
 use crate::scenario::Scenario;
 
-const FILES: [(&str, &str); 6] = [
+const FILES: [(&str, &str); 7] = [
     ("leader-lost", include_str!("../built_in/leader-lost.toml")),
     ("region-lost", include_str!("../built_in/region-lost.toml")),
+    ("region-hangs", include_str!("../built_in/region-hangs.toml")),
     ("region-isolated", include_str!("../built_in/region-isolated.toml")),
     ("partial-partition", include_str!("../built_in/partial-partition.toml")),
     ("slow-links", include_str!("../built_in/slow-links.toml")),
     ("throttled", include_str!("../built_in/throttled.toml")),
 ];
-/// `region-lost` for a cluster with plans for automatic failover.
-const AUTOMATIC: (&str, &str) =
-    ("region-lost", include_str!("../built_in/region-lost-automatic.toml"));
+/// The forms for a cluster with automatic failover.
+const AUTOMATIC: [(&str, &str); 2] = [
+    ("region-lost", include_str!("../built_in/region-lost-automatic.toml")),
+    ("region-hangs", include_str!("../built_in/region-hangs-automatic.toml")),
+];
 const RANDOM: &str = "random";
 const FILE_MEBIBYTES_MAX: u64 = 1;
 
@@ -69,7 +72,7 @@ pub fn scenario_text(name: &str, seed: u64) -> Result<String> {
 /// Returns the form of a built-in scenario that leaves the promotion to automatic failover.
 #[must_use]
 pub fn automatic_text(name: &str) -> Option<&'static str> {
-    name.eq_ignore_ascii_case(AUTOMATIC.0).then_some(AUTOMATIC.1)
+    AUTOMATIC.iter().find(|(known, _)| name.eq_ignore_ascii_case(known)).map(|(_, text)| *text)
 }
 
 fn names() -> impl Iterator<Item = &'static str> {
@@ -109,7 +112,7 @@ mod tests {
     #[test]
     fn built_in_scenarios_are_valid_and_short() {
         assert_eq!(built_in_scenarios().len(), names().count());
-        assert!(check(AUTOMATIC.1).unwrap().duration.as_secs() <= 50);
+        assert!(AUTOMATIC.iter().all(|(_, text)| check(text).unwrap().duration.as_secs() <= 50));
         for (name, seed) in names().flat_map(|name| (0..50).map(move |seed| (name, seed))) {
             let scenario = check(&scenario_text(name, seed).unwrap()).expect(name);
             assert!(scenario.duration.as_secs() <= 50, "{name}");

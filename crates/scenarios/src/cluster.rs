@@ -134,23 +134,20 @@ pub(crate) struct LocalCluster {
 }
 
 impl LocalCluster {
-    /// Starts the Regions, with the keys of a seed file.
-    pub(crate) async fn start(
-        regions: &[Region],
-        keys: Option<&Path>,
-        failover: bool,
-    ) -> Result<Self> {
+    /// Returns the settings that all runs share. `MERIDIAN_DEV_*` variables have no effect on them.
+    pub(crate) fn defaults() -> Result<DevArguments> {
         let command =
             DevArguments::augment_args(clap::Command::new("dev")).mut_args(|it| it.env(None));
-        let defaults =
+        let matches =
             command.try_get_matches_from(["dev", "--ephemeral", "--listen=127.0.0.1:0"])?;
-        let arguments = DevArguments {
-            regions: regions.to_vec(),
+        Ok(DevArguments {
             nodes_per_region: LOCAL_NODES,
-            failover,
-            seed: keys.map(Path::to_owned),
-            ..DevArguments::from_arg_matches(&defaults)?
-        };
+            ..DevArguments::from_arg_matches(&matches)?
+        })
+    }
+
+    /// Starts the Regions, and waits until they serve requests.
+    pub(crate) async fn start(arguments: DevArguments) -> Result<Self> {
         let stop = CancellationToken::new();
         let stopped = stop.clone().cancelled_owned();
         let (sender, ready) = oneshot::channel();

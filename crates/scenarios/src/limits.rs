@@ -1,7 +1,7 @@
 //! The limits of a scenario, and their checks.
 
 use meridian_findings::checks::Check;
-use meridian_findings::report::{Loss, Rto, seconds, work_name};
+use meridian_findings::report::{Loss, Rto, counted, seconds, work_name};
 use meridian_findings::tally::{Work, millis};
 use meridian_findings::timeline::Source;
 use meridian_system::time_text::DurationArgument;
@@ -11,8 +11,8 @@ use serde::Deserialize;
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Limits {
-    /// The RTO of the application.
-    application: Option<DurationArgument>,
+    /// The RTO of each of the application's operations.
+    pub(crate) application: Option<DurationArgument>,
     /// The RPO, as a number of changes.
     lost_changes: Option<usize>,
     /// The RTO of the probes of all Regions together.
@@ -43,18 +43,12 @@ impl Times {
 }
 
 impl Limits {
-    /// Returns one check for each limit that has something to measure.
+    /// Returns one check for each limit of the cluster that has something to measure.
     pub(crate) fn check(&self, rto: &[Rto], rpo: &[Loss]) -> Vec<Check> {
         let worst = |is_limited: &dyn Fn(&Rto) -> bool| {
             rto.iter().filter(|it| is_limited(it)).max_by_key(|it| it.ms)
         };
         let mut checks = Vec::new();
-        let of_application = worst(&|it| {
-            it.source == Source::Application && it.work.is_none() && it.region.is_none()
-        });
-        if let Some((limit, measured)) = self.application.zip(of_application) {
-            checks.push(time_check("The application", "", limit, measured));
-        }
         for (times, is_each) in [(&self.any_region, false), (&self.each_region, true)] {
             for (work, limit) in times.given() {
                 let measured = worst(&|it| {
@@ -91,7 +85,7 @@ fn time_check(subject: &str, place: &str, limit: DurationArgument, measured: &Rt
 fn loss_check(limit: usize, rpo: &[Loss]) -> Check {
     let lost: usize = rpo.iter().map(|loss| loss.lost).sum();
     let violation = (lost > limit)
-        .then(|| format!("{lost} acknowledged changes were lost; the limit is {limit}"));
+        .then(|| format!("the cluster lost {}; the limit is {limit}", counted(lost, "change")));
     Check::new(format!("At most {limit} changes are lost"), format!("{lost} lost"), violation)
 }
 
@@ -114,13 +108,10 @@ mod tests {
         let rto = [
             time(Source::Probes, Some(Work::Cryptography), None, 100),
             time(Source::Probes, Some(Work::Cryptography), Some("us-east-1"), 20_000),
-            time(Source::Application, None, None, 3_000),
-            time(Source::Application, None, Some("us-east-1"), 20_000),
+            time(Source::Application, Some(Work::Cryptography), None, 3_000),
         ];
         let rpo = [Loss::new(Work::Iam, 9, &[std::time::Duration::ZERO], 1)];
         for (limits, holds) in [
-            ("application = '3s'", true),
-            ("application = '2999ms'", false),
             ("any_region.cryptography = '1s'", true),
             ("any_region.cryptography = '99ms'", false),
             ("each_region.cryptography = '1s'", false),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
+use meridian_dev::{DevArguments, SharedService, inherited_upstream};
 use meridian_findings::checks::{self, Check};
 use meridian_findings::report::{Findings, Report};
 use meridian_findings::tally::millis;
@@ -14,13 +15,14 @@ use meridian_model::Region;
 use tokio_util::sync::CancellationToken;
 
 use crate::Show;
-use crate::application::{self, Application};
+use crate::application::Application;
 use crate::built_in::{automatic_text, scenario_text};
 use crate::cluster::{Access, LOCAL_NODES, LocalCluster};
 use crate::probes::{Log, Probes};
 use crate::programs::{self, Group};
 use crate::scenario::{Action, Scenario, Shape, WITNESS};
 use crate::steps::{self, Steps};
+use crate::verdict;
 
 /// Time for which the steps wait for the first request of the application.
 const APPLICATION_START: Duration = Duration::from_secs(30);
@@ -46,10 +48,18 @@ pub struct RunArguments {
     /// Seed file with keys and aliases for the application, as for `meridian dev --seed`.
     #[arg(long, value_name = "FILE", conflicts_with = "endpoint")]
     keys: Option<PathBuf>,
-    /// Start the cluster as `meridian dev --failover` does. In a cluster with automatic failover,
-    /// `region-lost` has no promotion.
+    /// Turn on automatic failover, as `meridian dev --failover` does. `region-lost` and
+    /// `region-hangs` then leave the takeover to the cluster instead of forcing a promotion.
     #[arg(long, conflicts_with = "endpoint")]
     failover: bool,
+    /// Forward the application's requests for other AWS services to this emulator, such as moto or
+    /// LocalStack. The default is AWS_ENDPOINT_URL. With --endpoint, give it to that gateway.
+    #[arg(long, value_name = "URL", conflicts_with = "endpoint")]
+    upstream: Option<String>,
+    /// Services that the emulator serves instead of Meridian, separated by commas.
+    #[arg(long, value_name = "SERVICES", value_enum, value_delimiter = ',', ignore_case = true)]
+    #[arg(conflicts_with = "endpoint")]
+    upstream_services: Vec<SharedService>,
     /// Seed of the random choices; a new one if it is left out.
     #[arg(long)]
     seed: Option<u64>,
@@ -66,6 +76,8 @@ struct Run<'a> {
     arguments: &'a RunArguments,
     scenario: Scenario,
     seed: u64,
+    /// True if the cluster fails over by itself.
+    is_automatic: bool,
     show: Show<'a>,
     interrupt: &'a CancellationToken,
 }
@@ -83,7 +95,7 @@ pub async fn run(
     let seed = arguments.seed.map_or_else(|| random().map(u64::from), Ok)?;
     let text = scenario_text(&arguments.scenario, seed)?;
     let scenario = Scenario::parse(&text).with_context(|| arguments.scenario.clone())?;
-    let mut run = Run { arguments, scenario, seed, show, interrupt };
+    let mut run = Run { arguments, scenario, seed, is_automatic: false, show, interrupt };
     run.check_programs()?;
     let report = match &arguments.endpoint {
         Some(url) => run.on_endpoint(url).await?,
@@ -115,6 +127,7 @@ impl Run<'_> {
 
     /// Leaves the promotion of a built-in scenario to the cluster.
     fn adapt_to_automatic_failover(&mut self) -> Result<()> {
+        self.is_automatic = true;
         if let Some(text) = automatic_text(&self.arguments.scenario) {
             self.scenario = Scenario::parse(text)?;
         }
@@ -130,11 +143,23 @@ impl Run<'_> {
         }
         let regions = self.scenario.fit(&shape).with_context(|| name.clone())?;
         Report::prepare_folder(out)?;
+        let is_other = |other: &String| other.trim_end_matches('/') != url.trim_end_matches('/');
+        if let Some(other) = inherited_upstream().filter(is_other) {
+            (self.show)(&format!(
+                "AWS_ENDPOINT_URL is replaced. Other services reach {other} only if the gateway \
+                 has it as its upstream.\n"
+            ));
+        }
         self.execute(&access, &regions, url).await
     }
 
     async fn on_local_cluster(&mut self) -> Result<Report> {
-        let RunArguments { keys, failover, .. } = self.arguments;
+        let RunArguments { keys, failover, upstream, upstream_services, .. } = self.arguments;
+        let upstream = upstream.clone().or_else(inherited_upstream);
+        ensure!(
+            upstream.is_some() || upstream_services.is_empty(),
+            "--upstream-services needs the emulator's URL in --upstream or AWS_ENDPOINT_URL"
+        );
         let own = self.scenario.own_regions();
         let mut shape: Shape = own.iter().map(|it| (it.clone(), LOCAL_NODES)).collect();
         if *failover {
@@ -145,7 +170,18 @@ impl Run<'_> {
         Report::prepare_folder(&self.arguments.out)?;
         let cluster = format!("{} Regions of {LOCAL_NODES} nodes in one process", regions.len());
         (self.show)(&format!("Starting {cluster}.\n"));
-        let local = LocalCluster::start(&regions, keys.as_deref(), *failover).await?;
+        if let Some(url) = &upstream {
+            (self.show)(&format!("Requests for other AWS services go to {url}.\n"));
+        }
+        let local = LocalCluster::start(DevArguments {
+            regions: regions.clone(),
+            failover: *failover,
+            seed: keys.clone(),
+            upstream,
+            upstream_services: upstream_services.clone(),
+            ..LocalCluster::defaults()?
+        })
+        .await?;
         let report =
             async { self.execute(&Access::new(&local.url, None, None)?, &regions, &cluster).await };
         let report = report.await;
@@ -173,7 +209,9 @@ impl Run<'_> {
         probes.clean_up().await;
         let mut findings = findings?;
         (findings.history, findings.timeline) = log.take();
-        Ok(self.judge(Findings { cluster: cluster.to_owned(), ..findings }))
+        findings.first_step = log.first_step.get();
+        cluster.clone_into(&mut findings.cluster);
+        Ok(self.judge(findings, log.blind_since.get()))
     }
 
     /// Runs probes, steps and application beside each other.
@@ -204,10 +242,20 @@ impl Run<'_> {
         };
         let applications =
             futures::future::join_all(application.iter_mut().map(|it| it.run(log, &end)));
-        let (duration, (), _) = tokio::join!(course, probes.run(&end), applications);
+        let takeovers = async {
+            if self.is_automatic {
+                end.run_until_cancelled(steps.show_takeovers()).await;
+            }
+        };
+        let (duration, ..) = tokio::join!(course, probes.run(&end), applications, takeovers);
+        let mut runs = steps.finish().await;
+        if self.is_automatic {
+            runs.extend(steps.takeovers());
+            runs.sort_by_key(|run| run.from_ms);
+        }
         let mut findings = Findings {
             application: application.map(Application::finish),
-            steps: steps.finish().await,
+            steps: runs,
             duration,
             regions: regions.iter().map(Region::to_string).collect(),
             ..Findings::default()
@@ -235,13 +283,12 @@ impl Run<'_> {
         Ok(findings)
     }
 
-    fn judge(&self, mut findings: Findings) -> Report {
+    fn judge(&self, mut findings: Findings, blind_since: Option<Duration>) -> Report {
         if !self.interrupt.is_cancelled() {
-            let of_application = application::checks(&findings);
-            findings.checks.splice(..0, of_application);
-            findings.remarks.extend(application::remark(&findings, &self.scenario));
-            let Findings { checks, steps, history, .. } = &mut findings;
+            verdict::judge(&mut findings, &self.scenario, blind_since);
+            let Findings { checks, steps, history, rpo, .. } = &mut findings;
             checks.push(steps::check(steps));
+            checks.push(steps::check_losses(steps, rpo));
             checks.push(checks::one_primary(&history.claims, &steps::forced_periods(steps)));
             checks.extend(checks::of_history(history));
             let limits = self.scenario.limits.check(&findings.rto(), &findings.rpo);

@@ -8,7 +8,7 @@ use meridian_faults::api::Failover;
 use meridian_faults::{Fault, FaultClient, FaultError};
 use meridian_findings::checks::Check;
 use meridian_findings::history::Span;
-use meridian_findings::report::{StepKind, StepRun};
+use meridian_findings::report::{Loss, Promotion, StepKind, StepRun, counted};
 use meridian_findings::tally::millis;
 use meridian_system::error_text::with_causes;
 use tokio::sync::{Mutex, MutexGuard};
@@ -17,12 +17,14 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use crate::probes::Log;
 use crate::programs::{Group, Output, failure};
 use crate::scenario::{Action, Scenario, Step};
+use crate::takeovers;
 
 /// Time for which a step is repeated if the cluster is not ready for it, and that a command gets
 /// after the end of the scenario.
 const PATIENCE: Duration = Duration::from_secs(15);
 /// Time that a former primary may need to learn of a promotion, once it can be reached.
 const LEARNING: Duration = Duration::from_secs(10);
+const TAKEOVER_POLL: Duration = Duration::from_millis(250);
 
 /// The steps of one run.
 pub(crate) struct Steps<'a> {
@@ -80,6 +82,7 @@ impl<'a> Steps<'a> {
     }
 
     async fn execute(&self, step: &Step, turn: MutexGuard<'_, ()>, deadline: Instant) {
+        self.log.first_step.set(self.log.first_step.get().or(Some(self.log.now())));
         let (kind, name) = match &step.action {
             Action::Fault(fault) => (StepKind::Fault, fault.to_string()),
             Action::Failover(failover) => (StepKind::Failover, failover.to_string()),
@@ -99,6 +102,9 @@ impl<'a> Steps<'a> {
         };
         let (run, _) = &mut self.begun.borrow_mut()[number];
         run.to_ms = millis(self.log.now());
+        if let Action::Failover(Failover::Promote { region, from }) = &step.action {
+            run.promotion = Some(Promotion { from: from.to_string(), to: region.to_string() });
+        }
         match result {
             Ok(result) => run.result = result,
             Err(problem) => {
@@ -155,6 +161,37 @@ impl<'a> Steps<'a> {
         }
     }
 
+    /// Shows each automatic takeover when it happens. Never returns.
+    pub(crate) async fn show_takeovers(&self) {
+        let mut shown = 0;
+        loop {
+            sleep(TAKEOVER_POLL).await;
+            for takeover in self.takeovers().iter().skip(shown) {
+                self.log.show(&format!("{}: {}", takeover.name, takeover.result));
+                shown += 1;
+            }
+        }
+    }
+
+    /// Returns the automatic takeovers so far.
+    pub(crate) fn takeovers(&self) -> Vec<StepRun> {
+        let begun = self.begun.borrow();
+        let failovers = begun.iter().filter(|(run, _)| run.kind == StepKind::Failover);
+        let span = |(run, _): &(StepRun, _)| {
+            let is_running = run.result.is_empty() && run.problem.is_none();
+            (run.from_ms, if is_running { u64::MAX } else { run.to_ms })
+        };
+        let failovers: Vec<_> = failovers.map(span).collect();
+        let mut found = takeovers::find(&self.log.history().claims, &failovers);
+        // The old primary's last change comes a moment before the step that has silenced it.
+        for takeover in &mut found {
+            let silence = takeover.from_ms..takeover.to_ms;
+            let cause = begun.iter().map(|(run, _)| run.from_ms).find(|it| silence.contains(it));
+            takeover.from_ms = cause.unwrap_or(takeover.from_ms);
+        }
+        found
+    }
+
     /// Clears the faults of this run. Returns the steps with their hits.
     pub(crate) async fn finish(&self) -> Vec<StepRun> {
         let mut runs = Vec::new();
@@ -204,6 +241,16 @@ pub(crate) fn check(runs: &[StepRun]) -> Check {
     )
 }
 
+/// Checks that no change was lost, unless a step can have forced a promotion.
+pub(crate) fn check_losses(runs: &[StepRun], rpo: &[Loss]) -> Check {
+    let lost = rpo.iter().map(|loss| loss.lost).sum();
+    let is_forced = runs.iter().any(|run| run.promotion.is_some() || run.kind == StepKind::Command);
+    let violation = (lost > 0 && !is_forced).then(|| {
+        format!("the cluster lost {} without a forced promotion", counted(lost, "change"))
+    });
+    Check::new("Only a forced promotion loses changes", format!("{lost} lost"), violation)
+}
+
 /// Returns the periods in which a former primary may not know that it was replaced: from a step
 /// that can promote, until the faults of that time have ended.
 pub(crate) fn forced_periods(runs: &[StepRun]) -> Vec<Span> {
@@ -215,5 +262,5 @@ pub(crate) fn forced_periods(runs: &[StepRun]) -> Vec<Span> {
             to: Duration::from_millis(end_ms) + LEARNING,
         }
     };
-    runs.iter().filter(|run| run.kind != StepKind::Fault).map(period).collect()
+    runs.iter().filter(|run| run.kind.can_force()).map(period).collect()
 }

@@ -1,9 +1,12 @@
-//! The result of a run. `page` and `plots` show it as HTML.
+//! The result of a run, with its `steps` and its `losses`. `text` shows it in a terminal, and `page`
+//! and `plots` show it as HTML.
 
+mod losses;
 mod page;
 mod plots;
+mod steps;
+mod text;
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -13,10 +16,13 @@ use meridian_report::junit;
 use meridian_system::{SystemClock, time_text};
 use serde::Serialize;
 
+pub use self::losses::{CHANGE_INTERVAL, Loss};
+pub use self::steps::{Promotion, StepKind, StepRun};
+use crate::application::{Analysis, Mistake, OperationRto, Times};
 use crate::checks::{self, Check};
 use crate::history::History;
-use crate::tally::{Work, millis};
-use crate::timeline::{Source, Timeline, longest_gap, longest_wait, total};
+use crate::tally::{Tally, Work, millis};
+use crate::timeline::{Source, Timeline, longest_gap, total};
 
 /// The name of the page in the folder of a report.
 pub const PAGE_FILE: &str = "report.html";
@@ -24,54 +30,6 @@ const FILES: [&str; 4] = [PAGE_FILE, "report.json", "junit.xml", "history.json"]
 
 const WORKS: [Work; 5] =
     [Work::Cryptography, Work::Reads, Work::Changes, Work::SharedChanges, Work::Iam];
-
-/// The kinds of steps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum StepKind {
-    /// A fault.
-    Fault,
-    /// A promotion or a fail-back.
-    Failover,
-    /// A program.
-    Command,
-}
-
-/// A step that was executed.
-#[derive(Clone, Debug, Serialize)]
-pub struct StepRun {
-    /// Its kind.
-    pub kind: StepKind,
-    /// Its description.
-    pub name: String,
-    /// Its start.
-    pub from_ms: u64,
-    /// Its end.
-    pub to_ms: u64,
-    /// Number of the requests and messages that a fault has affected.
-    pub hits: Option<u64>,
-    /// The text that it has reported.
-    pub result: String,
-    /// The reason why it has failed.
-    pub problem: Option<String>,
-}
-
-impl StepRun {
-    /// Returns a step that begins at this time.
-    #[must_use]
-    pub fn begin(kind: StepKind, name: String, at: Duration) -> Self {
-        let from_ms = millis(at);
-        Self {
-            kind,
-            name,
-            from_ms,
-            to_ms: from_ms,
-            hits: None,
-            result: String::new(),
-            problem: None,
-        }
-    }
-}
 
 /// The requests and the output of the application.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -90,7 +48,7 @@ pub struct ApplicationRun {
     pub output: String,
 }
 
-/// The longest time without a success.
+/// The longest time without a success. For the application, it is that of its worst operation.
 #[derive(Clone, Debug, Serialize)]
 pub struct Rto {
     /// The sender of the requests.
@@ -111,38 +69,11 @@ pub struct Rto {
     pub failures: u64,
 }
 
-impl fmt::Display for Rto {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.has_ended, &self.region) {
-            (true, _) => f.pad(&seconds(self.ms)),
-            (false, None) => f.pad(&format!("≥ {}", seconds(self.ms))),
-            (false, Some(_)) => f.pad("no return"),
-        }
-    }
-}
-
-/// The acknowledged changes of one kind that are missing at the end.
-#[derive(Clone, Debug, Serialize)]
-pub struct Loss {
-    pub(crate) work: Work,
-    pub(crate) acknowledged: usize,
-    /// Number of the missing changes.
-    pub lost: usize,
-    /// The times at which the first and the last of them were acknowledged.
-    pub(crate) from_ms: Option<u64>,
-    pub(crate) to_ms: Option<u64>,
-    /// The age of the oldest one at the end.
-    pub(crate) age_ms: Option<u64>,
-}
-
-impl Loss {
-    /// Returns the losses with these times of acknowledgement, in a run that ends at `end_ms`.
-    #[must_use]
-    pub fn new(work: Work, acknowledged: usize, lost: &[Duration], end_ms: u64) -> Self {
-        let from_ms = lost.iter().min().copied().map(millis);
-        let to_ms = lost.iter().max().copied().map(millis);
-        let age_ms = from_ms.map(|from_ms| end_ms.saturating_sub(from_ms));
-        Self { work, acknowledged, lost: lost.len(), from_ms, to_ms, age_ms }
+impl Rto {
+    fn new(source: Source, work: Option<Work>, region: Option<&str>, ms: u64, all: Tally) -> Self {
+        let Tally { successes, refusals, failures, .. } = all;
+        let region = region.map(str::to_owned);
+        Self { source, work, region, ms, has_ended: true, successes, refusals, failures }
     }
 }
 
@@ -166,6 +97,13 @@ pub struct Findings {
     pub rpo: Vec<Loss>,
     /// The application, if there was one.
     pub application: Option<ApplicationRun>,
+    /// The RTO of each of its operations, the longest first.
+    pub operations: Vec<OperationRto>,
+    /// The known mistakes behind its outages.
+    pub mistakes: Vec<Mistake>,
+    /// The time at which the first step was requested.
+    #[serde(skip)]
+    pub first_step: Option<Duration>,
     /// The requests of the probes.
     #[serde(skip)]
     pub history: History,
@@ -175,42 +113,67 @@ pub struct Findings {
 }
 
 impl Findings {
+    /// Analyzes the application's requests to one Region, or to all with `None`.
+    #[must_use]
+    pub fn analysis(&self, region: Option<&str>) -> Analysis<'_> {
+        let times = Times {
+            first_step_ms: millis(self.first_step.unwrap_or(self.duration)),
+            end_ms: millis(self.duration),
+        };
+        Analysis::new(&self.timeline.application, times, region)
+    }
+
     /// Returns the RTO for each kind of request and each Region that has had requests.
     #[must_use]
     pub fn rto(&self) -> Vec<Rto> {
-        let probes = WORKS.map(|work| (Source::Probes, Some(work)));
-        let application = WORKS.map(|work| (Source::Application, Some(work)));
-        let kinds = probes.into_iter().chain([(Source::Application, None)]).chain(application);
         let regions =
             || std::iter::once(None).chain(self.regions.iter().map(|it| Some(it.as_str())));
-        let all = kinds.flat_map(|(source, work)| regions().map(move |it| (source, work, it)));
-        all.filter_map(|(source, work, region)| self.measure(source, work, region)).collect()
+        let kinds = WORKS.into_iter().flat_map(|work| regions().map(move |it| (work, it)));
+        let mut all: Vec<Rto> = kinds.filter_map(|(work, it)| self.of_probes(work, it)).collect();
+        for region in regions() {
+            let operations = self.analysis(region).rto();
+            let works = std::iter::once(None).chain(WORKS.map(Some));
+            all.extend(works.filter_map(|work| self.of_application(&operations, work, region)));
+        }
+        all
     }
 
-    fn measure(&self, source: Source, work: Option<Work>, region: Option<&str>) -> Option<Rto> {
-        let slots = Some(self.timeline.select(source, work, region)).filter(|it| !it.is_empty())?;
-        let all = total(&slots);
-        let end_ms = millis(self.duration);
-        let (ms, has_ended) = match source {
-            Source::Probes => (longest_gap(&slots, end_ms), true),
-            Source::Application => {
-                // The successes of a health check must not hide that no key can be used.
-                let of_keys =
-                    self.timeline.select(source, work.or(Some(Work::Cryptography)), region);
-                longest_wait(&slots, end_ms).max(longest_wait(&of_keys, end_ms))
-            }
-        };
-        let region = region.map(str::to_owned);
-        Some(Rto {
-            source,
-            work,
-            region,
-            ms,
-            has_ended,
-            successes: all.successes,
-            refusals: all.refusals,
-            failures: all.failures,
-        })
+    fn of_probes(&self, work: Work, region: Option<&str>) -> Option<Rto> {
+        let slots = self.timeline.select(Source::Probes, Some(work), region);
+        let ms = longest_gap(&slots, millis(self.duration));
+        (!slots.is_empty()).then(|| Rto::new(Source::Probes, Some(work), region, ms, total(&slots)))
+    }
+
+    fn of_application(
+        &self,
+        operations: &[OperationRto],
+        work: Option<Work>,
+        region: Option<&str>,
+    ) -> Option<Rto> {
+        let worst = operations.iter().find(|it| work.is_none_or(|work| it.work == work))?;
+        let requests = total(&self.timeline.select(Source::Application, work, region));
+        let rto = Rto::new(Source::Application, work, region, worst.ms, requests);
+        Some(Rto { has_ended: worst.has_ended, ..rto })
+    }
+
+    /// Returns a remark if the application has made changes like the lost ones, at the same time.
+    #[must_use]
+    pub fn endangered_changes(&self) -> Option<String> {
+        let analysis = self.analysis(None);
+        let margin_ms = millis(CHANGE_INTERVAL);
+        let periods =
+            self.rpo.iter().flat_map(|it| it.periods.iter().map(|period| (it.work, period)));
+        let changes = periods.filter_map(|(work, period)| {
+            let (_, Promotion { from, .. }) = period.promotion(&self.steps)?;
+            let (from_ms, to_ms) =
+                (period.from_ms.saturating_sub(margin_ms), period.to_ms + margin_ms);
+            Some(analysis.changes_between(work, from, from_ms, to_ms))
+        });
+        let changes = usize::try_from(changes.sum::<u64>()).ok().filter(|count| *count > 0)?;
+        Some(format!(
+            "the forced promotion has probably discarded {} that the application made",
+            counted(changes, "change")
+        ))
     }
 }
 
@@ -300,16 +263,19 @@ impl Report {
         if let Some(first) = self.violations.first() {
             return format!("Failed: {}.", first.trim_end_matches('.'));
         }
-        let mut parts = vec![format!("all {} checks hold", self.findings.checks.len())];
-        parts.extend(self.rto_of(Source::Application, None, None).map(|rto| {
-            format!("the application waited at most {} for a success", seconds(rto.ms))
+        let Findings { checks, operations, remarks, application, .. } = &self.findings;
+        let mut parts = vec![format!("all {} checks hold", checks.len())];
+        parts.extend(operations.first().filter(|_| application.is_some()).map(|worst| {
+            format!("the application's longest outage was {worst} ({})", worst.subject())
         }));
         parts.extend(self.lost().map(|lost| match lost {
             0 => "no acknowledged change was lost".to_owned(),
-            1 => "1 acknowledged change was lost".to_owned(),
-            _ => format!("{lost} acknowledged changes were lost"),
+            _ => format!(
+                "the forced promotion discarded {} that the test itself made",
+                counted(lost, "change")
+            ),
         }));
-        parts.extend(self.findings.remarks.iter().map(|remark| format!("but {remark}")));
+        parts.extend(remarks.iter().map(|remark| format!("but {remark}")));
         format!("Passed: {}.", parts.join("; "))
     }
 
@@ -317,21 +283,28 @@ impl Report {
         self.findings.rpo.iter().map(|loss| loss.lost).reduce(usize::saturating_add)
     }
 
-    fn rto_of(&self, source: Source, work: Option<Work>, region: Option<&str>) -> Option<&Rto> {
-        self.rto
-            .iter()
-            .find(|it| (it.source, it.work, it.region.as_deref()) == (source, work, region))
+    /// Returns the longest time from which changes are missing; `None` if they were not counted.
+    fn rpo_ms(&self) -> Option<u64> {
+        self.findings.rpo.iter().map(|loss| loss.ms).max()
     }
 
-    /// Returns the name of each kind of request, with its RTO in any Region and in each one.
-    fn rto_rows(&self, source: Source) -> Vec<(&'static str, Vec<Option<&Rto>>)> {
-        let row = |work: Option<Work>| {
-            let in_regions =
-                self.findings.regions.iter().map(|it| self.rto_of(source, work, Some(it)));
-            let cells = std::iter::once(Some(self.rto_of(source, work, None)?)).chain(in_regions);
-            Some((work.map_or("All requests", work_name), cells.collect()))
+    fn explained_losses(&self) -> Vec<String> {
+        let Findings { rpo, steps, .. } = &self.findings;
+        rpo.iter().flat_map(|loss| loss.explanations(steps)).collect()
+    }
+
+    fn probes_rto(&self, work: Work, region: Option<&str>) -> Option<&Rto> {
+        let wanted = (Source::Probes, Some(work), region);
+        self.rto.iter().find(|it| (it.source, it.work, it.region.as_deref()) == wanted)
+    }
+
+    /// Returns each kind of the probes' requests, with its RTO in any Region and in each one.
+    fn probe_rows(&self) -> Vec<(Work, &Rto, Vec<Option<&Rto>>)> {
+        let row = |work| {
+            let regions = self.findings.regions.iter().map(|it| self.probes_rto(work, Some(it)));
+            Some((work, self.probes_rto(work, None)?, regions.collect()))
         };
-        std::iter::once(None).chain(WORKS.map(Some)).filter_map(row).collect()
+        WORKS.into_iter().filter_map(row).collect()
     }
 
     /// Creates the folder, and removes an earlier report, so that none outlives a failed run.
@@ -374,38 +347,16 @@ impl Report {
             name: check.name.clone(),
             failures: check.violations.clone(),
         };
-        let Findings { checks, application, duration, .. } = &self.findings;
-        let cases: Vec<_> = checks.iter().map(case).collect();
+        let Findings { checks, application, duration, mistakes, .. } = &self.findings;
+        let mut cases: Vec<_> = checks.iter().map(case).collect();
+        // A CI server shows only the failures, so the first one carries the advice.
+        if let Some(failed) = cases.iter_mut().find(|case| !case.failures.is_empty()) {
+            failed
+                .failures
+                .extend(mistakes.iter().map(|it| format!("{} {}", it.finding, it.advice)));
+        }
         let output = application.as_ref().map_or("", |it| &it.output);
         junit::document(&self.scenario, duration.as_secs_f64(), &cases, output)
-    }
-}
-
-/// Lines of the application's output that a terminal shows after its failure.
-const OUTPUT_LINES: usize = 5;
-
-impl fmt::Display for Report {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "\n{:<24}{:>16}", "RTO", "any Region")?;
-        self.findings.regions.iter().try_for_each(|region| write!(f, "{region:>16}"))?;
-        let application = self.rto_rows(Source::Application).into_iter().take(1);
-        let application = application.map(|(_, cells)| ("The application", cells));
-        for (name, cells) in application.chain(self.rto_rows(Source::Probes)) {
-            write!(f, "\n{name:<24}")?;
-            for cell in cells {
-                write!(f, "{:>16}", cell.map_or("-".to_owned(), Rto::to_string))?;
-            }
-        }
-        writeln!(f, "\n")?;
-        if let Some(application) = self.findings.application.as_ref().filter(|it| it.failed > 0) {
-            let lines: Vec<&str> = application.output.lines().collect();
-            for line in &lines[lines.len().saturating_sub(OUTPUT_LINES)..] {
-                writeln!(f, "  | {line:.200}")?;
-            }
-        }
-        writeln!(f, "{}", self.verdict)?;
-        let firsts = self.findings.checks.iter().filter_map(|check| check.violations.first());
-        firsts.skip(1).try_for_each(|violation| writeln!(f, "  Also: {violation}"))
     }
 }
 
@@ -425,4 +376,10 @@ pub const fn work_name(work: Work) -> &'static str {
 #[must_use]
 pub fn seconds(millis: u64) -> String {
     format!("{:.1} s", Duration::from_millis(millis).as_secs_f64())
+}
+
+/// Returns a text such as `1 change` or `3 changes`.
+#[must_use]
+pub fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

@@ -1,29 +1,19 @@
-//! The HTML page of a run.
+//! The HTML page of a run. One part is about the user's application, and one about the cluster.
 
 use maud::{Markup, html};
-use meridian_report::{Cell, Page, Tone, badge, card, stat, table};
+use meridian_report::{Cell, Page, Tone, badge, card, part, stat, table};
 
-use super::{ApplicationRun, Loss, Report, Rto, StepRun, plots, seconds, work_name};
+use super::plots::{self, NOTICEABLE_MS};
+use super::{ApplicationRun, Report, Rto, StepKind, StepRun, counted, seconds, work_name};
+use crate::application::{Mistake, OperationRto};
 use crate::checks::Check;
 use crate::tally::Work;
-use crate::timeline::Source;
-
-/// Times without a success from which a cell is highlighted.
-const NOTICEABLE_MS: u64 = 1_000;
 
 pub(super) fn render(report: &Report) -> String {
     let findings = &report.findings;
     let content = html! {
-        (stats(report))
-        (plots::render(findings))
-        (rto(report, Source::Application, "RTO of the application",
-            "the longest time from a request to the next success, as the gateway saw it"))
-        (rto(report, Source::Probes, "RTO of the cluster",
-            "the longest time without a success of the probes, for clients of each Region"))
-        @if !findings.rpo.is_empty() { (rpo(&findings.rpo)) }
-        (checks(&findings.checks))
-        (steps(&findings.steps))
-        @if let Some(run) = &findings.application { (application(run)) }
+        @if let Some(run) = &findings.application { (application(report, run)) }
+        (cluster(report))
     };
     let tone = match (report.passed, findings.remarks.is_empty()) {
         (true, true) => Tone::Good,
@@ -45,82 +35,132 @@ pub(super) fn render(report: &Report) -> String {
     page.render()
 }
 
-fn stats(report: &Report) -> Markup {
-    let of_probes = |(work, title)| {
-        let rto = report.rto_of(Source::Probes, Some(work), None)?;
-        let in_regions =
-            report.rto.iter().filter(|it| (it.source, it.work) == (rto.source, rto.work));
-        let worst = in_regions.max_by_key(|it| it.ms)?;
-        let note = format!("in any Region; {} in {}", seconds(worst.ms), worst.region.as_deref()?);
-        Some(stat(title, &seconds(rto.ms), &note))
-    };
-    let application = report.rto_of(Source::Application, None, None).map(|rto| {
-        let note = format!(
-            "{} of {} requests failed",
-            rto.failures,
-            rto.successes + rto.refusals + rto.failures
-        );
-        stat("RTO, application", &rto.to_string(), &note)
-    });
-    let times = [
-        (Work::Cryptography, "RTO, cryptography"),
-        (Work::SharedChanges, "RTO, shared changes"),
-        (Work::Changes, "RTO, single-Region changes"),
-    ]
-    .map(of_probes);
-    let acknowledged: usize = report.findings.rpo.iter().map(|loss| loss.acknowledged).sum();
-    let note = format!("of {acknowledged} acknowledged");
-    let lost = report.lost().map(|lost| stat("RPO, lost changes", &lost.to_string(), &note));
-    let figures = application.into_iter().chain(times.into_iter().flatten()).take(3).chain(lost);
-    html! { @for figure in figures { (figure) } }
+fn application(report: &Report, run: &ApplicationRun) -> Markup {
+    let findings = &report.findings;
+    let output_note = if run.failed > 0 { "until its first failure" } else { "" };
+    html! {
+        (part("Your application", "These figures come from its requests, as the gateway saw them."))
+        @if !findings.mistakes.is_empty() { (mistakes(&findings.mistakes)) }
+        @if !findings.operations.is_empty() {
+            (application_figures(&findings.operations))
+            (operations(&findings.operations))
+            (plots::of_application(findings))
+        }
+        (checks(findings.checks.iter().filter(|check| check.is_about_application)))
+        (card("Output", output_note, &html! { pre { "$ " (run.command) "\n" (run.output) } }))
+    }
 }
 
-fn rto(report: &Report, source: Source, title: &str, note: &str) -> Markup {
-    let time = |rto: Option<&Rto>| match rto {
-        Some(rto) if rto.ms >= NOTICEABLE_MS => Cell::Number(badge(Tone::Warn, &rto.to_string())),
-        Some(rto) => Cell::number(&rto.to_string()),
-        None => Cell::number("–"),
+fn mistakes(mistakes: &[Mistake]) -> Markup {
+    let content = html! {
+        @for mistake in mistakes { p.advice { strong { (mistake.finding) } " " (mistake.advice) } }
     };
-    let row = |(name, times): (&str, Vec<Option<&Rto>>)| {
-        let counts = times[0].iter().flat_map(|all| [all.successes, all.refusals, all.failures]);
-        let counts = counts.map(|count| Cell::number(&count.to_string()));
-        [Cell::text(name)]
+    card("What went wrong, and how to fix it", "", &content)
+}
+
+/// Returns the figures of an application. The worst operation must be the first one.
+fn application_figures(operations: &[OperationRto]) -> Markup {
+    let worst = &operations[0];
+    let (subject, from) = (worst.subject(), seconds(worst.from_ms));
+    let outage = if worst.has_not_recovered() && !worst.has_ended {
+        format!("{subject} stopped working at {from} and never recovered.")
+    } else {
+        format!("{subject} had to wait longest for a success, starting at {from}.")
+    };
+    let sum =
+        |count: fn(&OperationRto) -> u64| operations.iter().map(count).sum::<u64>().to_string();
+    html! {
+        (stat("Longest outage (RTO)", &worst.to_string(), &outage))
+        (stat("Succeeded", &sum(|it| it.successes), "This many requests were carried out."))
+        (stat("Failed", &sum(|it| it.failures),
+            "This many got a server error, were throttled, or got no response."))
+        (stat("Refused", &sum(|it| it.refusals),
+            "This many were turned down by a working Region, for example with NotFoundException."))
+    }
+}
+
+fn operations(operations: &[OperationRto]) -> Markup {
+    let row = |rto: &OperationRto| {
+        let start = if rto.ms >= NOTICEABLE_MS { seconds(rto.from_ms) } else { "–".to_owned() };
+        let counts = [rto.successes, rto.failures, rto.refusals];
+        [Cell::text(&rto.subject()), outage(rto.ms, &rto.to_string()), Cell::number(&start)]
             .into_iter()
-            .chain(times.iter().copied().map(time))
-            .chain(counts)
+            .chain(counts.map(|count| Cell::number(&count.to_string())))
             .collect()
     };
-    let rows: Vec<Vec<Cell>> = report.rto_rows(source).into_iter().map(row).collect();
-    let regions = report.findings.regions.iter().map(String::as_str);
-    let titles = ["Requests", "Any Region"].into_iter().chain(regions);
-    let titles: Vec<&str> = titles.chain(["Successes", "Refusals", "Failures"]).collect();
-    html! { @if !rows.is_empty() { (card(title, note, &table(&titles, &rows))) } }
+    let rows: Vec<Vec<Cell>> = operations.iter().map(row).collect();
+    let titles = ["Operation", "Longest outage", "Began at", "Succeeded", "Failed", "Refused"];
+    let note =
+        "An outage lasts from a request that goes wrong until the next success in any Region.";
+    card("Operations", note, &table(&titles, &rows))
 }
 
-fn rpo(losses: &[Loss]) -> Markup {
-    let time = |ms: Option<u64>| Cell::number(&ms.map_or("–".to_owned(), seconds));
-    let row = |loss: &Loss| {
-        let tone = if loss.lost > 0 { Tone::Warn } else { Tone::Good };
-        vec![
-            Cell::text(work_name(loss.work)),
-            Cell::number(&loss.acknowledged.to_string()),
-            Cell::Number(badge(tone, &loss.lost.to_string())),
-            time(loss.from_ms),
-            time(loss.to_ms),
-            time(loss.age_ms),
-        ]
+fn outage(ms: u64, text: &str) -> Cell {
+    if ms >= NOTICEABLE_MS { Cell::Number(badge(Tone::Warn, text)) } else { Cell::number(text) }
+}
+
+fn cluster(report: &Report) -> Markup {
+    let findings = &report.findings;
+    let losses = report.explained_losses();
+    html! {
+        (part("The cluster",
+            "The test measures it with its own clients, the probes, which call every Region \
+             several times a second."))
+        (cluster_figures(report))
+        @if !losses.is_empty() {
+            (card("Lost changes", "The test doesn't track your application's changes.",
+                &html! { @for loss in losses { p { (loss) } } }))
+        }
+        (steps(&findings.steps))
+        (outages_by_region(report))
+        (plots::of_cluster(findings))
+        (checks(findings.checks.iter().filter(|check| !check.is_about_application)))
+    }
+}
+
+fn cluster_figures(report: &Report) -> Markup {
+    let outages = [
+        (Work::Cryptography, "Cryptography (RTO)", "no Region could encrypt or decrypt"),
+        (
+            Work::SharedChanges,
+            "Shared changes (RTO)",
+            "a multi-Region key's rotation couldn't be set",
+        ),
+        (Work::Iam, "IAM (RTO)", "users and roles couldn't be changed"),
+    ];
+    let outage = |(work, title, condition)| {
+        let time = seconds(report.probes_rto(work, None)?.ms);
+        Some(stat(title, &time, &format!("This was the longest time in which {condition}.")))
     };
-    let titles =
-        ["Changes", "Acknowledged", "Lost", "First lost at", "Last lost at", "Oldest, at the end"];
-    let rows: Vec<_> = losses.iter().map(row).collect();
-    card(
-        "RPO",
-        "acknowledged changes of the probes that are missing at the end",
-        &table(&titles, &rows),
-    )
+    let acknowledged: usize = report.findings.rpo.iter().map(|loss| loss.acknowledged).sum();
+    let rpo = report.rpo_ms().zip(report.lost()).map(|(ms, lost)| {
+        let sentence = match lost {
+            0 => format!("All {acknowledged} acknowledged changes survived."),
+            _ => format!(
+                "The probes lost {} out of {acknowledged}, from a period of this length.",
+                counted(lost, "acknowledged change")
+            ),
+        };
+        stat("Lost changes (RPO)", &seconds(ms), &sentence)
+    });
+    html! { @for figure in outages.into_iter().filter_map(outage).chain(rpo) { (figure) } }
 }
 
-fn checks(checks: &[Check]) -> Markup {
+fn outages_by_region(report: &Report) -> Markup {
+    let time =
+        |rto: Option<&Rto>| rto.map_or(Cell::number("–"), |it| outage(it.ms, &seconds(it.ms)));
+    let row = |(work, anywhere, in_regions): (Work, &Rto, Vec<Option<&Rto>>)| {
+        let times = std::iter::once(Some(anywhere)).chain(in_regions).map(time);
+        std::iter::once(Cell::text(work_name(work))).chain(times).collect()
+    };
+    let rows: Vec<Vec<Cell>> = report.probe_rows().into_iter().map(row).collect();
+    let regions = report.findings.regions.iter().map(String::as_str);
+    let titles: Vec<&str> = ["Requests", "All Regions"].into_iter().chain(regions).collect();
+    let note = "Up to 0.3 s is just the pause between two probes.";
+    card("Longest outage in each Region", note, &table(&titles, &rows))
+}
+
+fn checks<'a>(checks: impl Iterator<Item = &'a Check>) -> Markup {
     let row = |check: &Check| {
         let result = if check.violations.is_empty() {
             badge(Tone::Good, "Passed")
@@ -133,15 +173,23 @@ fn checks(checks: &[Check]) -> Markup {
         };
         vec![Cell::text(&check.name), Cell::Text(details), Cell::Number(result)]
     };
-    let rows: Vec<_> = checks.iter().map(row).collect();
-    card("Checks and limits", "", &table(&["Statement", "Evidence", "Result"], &rows))
+    let rows: Vec<_> = checks.map(row).collect();
+    html! {
+        @if !rows.is_empty() { (card("Checks", "", &table(&["Check", "Evidence", "Result"], &rows))) }
+    }
 }
 
 fn steps(steps: &[StepRun]) -> Markup {
     let row = |step: &StepRun| {
-        let hits = step.hits.map(|hits| format!("{hits} requests and messages were hit"));
+        let actor = match step.kind {
+            StepKind::Fault => "Fault",
+            StepKind::Failover | StepKind::Command => "Operator",
+            StepKind::Takeover => "Automatic",
+        };
+        let hits = step.hits.map(|hits| format!("{hits} requests and messages were affected"));
         let result = step.problem.clone().or(hits).unwrap_or_else(|| step.result.clone());
         vec![
+            Cell::text(actor),
             Cell::text(&step.name),
             Cell::Text(html! { span.muted { (result) } }),
             Cell::number(&seconds(step.from_ms)),
@@ -149,10 +197,5 @@ fn steps(steps: &[StepRun]) -> Markup {
         ]
     };
     let rows: Vec<_> = steps.iter().map(row).collect();
-    card("Steps", "", &table(&["Step", "Result", "From", "To"], &rows))
-}
-
-fn application(run: &ApplicationRun) -> Markup {
-    let note = if run.failed > 0 { "until its first failure" } else { "" };
-    card("Output of the application", note, &html! { pre { "$ " (run.command) "\n" (run.output) } })
+    card("Steps", "", &table(&["Kind", "Step", "Result", "From", "To"], &rows))
 }

@@ -6,10 +6,13 @@ use maud::{Markup, html};
 use meridian_report::chart::{Axis, Bar, Chart, Line, highest, lanes};
 use meridian_report::{Tone, card};
 
-use super::{Findings, StepKind, work_name};
+use super::{Findings, Loss, StepKind, work_name};
+use crate::application::OperationRto;
 use crate::tally::{Tally, millis};
 use crate::timeline::{SLOT_MS, Source, Tenure, note_owner};
 
+/// Outages from this length on are highlighted.
+pub(super) const NOTICEABLE_MS: u64 = 1_000;
 /// Maximum number of points of a line.
 const POINTS_MAX: u64 = 200;
 /// A point covers at least the second before it, so that a steady rate is a straight line, and no
@@ -29,37 +32,53 @@ struct Plots<'a> {
     points: Vec<Range<u64>>,
 }
 
-pub(super) fn render(findings: &Findings) -> Markup {
-    let slots = millis(findings.duration) / SLOT_MS;
-    let stride = (slots / POINTS_MAX).max(1);
-    let window = stride.max(WINDOW_MIN);
-    let ends = (0..).map(|number| window + number * stride).take_while(|end| *end <= slots);
-    let faults = findings.steps.iter().filter(|step| step.kind == StepKind::Fault);
-    let plots = Plots {
-        findings,
-        time: Axis::until(findings.duration.as_secs_f64(), 10, " s"),
-        shaded: faults.map(|step| (seconds(step.from_ms), seconds(step.to_ms))).collect(),
-        window,
-        points: ends.map(|end| end - window..end).collect(),
-    };
+pub(super) fn of_application(findings: &Findings) -> Markup {
+    let plots = Plots::new(findings);
     let content = html! {
         (plots.lanes("Steps", &plots.steps()))
-        (plots.time.labels())
-        (plots.rates("Application: successes per second", Source::Application, |it| it.successes))
-        (plots.rates("Application: errors per second", Source::Application, |it| it.failures))
-        (plots.latency("Application: slowest success", Source::Application))
-        (plots.rates("Probes: successes per second", Source::Probes, |it| it.successes))
-        (plots.rates("Probes: errors per second", Source::Probes, |it| it.failures))
-        (plots.latency("Probes: slowest success", Source::Probes))
-        (plots.lag())
-        (plots.lanes("Leaders", &plots.leaders()))
-        (plots.lanes("Primaries and the home of identities", &plots.roles()))
+        (plots.lanes("Longest outages", &plots.outages()))
+        (plots.rates("Successes per second", Source::Application, |it| it.successes))
+        (plots.rates("Failures and refusals per second", Source::Application,
+            |it| it.failures + it.refusals))
+        (plots.latency("Slowest success", Source::Application))
         (plots.time.labels())
     };
-    card("Timeline", "faults are shaded", &content)
+    card("Timeline", "Faults are shaded.", &content)
 }
 
-impl Plots<'_> {
+pub(super) fn of_cluster(findings: &Findings) -> Markup {
+    let plots = Plots::new(findings);
+    let content = html! {
+        (plots.lanes("Steps", &plots.steps()))
+        (plots.lanes("Lost changes", &plots.losses()))
+        (plots.time.labels())
+        (plots.rates("Successes per second", Source::Probes, |it| it.successes))
+        (plots.rates("Failures per second", Source::Probes, |it| it.failures))
+        (plots.latency("Slowest success", Source::Probes))
+        (plots.lag())
+        (plots.lanes("Leaders", &plots.leaders()))
+        (plots.lanes("Primary keys and IAM's home Region", &plots.roles()))
+        (plots.time.labels())
+    };
+    card("Timeline", "Faults are shaded.", &content)
+}
+
+impl<'a> Plots<'a> {
+    fn new(findings: &'a Findings) -> Self {
+        let slots = millis(findings.duration) / SLOT_MS;
+        let stride = (slots / POINTS_MAX).max(1);
+        let window = stride.max(WINDOW_MIN);
+        let ends = (0..).map(|number| window + number * stride).take_while(|end| *end <= slots);
+        let faults = findings.steps.iter().filter(|step| step.kind == StepKind::Fault);
+        Self {
+            findings,
+            time: Axis::until(findings.duration.as_secs_f64(), 10, " s"),
+            shaded: faults.map(|step| (seconds(step.from_ms), seconds(step.to_ms))).collect(),
+            window,
+            points: ends.map(|end| end - window..end).collect(),
+        }
+    }
+
     fn lanes(&self, title: &str, content: &Lanes) -> Markup {
         html! { @if !content.is_empty() { (lanes(title, &self.time, content)) } }
     }
@@ -70,6 +89,7 @@ impl Plots<'_> {
             let (name, tone) = match step.kind {
                 StepKind::Fault => ("fault", Tone::Bad),
                 StepKind::Failover | StepKind::Command => ("operator", Tone::Plain),
+                StepKind::Takeover => ("automatic", Tone::Good),
             };
             let bar = bar(step.from_ms, step.to_ms, step.name.clone(), tone);
             let is_free = |(of, bars): &&mut (String, Vec<Bar>)| {
@@ -80,11 +100,24 @@ impl Plots<'_> {
                 None => lanes.push((name.to_owned(), vec![bar])),
             }
         }
-        lanes.extend(self.findings.rpo.iter().filter_map(|loss| {
-            let label = format!("{} lost: {}", loss.lost, work_name(loss.work));
-            Some(("RPO".to_owned(), vec![bar(loss.from_ms?, loss.to_ms?, label, Tone::Warn)]))
-        }));
         lanes
+    }
+
+    fn outages(&self) -> Lanes {
+        let lane = |rto: &OperationRto| {
+            let bar = bar(rto.from_ms, rto.from_ms + rto.ms, rto.to_string(), Tone::Warn);
+            (rto.operation.clone(), vec![bar])
+        };
+        self.findings.operations.iter().filter(|it| it.ms >= NOTICEABLE_MS).map(lane).collect()
+    }
+
+    fn losses(&self) -> Lanes {
+        let lane = |loss: &Loss| {
+            let periods = loss.periods.iter();
+            let bars = periods.map(|it| bar(it.from_ms, it.to_ms, String::new(), Tone::Warn));
+            (work_name(loss.work).to_owned(), bars.collect())
+        };
+        self.findings.rpo.iter().filter(|loss| loss.lost > 0).map(lane).collect()
     }
 
     fn leaders(&self) -> Lanes {

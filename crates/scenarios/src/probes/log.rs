@@ -17,6 +17,10 @@ pub(crate) struct Log<'a> {
     timeline: RefCell<Timeline>,
     show: Show<'a>,
     pub(crate) has_application_failed: Cell<bool>,
+    /// The time from which the gateway may have missed requests of the application.
+    pub(crate) blind_since: Cell<Option<Duration>>,
+    /// The time at which the first step was requested.
+    pub(crate) first_step: Cell<Option<Duration>>,
 }
 
 impl<'a> Log<'a> {
@@ -27,6 +31,8 @@ impl<'a> Log<'a> {
             timeline: RefCell::default(),
             show,
             has_application_failed: Cell::new(false),
+            blind_since: Cell::new(None),
+            first_step: Cell::new(None),
         }
     }
 

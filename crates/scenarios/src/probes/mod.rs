@@ -1,6 +1,7 @@
 //! The clients of a run. They send a few requests per second of each kind to each Region.
 
 mod client;
+mod gateway;
 mod identities;
 mod keys;
 mod log;
@@ -12,9 +13,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use futures::future::{join_all, try_join_all};
-use meridian_findings::tally::{Work, millis};
+use meridian_findings::tally::Work;
 use meridian_model::{Clock, Region};
-use meridian_server::health::Readiness;
 use meridian_system::SystemClock;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -23,12 +23,10 @@ use self::client::{Client, until};
 use self::identities::{Revoker, Tagger};
 use self::keys::Keys;
 pub(crate) use self::log::Log;
-use self::pace::Pace;
 use self::shared::{KEYS_PER_WRITER, Writer};
 use crate::cluster::{Access, READY_LIMIT};
 use meridian_findings::checks::Check;
 use meridian_findings::report::Loss;
-use meridian_findings::timeline::Source;
 
 const CLEAN_UP_LIMIT: Duration = Duration::from_secs(10);
 /// Additional time for each message that is decrypted at the end.
@@ -130,7 +128,7 @@ impl<'a> Probes<'a> {
             shared::rotate(clients.clone(), message_key, end),
             self.tagger.run(end),
             self.revoker.run(end),
-            watch_gateway(self.access, self.log, end),
+            gateway::watch(self.access, self.log, end),
         );
         self.registers = registers;
     }
@@ -177,37 +175,5 @@ impl<'a> Probes<'a> {
             )
         };
         let _left_over = timeout(CLEAN_UP_LIMIT, all).await;
-    }
-}
-
-/// Records the requests of the application, the leaders, and the home of identities.
-async fn watch_gateway(access: &Access, log: &Log<'_>, end: &CancellationToken) {
-    let mut pace = Pace::slow(end);
-    let mut goes_on = true;
-    while goes_on {
-        goes_on = pace.next().await;
-        if let Ok(traffic) = access.gateway.traffic().await {
-            let now_ms = millis(log.now());
-            for (region, work, tally) in traffic.tallies {
-                let tally = tally.shifted(traffic.now_ms, now_ms);
-                log.timeline().count(Source::Application, work, Some(region.as_str()), tally);
-            }
-        }
-        if let Ok(readiness) = access.gateway.get::<Readiness>("/readyz").await {
-            note_roles(&readiness, log);
-        }
-    }
-}
-
-fn note_roles(readiness: &Readiness, log: &Log<'_>) {
-    let mut timeline = log.timeline();
-    for region in &readiness.regions {
-        if let Some(leader) = region.nodes.iter().find(|node| node.leader && node.ready) {
-            let number = leader.node.rsplit('/').next().unwrap_or_default();
-            timeline.note_leader(region.region.as_str(), &format!("node {number}"), log.now());
-        }
-        if region.ready && readiness.home() == Some(&region.region) {
-            timeline.note_home(region.region.as_str(), log.now());
-        }
     }
 }

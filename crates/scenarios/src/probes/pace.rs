@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use meridian_findings::report::CHANGE_INTERVAL;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
@@ -18,7 +19,7 @@ impl<'a> Pace<'a> {
 
     /// For changes, which every node writes to its disk.
     pub(super) fn slow(end: &'a CancellationToken) -> Self {
-        Self::every(Duration::from_millis(250), end)
+        Self::every(CHANGE_INTERVAL, end)
     }
 
     pub(super) fn every(period: Duration, end: &'a CancellationToken) -> Self {

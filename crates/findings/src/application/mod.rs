@@ -1,0 +1,221 @@
+//! What happened to the application of a user, judged by its requests.
+//!
+//! [`requests`] has what the gateway saw, `operation` finds the outages in it, and `mistakes`
+//! explains them.
+
+mod mistakes;
+mod operation;
+pub mod requests;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::Serialize;
+
+pub use self::mistakes::{Mistake, Pattern};
+pub use self::operation::Times;
+use self::operation::{Operation, Outage, SERIES_GAP_MS, series};
+use self::requests::{Requests, Seen};
+use crate::report::seconds;
+use crate::tally::{Tally, Work};
+
+/// Time before the end of a run in which an operation need not recover.
+pub const LAST_MOMENTS_MS: u64 = 2_000;
+
+/// The longest outage of one operation.
+#[derive(Clone, Debug, Serialize)]
+pub struct OperationRto {
+    /// The name of the operation.
+    pub operation: String,
+    /// The kind of work that it does.
+    pub work: Work,
+    /// The key that was affected, if the application uses several with this operation.
+    pub key: Option<String>,
+    /// The start of the outage.
+    pub from_ms: u64,
+    /// Its length.
+    pub ms: u64,
+    /// False if it lasted until the end of the run.
+    pub has_ended: bool,
+    /// For how long the operation had been down when the run ended.
+    pub down_at_end_ms: u64,
+    /// Number of successes in the whole run.
+    pub successes: u64,
+    /// Number of refusals.
+    pub refusals: u64,
+    /// Number of failures.
+    pub failures: u64,
+}
+
+impl OperationRto {
+    /// Returns the name of the operation, with the key if only that one was affected.
+    #[must_use]
+    pub fn subject(&self) -> String {
+        let Self { operation, key, .. } = self;
+        key.as_ref().map_or_else(|| operation.clone(), |key| format!("{operation} with {key}"))
+    }
+
+    /// Returns whether the operation was still down at the end.
+    #[must_use]
+    pub const fn has_not_recovered(&self) -> bool {
+        self.down_at_end_ms > LAST_MOMENTS_MS
+    }
+}
+
+impl fmt::Display for OperationRto {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let bound = if self.has_not_recovered() && !self.has_ended { "≥ " } else { "" };
+        f.pad(&format!("{bound}{}", seconds(self.ms)))
+    }
+}
+
+/// An operation with its outages.
+struct Measured<'a> {
+    operation: Operation<'a>,
+    longest: Outage<'a>,
+    /// The longest outage that lasted until the end.
+    lasting: Option<Outage<'a>>,
+}
+
+/// The application's operations.
+pub struct Analysis<'a> {
+    requests: Vec<Seen<'a>>,
+    /// The one with the longest outage comes first.
+    operations: Vec<Measured<'a>>,
+}
+
+impl<'a> Analysis<'a> {
+    /// Measures the requests to one Region, or to all with `None`.
+    #[must_use]
+    pub fn new(requests: &'a Requests, times: Times, region: Option<&str>) -> Self {
+        let mut requests = requests.in_order();
+        requests.retain(|seen| {
+            seen.burst.began_ms < times.end_ms && region.is_none_or(|it| seen.kind.region == it)
+        });
+        let mut by_name: BTreeMap<(&str, Work), Vec<Seen<'_>>> = BTreeMap::new();
+        for seen in &requests {
+            by_name.entry((&seen.kind.operation, seen.kind.work)).or_default().push(*seen);
+        }
+        let operations: Vec<_> =
+            by_name.into_values().map(|it| Operation::new(it, times)).collect();
+        let errors = operations.iter().flat_map(|operation| {
+            operation.requests.iter().filter(|seen| operation.is_error(seen))
+        });
+        let errors: BTreeSet<u64> = errors.map(|seen| seen.burst.began_ms).collect();
+        // A health check that keeps succeeding doesn't mean that the application is back at work.
+        let successes =
+            requests.iter().filter(|it| it.is_success() && it.kind.work == Work::Cryptography);
+        let successes: BTreeSet<u64> = successes.map(|seen| seen.burst.last_end_ms()).collect();
+        let measure = |operation: Operation<'a>| {
+            let mut outages = operation.outages();
+            outages.extend(operation.silences(&errors, &successes));
+            let longest = outages.iter().copied().max_by_key(Outage::ms)?;
+            let lasting = outages.into_iter().filter(|it| !it.has_ended).max_by_key(Outage::ms);
+            Some(Measured { operation, longest, lasting })
+        };
+        let mut operations: Vec<_> = operations.into_iter().filter_map(measure).collect();
+        operations.sort_by_key(|measured| std::cmp::Reverse(measured.longest.ms()));
+        Self { requests, operations }
+    }
+
+    /// Returns the RTO of each operation, the longest first.
+    #[must_use]
+    pub fn rto(&self) -> Vec<OperationRto> {
+        let rto = |Measured { operation, longest, lasting }: &Measured<'_>| {
+            let Tally { successes, refusals, failures, .. } = operation.total();
+            OperationRto {
+                operation: operation.name.to_owned(),
+                work: operation.work,
+                key: longest.key.map(str::to_owned),
+                from_ms: longest.from_ms,
+                ms: longest.ms(),
+                has_ended: longest.has_ended,
+                down_at_end_ms: lasting.map_or(0, |outage| outage.ms()),
+                successes,
+                refusals,
+                failures,
+            }
+        };
+        self.operations.iter().map(rto).collect()
+    }
+
+    /// Returns the known mistakes behind outages that were longer than `tolerated_ms`, or that
+    /// never ended. Each kind of mistake is listed once.
+    #[must_use]
+    pub fn mistakes(&self, tolerated_ms: u64) -> Vec<Mistake> {
+        let mut found: Vec<Mistake> = Vec::new();
+        for Measured { operation, longest, lasting } in &self.operations {
+            let too_long = Some(*longest).filter(|outage| outage.ms() > tolerated_ms);
+            let outage = too_long.or(lasting.filter(|outage| outage.ms() > LAST_MOMENTS_MS));
+            let mistake = outage.and_then(|it| mistakes::diagnose(operation, it, &self.requests));
+            let mistake = mistake.filter(|new| found.iter().all(|it| it.pattern != new.pattern));
+            found.extend(mistake);
+        }
+        found
+    }
+
+    /// Returns what the requests leave open, and what therefore weakens a passed run.
+    #[must_use]
+    pub fn doubts(&self) -> Vec<String> {
+        let doubt = |measured: &Measured<'_>| {
+            let operation = &measured.operation;
+            if operation.has_succeeded {
+                partial_outage(measured)
+            } else {
+                let code = operation.requests.iter().find_map(Seen::refusal)?;
+                Some(format!("{} never succeeded ({code})", operation.name))
+            }
+        };
+        self.operations.iter().filter_map(doubt).collect()
+    }
+
+    /// Returns whether a request was under way at some time between these two.
+    #[must_use]
+    pub fn has_request_between(&self, from_ms: u64, to_ms: u64) -> bool {
+        self.between(from_ms, to_ms).next().is_some()
+    }
+
+    /// Returns the number of changes of one kind that a Region acknowledged between two times.
+    #[must_use]
+    pub fn changes_between(&self, work: Work, region: &str, from_ms: u64, to_ms: u64) -> u64 {
+        let is_change = |seen: &&Seen<'_>| {
+            let is_read = ["Get", "List", "Simulate"].map(|it| seen.kind.operation.starts_with(it));
+            seen.is_success()
+                && (seen.kind.work, seen.kind.region.as_str()) == (work, region)
+                && !is_read.contains(&true)
+        };
+        self.between(from_ms, to_ms).filter(is_change).map(|seen| seen.burst.count).sum()
+    }
+
+    fn between(&self, from_ms: u64, to_ms: u64) -> impl Iterator<Item = &Seen<'a>> {
+        let overlaps =
+            move |it: &&Seen<'a>| it.burst.last_end_ms() >= from_ms && it.burst.began_ms <= to_ms;
+        self.requests.iter().filter(overlaps)
+    }
+}
+
+/// Describes an operation that kept failing in one Region while it worked in a Region that it had
+/// used all along. The successes may be retries, or they may belong to other clients.
+fn partial_outage(Measured { operation, longest, .. }: &Measured<'_>) -> Option<String> {
+    let is_early = |seen: &&Seen<'_>| seen.burst.last_end_ms() < operation.times.first_step_ms;
+    let early = operation.requests.iter().filter(is_early);
+    let regions: BTreeSet<&str> = early.map(|seen| seen.kind.region.as_str()).collect();
+    let failing_ms = |region: &str| {
+        let in_region = operation.requests.iter().filter(|seen| seen.kind.region == region);
+        let in_region: Vec<Seen<'_>> = in_region.copied().collect();
+        let without_success = in_region.split(|seen| !operation.is_error(seen));
+        let length = |it: &[Seen<'_>]| it[it.len() - 1].burst.last_end_ms() - it[0].burst.began_ms;
+        without_success.flat_map(series).map(length).max().unwrap_or(0)
+    };
+    let (ms, region) = regions.iter().map(|region| (failing_ms(region), region)).max()?;
+    (regions.len() > 1 && ms > longest.ms() + SERIES_GAP_MS).then(|| {
+        format!(
+            "{} kept failing in {region} for {} while it worked elsewhere, and the gateway can't \
+             tell whether those requests were retried",
+            operation.name,
+            seconds(ms)
+        )
+    })
+}

@@ -1,0 +1,116 @@
+//! What a failover test needs to know about a request and its response.
+//!
+//! Always true: nothing from a body is kept except the name of a key and an error code.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use http::StatusCode;
+use meridian_client::HttpResponse;
+use meridian_crypto::store_ciphertext::key_of;
+use meridian_findings::application::requests::{KeyUse, Reply};
+use meridian_model::{ErrorCode, Region, ServiceError};
+use serde::Deserialize;
+
+/// The longest alias name.
+const NAME_LENGTH_MAX: usize = 256;
+
+/// The fields of KMS requests that name a key.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct KeyFields {
+    key_id: Option<String>,
+    source_key_id: Option<String>,
+    destination_key_id: Option<String>,
+    target_key_id: Option<String>,
+    ciphertext_blob: Option<String>,
+}
+
+/// Returns the key that a request to `region` is about.
+pub(crate) fn key_use(body: &[u8], region: &Region) -> KeyUse {
+    let fields: KeyFields = serde_json::from_slice(body).unwrap_or_default();
+    let identifiers =
+        [fields.key_id, fields.source_key_id, fields.destination_key_id, fields.target_key_id];
+    // Of ReEncrypt's two keys, one in another Region is the one that explains a refusal.
+    let is_local = |key: &KeyUse| key.arn_region.as_ref().is_none_or(|it| it == region.as_str());
+    let named = identifiers.iter().flatten().map(|it| parse_identifier(it)).min_by_key(is_local);
+    let named = named.unwrap_or_default();
+    let ciphertext = fields.ciphertext_blob.and_then(|text| STANDARD.decode(text).ok());
+    let of_ciphertext = ciphertext.and_then(|blob| key_of(&blob)).map(|id| id.to_string());
+    KeyUse { name: of_ciphertext.or(named.name), ..named }
+}
+
+fn parse_identifier(identifier: &str) -> KeyUse {
+    let (arn_region, resource) = match identifier.splitn(6, ':').collect::<Vec<_>>()[..] {
+        ["arn", _, "kms", region, _, resource] => (region.parse::<Region>().ok(), resource),
+        _ => (None, identifier),
+    };
+    let name = resource.strip_prefix("key/").unwrap_or(resource);
+    let is_name = (1..=NAME_LENGTH_MAX).contains(&name.len())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/_-".contains(&byte));
+    let name = is_name.then(|| name.to_owned());
+    KeyUse {
+        alias: name.clone().filter(|name| name.starts_with("alias/")),
+        name,
+        arn_region: arn_region.map(|region| region.to_string()),
+    }
+}
+
+/// Returns what a response means for the client.
+pub(crate) fn reply(status: StatusCode, body: Bytes) -> Reply {
+    if status.is_success() {
+        return Reply::Success;
+    }
+    if !status.is_client_error() {
+        return Reply::Failure;
+    }
+    let response = HttpResponse { status, etag: None, body };
+    let code = response.xml_error_code().or_else(|| response.error_code()).unwrap_or_default();
+    if code.starts_with("Throttling") {
+        return Reply::Throttled;
+    }
+    let is_key_missing = code == ErrorCode::NotFound.as_str()
+        || response.error_message() == ServiceError::key_of_ciphertext_not_found().message;
+    Reply::Refusal { code, is_key_missing }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_is_recognized_in_every_form() {
+        const ARN: &str = "arn:aws:kms:us-east-1:111122223333";
+        for (fields, expected) in [
+            (r#""KeyId":"mrk-1""#.to_owned(), [Some("mrk-1"), None, None]),
+            (format!(r#""KeyId":"{ARN}:key/mrk-1""#), [Some("mrk-1"), None, Some("us-east-1")]),
+            (r#""KeyId":"alias/a""#.to_owned(), [Some("alias/a"), Some("alias/a"), None]),
+            (
+                format!(r#""SourceKeyId":"1","DestinationKeyId":"{ARN}:alias/a""#),
+                [Some("alias/a"), Some("alias/a"), Some("us-east-1")],
+            ),
+            (r#""KeyId":"<b>","CiphertextBlob":"AAAA""#.to_owned(), [None; 3]),
+            (r#""KeyId":7"#.to_owned(), [None; 3]),
+        ] {
+            let key = key_use(format!("{{{fields}}}").as_bytes(), &"eu-west-1".parse().unwrap());
+            let found = [&key.name, &key.alias, &key.arn_region].map(Option::as_deref);
+            assert_eq!(found, expected, "{fields}");
+        }
+    }
+
+    #[test]
+    fn throttling_is_not_a_refusal() {
+        let refusal =
+            |code: &str, is_key_missing| Reply::Refusal { code: code.into(), is_key_missing };
+        for (status, body, expected) in [
+            (200, "{}", Reply::Success),
+            (503, "{}", Reply::Failure),
+            (400, r#"{"__type":"ThrottlingException"}"#, Reply::Throttled),
+            (400, "<Error><Code>Throttling</Code></Error>", Reply::Throttled),
+            (400, r#"{"__type":"NotFoundException"}"#, refusal("NotFoundException", true)),
+            (403, "<Error><Code>AccessDenied</Code></Error>", refusal("AccessDenied", false)),
+        ] {
+            assert_eq!(reply(StatusCode::from_u16(status).unwrap(), body.into()), expected);
+        }
+    }
+}
