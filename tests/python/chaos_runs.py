@@ -79,4 +79,5 @@ def assert_changes_are_lost(report):
     assert [it["work"] for it in report["rpo"] if it["lost"]] == ["shared_changes", "iam"]
     for loss in report["rpo"]:
         assert loss["lost"] < loss["acknowledged"]
+        assert loss["ms"] >= 250 * loss["lost"] / 2  # two probes make a change every 250 ms
         assert loss["from_ms"] > report["steps"][0]["from_ms"] - 1000

@@ -20,6 +20,7 @@ from own_regions import EU, US
 
 BUILT_IN = [
     "leader-lost",
+    "region-hangs",
     "region-isolated",
     "partial-partition",
     "slow-links",
@@ -51,6 +52,8 @@ def has_ended(pid):
 def test_a_forced_promotion_in_a_partition_loses_changes(local, tmp_path):
     report = chaos_runs.run(tmp_path, chaos_runs.FORCED_PROMOTION, local.flag)
     chaos_runs.assert_changes_are_lost(report)
+    page = (tmp_path / "chaos-report/report.html").read_text()
+    assert "own IAM users, from" in page and f"{EU} was promoted by force at" in page
     assert local.client("iam").list_users()["Users"] == []
     keys = [it["KeyId"] for it in local.kms().list_keys()["Keys"]]
     states = {local.kms().describe_key(KeyId=it)["KeyMetadata"]["KeyState"] for it in keys}
@@ -82,7 +85,7 @@ def test_the_rto_agrees_with_an_independent_client(local, tmp_path):
     assert rto_ms(report, "probes", "cryptography", US) == pytest.approx(gap_ms, rel=0.1)
     assert rto_ms(report, "application", None, None) == pytest.approx(gap_ms, rel=0.1)
     [violation] = report["violations"]
-    assert violation.startswith("the application had no success for")
+    assert violation.startswith("Encrypt was down for")
 
 
 @pytest.mark.long
@@ -131,7 +134,7 @@ def test_an_application_that_cannot_start_ends_the_run(local, tmp_path):
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("region", "verdict"),
-    [(US, "Failed: the application did not recover"), (EU, "but the application used no Region")],
+    [(US, "Failed: ListKeys stopped working at"), (EU, "but the application used no Region")],
 )
 def test_an_outage_until_the_end(local, tmp_path, region, verdict):
     scenario = f"""

@@ -183,5 +183,8 @@ def test_the_scenario_of_a_lost_region_needs_no_promotion(tmp_path):
     application = [sys.executable, chaos_runs.EXAMPLES / chaos_runs.EXAMPLE_APPLICATIONS[0]]
     report = chaos_runs.run(tmp_path, "region-lost", "--failover", application=application)
     assert report["violations"] == []
+    [takeover] = [it for it in report["steps"] if it["kind"] == "takeover"]
+    assert takeover["name"].endswith(f"takes over from {US}")
+    assert 10_000 <= takeover["to_ms"] - takeover["from_ms"] <= 20_000
     assert "promote" not in meridian("chaos", "show", "region-lost", "--failover")
     assert [it for it in report["rpo"] if it["lost"]] == []

@@ -1,0 +1,14 @@
+"""Writes fail over, but reads use another client, which stays in the first Region.
+
+Dashboards that count all KMS calls together look healthy meanwhile.
+"""
+
+from gallery import IS_FIXED, KEY_ID, REGIONS, Failover, admin, serve
+
+writer = Failover()
+reader = writer if IS_FIXED else Failover(regions=REGIONS[:1])
+stored = admin("kms").encrypt(KeyId=KEY_ID, Plaintext=b"order")["CiphertextBlob"]
+serve(
+    Encrypt=lambda: writer.call("encrypt", KeyId=KEY_ID, Plaintext=b"order"),
+    Decrypt=lambda: reader.call("decrypt", CiphertextBlob=stored),
+)
