@@ -131,7 +131,7 @@ def test_a_partition_holds_changes_back_until_it_expires(local):
     assert local.faults.active() == []
 
 
-def test_the_benchmark_measures_a_delay_and_knows_its_limit(local, tmp_path):
+def test_the_benchmark_measures_a_delay_and_knows_its_share(local, tmp_path):
     endpoint = f"--endpoint={local.endpoint_url}"
     added = meridian("fault", "add", "delay", "--between", US, EU, "--time=40ms", endpoint)
     assert f"delay {US} and {EU}, 40ms" in added
@@ -142,7 +142,7 @@ def test_the_benchmark_measures_a_delay_and_knows_its_limit(local, tmp_path):
     [usable] = [it for it in lags if it["measure"] == "call until Enabled"]
     assert min(usable["limit_us"], usable["latency"]["p50_us"]) > 4 * 40_000
     page = (tmp_path / "lag.html").read_text()
-    assert f"{US} to {EU}" in page and "times the limit" in page and "src=" not in page
+    assert f"{US} to {EU}" in page and "A new replica is usable in" in page and "src=" not in page
     [listed] = json.loads(meridian("fault", "list", "--json", endpoint))["faults"]
     assert listed["hits"] > 0
     assert meridian("fault", "clear", listed["id"], endpoint) == "No fault is active.\n"

@@ -1,4 +1,4 @@
-//! Lags between Regions: samples, comparison with the best possible time, and their table.
+//! Lags between Regions: samples, comparison with an estimate, and their table.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -39,6 +39,18 @@ impl Measure {
         }
     }
 
+    /// Returns its name for people. [`Self::name`] is the one in JSON.
+    pub(super) const fn label(self) -> &'static str {
+        match self {
+            Self::ReplicateCall => "ReplicateKey, until it returns",
+            Self::AnswerUntilEnabled => "ReplicateKey's response, until it is usable",
+            Self::CallUntilEnabled => "ReplicateKey, until the replica is usable",
+            Self::ReplicaListed => "ReplicateKey's response, until it is listed",
+            Self::RotationStatus => "a change's response, until a replica shows it",
+            Self::ChangeEverywhere => "a change, until all replicas show it",
+        }
+    }
+
     /// Returns whether it starts with a response and ends with the poll that observed the change.
     const fn is_observed(self) -> bool {
         matches!(self, Self::AnswerUntilEnabled | Self::ReplicaListed | Self::RotationStatus)
@@ -66,7 +78,7 @@ struct Bounds {
 /// Region name in results for all Regions together.
 pub(super) const EVERYWHERE: &str = "every Region";
 
-/// Times for the best possible lag: network and disk only.
+/// The times from which a lag is estimated: network and disk only. JSON calls the estimate `limit`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     /// One-way delay of a message between Regions.
@@ -88,6 +100,12 @@ impl Limits {
             Measure::ChangeEverywhere => Some(self.delay + self.commit * 2),
             Measure::ReplicateCall | Measure::AnswerUntilEnabled | Measure::ReplicaListed => None,
         }
+    }
+
+    /// Returns the time that messages spend between Regions, for a measure that begins with a call.
+    fn on_the_network(&self, measure: Measure) -> Option<Duration> {
+        let without_disks = Self { commit: Duration::ZERO, ..*self };
+        without_disks.of(measure).filter(|time| !measure.is_observed() && !time.is_zero())
     }
 }
 
@@ -137,7 +155,9 @@ impl Lags {
             let limit = limits_in(place).and_then(|limits| limits.of(*measure));
             let of_limit = |time: Duration| limit.map(|limit| ratio(time, limit));
             Some(Lag {
+                kind: *measure,
                 measure: measure.name(),
+                network: limits_in(place).and_then(|limits| limits.on_the_network(*measure)),
                 place: place.clone(),
                 latency,
                 sorted: series.samples.sorted(),
@@ -158,7 +178,12 @@ impl Lags {
 /// Results for one measure in one Region.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Lag {
-    pub(super) measure: &'static str,
+    #[serde(skip)]
+    pub(super) kind: Measure,
+    measure: &'static str,
+    /// The part of the lag that the simulated delay between Regions accounts for.
+    #[serde(skip)]
+    pub(super) network: Option<Duration>,
     #[serde(rename = "region")]
     pub(super) place: String,
     pub(super) latency: Summary,
@@ -168,9 +193,9 @@ pub(super) struct Lag {
     /// Observations at the first poll: their lag is too short to measure.
     seen_at_first_look: Option<usize>,
     #[serde(rename = "limit_us", serialize_with = "optional_micros")]
-    pub(super) limit: Option<Duration>,
+    limit: Option<Duration>,
     /// Median divided by the limit.
-    pub(super) of_limit: Option<f64>,
+    of_limit: Option<f64>,
     /// 99th percentile divided by the limit.
     p99_of_limit: Option<f64>,
     verdict: Option<Verdict>,
@@ -235,11 +260,10 @@ impl Results {
 
     pub(super) fn remarks(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        if let Some(Summary { p50, p99, .. }) = self.durable_commit {
+        if let Some(Summary { p50, .. }) = self.durable_commit {
             lines.push(format!(
-                "Durable commit (UpdateKeyDescription): p50 {} ms, p99 {} ms.",
-                millis(p50),
-                millis(p99)
+                "A write within one Region (UpdateKeyDescription) takes {} ms (median).",
+                millis(p50)
             ));
         }
         if let Some(Summary { p50, max, .. }) = self.granularity {
@@ -250,13 +274,13 @@ impl Results {
                  {max} ms."
             ));
         }
-        if self.lags.iter().any(|lag| lag.limit.is_some()) {
-            lines.push(
-                "Limits: call until Enabled, 2 link round trips + 4 durable commits; rotation \
-                 status, one way + 1 commit; shared change, from the call until every Region shows \
-                 it, one way + 2 commits."
-                    .to_owned(),
-            );
+        if self.lags.iter().any(|lag| lag.network.is_some()) {
+            let text = "The network column is the simulated delay alone: two round trips for a \
+                        replica, and one way for a change.";
+            lines.push(text.to_owned());
+        }
+        if self.lags.iter().any(|lag| lag.latency.upper_percentiles().contains(&None)) {
+            lines.push("A p90 needs 10 samples, and a p99 needs 100; see --keys.".to_owned());
         }
         lines.extend(self.errors.iter().map(|error| format!("Failed: {error}")));
         lines.extend(self.notes.iter().cloned());
@@ -269,34 +293,44 @@ impl Results {
     }
 }
 
+/// Returns the lag of a measure in the Region where its median is longest.
+pub(super) fn slowest(lags: &[Lag], measure: Measure) -> Option<&Lag> {
+    lags.iter().filter(|lag| lag.kind == measure).max_by_key(|lag| lag.latency.p50)
+}
+
+/// Says how long it takes until a replica, and a change, can be used in another Region. The
+/// slowest Region counts.
+pub(super) fn answers(lags: &[Lag]) -> Vec<String> {
+    let answer = |(measure, event): (Measure, &str)| {
+        let Summary { count, p50, max, .. } = slowest(lags, measure)?.latency;
+        let [median, max] = [p50, max].map(|time| time.as_secs_f64() * 1e3);
+        Some(format!("{event} after {median:.0} ms (median of {count}, at most {max:.0} ms)."))
+    };
+    let questions = [
+        (Measure::CallUntilEnabled, "A new replica is usable in another Region"),
+        (Measure::ChangeEverywhere, "A change to a key shows in all its replicas"),
+    ];
+    questions.into_iter().filter_map(answer).collect()
+}
+
 /// Returns a table with one row per lag.
 pub(super) fn table(lags: &[Lag]) -> Table {
     let mut table = Table::new([
-        "lag",
+        "time from",
         "Region",
-        "count",
-        "p50 ms",
+        "samples",
+        "median ms",
         "p90 ms",
         "p99 ms",
         "max ms",
-        "at first poll",
-        "limit ms",
-        "p50 / limit",
-        "p99 / limit",
+        "network ms",
     ]);
     for lag in lags {
-        let Summary { count, p50, p90, p99, max } = lag.latency;
-        let mut cells = vec![lag.measure.to_owned(), lag.place.clone(), count.to_string()];
-        cells.extend([p50, p90, p99, max].map(millis));
-        cells.push(
-            lag.seen_at_first_look.map_or_else(|| NONE.to_owned(), |count| count.to_string()),
-        );
-        cells.push(lag.limit.map_or_else(|| NONE.to_owned(), millis));
-        let ratios = [lag.of_limit, lag.p99_of_limit];
-        cells.extend(
-            ratios
-                .map(|ratio| ratio.map_or_else(|| NONE.to_owned(), |ratio| format!("{ratio:.2}"))),
-        );
+        let Summary { count, p50, max, .. } = lag.latency;
+        let [p90, p99] = lag.latency.upper_percentiles();
+        let times = [Some(p50), p90, p99, Some(max), lag.network];
+        let mut cells = vec![lag.kind.label().to_owned(), lag.place.clone(), count.to_string()];
+        cells.extend(times.map(|time| time.map_or_else(|| NONE.to_owned(), millis)));
         table.row(cells);
     }
     table
@@ -315,6 +349,19 @@ mod tests {
         assert_eq!(LIMITS.of(Measure::RotationStatus), Some(Duration::from_millis(52)));
         assert_eq!(LIMITS.of(Measure::ChangeEverywhere), Some(Duration::from_millis(54)));
         assert_eq!(LIMITS.of(Measure::ReplicateCall), None);
+    }
+
+    #[test]
+    fn the_answer_is_about_the_slowest_region() {
+        let mut lags = Lags::default();
+        for (place, millis) in [("us-west-2", 201), ("eu-west-1", 210), ("eu-west-1", 230)] {
+            lags.record(Measure::CallUntilEnabled, place, Duration::from_millis(millis));
+        }
+        let rows = lags.rows(|_| Some(LIMITS));
+        let answer =
+            "A new replica is usable in another Region after 210 ms (median of 2, at most 230 ms).";
+        assert_eq!(answers(&rows), [answer]);
+        assert_eq!(rows[0].network, Some(Duration::from_millis(200)));
     }
 
     #[test]

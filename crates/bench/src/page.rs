@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use meridian_report::chart::{Axis, Chart, Line};
 use meridian_report::{Tone, card, duration, stat};
 
-use super::lags::{EVERYWHERE, Lag, Measure, Results};
+use super::lags::{self, Lag, Measure, Results};
 
 /// The measures whose distributions are drawn, with their titles.
 const DRAWN: [(Measure, &str); 2] = [
@@ -14,24 +14,11 @@ const DRAWN: [(Measure, &str); 2] = [
     (Measure::RotationStatus, "From the response to a shared change until a replica shows it"),
 ];
 
-const TERMS: &str = "A limit is the time that network and disk need, computed from the median of \
-    a commit; single samples can be below it. \"Answer until Enabled\" and \"replica listed\" \
-    begin with the response to ReplicateKey; the latter ends when another Region shows the \
-    replica. \"At first poll\" counts the lags that were too short to measure.";
-
 fn millis(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }
 
-fn of_measure(results: &Results, measure: Measure) -> impl Iterator<Item = &Lag> {
-    results.lags.iter().filter(move |lag| lag.measure == measure.name())
-}
-
-fn slowest(results: &Results, measure: Measure) -> Option<&Lag> {
-    of_measure(results, measure).max_by_key(|lag| lag.latency.p50)
-}
-
-/// Returns the result in one sentence.
+/// Returns how soon replicas and changes can be used in other Regions.
 pub(super) fn verdict(results: &Results) -> (Tone, String) {
     if let Some(error) = results.errors.first() {
         return (
@@ -39,45 +26,45 @@ pub(super) fn verdict(results: &Results) -> (Tone, String) {
             format!("{} keys failed: {}.", results.errors.len(), error.trim_end_matches('.')),
         );
     }
-    let Some(lag) = slowest(results, Measure::CallUntilEnabled) else {
-        return (Tone::Bad, "Nothing could be measured.".to_owned());
-    };
-    let median = duration(millis(lag.latency.p50));
-    let comparison = lag.of_limit.map_or(String::new(), |ratio| {
-        format!(", {ratio:.2} times the limit that network and disk set")
-    });
-    (
-        Tone::Good,
-        format!(
-            "The median time until a replica is usable in {} is {median}{comparison}.",
-            lag.place
-        ),
-    )
+    match lags::answers(&results.lags).join(" ") {
+        answer if answer.is_empty() => (Tone::Bad, "Nothing could be measured.".to_owned()),
+        answer => (Tone::Good, answer),
+    }
 }
 
 /// Returns the figures, distributions and the table of one cluster. The primaries are in `from`.
 pub(super) fn of_keys(results: &Results, from: &str, note: &str) -> Markup {
-    let figure = |title: &str, measure| {
-        let lag = slowest(results, measure)?;
-        let place =
-            if lag.place == EVERYWHERE { String::new() } else { format!(" to {}", lag.place) };
-        let note = format!("median{place}; p99 {}", duration(millis(lag.latency.p99)));
-        Some(stat(title, &duration(millis(lag.latency.p50)), &note))
+    let figure = |title: &str, measure, sentence: &str| {
+        let Lag { place, latency, .. } = lags::slowest(&results.lags, measure)?;
+        Some(stat(title, &duration(millis(latency.p50)), &format!("{sentence} {place}.")))
     };
     let commit = results.durable_commit.map(|commit| {
-        stat("Durable commit", &duration(millis(commit.p50)), &format!("median in {from}"))
+        let sentence = format!("For comparison, this is the median time of a write in {from}.");
+        stat("Local write", &duration(millis(commit.p50)), &sentence)
     });
     let figures = [
-        figure("Replica usable", Measure::CallUntilEnabled),
-        figure("Change arrives", Measure::RotationStatus),
-        figure("Change everywhere", Measure::ChangeEverywhere),
+        figure(
+            "Replica usable",
+            Measure::CallUntilEnabled,
+            "This is the median time from ReplicateKey until it works in",
+        ),
+        figure(
+            "Change visible",
+            Measure::ChangeEverywhere,
+            "This is the median time from your request until it shows in",
+        ),
+        figure(
+            "Replication lag",
+            Measure::RotationStatus,
+            "This is the median time from its response until it shows in",
+        ),
         commit,
     ];
-    let remarks = [vec![TERMS.to_owned()], results.remarks()].concat();
+    let remarks = results.remarks();
     html! {
         @for figure in figures.into_iter().flatten() { (figure) }
         @for (measure, title) in DRAWN {
-            @let lags: Vec<&Lag> = of_measure(results, measure).collect();
+            @let lags: Vec<&Lag> = results.lags.iter().filter(|it| it.kind == measure).collect();
             @if !lags.is_empty() { (card(title, note, &distribution(&lags, from))) }
         }
         (results.table().card("All measurements", note, &remarks))
@@ -85,18 +72,19 @@ pub(super) fn of_keys(results: &Results, from: &str, note: &str) -> Markup {
 }
 
 fn distribution(lags: &[&Lag], from: &str) -> Markup {
-    let longest = lags.iter().flat_map(|lag| lag.limit.into_iter().chain([lag.latency.max])).max();
+    let longest =
+        lags.iter().flat_map(|lag| lag.network.into_iter().chain([lag.latency.max])).max();
     let x = Axis::covering(millis(longest.unwrap_or_default()) * 1.02, 10, " ms");
     let mut lines = Vec::new();
     for (number, lag) in lags.iter().enumerate() {
         let tone = Tone::Series(number + 1);
         let name = format!("{from} to {}", lag.place);
         lines.push(Line { name, tone, is_dashed: false, points: steps(&lag.sorted) });
-        lines.extend(lag.limit.map(millis).map(|limit| Line {
-            name: format!("limit {}", duration(limit)),
+        lines.extend(lag.network.map(millis).map(|network| Line {
+            name: format!("network alone {}", duration(network)),
             tone,
             is_dashed: true,
-            points: vec![Some((limit, 0.0)), Some((limit, 100.0))],
+            points: vec![Some((network, 0.0)), Some((network, 100.0))],
         }));
     }
     let y = Axis::until(100.0, 2, "%");

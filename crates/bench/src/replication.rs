@@ -21,7 +21,7 @@ use serde::Serialize;
 
 use super::arguments::Credentials;
 use super::client::KmsClient;
-use super::lags::{EVERYWHERE, Lags, Limits, Measure, Results};
+use super::lags::{self, EVERYWHERE, Lags, Limits, Measure, Results};
 use super::report::{Document, Report, Show, check_files};
 use super::samples::{Samples, Summary};
 use super::simulated::{self, SimulationArguments};
@@ -65,8 +65,8 @@ pub struct ReplicationArguments {
     /// Time after which a change counts as failed.
     #[arg(long, default_value = "30s")]
     timeout: DurationArgument,
-    /// One-way delay of messages between Regions that the cluster was started with, for the
-    /// comparison with the best possible time. If left out, that of the gateway's faults.
+    /// One-way delay of messages between Regions that the cluster was started with, so that the
+    /// report can show the network's share. If left out, that of the gateway's faults.
     #[arg(long)]
     link_delay_ms: Option<u16>,
     /// Time after which no further key is measured.
@@ -135,7 +135,8 @@ pub(super) async fn run(arguments: ReplicationArguments, show: Show<'_>) -> Resu
     let results = measure_keys(&arguments, &one_way).await?;
     let document = Document::new("replication", &arguments, &results);
     let remarks = results.remarks().join("\n");
-    show(&format!("{}\n\n{}\n{remarks}\n", document.heading(), results.table()));
+    let answers = lags::answers(&results.lags).join("\n");
+    show(&format!("{}\n\n{answers}\n\n{}\n{remarks}\n", document.heading(), results.table()));
     if let Some(file) = &arguments.report {
         let content = page::of_keys(&results, arguments.from.as_str(), "");
         let delay = |to: &Region| {

@@ -72,6 +72,14 @@ pub(super) struct Summary {
     pub(super) max: Duration,
 }
 
+impl Summary {
+    /// Returns the 90th and the 99th percentile, each only if there are enough samples for it.
+    /// With fewer, it would just be the maximum under another name.
+    pub(super) fn upper_percentiles(&self) -> [Option<Duration>; 2] {
+        [(self.count >= 10).then_some(self.p90), (self.count >= 100).then_some(self.p99)]
+    }
+}
+
 /// Serializes a duration as a number of microseconds, with a resolution of one nanosecond.
 #[allow(clippy::trivially_copy_pass_by_ref)] // the signature that serde needs
 pub(super) fn micros<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
@@ -104,6 +112,15 @@ mod tests {
         assert_eq!(summary((1..=100).rev()), Some([50, 90, 99, 100]));
         assert_eq!(summary(1..=1000), Some([500, 900, 990, 1000]));
         assert_eq!(summary(1..=101), Some([51, 91, 100, 101]));
+    }
+
+    #[test]
+    fn a_percentile_needs_enough_samples() {
+        for (count, expected) in [(9, [false; 2]), (99, [true, false]), (100, [true; 2])] {
+            let samples: Samples = (0..count).map(Duration::from_millis).collect();
+            let percentiles = samples.summary().unwrap().upper_percentiles();
+            assert_eq!(percentiles.map(|it| it.is_some()), expected, "{count}");
+        }
     }
 
     #[test]

@@ -61,17 +61,16 @@ impl Figure {
     }
 
     fn cells(&self) -> Vec<String> {
-        let none = || NONE.to_owned();
-        let percentile = |of: fn(&Summary) -> Duration| {
-            self.latency.as_ref().map_or_else(none, |all| millis(of(all)))
+        let percentile = |of: fn(&Summary) -> Option<Duration>| {
+            self.latency.as_ref().and_then(of).map_or_else(|| NONE.to_owned(), millis)
         };
         vec![
             self.name.clone(),
             self.count.to_string(),
             format!("{:.3}", self.time.as_secs_f64()),
             format!("{:.0}", self.per_second),
-            percentile(|summary| summary.p50),
-            percentile(|summary| summary.p99),
+            percentile(|summary| Some(summary.p50)),
+            percentile(|summary| summary.upper_percentiles()[1]),
             self.failures.values().sum::<u64>().to_string(),
         ]
     }

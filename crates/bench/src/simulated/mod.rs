@@ -102,9 +102,12 @@ pub(super) async fn run(arguments: &ReplicationArguments, show: Show<'_>) -> Res
     let document = Document::new("replication", arguments, &results);
     if let Some(file) = &arguments.report {
         let regions = simulation.regions();
-        let keys = results.runs.iter().rev().find_map(|run| run.keys.as_ref());
+        let keys = results.runs.iter().rev().find_map(|run| Some((run.delay, run.keys.as_ref()?)));
         let verdict =
-            keys.map_or((Tone::Plain, "All cases were measured.".to_owned()), page::verdict);
+            keys.map_or((Tone::Plain, "All cases were measured.".to_owned()), |(delay, keys)| {
+                let (tone, answer) = page::verdict(keys);
+                (tone, format!("With a delay of {} ms one way: {answer}", delay.as_millis()))
+            });
         let content = html! { @for run in &results.runs { (run.cards(regions[0].as_str())) } };
         let description =
             format!("{} Regions in one process, with simulated links.", regions.len());
@@ -210,12 +213,14 @@ impl Run {
 impl std::fmt::Display for Run {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Links { mean_one_way_us, passed, retransmitted, broken } = &self.links;
-        writeln!(f, "\n{} ms one way", millis(self.delay))?;
+        writeln!(f, "\nWith a delay of {} ms one way:\n", self.delay.as_secs_f64() * 1e3)?;
+        let lags = self.keys.as_ref().map_or(&self.changes, |keys| &keys.lags);
+        lags::answers(lags).iter().try_for_each(|answer| writeln!(f, "{answer}"))?;
         if let Some(mean) = mean_one_way_us {
             let mean = mean / 1e3;
             writeln!(
                 f,
-                "Messages took {mean:.3} ms on average; {passed} passed, {retransmitted} were \
+                "\nMessages took {mean:.3} ms on average; {passed} passed, {retransmitted} were \
                  retransmitted, {broken} broke a connection."
             )?;
         }
