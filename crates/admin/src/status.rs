@@ -1,8 +1,11 @@
 //! The status of all Regions that a node serves.
 
 use meridian_admin_api::calls::{GetKeySetStatus, GetNodeStatus, GetStatus, ListRegions};
-use meridian_admin_api::{Call, KeySetStatus, Listed, LostIdentity, LostKeyChange, RegionStatus};
-use meridian_model::Region;
+use meridian_admin_api::{
+    Call, KeyAccess, KeySetStatus, Listed, LostIdentity, LostKeyChange, RegionStatus, Replica,
+    readiness_gaps,
+};
+use meridian_model::{KeyState, Region};
 use serde::Serialize;
 
 use crate::client::{AdminClient, ClientError};
@@ -79,6 +82,7 @@ pub async fn region_statuses(
 }
 
 /// Returns the status of a multi-Region key in `region`, or in all Regions that the node serves.
+/// Each status lists what the keys in all Regions of the set lack for a failover.
 ///
 /// # Errors
 /// [`StatusError`]
@@ -87,7 +91,39 @@ pub async fn key_set_statuses(
     region: Option<&Region>,
     key_id: &str,
 ) -> Result<Vec<RegionResult<KeySetStatus>>, StatusError> {
-    call_each(client, region, GetKeySetStatus { key_id: key_id.to_owned() }).await
+    let call = GetKeySetStatus { key_id: key_id.to_owned() };
+    let mut results = call_each(client, region, call.clone()).await?;
+    let answers = results.iter_mut().filter_map(|result| match result {
+        RegionResult::Answer(status) => Some(status),
+        RegionResult::Failed { .. } => None,
+    });
+    let mut answers: Vec<&mut KeySetStatus> = answers.collect();
+    let Some(newest) = answers.iter().max_by_key(|it| (it.epoch, it.membership_version)) else {
+        return Ok(results);
+    };
+    let served = client.call(None, ListRegions).await?;
+    let relayed = client.relayed_by(newest.region.clone());
+    let mut replicas = Vec::new();
+    for region in std::iter::once(&newest.primary).chain(newest.replicas.keys()) {
+        let way = if served.contains(region) { client } else { &relayed };
+        let facts = match answers.iter().find(|it| it.region == *region) {
+            Some(known) => facts(known),
+            None => (way.call(Some(region), call.clone()).await)
+                .map_err(|error| format!("The key could not be read: {error}"))
+                .and_then(|status| facts(&status)),
+        };
+        replicas.push(Replica { region: region.clone(), facts });
+    }
+    let gaps = readiness_gaps(&replicas);
+    for status in &mut answers {
+        status.readiness_gaps = Some(gaps.clone());
+    }
+    Ok(results)
+}
+
+fn facts(status: &KeySetStatus) -> Result<(KeyState, KeyAccess), String> {
+    let facts = status.key_state.parse().ok().zip(status.access.clone());
+    facts.ok_or_else(|| "The Region's version doesn't report aliases and grants.".to_owned())
 }
 
 /// Returns the changes of `region` that forced failovers have lost.

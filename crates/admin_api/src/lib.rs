@@ -18,6 +18,7 @@ mod node_status;
 mod passphrase;
 mod plans;
 mod policies;
+mod readiness;
 mod request;
 mod response;
 mod status;
@@ -37,6 +38,7 @@ pub use policies::{
     KeyInPolicy, PolicyCheck, RefusedPolicy, Simulated, SimulatedDecision, SimulatedGrant,
     SimulatedStatement, Simulation,
 };
+pub use readiness::{GrantScope, KeyAccess, ReadinessGap, Replica, readiness_gaps};
 pub use request::{AdminRequest, REQUEST_BYTES_MAX, Request};
 pub use response::{Leader, Refusal, RenewedSessionKeys, Response};
 pub use status::{

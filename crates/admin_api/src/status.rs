@@ -287,6 +287,12 @@ pub struct KeySetStatus {
     pub pending_rotation: Option<PendingVersion>,
     /// Replication lag of the set, by Region. Only the leader knows it.
     pub lag: Vec<KeySetLag>,
+    /// The key's aliases, grants and policy in this Region. Version 0.3.0 doesn't report them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<crate::KeyAccess>,
+    /// What the keys of the set lack for a failover. The client adds it after asking every Region.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub readiness_gaps: Option<Vec<crate::ReadinessGap>>,
 }
 
 /// Messages about a set that one other Region has not confirmed.

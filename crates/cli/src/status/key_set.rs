@@ -1,9 +1,9 @@
-//! The state of one multi-Region key in each Region.
+//! The state of one multi-Region key in each Region, and its readiness for a failover.
 
 use std::fmt::Write as _;
 
 use meridian_admin::RegionResult;
-use meridian_admin_api::KeySetStatus;
+use meridian_admin_api::{KeySetStatus, ReadinessGap};
 use meridian_state::Epoch;
 
 use super::notes::names;
@@ -19,7 +19,28 @@ pub(super) fn text(answers: &[RegionResult<KeySetStatus>]) -> String {
             }
         }
     }
+    let gaps = answers.iter().find_map(|answer| match answer {
+        RegionResult::Answer(status) => status.readiness_gaps.as_deref(),
+        RegionResult::Failed { .. } => None,
+    });
+    if let Some(gaps) = gaps {
+        readiness(&mut text, gaps);
+    }
     text
+}
+
+fn readiness(text: &mut String, gaps: &[ReadinessGap]) {
+    let verdict = if gaps.is_empty() {
+        "yes. The key is enabled in all its Regions, with the same aliases, grants and policy."
+    } else if gaps.iter().any(|gap| gap.is_certain) {
+        "no."
+    } else {
+        "unknown."
+    };
+    let _ = writeln!(text, "\nReady for a failover: {verdict}");
+    for gap in gaps {
+        let _ = writeln!(text, "  {}: {}", gap.region, gap.problem);
+    }
 }
 
 fn key_set(text: &mut String, set: &KeySetStatus) {

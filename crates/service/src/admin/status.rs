@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use meridian_admin_api::{
-    Health, IncomingLink, KeySetLag, KeySetStatus, LISTED_MAX, Lag, Link, Listed, Member,
-    MemberReport, OutgoingLink, PendingPrimary, PendingVersion, RegionStatus, ReservedReplica,
+    GrantScope, Health, IncomingLink, KeyAccess, KeySetLag, KeySetStatus, LISTED_MAX, Lag, Link,
+    Listed, Member, MemberReport, OutgoingLink, PendingPrimary, PendingVersion, RegionStatus,
+    ReservedReplica,
 };
 use meridian_consensus::{GroupStatus, MemberStatus, NodeReport, Surveyed};
 use meridian_failover::Gaps;
@@ -24,6 +25,7 @@ use crate::admin::recovery::recovery_status;
 use crate::admin::risks::{Findings, Situation};
 use crate::monitoring_state::lock;
 use crate::node::Service;
+use crate::operations::{grants, policies};
 
 impl Service {
     /// Returns the status of the Region, according to this node.
@@ -195,7 +197,18 @@ impl Service {
                 .iter()
                 .map(set_lag)
                 .collect(),
+            access: Some(key_access(&state, key)),
+            readiness_gaps: None,
         })
+    }
+}
+
+fn key_access(state: &RegionState, key: &KeyRecord) -> KeyAccess {
+    let grants = state.grants().of_key(key.key_id, None).map(|it| grants::entry(state, key, it));
+    KeyAccess {
+        aliases: state.aliases_of(key.key_id).map(|alias| alias.name.to_string()).collect(),
+        grants: GrantScope::of_all(grants, state.region()),
+        policy: policies::policy_of(state, key),
     }
 }
 

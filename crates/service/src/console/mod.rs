@@ -142,7 +142,8 @@ impl Service {
             let status = self.status_for_console(Some(key.key_id.to_string())).await?;
             set = serde_json::from_value(status).map_err(|_| ServiceError::internal())?;
         }
-        if let Some(KeySetStatus { lag, primary, replicas, .. }) = &mut set {
+        if let Some(KeySetStatus { lag, primary, replicas, access, .. }) = &mut set {
+            *access = None; // reading it takes more permissions than DescribeKey
             lag.retain(|it| it.peer == *primary || replicas.contains_key(&it.peer));
         }
         let state = self.state();

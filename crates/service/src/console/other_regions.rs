@@ -33,12 +33,16 @@ fn is_allowed(read: &ReadInRegion) -> bool {
             "DescribeKey",
             "GetKeyLastUsage",
             "GetKeyPolicy",
+            "ListAliases",
+            "ListGrants",
             "ListKeyRotations",
             "Verify",
             "VerifyMac",
         ]
         .contains(&name),
-        ("monitoring", "GetMetricData") | ("meridian", "DescribeCluster") => true,
+        ("monitoring", "DescribeAlarms" | "GetMetricData") | ("meridian", "DescribeCluster") => {
+            true
+        }
         _ => false,
     }
 }

@@ -272,7 +272,7 @@ impl FromStr for Position {
 /// Returns the list entry of a grant. A grant without a name has an empty name, and there are
 /// separate members for service principals (AWS KMS API Reference, `GrantListEntry`). Clients
 /// that are older than these members and than `SourceArn` find services in the other members.
-fn entry(state: &RegionState, key: &KeyRecord, grant: &GrantRecord) -> GrantListEntry {
+pub(crate) fn entry(state: &RegionState, key: &KeyRecord, grant: &GrantRecord) -> GrantListEntry {
     let terms = &grant.terms;
     let is_service = |party: &&Party| matches!(party, Party::Service(_));
     let grantee = Some(&terms.grantee);
