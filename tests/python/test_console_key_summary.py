@@ -34,7 +34,8 @@ def test_a_multi_region_key(tmp_path, view):
         kms = dev.client()
         tags = [{"TagKey": "team", "TagValue": MARKUP}]
         key = key_set(dev, WEST, EU, Description=MARKUP, Tags=tags)
-        kms.create_alias(AliasName="alias/payments", TargetKeyId=key)
+        for region in (US, WEST, EU):
+            dev.client(region=region).create_alias(AliasName="alias/payments", TargetKeyId=key)
         kms.enable_key_rotation(KeyId=key, RotationPeriodInDays=90)
         for region in (US, US, EU):
             dev.client(region=region).encrypt(KeyId=key, Plaintext=b"x")
@@ -75,7 +76,7 @@ def test_a_multi_region_key(tmp_path, view):
         page.act_as(dev.user("encrypter", allow(["kms:Describe*", "kms:List*", "kms:Encrypt"])))
         page.open(f"keys/{key}")
         assert [it.split(" ", 1)[1] for it in run_test(page)] == [
-            "Not checked You need kms:Decrypt on this key."
+            "Not checked You need kms:Decrypt on this key. You need kms:GetKeyPolicy on this key."
         ] * 3
         assert "Test incomplete" in page.card("Regions")
 

@@ -27,6 +27,8 @@ def test_the_cluster_and_its_problems(tmp_path: pathlib.Path, view: View) -> Non
         assert "3 keys · IAM home" in page.card("Regions and links")
         assert " ms" in page.card("Replication lag")
         page.inspect("overview-healthy")
+        map_area = "const it = document.querySelector('.canvas'); return it.scrollWidth - it.clientWidth"
+        assert page.driver.execute_script(map_area) == 0
 
         endpoint = f"--endpoint={dev.url}"
         meridian("fault", "add", "delay", "--between", US, EU, "--time=800ms", endpoint)
@@ -76,7 +78,7 @@ def test_the_account_of_a_user_without_the_cluster(tmp_path: pathlib.Path, view:
             *("Pending deletion", "1 key"),
         ]
         assert "doomed" in page.card("Coming deletions and expiries")
-        assert MARKUP in page.card("Active alarms")
+        assert MARKUP in page.card("Firing alarms")
         assert not page.card("Regions and links")
         page.inspect("account")
         for path in ["regions", "replication", "recovery", "faults"]:

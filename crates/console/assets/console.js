@@ -226,7 +226,27 @@ document.addEventListener("submit", (event) => {
   else submitted = event.timeStamp;
 });
 
+/** @param {HTMLElement} editor */
+function addLineNumbers(editor) {
+  if (!(editor instanceof HTMLTextAreaElement)) return;
+  const numbers = Object.assign(document.createElement("div"), { className: "line-numbers" });
+  numbers.setAttribute("aria-hidden", "true");
+  editor.before(numbers);
+  const follow = () => {
+    numbers.scrollTop = editor.scrollTop;
+  };
+  const count = () => {
+    const lines = editor.value.split("\n");
+    numbers.textContent = lines.map((_, index) => index + 1).join("\n");
+    follow();
+  };
+  editor.addEventListener("input", count);
+  editor.addEventListener("scroll", follow);
+  count();
+}
+
 function openForm() {
+  for (const editor of all("[data-numbered]")) addLineNumbers(editor);
   for (const form of document.forms) showUsedFields(form);
   const dialog = document.querySelector("dialog");
   if (dialog) {

@@ -12,6 +12,8 @@ use crate::fault::Fault;
 pub const FAULTS: &str = "/faults";
 /// Returns the [`Traffic`] since the last request.
 pub const TRAFFIC: &str = "/faults/traffic";
+/// Returns the [`Unserved`] requests.
+pub const UNSERVED: &str = "/faults/unserved";
 /// Executes a [`Failover`].
 pub const FAILOVER: &str = "/faults/failover";
 
@@ -92,6 +94,16 @@ pub struct Traffic {
     pub ended: Vec<(RequestKind, Burst)>,
     /// The requests that have no response yet.
     pub pending: Vec<(RequestKind, Burst)>,
+}
+
+/// The KMS requests that no node has answered, and that are therefore in no Region's metrics.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Unserved {
+    /// The gateway's present time, in milliseconds since 1970.
+    pub now_ms: u64,
+    /// Their number for each minute since 1970, and each Region.
+    pub minutes: Vec<(u64, Region, u64)>,
 }
 
 /// A response that has only a message.

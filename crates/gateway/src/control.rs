@@ -22,6 +22,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use crate::delivery::halting;
 use crate::node::{Node, RegionNodes, Regions};
 use crate::recorder::Recorder;
+use crate::unserved::UnservedCounts;
 
 /// Maximum number of active faults.
 pub(crate) const ACTIVE_MAX: usize = 100;
@@ -37,6 +38,7 @@ pub struct Control<N> {
     regions: Regions<N>,
     pub(crate) faults: Arc<Faults>,
     pub(crate) recorder: Recorder,
+    pub(crate) unserved: UnservedCounts,
     link_delay: Duration,
     /// Held while faults are changed and shared, so that nodes get the changes in their order.
     sharing: tokio::sync::Mutex<()>,
@@ -50,6 +52,7 @@ impl<N: Node> Control<N> {
             regions,
             faults,
             recorder: Recorder::new(),
+            unserved: UnservedCounts::default(),
             link_delay,
             sharing: tokio::sync::Mutex::default(),
         }
@@ -84,6 +87,7 @@ impl<N: Node> Control<N> {
             match (&parts.method, path) {
                 (&Method::GET, api::FAULTS) => Ok(json(&self.list())),
                 (&Method::POST, api::FAULTS) => Ok(json(&self.add(decode(body)?).await?)),
+                (&Method::GET, api::UNSERVED) => Ok(json(&self.unserved.list())),
                 (&Method::POST, api::TRAFFIC) => Ok(json(&self.recorder.take())),
                 (&Method::POST, api::FAILOVER) => Ok(json(&self.fail_over(&decode(body)?).await?)),
                 (&Method::DELETE, _) => Ok(json(&self.clear(path.strip_prefix("/faults/")).await?)),

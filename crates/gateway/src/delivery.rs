@@ -6,11 +6,12 @@ use std::time::Duration;
 use http::StatusCode;
 use meridian_faults::{ActiveFault, FaultKind};
 use meridian_model::{ErrorCode, ServiceError};
-use meridian_server::answer::{Answer, error_for};
+use meridian_server::answer::Answer;
 use prometheus_client::metrics::counter::Counter;
 use tokio::time::{Instant, sleep};
 
 use crate::node::{Condition, Node, RegionNodes, Request, Undelivered};
+use crate::unserved::own_error;
 
 /// Time for which a request is repeated in a Region that has lost a node; longer than an election.
 const PATIENCE: Duration = Duration::from_secs(4);
@@ -102,7 +103,7 @@ impl<'a, N: Node> Delivery<'a, N> {
     fn unanswered(&self, predicate: &str) -> Answer {
         self.counters.unanswered.inc();
         let text = format!("The Region {} {predicate}", self.region.region);
-        error_for(self.request.parts, &ServiceError::new(ErrorCode::ServiceUnavailable, text))
+        own_error(self.request.parts, &ServiceError::new(ErrorCode::ServiceUnavailable, text))
     }
 }
 

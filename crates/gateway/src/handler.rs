@@ -14,7 +14,7 @@ use meridian_findings::application::requests::{Reply, RequestKind};
 use meridian_server::answer::{Answer, error_for, refuse_faults};
 use meridian_server::body::{self, BodyMemory, BodySource};
 use meridian_server::health::{self, Readiness};
-use meridian_server::other_services::refusal_with_advice;
+use meridian_server::other_services::{is_for_kms, refusal_with_advice};
 use meridian_server::{AllowedPages, Connection, Handler, Limits, is_about_faults};
 
 use crate::call::{Call, Destination};
@@ -112,11 +112,17 @@ impl<N: Node> Gateway<N> {
         let faults = self.faults();
         let region = self.region_for(&call.destination, &faults);
         let delivery = Delivery { region, request, faults: &faults, counters: &self.counters };
-        let is_tested = |it: &&Arc<Control<N>>| !faults.is_empty() || it.recorder.is_on();
-        match self.settings.control.as_ref().filter(is_tested) {
-            Some(control) => Box::pin(self.forward_in_test(control, call, &delivery)).await,
-            None => Some(delivery.run().await),
+        let Some(control) = &self.settings.control else { return Some(delivery.run().await) };
+        let watched = is_for_kms(request.parts).then(|| control.unserved.watch(&region.region));
+        let answer = if faults.is_empty() && !control.recorder.is_on() {
+            Some(delivery.run().await)
+        } else {
+            Box::pin(self.forward_in_test(control, call, &delivery)).await
+        };
+        if let Some(watched) = watched {
+            watched.end_with(answer.as_ref());
         }
+        answer
     }
 
     /// Applies the faults of requests, and counts the request.

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use http::request::Parts;
 use meridian_faults::{ActiveFault, FaultKind};
 use meridian_model::{ErrorCode, Region, ServiceError};
-use meridian_server::answer::{Answer, error_for};
+use meridian_server::answer::Answer;
+
+use crate::unserved::own_error;
 
 /// The fate of a request.
 pub(crate) enum Fate {
@@ -24,7 +26,7 @@ pub(crate) async fn apply(
     operation: &str,
 ) -> Fate {
     let refuse =
-        |code, text| Fate::Refused(Box::new(error_for(parts, &ServiceError::new(code, text))));
+        |code, text| Fate::Refused(Box::new(own_error(parts, &ServiceError::new(code, text))));
     let mut fate = Fate::Delivered;
     let selected = faults.iter().filter(|active| active.fault.selects_request(region, operation));
     for active in selected.filter(|active| active.hits_request()) {

@@ -21,6 +21,7 @@ mod observation;
 mod process;
 mod recorder;
 mod remote;
+mod unserved;
 mod upstream;
 
 pub use control::Control;

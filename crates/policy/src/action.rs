@@ -110,6 +110,16 @@ impl ActionSet {
     }
 }
 
+/// Returns whether a name or a pattern, as a policy writes it, matches any action of AWS KMS.
+#[must_use]
+pub fn matches_any(pattern: &str) -> bool {
+    // Only the service itself does this, but AWS lists it among the permissions.
+    const INTERNAL: &str = "kms:SynchronizeMultiRegionKey";
+    let glob = crate::pattern::Glob::parse(&pattern.to_ascii_lowercase(), false);
+    let matches = |name: &str| glob.matches_without_context(name) == Some(true);
+    FULL_NAMES.iter().chain([&INTERNAL]).any(|name| with_lower_case(name, matches))
+}
+
 /// Returns the position of the action `full_name` in [`NAMES`], ignoring case; `None` for actions
 /// of other services.
 pub(crate) fn number_of(full_name: &str) -> Option<u8> {

@@ -75,12 +75,17 @@ impl Client {
         members(self.transport.send(parts, body).await, "the gateway")
     }
 
-    async fn route(&self, call: &Call) -> Result<Value, Failure> {
-        let region = self.region_of(call);
+    /// Returns whether calls reach a Region without the links, which carry only some reads.
+    pub(crate) fn reaches_directly(&self, region: &Region) -> bool {
         // A session belongs to its Region, even if the host serves others.
         let is_direct =
             !matches!(self.settings.access, Access::SignIn(_) | Access::DangerPlainSignIn(_));
-        if *region == self.region || is_direct && self.settings.regions.contains(region) {
+        *region == self.region || is_direct && self.settings.regions.contains(region)
+    }
+
+    async fn route(&self, call: &Call) -> Result<Value, Failure> {
+        let region = self.region_of(call);
+        if self.reaches_directly(region) {
             return self.send_signed(call, region).await;
         }
         let read = json!({

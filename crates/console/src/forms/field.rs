@@ -13,6 +13,8 @@ enum Control {
     Suggesting(Vec<String>),
     /// A `textarea` with this number of rows.
     Lines(u8),
+    /// The same with line numbers.
+    Code(u8),
     Select(Vec<(String, String)>),
     /// Radio buttons or boxes, each with its value, its text and its explanation.
     Several(&'static str, Vec<[String; 3]>),
@@ -76,6 +78,11 @@ impl Field {
     /// Returns a field of several lines, in the font for code.
     pub(crate) fn lines(name: &'static str, label: &str, rows: u8) -> Self {
         Self::new(name, label, Control::Lines(rows))
+    }
+
+    /// Returns a field for a document. The script adds its line numbers.
+    pub(crate) fn code(name: &'static str, label: &str, rows: u8) -> Self {
+        Self::new(name, label, Control::Code(rows))
     }
 
     /// Returns a list of values with their texts. The first one is the default.
@@ -249,9 +256,10 @@ impl Field {
                     (line("text", Some(&list)))
                     datalist id=(list) { @for text in texts { option value=(text) {} } }
                 },
-                Control::Lines(rows) => {
+                Control::Lines(rows) | Control::Code(rows) => {
                     (label)
                     textarea id=(id) name=(name) rows=(rows) spellcheck="false"
+                        data-numbered[matches!(self.control, Control::Code(_))]
                         aria-describedby=[about] aria-invalid=[invalid] { "\n" (value) }
                 },
                 Control::Select(options) => {

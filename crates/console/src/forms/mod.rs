@@ -31,6 +31,7 @@ pub(crate) struct Action {
     opened: Link,
     text: Option<Markup>,
     fields: Vec<Field>,
+    has_last_field: bool,
     submit: String,
     is_dangerous: bool,
     /// True if the initial values of the fields must not change while the form is open.
@@ -75,6 +76,7 @@ impl Action {
             opened: visit.here().with(ACTION, name),
             text: None,
             fields: Vec::new(),
+            has_last_field: false,
             submit: title.to_owned(),
             is_dangerous: false,
             is_watching: false,
@@ -93,7 +95,15 @@ impl Action {
     }
 
     pub(crate) fn fields(mut self, fields: impl IntoIterator<Item = Field>) -> Self {
-        self.fields.extend(fields);
+        let at = self.fields.len() - usize::from(self.has_last_field);
+        self.fields.splice(at..at, fields);
+        self
+    }
+
+    /// Adds a field that stays below those that are added later.
+    pub(crate) fn last_field(mut self, field: Option<Field>) -> Self {
+        self.has_last_field = field.is_some();
+        self.fields.extend(field);
         self
     }
 

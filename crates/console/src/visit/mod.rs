@@ -1,5 +1,6 @@
 //! One request of a browser: its caller, its parameters, its reads and its links.
 
+mod dismissed;
 mod link;
 mod memory;
 mod reads;
@@ -8,6 +9,7 @@ mod values;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use dismissed::{DISMISS, Dismissed};
 pub(crate) use link::Link;
 pub(crate) use memory::{Known, Memory};
 use meridian_console_api::{CallerDescription, DescribeCaller};
@@ -48,6 +50,8 @@ pub(crate) struct Visit {
     pub(crate) caller: Option<CallerDescription>,
     /// The reason why the Region cannot make changes, with the remedy.
     pub(crate) obstacle: Option<String>,
+    /// The warnings that this browser doesn't want to see again.
+    pub(crate) dismissed: Dismissed,
 }
 
 impl Visit {
@@ -58,7 +62,8 @@ impl Visit {
             self.deadline = started + CALLER_TIME;
             let answer = self.ask(DescribeCaller {}).await;
             self.obstacle = obstacle(self.region(), answer.as_ref().map(|it| it.has_leader));
-            let known = self.or_last(format!("caller {}", self.region()), answer).ok();
+            let known =
+                self.or_last(self.region(), format!("caller {}", self.region()), answer).ok();
             let now = self.now();
             self.caller = known.map(|Known { value, old_since }| CallerDescription {
                 now: old_since.map_or(value.now, |_| now),

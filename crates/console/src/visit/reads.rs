@@ -117,18 +117,24 @@ impl Visit {
         Permissions(decided.filter(|(_, is_allowed)| !is_allowed).map(|(it, _)| it).collect())
     }
 
-    /// Returns the last answer that [`Self::or_last`] has got with this name, and its time.
+    /// Returns the value that was last kept under this name, and its time.
     pub(crate) fn last<T: Any + Clone>(&self, name: String) -> Option<(Timestamp, T)> {
         self.memory.last(&(self.viewer.clone(), name))
     }
 
-    /// Returns an answer, or the last one with this name if the Region is silent. The name must
-    /// contain everything that the answer depends on, such as the Region and the key.
+    /// Keeps a value for later pages of the same viewer.
+    pub(crate) fn keep<T: Any + Send + Sync>(&self, name: String, value: T) {
+        self.memory.keep((self.viewer.clone(), name), self.now(), value);
+    }
+
+    /// Returns a Region's answer, or the last one with this name if the Region is silent. The name
+    /// must contain everything that the answer depends on, such as the Region and the key.
     pub(crate) fn or_last<T: Any + Clone + Send + Sync>(
         &self,
+        region: &Region,
         name: String,
         answer: Result<T, Failure>,
     ) -> Result<Known<T>, Failure> {
-        self.memory.or_last((self.viewer.clone(), name), self.now(), answer)
+        self.memory.or_last((self.viewer.clone(), name), region, self.now(), answer)
     }
 }

@@ -31,7 +31,7 @@ use self::submitted::SubmittedForms;
 use crate::client::{Client, Transport};
 use crate::pages::Examples;
 use crate::settings::Settings;
-use crate::visit::{Memory, Values, Visit};
+use crate::visit::{DISMISS, Dismissed, Memory, Values, Visit};
 
 /// The longest form with its files.
 const FORM_BYTES_MAX: usize = 256 << 10;
@@ -180,6 +180,7 @@ impl Shared {
             deadline: tokio::time::Instant::now(),
             caller: None,
             obstacle: None,
+            dismissed: Dismissed::parse(&browser.cookie(DISMISS).unwrap_or_default()),
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::forms::{Action, Shown, Submitted};
 use crate::page::{Page, Reply};
 use crate::settings::Access;
 use crate::ui::{self, Card, Width};
-use crate::visit::Visit;
+use crate::visit::{DISMISS, Visit};
 use crate::web::browser::Browser;
 use crate::web::response::{SCHEME, download, redirect, with_cookies};
 use crate::web::{Shared, switch};
@@ -22,6 +22,11 @@ impl Shared {
             Some(values) if visit.segments == ["scheme"] => {
                 let scheme = ["light", "dark"].into_iter().find(|it| *it == values.text(SCHEME));
                 let cookies = browser.set_cookie(SCHEME, scheme.unwrap_or_default());
+                return with_cookies(redirect(values.text("back")), cookies);
+            }
+            Some(values) if visit.segments == [DISMISS] => {
+                let codes = visit.dismissed.cookie_with(values.text(DISMISS));
+                let cookies = browser.set_cookie(DISMISS, &codes);
                 return with_cookies(redirect(values.text("back")), cookies);
             }
             Some(values) if is_switch => {

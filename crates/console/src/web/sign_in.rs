@@ -99,7 +99,8 @@ impl Shared {
 
 /// Returns the page to show after the sign-in. Two addresses take only forms.
 fn destination(visit: &Visit) -> String {
-    let is_page = visit.segments != ["sign-out"] && visit.segments != ["scheme"];
+    let is_page =
+        ["sign-out", "scheme", crate::visit::DISMISS].iter().all(|it| visit.segments != [*it]);
     if is_page { visit.here() } else { visit.link(&[]) }.to_string()
 }
 

@@ -8,11 +8,12 @@ use meridian_admin_api::RegionStatus;
 use meridian_model::{Region, Timestamp};
 
 use super::health::{self, Flow, roles};
+use super::replication;
 use super::survey::{Seen, Survey};
 use super::{names, sentence};
 use crate::page::Page;
 use crate::ui::{self, Tone, format};
-use crate::visit::{ACTION, Visit};
+use crate::visit::{ACTION, DISMISS, Dismissed, Visit};
 
 /// The most problems in one card.
 const SHOWN_MAX: usize = 6;
@@ -24,6 +25,7 @@ const LOSS_TIME: Duration = Duration::from_hours(24);
 enum Next {
     Nodes,
     Links,
+    LostChanges,
     Recovery,
     /// The promotion of another Region instead of this one.
     Promote(Region),
@@ -35,7 +37,7 @@ impl Next {
     const fn segment(&self) -> &'static str {
         match self {
             Self::Nodes => "regions",
-            Self::Links => "replication",
+            Self::Links | Self::LostChanges => "replication",
             Self::Recovery | Self::Promote(_) | Self::FailBack(_) => "recovery",
         }
     }
@@ -47,11 +49,14 @@ impl Next {
         let (link, text) = match self {
             Self::Promote(from) => (forms.with(ACTION, "promote").with("_from", from), "Promote"),
             Self::FailBack(to) => (forms.with(ACTION, "fail-back").with("_to", to), "Fail back"),
-            Self::Nodes | Self::Links | Self::Recovery if visit.segments == [self.segment()] => {
+            Self::Nodes | Self::Links | Self::LostChanges | Self::Recovery
+                if visit.segments == [self.segment()] =>
+            {
                 return None;
             }
             Self::Nodes => (page, "Show nodes"),
             Self::Links => (page, "Show links"),
+            Self::LostChanges => (page, "Show all"),
             Self::Recovery => (page, "Show recovery"),
         };
         Some(html! { a href=(link) { (text) } })
@@ -64,11 +69,13 @@ struct Problem {
     message: String,
     remedy: String,
     next: Next,
+    /// Its code, if it is only a warning about the past, which can be dismissed.
+    code: Option<String>,
 }
 
 impl Problem {
     fn new(tone: Tone, message: String, remedy: impl Into<String>, next: Next) -> Self {
-        Self { tone, message, remedy: remedy.into(), next }
+        Self { tone, message, remedy: remedy.into(), next, code: None }
     }
 }
 
@@ -80,6 +87,7 @@ impl Problems {
     pub(crate) fn of(visit: &Visit, survey: &Survey) -> Self {
         // Every cluster for development has risks, such as the lack of a backup.
         let mut problems = Self::find(survey, !visit.is_for_development());
+        problems.0.retain(|it| it.code.as_ref().is_none_or(|code| !visit.dismissed.contains(code)));
         if let Some(problem) = of_connection(survey, visit.region()).filter(|_| !visit.has_api()) {
             problems.0.insert(0, problem);
         }
@@ -152,7 +160,17 @@ impl Problems {
 }
 
 fn notice(visit: &Visit, problem: &Problem) -> Markup {
-    ui::notice(problem.tone, &problem.message, &problem.remedy, problem.next.link(visit))
+    let links = html! {
+        @if let Some(link) = problem.next.link(visit) { (link) }
+        @if let Some(code) = &problem.code {
+            form.dismiss method="post" action=(visit.link(&[DISMISS])) {
+                input type="hidden" name="_token" value=(visit.form_token);
+                input type="hidden" name="back" value=(visit.here());
+                button.link name=(DISMISS) value=(code) { "Dismiss" }
+            }
+        }
+    };
+    ui::notice(problem.tone, &problem.message, &problem.remedy, Some(links))
 }
 
 /// Returns the problem of an operator's console whose node, in the Region `own`, is silent.
@@ -260,13 +278,23 @@ fn of_links<'a>(survey: &'a Survey, from: &'a Region) -> impl Iterator<Item = Pr
     })
 }
 
+/// Returns the warning about lost changes: the newest one, whose it is, and why it was lost.
 fn lost_changes(status: &RegionStatus, now: Timestamp) -> Option<Problem> {
-    let keys = status.lost_changes.first.iter().map(|lost| lost.at_ms);
-    let newest = keys.chain(status.lost_identities.first.iter().map(|lost| lost.at_ms)).max()?;
-    let count = format::count(status.lost_changes.count + status.lost_identities.count, "change");
-    let message = format!("{} has lost {count} in forced failovers.", status.region);
-    let problem = Problem::new(Tone::Warn, message, "Repeat those that you need.", Next::Links);
-    (now.since(Timestamp::from_millis(newest)) < LOSS_TIME).then_some(problem)
+    let newest = replication::lost(status).max_by_key(|lost| lost.at_ms)?;
+    let count = status.lost_changes.count + status.lost_identities.count;
+    let region = &status.region;
+    let message = format!(
+        "A forced promotion discarded {} made in {region}.",
+        format::count(count, "change")
+    );
+    let remedy = format!(
+        "{region} accepted them, but they never reached the Region that replaced it. The \
+         latest was in account {}, to `{}`: {}. Make the changes that you still need again.",
+        newest.account, newest.subject, newest.what
+    );
+    let code = Some(Dismissed::code(&format!("lost changes {region} {count} {}", newest.at_ms)));
+    let problem = Problem { code, ..Problem::new(Tone::Warn, message, remedy, Next::LostChanges) };
+    (now.since(Timestamp::from_millis(newest.at_ms)) < LOSS_TIME).then_some(problem)
 }
 
 fn risks(status: &RegionStatus) -> Option<Problem> {

@@ -133,15 +133,15 @@ fn pending_changes(survey: &Survey) -> Markup {
 }
 
 /// A change that a forced promotion has overridden.
-struct Lost<'a> {
+pub(super) struct Lost<'a> {
     region: &'a Region,
-    at_ms: u64,
-    account: &'a str,
-    subject: &'a str,
-    what: &'a str,
+    pub(super) at_ms: u64,
+    pub(super) account: &'a str,
+    pub(super) subject: &'a str,
+    pub(super) what: &'a str,
 }
 
-fn lost(status: &RegionStatus) -> impl Iterator<Item = Lost<'_>> {
+pub(super) fn lost(status: &RegionStatus) -> impl Iterator<Item = Lost<'_>> {
     let keys = status.lost_changes.first.iter();
     let keys = keys.map(|it| (it.at_ms, &it.account, &it.key_id, &it.what));
     let identities = status.lost_identities.first.iter();

@@ -131,7 +131,10 @@ async fn ask(visit: &Visit, region: &Region) -> Seen {
         Some(operator) => visit.in_time(region, ask_as_operator(visit, operator, region)).await,
         None => visit.ask_in(region, DescribeCluster {}).await,
     };
-    Seen { region: region.clone(), answer: visit.or_last(format!("status {region}"), answer) }
+    Seen {
+        region: region.clone(),
+        answer: visit.or_last(region, format!("status {region}"), answer),
+    }
 }
 
 async fn ask_as_operator(

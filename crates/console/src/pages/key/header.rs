@@ -6,8 +6,9 @@ use meridian_model::{
 };
 use serde_json::json;
 
+use super::regions::replicas::{Change, Replicas};
 use crate::client::{Call, Failure, Kind};
-use crate::forms::{Action, Plan};
+use crate::forms::Action;
 use crate::page::Page;
 use crate::ui::{self, Tone, format};
 use crate::visit::{Items, Link, Permissions, Visit};
@@ -214,11 +215,13 @@ impl Key {
     }
 
     fn actions(&self, visit: &Visit) -> [Action; 3] {
+        let replicas = Replicas::of(visit, self);
         let action =
             |name, title, operation: &'static str, notice: &'static str, states: &[KeyState]| {
-                let call = Call::kms(operation, json!({"KeyId": self.id}));
-                Action::new(visit, name, title, move |visit, _| {
-                    Ok(Plan::call(visit, call.clone(), notice))
+                let change = Change::Call(Call::kms(operation, json!({"KeyId": self.id})));
+                let replicas = replicas.clone();
+                Action::new(visit, name, title, move |visit, values| {
+                    Ok(replicas.plan(visit, values, change.clone(), notice.to_owned()))
                 })
                 .unless(self.refusal(&format!("kms:{operation}"), states))
             };
@@ -226,16 +229,20 @@ impl Key {
         let doomed = [KeyState::PendingDeletion, KeyState::PendingReplicaDeletion];
         let region = visit.region();
         [
-            action("enable", "Enable key", "EnableKey", "The key is enabled.", &usable).text(
-                html! {
+            action("enable", "Enable key", "EnableKey", "The key is enabled.", &usable)
+                .text(html! {
                     p { "Applications can use " b { (self.name()) } " in " (region) " again." }
-                },
-            ),
+                })
+                .fields(replicas.field(&format!("Otherwise this affects only {region}."))),
             action("disable", "Disable key", "DisableKey", "The key is disabled.", &usable)
                 .text(html! { p {
                     "Nothing can use " b { (self.name()) } " in " (region)
                         " until it is enabled again."
                 } })
+                .fields(replicas.field(&format!(
+                    "Otherwise this affects only {region}, and the replicas still decrypt the same \
+                     data."
+                )))
                 .dangerous(),
             action("cancel-deletion", "Cancel deletion", "CancelKeyDeletion", CANCELLED, &doomed)
                 .submit("Keep the key")

@@ -236,7 +236,8 @@ fn explanation(visit: &Visit, change: Change, targets: &[Target]) -> Markup {
             @match change {
                 Change::Enable => { "Applications can use these keys in " (region) " again." },
                 Change::Disable => {
-                    "Nothing can use these keys in " (region) " until they are enabled again."
+                    "Nothing can use these keys in " (region) " until they are enabled again. "
+                    "Their replicas in other Regions stay usable."
                 },
                 Change::Delete => {
                     "These keys stop working in " (region) " at once. After the waiting period, "

@@ -10,6 +10,7 @@ use super::{Context, STEP};
 use crate::client::{Call, Failure};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::page::Page;
+use crate::pages::key::policy::actions::unknown_actions;
 use crate::pages::key::policy::document::{checked, editable};
 use crate::pages::key::policy::lockout::{BYPASS, bypass_field, warnings};
 use crate::pages::key::policy::principals::principal;
@@ -71,7 +72,7 @@ fn action(visit: &Visit, context: &Context, draft: &Draft) -> Action {
         let commands = own.commands(visit, &creation);
         Ok(Plan::new(commands, create(visit.clone(), own.clone(), creation)))
     };
-    let field = Field::lines("Policy", "Key policy", 20)
+    let field = Field::code("Policy", "Key policy", 20)
         .value(editable(&draft.roles.policy()))
         .hint(
             "Made from your choices; if you edit it, your text counts. You must keep \
@@ -83,13 +84,18 @@ fn action(visit: &Visit, context: &Context, draft: &Draft) -> Action {
         .fields([field, bypass_field()])
         .submit("Create key")
         .unless(context.permissions.missing("kms:CreateKey"));
-    // Without the safety check, the warnings are the only guard.
-    let Some(values) = visit.submitted(CREATE).filter(|it| it.is_set(BYPASS)) else {
-        return action;
-    };
+    let Some(values) = visit.submitted(CREATE) else { return action };
     let policy = values.text("Policy");
+    let unknown = unknown_actions(policy).filter(|_| checked(policy).is_ok());
+    if !values.is_set(BYPASS) {
+        return if unknown.is_some() { action.reviewed(unknown) } else { action };
+    }
+    // Without the safety check, the warnings are the only guard.
     let caller = visit.caller.as_ref().filter(|_| checked(policy).is_ok());
-    action.reviewed(caller.map(|caller| warnings(policy, caller, &draft.arn, true))).dangerous()
+    let review = |caller| {
+        html! { (warnings(policy, caller, &draft.arn, true)) (unknown.unwrap_or_default()) }
+    };
+    action.reviewed(caller.map(review)).dangerous()
 }
 
 async fn create(visit: Visit, draft: Draft, creation: Call) -> Result<Done, Failure> {

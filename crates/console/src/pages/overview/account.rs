@@ -3,8 +3,9 @@
 use maud::{Markup, html};
 use meridian_console_api::{Finding, FoundKey, FoundKeys, KeyCounts, KeyOrder, SearchKeys};
 use meridian_model::{KeyState, Timestamp, WireEnum as _};
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::alarms::Alarms;
 use super::figures::{self, UNKNOWN};
 use super::usage::Usages;
 use crate::client::{Call, Failure};
@@ -30,13 +31,12 @@ pub(super) async fn page(visit: &Visit, range: Range) -> Page {
         limit: Some(ROWS),
         ..SearchKeys::default()
     };
-    let alarms = json!({"StateValue": "ALARM", "MaxRecords": ROWS});
     let (usages, keys, deleted, expiring, alarms) = tokio::join!(
         Usages::of_region(visit, range),
         visit.ask(counting),
         visit.ask(ending(Finding::PendingDeletion)),
         visit.ask(ending(Finding::Expires)),
-        visit.read(Call::cloudwatch("DescribeAlarms", alarms)),
+        Alarms::load(visit, vec![visit.region().clone()]),
     );
     let counts = keys.map(|found| found.counts.unwrap_or_default());
     let ending = deleted.and_then(|deleted| Ok([deleted, expiring?]));
@@ -52,9 +52,7 @@ pub(super) async fn page(visit: &Visit, range: Range) -> Page {
             .of(&counts, |counts| states(visit, counts)))
         (Card::new("Coming deletions and expiries", Width::Seven)
             .of(&ending, |found| ends(visit, found)))
-        (Card::new("Active alarms", Width::Five)
-            .links(link("alarms", "All alarms"))
-            .of(&alarms, |alarms| active_alarms(visit, alarms)))
+        (alarms.card(visit, Width::Five))
     };
     Page::new("Overview", content).live()
 }
@@ -127,27 +125,5 @@ fn ends(visit: &Visit, [deleted, expiring]: &[FoundKeys; 2]) -> Markup {
                 a href=(all("Expires")) { "All expiries" }
             }
         }
-    }
-}
-
-fn active_alarms(visit: &Visit, response: &Value) -> Markup {
-    let alarms = response["MetricAlarms"].as_array().map_or(&[][..], Vec::as_slice);
-    if alarms.is_empty() {
-        return ui::empty("bell", "No alarm is active.", "", &[]);
-    }
-    let rows = html! {
-        @for alarm in alarms {
-            @let since = format::timestamp(&alarm["StateUpdatedTimestamp"]);
-            tr {
-                td { (ui::state(Tone::Bad, "Alarm")) }
-                td.wrap { (alarm["AlarmName"].as_str().unwrap_or_default()) }
-                td.number { @if let Some(at) = since { (format::ago(at, visit.now())) } }
-            }
-        }
-    };
-    let head = html! { th { "State" } th { "Name" } th.number { "Began" } };
-    html! {
-        (ui::table("Active alarms", head, rows))
-        @if response["NextToken"].is_string() { footer { "More alarms are active." } }
     }
 }

@@ -50,7 +50,7 @@ pub(super) async fn load(visit: &Visit) -> Result<Known<Changes>, Failure> {
         };
         Ok(Changes { page, names })
     };
-    visit.or_last(name, changes.await)
+    visit.or_last(visit.region(), name, changes.await)
 }
 
 async fn names(visit: &Visit, records: &[Record]) -> BTreeMap<String, String> {

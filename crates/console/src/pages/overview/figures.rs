@@ -64,9 +64,17 @@ fn latency(usages: &Usages) -> Markup {
     ui::stat(TITLES[1], format::millis(p99).split_once(' ').unwrap_or(UNKNOWN), picture, &line)
 }
 
+/// Requests that reached no node are errors too. Only the gateway of a test cluster counts them.
 fn errors(usages: &Usages, range: Range) -> Markup {
-    let requests = sum(usages, |it| &it.requests);
-    let errors = sum(usages, |it| &it.errors);
+    let unserved = usages.unserved.clone().unwrap_or_default();
+    let with_unserved = |of| -> Points {
+        let add = |(index, counted): (usize, Option<f64>)| {
+            counted.into_iter().chain(unserved.get(index).copied().flatten()).reduce(|a, b| a + b)
+        };
+        sum(usages, of).into_iter().enumerate().map(add).collect()
+    };
+    let requests = with_unserved(|it| &it.requests);
+    let errors = with_unserved(|it| &it.errors);
     let share = |(all, failed): (&Option<f64>, &Option<f64>)| {
         Some(failed.unwrap_or_default() / all.unwrap_or_default().max(1.0))
     };
@@ -74,6 +82,11 @@ fn errors(usages: &Usages, range: Range) -> Markup {
     let all = total(&requests);
     let failed = total(&errors);
     let percent = format::number(failed * 100.0 / all.max(1.0));
+    let uncounted = names(usages.with_outage().filter(|_| usages.unserved.is_none()));
+    if !uncounted.is_empty() {
+        let line = format!("Plus all requests to {uncounted} during the outage");
+        return ui::stat(TITLES[2], (&format!("≥ {percent}"), "%"), picture, &line);
+    }
     let line = format!("{} of {} in {}", format::number(failed), format::number(all), range.text);
     ui::stat(TITLES[2], (&percent, "%"), picture, &line)
 }

@@ -1,6 +1,7 @@
 //! The first page: the cluster, or else the account of the caller.
 
 mod account;
+mod alarms;
 mod changes;
 mod figures;
 mod matrix;
@@ -13,6 +14,7 @@ use maud::{Markup, html};
 use meridian_model::{Region, Timestamp};
 pub(super) use takeovers::Takeovers;
 
+use self::alarms::Alarms;
 use self::usage::Usages;
 use super::Examples;
 use super::cluster::problems::Problems;
@@ -35,8 +37,12 @@ pub(super) async fn page(visit: &Visit, examples: &Examples) -> Outcome {
     if !survey::is_allowed(visit) {
         return Ok(account::page(visit, range).await.into());
     }
-    let (survey, usages, changes) =
-        tokio::join!(Survey::load(visit), Usages::of_cluster(visit, range), changes::load(visit));
+    let (survey, usages, changes, alarms) = tokio::join!(
+        Survey::load(visit),
+        Usages::of_cluster(visit, range),
+        changes::load(visit),
+        Alarms::load(visit, visit.regions())
+    );
     let survey = survey?;
     examples.takeovers.observe(&survey);
     let problems = Problems::of(visit, &survey);
@@ -44,8 +50,9 @@ pub(super) async fn page(visit: &Visit, examples: &Examples) -> Outcome {
     let marks = [usages.elections(), examples.takeovers.marks()].concat();
     let buttons = html! { (page::updated(visit)) (range.links(visit)) };
     let content = html! {
-        (ui::heading("Overview", problems.summary(&survey), buttons))
+        (ui::heading("Overview", problems.summary(&survey) + &alarms.summary(), buttons))
         (problems.worst(visit))
+        (alarms.card_if_any(visit))
         (offer(&survey, &start))
         (figures::of_requests(&usages, range))
         (figures::nodes(&survey))

@@ -1,12 +1,15 @@
 //! The metrics of the overview, with one request for each Region.
 
 use futures::future::join_all;
+use http::Method;
+use meridian_faults::api::{UNSERVED, Unserved};
 use meridian_model::{Region, Timestamp};
+use serde_json::Value;
 
 use crate::client::Failure;
 use crate::metrics::{self, Metric, Range};
-use crate::ui;
 use crate::ui::chart::{Points, Series, Span};
+use crate::ui::{self, format};
 use crate::visit::{Known, Visit};
 
 /// The operations whose share of the requests is shown.
@@ -84,6 +87,8 @@ impl Usage {
 pub(super) struct Usages {
     pub(super) span: Span,
     pub(super) regions: Vec<(Region, Result<Known<Usage>, Failure>)>,
+    /// The requests in each step that reached no node; `None` if no gateway has counted them.
+    pub(super) unserved: Option<Points>,
 }
 
 impl Usages {
@@ -106,10 +111,20 @@ impl Usages {
             let peers = if region == visit.region() { peers } else { &[] };
             let answer = Usage::load(visit, region, span, peers).await;
             let name = format!("usage {region} {} {}", range.name, peers.len());
-            let known = visit.or_last(name, answer);
+            let known = visit.or_last(region, name, answer);
             (region.clone(), known.map(|it| Known { value: it.value.moved_to(span), ..it }))
         });
-        Self { span, regions: join_all(loads).await }
+        let (regions, unserved) = tokio::join!(join_all(loads), unserved(visit, span, regions));
+        Self { span, regions, unserved }
+    }
+
+    /// Returns the Regions that have been down in this span: they don't answer now, or they have
+    /// had no leader for a whole step.
+    pub(super) fn with_outage(&self) -> impl Iterator<Item = &Region> {
+        let was_down =
+            |known: &Known<Usage>| known.old_since.is_some() || has_gap(&known.value.term);
+        let regions = self.regions.iter();
+        regions.filter(move |(_, known)| known.as_ref().map_or(true, was_down)).map(|it| &it.0)
     }
 
     /// Returns the last metrics of each Region that has ever answered.
@@ -162,6 +177,30 @@ impl Usages {
     }
 }
 
+/// Asks the gateway of a test cluster for the requests to these Regions that reached no node.
+async fn unserved(visit: &Visit, span: Span, regions: &[Region]) -> Option<Points> {
+    if !visit.settings().has_faults {
+        return None;
+    }
+    let asking = visit.client.send_to_host(Method::GET, UNSERVED, &Value::Null);
+    let answer = visit.in_time("the gateway", asking).await.ok()?;
+    let Unserved { now_ms, minutes } = serde_json::from_value(answer).ok()?;
+    let mut points: Points = vec![None; span.steps as usize];
+    for (minute, _, count) in minutes.into_iter().filter(|it| regions.contains(&it.1)) {
+        // The Regions may have a virtual clock, so only the age of the minute counts.
+        let middle_ms = (visit.now().as_millis() + minute * 60_000 + 30_000).saturating_sub(now_ms);
+        if let Some(index) = span.index_of(Timestamp::from_millis(middle_ms)) {
+            *points[index].get_or_insert(0.0) += format::real(count);
+        }
+    }
+    Some(points)
+}
+
+/// Returns whether a step between two values has none.
+fn has_gap(points: &[Option<f64>]) -> bool {
+    points.split(Option::is_none).filter(|values| !values.is_empty()).count() > 1
+}
+
 fn series(visit: &Visit, region: &Region, points: Points) -> Series {
     Series { name: region.to_string(), class: ui::region_class(&visit.regions(), region), points }
 }
@@ -185,6 +224,12 @@ pub(super) fn total(points: &[Option<f64>]) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_pause_between_values_is_a_gap() {
+        assert!(has_gap(&[Some(1.0), None, Some(1.0)]));
+        assert!(!has_gap(&[None, Some(1.0), Some(1.0), None]));
+    }
 
     #[test]
     fn an_election_is_found_across_a_gap() {

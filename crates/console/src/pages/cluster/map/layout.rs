@@ -8,6 +8,10 @@ pub(super) const BOX_WIDTH: f64 = 196.0;
 pub(super) const BOX_HEIGHT: f64 = 96.0;
 pub(super) const LABEL_HEIGHT: f64 = 22.0;
 const MARGIN: f64 = 26.0;
+const NARROW_WIDTH: f64 = 440.0;
+const NARROW_MARGIN: f64 = 12.0;
+/// Leaves room for a label between one box and the next.
+const NARROW_STEP: f64 = BOX_HEIGHT + LABEL_HEIGHT + 12.0;
 /// The places that a label tries, as shares of its line. Diagonals cross in the middle.
 const SHARES: [f64; 9] = [0.5, 0.64, 0.36, 0.57, 0.43, 0.7, 0.3, 0.76, 0.24];
 
@@ -60,6 +64,25 @@ impl Layout {
         Self { width, height, boxes: xs.zip(ys).map(area).collect(), labels: Vec::new() }
     }
 
+    /// Places some Regions from top to bottom, on alternating sides, for a phone.
+    pub(super) fn narrow(count: usize) -> Self {
+        let sides =
+            [NARROW_MARGIN + BOX_WIDTH / 2.0, NARROW_WIDTH - NARROW_MARGIN - BOX_WIDTH / 2.0];
+        let area = |index: usize| Area {
+            x: sides[index % 2],
+            y: NARROW_MARGIN + BOX_HEIGHT / 2.0 + real(index) * NARROW_STEP,
+            width: BOX_WIDTH,
+            height: BOX_HEIGHT,
+        };
+        let height = 2.0 * NARROW_MARGIN + BOX_HEIGHT + real(count.saturating_sub(1)) * NARROW_STEP;
+        Self {
+            width: NARROW_WIDTH,
+            height,
+            boxes: (0..count).map(area).collect(),
+            labels: Vec::new(),
+        }
+    }
+
     /// Reserves a place for a label on the line between two boxes; a free one if there is any.
     pub(super) fn label(&mut self, one: usize, other: usize, width: f64) -> Area {
         let from = self.boxes[one];
@@ -96,8 +119,8 @@ mod tests {
 
     #[test]
     fn nothing_overlaps() {
-        for count in 1..=16 {
-            let mut layout = Layout::of(count);
+        for mut layout in (1..=16).map(Layout::of).chain((1..=4).map(Layout::narrow)) {
+            let count = layout.boxes.len();
             for one in (0..count).filter(|_| count <= 6) {
                 for other in one + 1..count {
                     layout.label(one, other, 62.0);

@@ -27,21 +27,13 @@ const LEGEND: [(&str, &str); 3] =
 /// Returns the content of the card with the map. `remarks` go into the boxes of their Regions.
 /// Where faults are allowed, each part is a link to the form that adds one.
 pub(crate) fn render(visit: &Visit, survey: &Survey, remarks: &BTreeMap<Region, Markup>) -> Markup {
-    let mut layout = Layout::of(survey.regions.len());
-    let map = Map { visit, survey, is_large: survey.regions.len() > REGIONS_WITH_ALL_LINKS };
-    let drawn = map.pairs().into_iter().map(|(one, other)| map.link(&mut layout, one, other));
-    let (lines, labels): (Vec<Markup>, Vec<Markup>) = drawn.unzip();
+    let count = survey.regions.len();
+    let map = Map { visit, survey, remarks, is_large: count > REGIONS_WITH_ALL_LINKS };
     html! {
         div.canvas.scroll tabindex="0" role="group" aria-label="Map" {
-            svg.map.large[map.is_large] viewBox={ "0 0 " (layout.width) " " (layout.height) }
-                width=[map.is_large.then_some(layout.width)] role="group"
-                aria-label="Regions, their nodes and their links" {
-                @for line in lines { (line) }
-                @for (seen, area) in survey.regions.iter().zip(&layout.boxes) {
-                    (map.region(seen, *area, remarks.get(&seen.region)))
-                }
-                @for label in labels { (label) }
-            }
+            // The style sheet shows the one that fits the screen.
+            (map.drawing(Layout::of(count), true))
+            (map.drawing(Layout::narrow(count), false))
         }
         footer {
             @for (class, text) in LEGEND {
@@ -60,10 +52,29 @@ pub(crate) fn render(visit: &Visit, survey: &Survey, remarks: &BTreeMap<Region, 
 struct Map<'a> {
     visit: &'a Visit,
     survey: &'a Survey,
+    remarks: &'a BTreeMap<Region, Markup>,
     is_large: bool,
 }
 
 impl Map<'_> {
+    fn drawing(&self, mut layout: Layout, is_wide: bool) -> Markup {
+        let drawn = self.pairs().into_iter().map(|(one, other)| self.link(&mut layout, one, other));
+        let (lines, labels): (Vec<Markup>, Vec<Markup>) = drawn.unzip();
+        let scrolls = self.is_large && is_wide;
+        html! {
+            svg.map.wide[is_wide].narrow[!is_wide].large[scrolls]
+                viewBox={ "0 0 " (layout.width) " " (layout.height) }
+                width=[scrolls.then_some(layout.width)] role="group"
+                aria-label="Regions, their nodes and their links" {
+                @for line in lines { (line) }
+                @for (seen, area) in self.survey.regions.iter().zip(&layout.boxes) {
+                    (self.region(seen, *area, self.remarks.get(&seen.region)))
+                }
+                @for label in labels { (label) }
+            }
+        }
+    }
+
     fn is_selected(&self, region: &Region) -> bool {
         let focus = self.visit.query(FOCUS).filter(|_| self.is_large);
         region.as_str() == focus.unwrap_or(self.visit.region().as_str())
@@ -75,8 +86,13 @@ impl Map<'_> {
         let is_selected = |index: usize| self.is_selected(&regions[index].region);
         let later = |one| (one + 1..regions.len()).map(move |other| (one, other));
         let all = (0..regions.len()).flat_map(later);
-        all.filter(|(one, other)| !self.is_large || is_selected(*one) || is_selected(*other))
-            .collect()
+        let is_drawn = |(one, other): &(usize, usize)| {
+            !self.is_large || is_selected(*one) || is_selected(*other)
+        };
+        let mut pairs: Vec<_> = all.filter(is_drawn).collect();
+        // Links between neighbours have the least room for their labels, so they choose first.
+        pairs.sort_by_key(|(one, other)| other - one);
+        pairs
     }
 
     /// Returns the address of the form that adds a fault, if faults are allowed.

@@ -7,6 +7,7 @@ use serde_json::json;
 use super::Key;
 use super::grants::paging;
 use super::policy::{self, Label};
+use super::regions::replicas::{Change, Replicas};
 use crate::client::{Call, Failure};
 use crate::forms::{Action, Field, Plan};
 use crate::page::Outcome;
@@ -77,10 +78,12 @@ fn creation(id: &str, alias: &str) -> Call {
 /// Returns the action that adds an alias. The parameter `_missing` has one that could not be
 /// created together with the key.
 fn add(visit: &Visit, key: &Key) -> Action {
-    let id = key.id.clone();
+    let replicas = Replicas::of(visit, key);
+    let elsewhere = replicas.field("Otherwise the alias won't work after a failover.");
     let plan = move |visit: &Visit, values: &Values| {
         let alias = alias_name(values, "AliasName")?;
-        Ok(Plan::call(visit, creation(&id, &alias), format!("`{alias}` is created.")))
+        let notice = format!("`{alias}` is created.");
+        Ok(replicas.plan(visit, values, Change::AddAlias(alias), notice))
     };
     let missing = visit.query("_missing");
     let field = Field::text("AliasName", "Alias")
@@ -97,6 +100,7 @@ fn add(visit: &Visit, key: &Key) -> Action {
     Action::new(visit, "add-alias", "Add alias", plan)
         .text(text)
         .fields([field])
+        .fields(elsewhere)
         .unless(key.refusal("kms:CreateAlias", &[]))
         .unless(key.is_doomed().then(|| "The deletion of the key is scheduled.".to_owned()))
 }
@@ -125,6 +129,7 @@ fn point(visit: &Visit, key: &Key, warning: &Markup) -> Action {
     Action::new(visit, "point-alias", "Change the key of an alias", plan)
         .text(html! {
             p { "Requests with the alias will use the other key. Old data still needs this one." }
+            (Replicas::of(visit, key).only_here(visit))
             (warning)
         })
         .fields([Field::fixed(visit, "alias", "Alias"), target])
@@ -134,14 +139,17 @@ fn point(visit: &Visit, key: &Key, warning: &Markup) -> Action {
 
 fn delete(visit: &Visit, key: &Key, warning: &Markup) -> Action {
     let own = key.aliases.clone().ok();
+    let replicas = Replicas::of(visit, key);
+    let elsewhere = replicas.field("Otherwise they keep the alias.");
     let plan = move |visit: &Visit, values: &Values| {
         let alias = own_alias(own.as_ref(), values)?;
-        let call = Call::kms("DeleteAlias", json!({"AliasName": alias}));
-        Ok(Plan::call(visit, call, format!("`{alias}` is deleted.")))
+        let change = Change::DeleteAlias(alias.to_owned());
+        Ok(replicas.plan(visit, values, change, format!("`{alias}` is deleted.")))
     };
     Action::new(visit, "delete-alias", "Delete alias", plan)
         .text(html! { p { "Requests with the alias will fail. The key stays." } (warning) })
         .fields([Field::fixed(visit, "alias", "Alias")])
+        .fields(elsewhere)
         .dangerous()
         .unless(key.refusal("kms:DeleteAlias", &[]))
 }

@@ -12,6 +12,7 @@ use crate::client::{Call, Failure};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::pages::key::Key;
 use crate::pages::key::policy::principals::arn_of;
+use crate::pages::key::regions::replicas::{Change, Replicas};
 use crate::pages::new_key::input::pairs;
 use crate::ui::Tone;
 use crate::visit::{Mistake, Values, Visit};
@@ -128,12 +129,15 @@ fn fields(key: &Key, initial: &Values) -> Vec<Field> {
 
 pub(super) fn create(visit: &Visit, key: &Key, partition: Partition) -> Action {
     let id = key.id.clone();
+    let replicas = Replicas::of(visit, key);
+    let elsewhere = replicas.field("Otherwise the grantee loses its access in a failover.");
     let plan = move |visit: &Visit, values: &Values| {
-        let call = Call::kms("CreateGrant", parameters(&id, partition, values)?);
-        Ok(Plan::call(visit, call, "The grant is created."))
+        let change = Change::Call(Call::kms("CreateGrant", parameters(&id, partition, values)?));
+        Ok(replicas.plan(visit, values, change, "The grant is created.".to_owned()))
     };
     Action::new(visit, "create-grant", "Create grant", plan)
         .fields(fields(key, &Values::default()))
+        .fields(elsewhere)
         .unless(key.refusal("kms:CreateGrant", &STATES))
 }
 
@@ -147,7 +151,10 @@ pub(super) fn revoke(visit: &Visit, key: &Key) -> Action {
         Ok(Plan::call(visit, revocation(&id, values), "The grant is revoked."))
     };
     Action::new(visit, "revoke-grant", "Revoke grant", plan)
-        .text(html! { p { "The grantee loses what this grant allows. Grants that it made stay." } })
+        .text(html! {
+            p { "The grantee loses what this grant allows. Grants that it made stay." }
+            (Replicas::of(visit, key).only_here(visit))
+        })
         .fields([Field::fixed(visit, "grantee", "Grantee"), Field::fixed(visit, "grant", "Grant")])
         .dangerous()
         .unless(key.refusal("kms:RevokeGrant", &[]))
@@ -177,7 +184,10 @@ pub(super) fn replace(
         Ok(replacement(visit, calls, values.text("grant").to_owned()))
     };
     Action::new(visit, REPLACE, "Replace grant", plan)
-        .text(html! { p { "This creates a grant with a new ID, and then revokes the old one." } })
+        .text(html! {
+            p { "This creates a grant with a new ID, and then revokes the old one." }
+            (Replicas::of(visit, key).only_here(visit))
+        })
         .fields([Field::fixed(visit, "grant", "Old grant")])
         .fields(fields(key, &initial))
         .unless(key.refusal("kms:CreateGrant", &STATES))

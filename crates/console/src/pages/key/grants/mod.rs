@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 use meridian_model::{
     AccountId, GrantListEntry, KmsRequest as _, ListGrantsRequest, ListGrantsResponse, Operation,
-    Partition, Response, WireEnum as _,
+    Partition, Region, Response, WireEnum as _,
 };
 use serde_json::{Value, json};
 
@@ -53,7 +53,16 @@ pub(super) async fn list(
     visit: &Visit,
     request: ListGrantsRequest,
 ) -> Result<ListGrantsResponse, Failure> {
-    let mut page = visit.read(Call::of(request)).await?;
+    list_in(visit, visit.region(), request).await
+}
+
+/// Returns a page of the grants in any Region.
+pub(super) async fn list_in(
+    visit: &Visit,
+    region: &Region,
+    request: ListGrantsRequest,
+) -> Result<ListGrantsResponse, Failure> {
+    let mut page = visit.read(Call::of(request).in_region(region)).await?;
     let grants = page.get_mut("Grants").and_then(Value::as_array_mut).into_iter().flatten();
     for grant in grants.filter_map(Value::as_object_mut) {
         grant.retain(|member, value| member != "Name" || value != "");

@@ -7,12 +7,14 @@ use meridian_model::KeyArn;
 use meridian_policy::layout;
 use serde_json::json;
 
+use super::actions::unknown_actions;
 use super::document::{checked, editable, version};
 use super::lockout::{BYPASS, bypass_field, warnings};
 use super::principals::{Directory, accounts_field, chosen, is_deleted};
 use super::{Roles, difference};
 use crate::client::Call;
-use crate::forms::{Action, Field, Plan};
+use crate::forms::{Action, Field};
+use crate::pages::key::regions::replicas::{Change, Replicas};
 use crate::ui::{self, Tone};
 use crate::visit::{Mistake, Values, Visit};
 
@@ -30,6 +32,7 @@ pub(super) struct Editor<'a> {
     pub(super) visit: &'a Visit,
     pub(super) key: &'a KeyArn,
     pub(super) policy: &'a str,
+    pub(super) replicas: Replicas,
     /// The reason why the policy cannot be changed.
     pub(super) refusal: Option<String>,
 }
@@ -70,13 +73,20 @@ impl Editor<'_> {
             .submitted(name)
             .and_then(|values| Some(self.review(&make(values).ok()?, values.is_set(BYPASS))));
         let id = self.key.key_id.to_string();
+        let replicas = self.replicas.clone();
         let plan = move |visit: &Visit, values: &Values| {
             let bypass = values.is_set(BYPASS).then_some(true);
             let parameters = json!({"KeyId": id, "Policy": make(values)?, BYPASS: bypass});
-            Ok(Plan::call(visit, Call::kms("PutKeyPolicy", parameters), "The policy is saved."))
+            let change = Change::Call(Call::kms("PutKeyPolicy", parameters));
+            Ok(replicas.plan(visit, values, change, "The policy is saved.".to_owned()))
         };
         Action::new(self.visit, name, title, plan)
             .submit("Save policy")
+            .last_field(
+                self.replicas.field(
+                    "This replaces each replica's whole policy. Otherwise they keep their own.",
+                ),
+            )
             .reviewed(review)
             .unless(self.refusal.clone())
     }
@@ -86,6 +96,7 @@ impl Editor<'_> {
             @if let Some(caller) = &self.visit.caller {
                 (warnings(new, caller, self.key, is_bypassed))
             }
+            @if let Some(warning) = unknown_actions(new) { (warning) }
             span.label { "Changes" }
             (self.difference_to(new))
         }
@@ -103,7 +114,7 @@ impl Editor<'_> {
         let outdated = submitted.filter(|values| values.text("version") != present);
         let mut fields = vec![
             Field::hidden("version", &present),
-            Field::lines("Policy", "Key policy", 18)
+            Field::code("Policy", "Key policy", 18)
                 .value(editable(self.policy))
                 .required()
                 .for_errors(&["MalformedPolicyDocumentException", "LimitExceededException"]),

@@ -1,5 +1,6 @@
 //! The policy of a key, as lists of principals and as JSON.
 
+pub(crate) mod actions;
 mod changes;
 mod conditions;
 mod difference;
@@ -17,6 +18,7 @@ use principals::{Directory, is_foreign, principal};
 pub(crate) use roles::{Roles, Traits};
 
 use super::Key;
+use super::regions::replicas::Replicas;
 use crate::client::Failure;
 use crate::forms::Action;
 use crate::page::Outcome;
@@ -50,6 +52,7 @@ pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
         visit,
         key: &traits.arn,
         policy: policy.as_deref().unwrap_or_default(),
+        replicas: Replicas::of(visit, key),
         refusal: key.refusal("kms:PutKeyPolicy", &[]).or(unread),
     };
     let edit = editor.edit();
@@ -58,8 +61,10 @@ pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
         (roles, actions)
     });
     let public = policy.as_deref().ok().and_then(lockout::public);
+    let unknown = actions::unknown_actions(&document::indented(editor.policy));
+    let warnings: Vec<Markup> = public.into_iter().chain(unknown).collect();
     let cards = html! {
-        (ui::notices("Warnings", public.as_slice()))
+        (ui::notices("Warnings", &warnings))
         @if let Some((roles, actions)) = &lists { (list_cards(visit, roles, actions)) }
         (document_card(visit, key, &policy, lists.is_some()))
     };

@@ -90,7 +90,7 @@ fn replica_fields(
             .value(lines.join("\n"))
             .hint(hint("One `key=value` on each line.", tags.as_ref().err()))
             .for_errors(&["TagException"]),
-        Field::lines("Policy", "Key policy", 8)
+        Field::code("Policy", "Key policy", 8)
             .value(policy.as_deref().unwrap_or_default())
             .hint(hint(POLICY_HINT, policy.as_ref().err()))
             .for_errors(POLICY_ERRORS),

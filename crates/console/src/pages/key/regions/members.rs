@@ -73,7 +73,11 @@ pub(crate) async fn rotations(
     Some(OptionFuture::from(listed).await?.map(|it| it.rotations))
 }
 
-async fn state_in(visit: &Visit, key: &Key, region: &Region) -> Result<KeyState, Failure> {
+pub(super) async fn state_in(
+    visit: &Visit,
+    key: &Key,
+    region: &Region,
+) -> Result<KeyState, Failure> {
     if region == visit.region() {
         return Ok(key.metadata.key_state);
     }
@@ -98,7 +102,10 @@ impl Member {
             rotations(visit, key, &region),
         );
         let report = state.map(|state| Report { state, last_use, rotations });
-        Self { report: visit.or_last(format!("key {} in {region}", key.id), report), region }
+        Self {
+            report: visit.or_last(&region, format!("key {} in {region}", key.id), report),
+            region,
+        }
     }
 
     /// Returns the newest answer, which may be old.
@@ -117,7 +124,7 @@ impl Member {
     pub(crate) fn state(&self) -> (Tone, String) {
         let (tone, words) = match &self.report {
             Ok(Known { old_since: Some(at), .. }) => {
-                return (Tone::Bad, format!("No answer since {}", format::clock(*at)));
+                return (Tone::Bad, format!("No answer since {}", format::clock_with_seconds(*at)));
             }
             Ok(known) => ui::key_state_words(known.value.state),
             Err(failure) => match failure.kind {

@@ -1,8 +1,10 @@
-//! The Regions of a key: its replicas, its primary, and the differences of their policies.
+//! The Regions of a key: its replicas, its primary, and the differences between them.
 
 mod actions;
 pub(super) mod members;
 mod policies;
+pub(super) mod readiness;
+pub(super) mod replicas;
 
 pub(super) use actions::change_primary;
 use maud::{Markup, html};
@@ -24,8 +26,12 @@ pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
     if visit.posted.is_some() {
         return Ok(key.page(visit, Some(buttons), html! {}).actions(actions).into());
     }
-    let (members, policies) = tokio::join!(Members::load(visit, key), policies::card(visit, key));
-    let cards = html! { (table(visit, key, &members)) (policies) };
+    let (members, readiness, policies) = tokio::join!(
+        Members::load(visit, key),
+        readiness::card(visit, key),
+        policies::card(visit, key)
+    );
+    let cards = html! { (table(visit, key, &members)) (readiness) (policies) };
     Ok(page_of(visit, key, &members, buttons, &cards).actions(actions).into())
 }
 

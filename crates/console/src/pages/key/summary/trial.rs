@@ -1,11 +1,13 @@
 //! The test of a key: this Region uses it with random bytes, and each Region checks the result.
 //!
+//! A Region passes only if it also has the aliases, grants and policy of the others.
 //! A dry run of `Decrypt` ends only after the ciphertext was opened, and returns no plaintext.
 
 use std::time::Duration;
 
 use futures::future::join_all;
 use maud::{Markup, html};
+use meridian_admin_api::ReadinessGap;
 use meridian_crypto::random::random_bytes;
 use meridian_model::{Blob, KeyState, Region};
 use serde_json::{Value, json};
@@ -16,6 +18,7 @@ use crate::client::{Call, Failure, Kind};
 use crate::forms::{Action, Done, Plan};
 use crate::pages::key::Key;
 use crate::pages::key::regions::members::regions_of;
+use crate::pages::key::regions::readiness;
 use crate::ui::{self, Tone, format};
 use crate::visit::{Values, Visit};
 
@@ -27,7 +30,7 @@ type Results = Vec<(Region, Result<(), Failure>)>;
 
 #[derive(Clone)]
 struct Trial {
-    key_id: String,
+    key: Key,
     pair: Pair,
     parameters: Value,
     regions: Vec<Region>,
@@ -36,7 +39,7 @@ struct Trial {
 pub(super) fn action(visit: &Visit, key: &Key) -> Action {
     let pair = Pair::of(key.metadata.key_usage);
     let trial = pair.map(|pair| Trial {
-        key_id: key.id.clone(),
+        key: key.clone(),
         pair,
         parameters: parameters(&key.metadata),
         regions: regions_of(visit, key),
@@ -55,6 +58,9 @@ pub(super) fn action(visit: &Visit, key: &Key) -> Action {
             "the key runs " code { (check) }
             @if verdict.is_none() { " as a dry run, which opens the result but does not return it" }
             ". The requests are recorded, and count as a use of the key."
+            @if key.set().is_some() {
+                " The test also compares the aliases, grants and policies of the replicas."
+            }
         } })
         .even_without_leader()
         .unless(key.is_managed().then(|| "Only its service can use this key.".to_owned()))
@@ -80,7 +86,7 @@ impl Trial {
                 .await
                 .unwrap_or_else(|failure| vec![(visit.region().clone(), Err(failure))]);
             let shown = table(self.pair, &results);
-            drop(visit.or_last(memory_name(&visit, &self.key_id), Ok(results)));
+            visit.keep(memory_name(&visit, &self.key.id), results);
             Ok(Done::Show(shown))
         })
     }
@@ -98,8 +104,27 @@ impl Trial {
             let answer = answer.unwrap_or_else(|_| Err(Failure::silent(region)));
             (region.clone(), judged(self.pair, answer))
         });
-        Ok(join_all(checks).await)
+        let (results, gaps) = tokio::join!(join_all(checks), readiness::gaps(visit, &self.key));
+        Ok(results.into_iter().map(|(region, result)| with_gaps(region, result, &gaps)).collect())
     }
+}
+
+/// Fails a Region that can use the key material, but lacks something else for a failover.
+fn with_gaps(
+    region: Region,
+    result: Result<(), Failure>,
+    gaps: &[ReadinessGap],
+) -> (Region, Result<(), Failure>) {
+    let own: Vec<_> = gaps.iter().filter(|gap| gap.region == region).collect();
+    if result.as_ref().is_err_and(is_fault) || own.is_empty() {
+        return (region, result);
+    }
+    let kind = if own.iter().any(|gap| gap.is_certain) { Kind::Refused } else { Kind::Denied };
+    let problems = own.iter().map(|gap| gap.problem.as_str());
+    let sentences: Vec<&str> =
+        result.as_ref().err().map(reason).into_iter().chain(problems).collect();
+    let failure = Failure::new(kind, sentences.join(" "));
+    (region, Err(failure))
 }
 
 /// Returns whether the answer to a check proves that the Region has the same material.
@@ -176,7 +201,7 @@ pub(super) fn footer(visit: &Visit, key: &Key, test: &Action) -> Markup {
                 span { "It did not pass in " (failed) "." }
             } @else if !unchecked.is_empty() {
                 (ui::state(Tone::Warn, html! { "Test incomplete on " (time) }))
-                span { "You lack a permission in " (unchecked) "." }
+                span { "It could not check everything in " (unchecked) "." }
             } @else {
                 (ui::state(Tone::Good, html! { "Test passed on " (time) }))
                 span { (format::count(value.len(), "Region")) " could " (ability(pair)) "." }

@@ -1,0 +1,116 @@
+//! Whether an application could fail over to each replica of a key.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use maud::{Markup, html};
+use meridian_admin_api::{GrantScope, KeyAccess, ReadinessGap, Replica, readiness_gaps};
+use meridian_model::{KeyState, ListGrantsRequest, Region};
+use serde_json::json;
+
+use super::members::{regions_of, state_in};
+use super::{link_in, policies};
+use crate::client::{Call, Failure};
+use crate::pages::key::{Key, grants};
+use crate::ui::{self, Card, Tone, Width};
+use crate::visit::Visit;
+
+const GRANTS_PER_PAGE: u32 = 100;
+/// The most pages of grants that are read in one Region.
+const GRANT_PAGES_MAX: usize = 10;
+
+/// Returns what each Region lacks, compared with the others. A single-Region key lacks nothing.
+pub(crate) async fn gaps(visit: &Visit, key: &Key) -> Vec<ReadinessGap> {
+    let regions = regions_of(visit, key);
+    if regions.len() < 2 {
+        return Vec::new();
+    }
+    let replica = async |region: Region| {
+        let facts = facts(visit, key, &region).await.map_err(|failure| failure.message);
+        Replica { region, facts }
+    };
+    readiness_gaps(&join_all(regions.into_iter().map(replica)).await)
+}
+
+async fn facts(
+    visit: &Visit,
+    key: &Key,
+    region: &Region,
+) -> Result<(KeyState, KeyAccess), Failure> {
+    let of_aliases = |marker: Option<&str>| {
+        let parameters = json!({"KeyId": key.id, "Limit": 100, "Marker": marker});
+        Call::kms("ListAliases", parameters).in_region(region)
+    };
+    let (state, aliases, grants, policy) = tokio::join!(
+        state_in(visit, key, region),
+        visit.read_all("Aliases", of_aliases),
+        grant_scopes(visit, key, region),
+        policies::read(visit, key, region),
+    );
+    let (state, aliases) = (state?, aliases?.items);
+    let aliases = aliases.iter().filter_map(|it| it["AliasName"].as_str().map(str::to_owned));
+    Ok((state, KeyAccess { aliases: aliases.collect(), grants: grants?, policy: policy? }))
+}
+
+/// Returns what the grants in a Region allow; `None` if they are too many to compare.
+async fn grant_scopes(
+    visit: &Visit,
+    key: &Key,
+    region: &Region,
+) -> Result<Option<BTreeSet<GrantScope>>, Failure> {
+    let mut all = Vec::new();
+    let mut marker = None;
+    for _ in 0..GRANT_PAGES_MAX {
+        let request = ListGrantsRequest {
+            key_id: key.id.clone(),
+            limit: Some(GRANTS_PER_PAGE),
+            marker,
+            ..ListGrantsRequest::default()
+        };
+        let page = grants::list_in(visit, region, request).await?;
+        all.extend(page.grants);
+        marker = page.next_marker;
+        if marker.is_none() {
+            return Ok(GrantScope::of_all(all, region));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the card with the verdict about each Region; nothing for a key without replicas.
+pub(super) async fn card(visit: &Visit, key: &Key) -> Markup {
+    let regions = regions_of(visit, key);
+    if regions.len() < 2 {
+        return html! {};
+    }
+    let gaps = gaps(visit, key).await;
+    let head = html! { th { "Region" } th { "Result" } th { "Details" } };
+    let rows = html! { @for region in &regions { (row(visit, key, region, &gaps)) } };
+    Card::new("Ready for a failover?", Width::Full)
+        .note("compares state, aliases, grants and policy")
+        .with(ui::table("Readiness for a failover", head, rows))
+}
+
+fn row(visit: &Visit, key: &Key, region: &Region, gaps: &[ReadinessGap]) -> Markup {
+    let own: Vec<_> = gaps.iter().filter(|gap| gap.region == *region).collect();
+    let unknown = gaps.iter().find(|gap| !gap.is_certain);
+    let (tone, verdict) = match (own.iter().any(|gap| gap.is_certain), unknown) {
+        (true, _) => (Tone::Bad, "Not ready"),
+        (false, Some(_)) => (Tone::Warn, "Unknown"),
+        (false, None) => (Tone::Good, "Ready"),
+    };
+    let link = link_in(visit, region, &["keys", &key.id], region.as_str());
+    html! {
+        tr {
+            td { (link.unwrap_or_else(|| html! { (region) })) }
+            td { (ui::state(tone, verdict)) }
+            td.wrap.verdict {
+                @for gap in &own { p { (gap.problem) } }
+                @if own.is_empty() {
+                    @if let Some(gap) = unknown { "It can't be compared with " (gap.region) "." }
+                    @else { "It has everything that the other Regions have." }
+                }
+            }
+        }
+    }
+}

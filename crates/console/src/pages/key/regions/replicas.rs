@@ -1,0 +1,153 @@
+//! The box "Also in the replicas", which repeats a change in the other Regions of a key.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use maud::{Markup, html};
+use meridian_model::Region;
+use serde_json::json;
+use tokio::time::timeout;
+
+use super::members::regions_of;
+use crate::client::{Call, Client, Failure, Kind};
+use crate::forms::{Done, Field, Plan};
+use crate::pages::key::Key;
+use crate::ui::{self, Tone};
+use crate::visit::{Values, Visit};
+
+const FIELD: &str = "replicas";
+/// Time for the change in one Region.
+const CHANGE_TIME: Duration = Duration::from_secs(8);
+
+/// A change of a key that each Region must make for itself.
+#[derive(Clone)]
+pub(crate) enum Change {
+    Call(Call),
+    /// It succeeds if the key has the alias already.
+    AddAlias(String),
+    /// It leaves an alias alone that points to another key.
+    DeleteAlias(String),
+}
+
+/// The other Regions of a key.
+#[derive(Clone)]
+pub(crate) struct Replicas {
+    key_id: String,
+    regions: Vec<Region>,
+    /// False if the session is valid only in the Region of the page.
+    can_change: bool,
+}
+
+impl Replicas {
+    pub(crate) fn of(visit: &Visit, key: &Key) -> Self {
+        let mut regions = regions_of(visit, key);
+        regions.retain(|region| region != visit.region());
+        let can_change = regions.iter().all(|region| visit.client.reaches_directly(region));
+        Self { key_id: key.id.clone(), regions, can_change }
+    }
+
+    fn names(&self) -> String {
+        self.regions.iter().map(Region::as_str).collect::<Vec<_>>().join(", ")
+    }
+
+    /// Returns the box, if the key is in other Regions. `without` says what happens otherwise.
+    pub(crate) fn field(&self, without: &str) -> Option<Field> {
+        let how = if self.can_change {
+            ""
+        } else {
+            " Your session is valid only in this Region, so the console shows the commands to run."
+        };
+        let field = Field::flag(FIELD, &format!("Also in the replicas: {}", self.names()));
+        (!self.regions.is_empty()).then(|| field.hint(format!("{without}{how}")))
+    }
+
+    /// Returns a sentence for a form that has no such box; nothing if the key is only here.
+    pub(crate) fn only_here(&self, visit: &Visit) -> Markup {
+        html! {
+            @if !self.regions.is_empty() {
+                p { "This affects only " (visit.region()) ", not the replicas in " (self.names()) "." }
+            }
+        }
+    }
+
+    /// Returns the plan that makes a change here, and in the replicas if the box is checked.
+    pub(crate) fn plan(
+        &self,
+        visit: &Visit,
+        values: &Values,
+        change: Change,
+        notice: String,
+    ) -> Plan {
+        let call = self.call(&change);
+        if !values.is_set(FIELD) || self.regions.is_empty() {
+            return Plan::call(visit, call, notice);
+        }
+        let regions = std::iter::once(visit.region()).chain(&self.regions);
+        let commands =
+            regions.map(|it| visit.client.command(&call.clone().in_region(it))).collect();
+        let (replicas, visit) = (self.clone(), visit.clone());
+        Plan::of_independent(commands, async move {
+            replicas.make(&visit.client, &change, visit.region()).await?;
+            Ok(replicas.repeat(&visit, &change, &notice).await)
+        })
+    }
+
+    async fn repeat(&self, visit: &Visit, change: &Change, notice: &str) -> Done {
+        if !self.can_change {
+            let rest = format!("Run the other commands below for {}.", self.names());
+            let message = format!("Only {} is changed.", visit.region());
+            return Done::Show(ui::notice(Tone::Warn, &message, &rest, None));
+        }
+        let make = async |region| {
+            let made = timeout(CHANGE_TIME, self.make(&visit.client, change, region)).await;
+            Some((region, made.unwrap_or_else(|_| Err(Failure::silent(region))).err()?))
+        };
+        let failures: Vec<(&Region, Failure)> =
+            join_all(self.regions.iter().map(make)).await.into_iter().flatten().collect();
+        let Some((_, first)) = failures.first() else {
+            return Done::at(
+                visit.here(),
+                format!("{notice} The same is done in {}.", self.names()),
+            );
+        };
+        let failed: Vec<&str> = failures.iter().map(|(region, _)| region.as_str()).collect();
+        let text = format!("{notice} But the change failed in {}. {first}", failed.join(", "));
+        Done::Go(visit.here(), Tone::Warn, text)
+    }
+
+    fn call(&self, change: &Change) -> Call {
+        match change {
+            Change::Call(call) => call.clone(),
+            Change::AddAlias(alias) => {
+                Call::kms("CreateAlias", json!({"AliasName": alias, "TargetKeyId": self.key_id}))
+            }
+            Change::DeleteAlias(alias) => Call::kms("DeleteAlias", json!({"AliasName": alias})),
+        }
+    }
+
+    async fn make(&self, client: &Client, change: &Change, region: &Region) -> Result<(), Failure> {
+        let is_needed = match change {
+            Change::Call(_) => true,
+            Change::AddAlias(alias) => !self.has_alias(client, alias, region).await?,
+            Change::DeleteAlias(alias) => self.has_alias(client, alias, region).await?,
+        };
+        if is_needed {
+            client.send(&self.call(change).in_region(region)).await?;
+        }
+        Ok(())
+    }
+
+    async fn has_alias(
+        &self,
+        client: &Client,
+        alias: &str,
+        region: &Region,
+    ) -> Result<bool, Failure> {
+        let describing = Call::kms("DescribeKey", json!({"KeyId": alias})).in_region(region);
+        match client.send(&describing).await {
+            Ok(described) => Ok(described["KeyMetadata"]["KeyId"] == self.key_id.as_str()),
+            Err(failure) if failure.kind == Kind::NotFound => Ok(false),
+            Err(failure) => Err(failure),
+        }
+    }
+}
