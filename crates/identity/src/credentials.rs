@@ -17,7 +17,7 @@ use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
 pub use self::dev::{DEV_ACCESS_KEY, DEV_ACCOUNT, DevCredentials, MadeUpKeys};
-pub use self::emulator::{EmulatorKeys, RoleSession};
+pub use self::emulator::{EmulatedOwner, EmulatorKeys};
 use crate::caller::{Caller, CallerSource};
 
 /// The maximum length of an access key ID; those of AWS have 20 characters.

@@ -1,6 +1,6 @@
 //! Finds the credentials in a response from the emulator's IAM or STS.
 
-use meridian_identity::credentials::{EmulatorKeys, RoleSession};
+use meridian_identity::credentials::{EmulatedOwner, EmulatorKeys};
 use meridian_identity::query::Form;
 
 /// Remembers the access key in `response`, if it has a new one. `request` holds the query string
@@ -9,15 +9,19 @@ pub(super) fn note_credentials(keys: &EmulatorKeys, request: &[&[u8]], response:
     let response = String::from_utf8_lossy(response);
     let is_new = element(&response, "SecretAccessKey").is_some();
     if let Some(id) = element(&response, "AccessKeyId").filter(|_| is_new) {
-        keys.add(id, Form::parse(request).ok().as_ref().and_then(requested_session));
+        keys.add(id, Form::parse(request).map_or(EmulatedOwner::Unknown, |form| owner(&form)));
     }
 }
 
-fn requested_session(form: &Form) -> Option<RoleSession> {
+fn owner(form: &Form) -> EmulatedOwner {
     let parameter = |wanted: &str| {
         form.parameters().find(|(name, _)| *name == wanted).map(|(_, value)| value.to_owned())
     };
-    Some(RoleSession { role_arn: parameter("RoleArn")?, name: parameter("RoleSessionName")? })
+    match (parameter("RoleArn"), parameter("RoleSessionName"), parameter("UserName")) {
+        (Some(role_arn), Some(name), _) => EmulatedOwner::Session { role_arn, name },
+        (_, _, Some(name)) => EmulatedOwner::User(name),
+        (_, _, None) => EmulatedOwner::Unknown,
+    }
 }
 
 /// Returns the content of the first XML element with this name.
