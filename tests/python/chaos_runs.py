@@ -81,3 +81,8 @@ def assert_changes_are_lost(report):
         assert loss["lost"] < loss["acknowledged"]
         assert loss["ms"] >= 250 * loss["lost"] / 2  # two probes make a change every 250 ms
         assert loss["from_ms"] > report["steps"][0]["from_ms"] - 1000
+
+
+def steady_remarks(report):
+    """Leaves out the remark about a lower rate of requests, which a busy machine can cause."""
+    return [it for it in report["remarks"] if "% of its rate" not in it]

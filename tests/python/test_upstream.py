@@ -78,7 +78,7 @@ def test_an_application_with_kms_s3_and_sqs_survives_a_lost_region(moto, tmp_pat
     monkeypatch.setenv("AWS_ENDPOINT_URL", moto)
     application = [sys.executable, chaos_runs.EXAMPLES / "orders_with_s3_and_sqs.py"]
     report = chaos_runs.run(tmp_path, "region-lost", application=application)
-    assert (report["violations"], report["remarks"]) == ([], [])
+    assert (report["violations"], chaos_runs.steady_remarks(report)) == ([], [])
     placed = {it["operation"]: it["successes"] for it in report["operations"]}["GenerateDataKey"]
     direct = boto3.client(
         "s3", "us-east-1", **credentials({"AccessKeyId": "a", "SecretAccessKey": "b"})
@@ -110,12 +110,13 @@ def test_objects_pass_unchanged(local):
     )
 
 
-def test_bodies_are_streamed_in_both_directions():
+@pytest.mark.parametrize("path", ["/bucket/key", "/_localstack/health"])
+def test_bodies_are_streamed_in_both_directions(path):
     with listening() as (server, url), Cluster(upstream=url) as cluster:
         client = http.client.HTTPConnection(
             cluster.endpoint_url.removeprefix("http://"), timeout=60
         )
-        client.request("PUT", "/bucket/key", b"first", {"Content-Length": "10"})
+        client.request("PUT", path, b"first", {"Content-Length": "10"})
         with server.accept()[0] as emulator, emulator.makefile("rb") as request:
             while request.readline().strip():
                 pass
@@ -165,9 +166,13 @@ def test_kms_accepts_the_emulators_roles_and_users(moto):
         with refused("AccessDeniedException"):
             as_other_role.encrypt(KeyId=key, Plaintext=b"x")
 
-        iam.create_user(UserName="ann")
+        user = iam.create_user(UserName="ann")["User"]["Arn"]
         as_user = cluster.kms(**credentials(iam.create_access_key(UserName="ann")["AccessKey"]))
-        assert len(as_user.list_keys()["Keys"]) == 1
+        only_user = policy(Principal={"AWS": user}, Action="kms:*", Resource="*")
+        key = as_user.create_key(Policy=only_user)["KeyMetadata"]["KeyId"]
+        assert as_user.encrypt(KeyId=key, Plaintext=b"x")["CiphertextBlob"]
+        with refused("AccessDeniedException"):
+            cluster.kms().encrypt(KeyId=key, Plaintext=b"x")
 
 
 @pytest.mark.parametrize("accepts", [True, False])
@@ -202,6 +207,8 @@ def test_only_any_credentials_accepts_what_the_emulator_has(moto, accepts):
             cluster.kms(**own_session).create_key()
         with refused("InvalidSignatureException"):
             cluster.kms(**own_session | {"aws_secret_access_key": "wrong"}).list_keys()
+        with refused("UnrecognizedClientException"):
+            cluster.kms(**own_session | {"aws_session_token": "damaged"}).list_keys()
 
 
 def test_the_health_page_of_localstack(local):

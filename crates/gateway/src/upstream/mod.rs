@@ -16,10 +16,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::header::{
-    ACCEPT_ENCODING, CONNECTION, EXPECT, HOST, TE, TRANSFER_ENCODING, UPGRADE, VIA,
+    ACCEPT_ENCODING, CONNECTION, CONTENT_LENGTH, EXPECT, HOST, TE, TRANSFER_ENCODING, UPGRADE, VIA,
 };
 use http::request::Parts;
-use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Uri, Version};
+use http::{
+    HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri, Version,
+};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
@@ -46,8 +48,15 @@ const REQUESTS_MAX: usize = 256;
 const INSPECTED_BYTES_MAX: usize = 64 << 20;
 
 /// Headers that describe one connection (RFC 9110, section 7.6.1). The listener answers `Expect`.
-const CONNECTION_HEADERS: [HeaderName; 6] =
-    [CONNECTION, EXPECT, TE, TRANSFER_ENCODING, UPGRADE, HeaderName::from_static("keep-alive")];
+const CONNECTION_HEADERS: [HeaderName; 7] = [
+    CONNECTION,
+    EXPECT,
+    TE,
+    TRANSFER_ENCODING,
+    UPGRADE,
+    HeaderName::from_static("keep-alive"),
+    HeaderName::from_static("proxy-connection"),
+];
 
 /// The reasons why the emulator has given no response. Each continues "The upstream URL …".
 #[derive(Debug, thiserror::Error)]
@@ -134,7 +143,7 @@ impl Upstream {
             Side::Either(service) if service.issues_credentials() => {
                 self.ask_for_credentials(sender, parts, body).await
             }
-            Side::Emulator if parts.uri.path() == HEALTH_PATH => {
+            Side::Emulator if parts.uri.path() == HEALTH_PATH && parts.method == Method::GET => {
                 self.ask_for_health(sender, parts).await
             }
             Side::Meridian | Side::Emulator | Side::Either(_) => {
@@ -219,6 +228,7 @@ impl Upstream {
     ) -> Result<Response<Bytes>, Failure> {
         let mut request = self.outgoing(parts, streamed(Full::new(body)));
         request.headers_mut().remove(ACCEPT_ENCODING);
+        request.headers_mut().remove(CONTENT_LENGTH);
         let (head, body) = self.send(sender, request).await?.into_parts();
         Ok(Response::from_parts(head, self.read(body).await?))
     }
@@ -280,7 +290,10 @@ impl Relay for Upstream {
 }
 
 fn remove_connection_headers(headers: &mut HeaderMap) {
-    for name in CONNECTION_HEADERS {
+    let lists = headers.get_all(CONNECTION).iter().filter_map(|list| list.to_str().ok());
+    let named = lists.flat_map(|list| list.split(',')).filter_map(|name| name.trim().parse().ok());
+    let named: Vec<HeaderName> = named.collect();
+    for name in named.into_iter().chain(CONNECTION_HEADERS) {
         headers.remove(name);
     }
 }
@@ -294,6 +307,14 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+
+    #[test]
+    fn headers_of_one_connection_are_not_forwarded() {
+        let request = Request::get("/").header(CONNECTION, "close, X-Hop").header("x-hop", "1");
+        let mut headers = request.header("x-end", "1").body(()).unwrap().into_parts().0.headers;
+        remove_connection_headers(&mut headers);
+        assert_eq!(Vec::from_iter(headers.keys()), ["x-end"]);
+    }
 
     #[tokio::test]
     async fn an_emulator_that_stays_silent_times_out_and_frees_its_seat() {

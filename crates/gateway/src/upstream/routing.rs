@@ -88,6 +88,7 @@ impl Side {
         let path = parts.uri.path();
         let query = parts.uri.query().unwrap_or_default();
         let action = query.split('&').find_map(|parameter| parameter.strip_prefix("Action="));
+        let is_presigned = query.split('&').any(|it| it.starts_with("AWSAccessKeyId="));
         let is_form = parts.method == http::Method::POST && is_call(parts) && is_query(parts);
         let is_own_page = OWN_PAGES.contains(&path)
             || is_about_faults(path)
@@ -98,7 +99,7 @@ impl Side {
             && parts.method != http::Method::POST
             && !parts.headers.contains_key(TARGET);
         match action {
-            _ if path == HEALTH_PATH => Self::Emulator,
+            _ if path == HEALTH_PATH || is_presigned => Self::Emulator,
             _ if is_own_page || is_own_root => Self::Meridian,
             Some("ConfirmSubscription" | "Unsubscribe") => Self::Either(SharedService::Sns),
             Some("AssumeRoleWithWebIdentity") => Self::Either(SharedService::Sts),
@@ -136,7 +137,7 @@ mod tests {
             ("POST /faults", "", FORM, Meridian),
             ("GET /", "", NONE, Meridian),
             ("OPTIONS /", "", NONE, Meridian),
-            ("GET /bucket/key?AWSAccessKeyId=test&Signature=x", "", NONE, Emulator),
+            ("GET /console/key?AWSAccessKeyId=test&Signature=x", "", NONE, Emulator),
             ("GET /?list-type=2", "", NONE, Emulator),
             ("POST /bucket", "", ("content-type", "multipart/form-data"), Emulator),
             ("POST /moto-api/reset", "", FORM, Emulator),
