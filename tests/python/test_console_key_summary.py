@@ -34,6 +34,8 @@ def test_a_multi_region_key(tmp_path, view):
         kms = dev.client()
         tags = [{"TagKey": "team", "TagValue": MARKUP}]
         key = key_set(dev, WEST, EU, Description=MARKUP, Tags=tags)
+        for region in (WEST, EU):
+            dev.client(region=region).tag_resource(KeyId=key, Tags=tags)
         for region in (US, WEST, EU):
             dev.client(region=region).create_alias(AliasName="alias/payments", TargetKeyId=key)
         kms.enable_key_rotation(KeyId=key, RotationPeriodInDays=90)

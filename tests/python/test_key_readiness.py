@@ -14,6 +14,7 @@ from console_browser import EU, US, dev_console
 from console_requests import Visitor
 from local_cluster import wait_until
 from own_deployment import meridian
+from own_regions import linked
 
 ROLE = "arn:aws:iam::111122223333:role/shop"
 
@@ -33,12 +34,15 @@ def card(visitor, path, title):
     return words(page.partition(f'data-card="{title}">')[2].partition("</section>")[0])
 
 
+def hidden_fields(page, action):
+    form = page.partition(f'data-form="{action}"')[2].partition("</form>")[0]
+    return dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', form))
+
+
 def submit(visitor, path, action, **fields):
     """Opens a form, and submits it with its hidden fields. Returns the response."""
     address = f"{path}?region={US}&action={action}"
-    form = visitor.send(address).text.partition(f'data-form="{action}"')[2]
-    hidden = dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', form))
-    return visitor.post(address, hidden | fields)
+    return visitor.post(address, hidden_fields(visitor.send(address).text, action) | fields)
 
 
 def gaps(dev, key):
@@ -96,6 +100,31 @@ def test_another_keys_alias_is_left_alone_and_a_failure_is_reported(dev):
     assert f"But the change failed in {EU}." in words(visitor.send(f"keys/{key}/aliases").text)
     submit(visitor, f"keys/{key}/aliases", "delete-alias", alias="alias/taken", replicas="on")
     assert (aliases(dev, key, US), aliases(dev, other, EU)) == ([], ["alias/taken"])
+
+
+def test_a_copied_policy_names_the_replica(dev):
+    key, visitor = key_set(dev, EU), Visitor(dev.url)
+    policy = json.loads(dev.client().get_key_policy(KeyId=key)["Policy"])
+    arn = dev.client().describe_key(KeyId=key)["KeyMetadata"]["Arn"]
+    policy["Statement"][0]["Resource"] = arn
+    text = json.dumps(policy)
+    review = submit(visitor, f"keys/{key}/policy", "edit-policy", Policy=text, replicas="on").text
+    saved = hidden_fields(review, "edit-policy") | {"Policy": text, "replicas": "on"}
+    visitor.post(f"keys/{key}/policy?region={US}&action=edit-policy", saved)
+    copy = json.loads(dev.client(region=EU).get_key_policy(KeyId=key)["Policy"])
+    assert copy["Statement"][0]["Resource"] == arn.replace(US, EU)
+    assert gaps(dev, key) == []
+
+
+def test_a_node_compares_the_keys_of_other_regions(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        key = us.share_key(eu)
+        assert "Ready for a failover: yes." in us.command("status", f"--key-id={key}")
+        eu.kms().tag_resource(KeyId=key, Tags=[{"TagKey": "team", "TagValue": "shop"}])
+        assert "Ready for a failover: unknown." in us.command("status", f"--key-id={key}")
+        eu.kms().create_alias(AliasName="alias/shop", TargetKeyId=key)
+        assert f"{US}: The key lacks alias/shop" in us.command("status", f"--key-id={key}")
+        assert "The key was not found." in us.command("status", "--key-id=alias/shop")
 
 
 def test_the_policy_editor_warns_about_a_typo(dev):

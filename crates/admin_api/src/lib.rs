@@ -38,7 +38,9 @@ pub use policies::{
     KeyInPolicy, PolicyCheck, RefusedPolicy, Simulated, SimulatedDecision, SimulatedGrant,
     SimulatedStatement, Simulation,
 };
-pub use readiness::{GrantScope, KeyAccess, ReadinessGap, Replica, readiness_gaps};
+pub use readiness::{
+    GapKind, GrantScope, KeyAccess, ReadinessGap, Replica, policy_for_replica, readiness_gaps,
+};
 pub use request::{AdminRequest, REQUEST_BYTES_MAX, Request};
 pub use response::{Leader, Refusal, RenewedSessionKeys, Response};
 pub use status::{

@@ -3,11 +3,14 @@
 use std::fmt::Write as _;
 
 use meridian_admin::RegionResult;
-use meridian_admin_api::{KeySetStatus, ReadinessGap};
+use meridian_admin_api::{GapKind, KeySetStatus, ReadinessGap};
 use meridian_state::Epoch;
 
 use super::notes::names;
 use super::tables::connection;
+
+const NOT_FOUND: &str = "\nThe key was not found. Pass its ID (mrk-...), not an ARN or an alias. A \
+                         single-Region key can't fail over.\n";
 
 pub(super) fn text(answers: &[RegionResult<KeySetStatus>]) -> String {
     let mut text = String::new();
@@ -23,16 +26,17 @@ pub(super) fn text(answers: &[RegionResult<KeySetStatus>]) -> String {
         RegionResult::Answer(status) => status.readiness_gaps.as_deref(),
         RegionResult::Failed { .. } => None,
     });
-    if let Some(gaps) = gaps {
-        readiness(&mut text, gaps);
+    match gaps {
+        Some(gaps) => readiness(&mut text, gaps),
+        None => text.push_str(NOT_FOUND),
     }
     text
 }
 
 fn readiness(text: &mut String, gaps: &[ReadinessGap]) {
     let verdict = if gaps.is_empty() {
-        "yes. The key is enabled in all its Regions, with the same aliases, grants and policy."
-    } else if gaps.iter().any(|gap| gap.is_certain) {
+        "yes. The key is enabled in all its Regions, with the same aliases, grants, policy and tags."
+    } else if gaps.iter().any(|gap| gap.kind == GapKind::Certain) {
         "no."
     } else {
         "unknown."

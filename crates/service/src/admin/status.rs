@@ -167,8 +167,7 @@ impl Service {
         let key = parsed.ok().and_then(|key_id| state.key(key_id));
         let of_set = key.and_then(|key| key.multi_region.as_ref().map(|set| (key, set)));
         let Some((key, set)) = of_set else {
-            let message =
-                format!("{key_id} is not the key ID of a multi-Region key in {}.", state.region());
+            let message = format!("This Region has no multi-Region key with the ID {key_id}.");
             return Err(ServiceError::new(ErrorCode::NotFound, message));
         };
         let replicas =
@@ -209,6 +208,7 @@ fn key_access(state: &RegionState, key: &KeyRecord) -> KeyAccess {
         aliases: state.aliases_of(key.key_id).map(|alias| alias.name.to_string()).collect(),
         grants: GrantScope::of_all(grants, state.region()),
         policy: policies::policy_of(state, key),
+        tags: state.tags(key.key_id).cloned().unwrap_or_default(),
     }
 }
 

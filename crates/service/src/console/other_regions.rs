@@ -36,6 +36,7 @@ fn is_allowed(read: &ReadInRegion) -> bool {
             "ListAliases",
             "ListGrants",
             "ListKeyRotations",
+            "ListResourceTags",
             "Verify",
             "VerifyMac",
         ]

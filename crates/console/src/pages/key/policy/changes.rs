@@ -5,14 +5,12 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use meridian_model::KeyArn;
 use meridian_policy::layout;
-use serde_json::json;
 
 use super::actions::unknown_actions;
 use super::document::{checked, editable, version};
 use super::lockout::{BYPASS, bypass_field, warnings};
 use super::principals::{Directory, accounts_field, chosen, is_deleted};
 use super::{Roles, difference};
-use crate::client::Call;
 use crate::forms::{Action, Field};
 use crate::pages::key::regions::replicas::{Change, Replicas};
 use crate::ui::{self, Tone};
@@ -72,21 +70,20 @@ impl Editor<'_> {
             .visit
             .submitted(name)
             .and_then(|values| Some(self.review(&make(values).ok()?, values.is_set(BYPASS))));
-        let id = self.key.key_id.to_string();
         let replicas = self.replicas.clone();
         let plan = move |visit: &Visit, values: &Values| {
-            let bypass = values.is_set(BYPASS).then_some(true);
-            let parameters = json!({"KeyId": id, "Policy": make(values)?, BYPASS: bypass});
-            let change = Change::Call(Call::kms("PutKeyPolicy", parameters));
+            let change = Change::PutPolicy {
+                policy: make(values)?,
+                bypasses_lockout_check: values.is_set(BYPASS),
+            };
             Ok(replicas.plan(visit, values, change, "The policy is saved.".to_owned()))
         };
         Action::new(self.visit, name, title, plan)
             .submit("Save policy")
-            .last_field(
-                self.replicas.field(
-                    "This replaces each replica's whole policy. Otherwise they keep their own.",
-                ),
-            )
+            .last_field(self.replicas.field(
+                "This replaces each replica's whole policy, even if it differs from this one. \
+                 Names of this Region are adapted where that is needed.",
+            ))
             .reviewed(review)
             .unless(self.refusal.clone())
     }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use maud::{Markup, html};
-use meridian_admin_api::{GrantScope, KeyAccess, ReadinessGap, Replica, readiness_gaps};
-use meridian_model::{KeyState, ListGrantsRequest, Region};
+use meridian_admin_api::{GapKind, GrantScope, KeyAccess, ReadinessGap, Replica, readiness_gaps};
+use meridian_model::{KeyState, ListGrantsRequest, ListResourceTagsRequest, Region};
 use serde_json::json;
 
 use super::members::{regions_of, state_in};
@@ -41,15 +41,19 @@ async fn facts(
         let parameters = json!({"KeyId": key.id, "Limit": 100, "Marker": marker});
         Call::kms("ListAliases", parameters).in_region(region)
     };
-    let (state, aliases, grants, policy) = tokio::join!(
+    let of_tags = ListResourceTagsRequest { key_id: key.id.clone(), ..Default::default() };
+    let (state, aliases, grants, policy, tags) = tokio::join!(
         state_in(visit, key, region),
         visit.read_all("Aliases", of_aliases),
         grant_scopes(visit, key, region),
         policies::read(visit, key, region),
+        visit.kms_in(region, of_tags),
     );
     let (state, aliases) = (state?, aliases?.items);
     let aliases = aliases.iter().filter_map(|it| it["AliasName"].as_str().map(str::to_owned));
-    Ok((state, KeyAccess { aliases: aliases.collect(), grants: grants?, policy: policy? }))
+    let (grants, policy) = (grants?, policy?);
+    let tags = tags?.tags.into_iter().map(|tag| (tag.tag_key, tag.tag_value)).collect();
+    Ok((state, KeyAccess { aliases: aliases.collect(), grants, policy, tags }))
 }
 
 /// Returns what the grants in a Region allow; `None` if they are too many to compare.
@@ -87,17 +91,19 @@ pub(super) async fn card(visit: &Visit, key: &Key) -> Markup {
     let head = html! { th { "Region" } th { "Result" } th { "Details" } };
     let rows = html! { @for region in &regions { (row(visit, key, region, &gaps)) } };
     Card::new("Ready for a failover?", Width::Full)
-        .note("compares state, aliases, grants and policy")
+        .note("compares state, aliases, grants, policy and tags")
         .with(ui::table("Readiness for a failover", head, rows))
 }
 
 fn row(visit: &Visit, key: &Key, region: &Region, gaps: &[ReadinessGap]) -> Markup {
     let own: Vec<_> = gaps.iter().filter(|gap| gap.region == *region).collect();
-    let unknown = gaps.iter().find(|gap| !gap.is_certain);
-    let (tone, verdict) = match (own.iter().any(|gap| gap.is_certain), unknown) {
-        (true, _) => (Tone::Bad, "Not ready"),
-        (false, Some(_)) => (Tone::Warn, "Unknown"),
-        (false, None) => (Tone::Good, "Ready"),
+    let unknown = gaps.iter().find(|gap| gap.kind == GapKind::Unread);
+    let (tone, verdict) = if own.iter().any(|gap| gap.kind == GapKind::Certain) {
+        (Tone::Bad, "Not ready")
+    } else if own.is_empty() && unknown.is_none() {
+        (Tone::Good, "Ready")
+    } else {
+        (Tone::Warn, "Unknown")
     };
     let link = link_in(visit, region, &["keys", &key.id], region.as_str());
     html! {
@@ -108,7 +114,7 @@ fn row(visit: &Visit, key: &Key, region: &Region, gaps: &[ReadinessGap]) -> Mark
                 @for gap in &own { p { (gap.problem) } }
                 @if own.is_empty() {
                     @if let Some(gap) = unknown { "It can't be compared with " (gap.region) "." }
-                    @else { "It has everything that the other Regions have." }
+                    @else { "The key is enabled, and lacks nothing that was compared." }
                 }
             }
         }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use maud::{Markup, html};
+use meridian_admin_api::policy_for_replica;
 use meridian_model::Region;
 use serde_json::json;
 use tokio::time::timeout;
@@ -12,6 +13,7 @@ use super::members::regions_of;
 use crate::client::{Call, Client, Failure, Kind};
 use crate::forms::{Done, Field, Plan};
 use crate::pages::key::Key;
+use crate::pages::key::policy::lockout::BYPASS;
 use crate::ui::{self, Tone};
 use crate::visit::{Values, Visit};
 
@@ -27,12 +29,18 @@ pub(crate) enum Change {
     AddAlias(String),
     /// It leaves an alias alone that points to another key.
     DeleteAlias(String),
+    /// Each replica gets the policy with its own Region in place of this one.
+    PutPolicy {
+        policy: String,
+        bypasses_lockout_check: bool,
+    },
 }
 
 /// The other Regions of a key.
 #[derive(Clone)]
 pub(crate) struct Replicas {
     key_id: String,
+    here: Region,
     regions: Vec<Region>,
     /// False if the session is valid only in the Region of the page.
     can_change: bool,
@@ -43,7 +51,7 @@ impl Replicas {
         let mut regions = regions_of(visit, key);
         regions.retain(|region| region != visit.region());
         let can_change = regions.iter().all(|region| visit.client.reaches_directly(region));
-        Self { key_id: key.id.clone(), regions, can_change }
+        Self { key_id: key.id.clone(), here: visit.region().clone(), regions, can_change }
     }
 
     fn names(&self) -> String {
@@ -78,13 +86,13 @@ impl Replicas {
         change: Change,
         notice: String,
     ) -> Plan {
-        let call = self.call(&change);
-        if !values.is_set(FIELD) || self.regions.is_empty() {
-            return Plan::call(visit, call, notice);
+        let wanted = if values.is_set(FIELD) { self.regions.as_slice() } else { &[] };
+        let regions = std::iter::once(&self.here).chain(wanted);
+        let calls: Vec<Call> = regions.filter_map(|it| self.call(&change, it).ok()).collect();
+        if wanted.is_empty() {
+            return Plan::calls(visit, calls, Done::at(visit.here(), notice));
         }
-        let regions = std::iter::once(visit.region()).chain(&self.regions);
-        let commands =
-            regions.map(|it| visit.client.command(&call.clone().in_region(it))).collect();
+        let commands = calls.iter().map(|call| visit.client.command(call)).collect();
         let (replicas, visit) = (self.clone(), visit.clone());
         Plan::of_independent(commands, async move {
             replicas.make(&visit.client, &change, visit.region()).await?;
@@ -115,24 +123,39 @@ impl Replicas {
         Done::Go(visit.here(), Tone::Warn, text)
     }
 
-    fn call(&self, change: &Change) -> Call {
-        match change {
+    fn call(&self, change: &Change, region: &Region) -> Result<Call, Failure> {
+        let call = match change {
             Change::Call(call) => call.clone(),
             Change::AddAlias(alias) => {
                 Call::kms("CreateAlias", json!({"AliasName": alias, "TargetKeyId": self.key_id}))
             }
             Change::DeleteAlias(alias) => Call::kms("DeleteAlias", json!({"AliasName": alias})),
-        }
+            Change::PutPolicy { policy, bypasses_lockout_check } => {
+                let all = [std::slice::from_ref(&self.here), &self.regions].concat();
+                let policy =
+                    policy_for_replica(policy, &self.here, region, &all).ok_or_else(|| {
+                        let text =
+                            "The policy would have another effect there, so edit it by hand.";
+                        Failure::new(Kind::Refused, text)
+                    })?;
+                let bypass = bypasses_lockout_check.then_some(true);
+                Call::kms(
+                    "PutKeyPolicy",
+                    json!({"KeyId": self.key_id, "Policy": policy, BYPASS: bypass}),
+                )
+            }
+        };
+        Ok(call.in_region(region))
     }
 
     async fn make(&self, client: &Client, change: &Change, region: &Region) -> Result<(), Failure> {
         let is_needed = match change {
-            Change::Call(_) => true,
+            Change::Call(_) | Change::PutPolicy { .. } => true,
             Change::AddAlias(alias) => !self.has_alias(client, alias, region).await?,
             Change::DeleteAlias(alias) => self.has_alias(client, alias, region).await?,
         };
         if is_needed {
-            client.send(&self.call(change).in_region(region)).await?;
+            client.send(&self.call(change, region)?).await?;
         }
         Ok(())
     }

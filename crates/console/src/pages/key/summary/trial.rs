@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use maud::{Markup, html};
-use meridian_admin_api::ReadinessGap;
+use meridian_admin_api::{GapKind, ReadinessGap};
 use meridian_crypto::random::random_bytes;
 use meridian_model::{Blob, KeyState, Region};
 use serde_json::{Value, json};
@@ -119,7 +119,11 @@ fn with_gaps(
     if result.as_ref().is_err_and(is_fault) || own.is_empty() {
         return (region, result);
     }
-    let kind = if own.iter().any(|gap| gap.is_certain) { Kind::Refused } else { Kind::Denied };
+    let kind = if own.iter().any(|gap| gap.kind == GapKind::Certain) {
+        Kind::Refused
+    } else {
+        Kind::Denied
+    };
     let problems = own.iter().map(|gap| gap.problem.as_str());
     let sentences: Vec<&str> =
         result.as_ref().err().map(reason).into_iter().chain(problems).collect();

@@ -1,11 +1,15 @@
 //! Compares the replicas of a multi-Region key. They share their key material, but each has its own
-//! state, aliases, grants and policy, which an application needs too when it fails over.
+//! state, aliases, grants, policy and tags, which an application needs too when it fails over.
+
+mod policies;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_model::{GrantListEntry, KeyState, Region};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+
+use self::policies::Viewpoint;
+pub use self::policies::policy_for_replica;
 
 /// The number of different grants up to which a key's grants are compared.
 const COMPARED_GRANTS_MAX: usize = 500;
@@ -24,6 +28,8 @@ pub struct KeyAccess {
     pub grants: Option<BTreeSet<GrantScope>>,
     /// Its key policy.
     pub policy: String,
+    /// Its tags, which IAM policies can test.
+    pub tags: BTreeMap<String, String>,
 }
 
 /// What a grant allows, without the parts that differ between equivalent grants.
@@ -97,8 +103,20 @@ pub struct ReadinessGap {
     pub region: Region,
     /// What is missing or different there, in one sentence.
     pub problem: String,
-    /// False if something could not be compared.
-    pub is_certain: bool,
+    /// What it means for a failover.
+    pub kind: GapKind,
+}
+
+/// How sure it is that a gap matters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum GapKind {
+    /// Some requests that work elsewhere fail in this Region.
+    Certain,
+    /// It depends on IAM policies, which are not compared.
+    Possible,
+    /// The key could not be compared, so the other Regions may lack something that it has.
+    Unread,
 }
 
 /// Returns what each replica lacks, compared with the others. The primary key must come first.
@@ -106,15 +124,14 @@ pub struct ReadinessGap {
 pub fn readiness_gaps(replicas: &[Replica]) -> Vec<ReadinessGap> {
     let known: Vec<(&Region, &KeyAccess)> =
         replicas.iter().filter_map(|it| Some((&it.region, &it.facts.as_ref().ok()?.1))).collect();
-    let regions: Vec<&Region> = replicas.iter().map(|it| &it.region).collect();
+    let regions: Vec<Region> = replicas.iter().map(|it| it.region.clone()).collect();
     let mut gaps = Vec::new();
     for Replica { region, facts } in replicas {
-        let gap =
-            |is_certain, problem| ReadinessGap { region: region.clone(), problem, is_certain };
+        let gap = |kind, problem| ReadinessGap { region: region.clone(), problem, kind };
         let (state, access) = match facts {
             Ok(facts) => facts,
             Err(reason) => {
-                gaps.push(gap(false, reason.clone()));
+                gaps.push(gap(GapKind::Unread, reason.clone()));
                 continue;
             }
         };
@@ -122,14 +139,18 @@ pub fn readiness_gaps(replicas: &[Replica]) -> Vec<ReadinessGap> {
             .chain(missing_aliases(access, &known))
             .chain(missing_grants(access, &known))
             .chain(other_policy((region, access), known[0], &regions));
-        gaps.extend(problems.map(|problem| gap(true, problem)));
+        gaps.extend(problems.map(|problem| gap(GapKind::Certain, problem)));
+        gaps.extend(other_tags((region, access), known[0]).map(|it| gap(GapKind::Possible, it)));
         if access.grants.is_none() {
-            gaps.push(gap(false, "The key has too many grants to compare them.".to_owned()));
+            gaps.push(gap(
+                GapKind::Unread,
+                "The key has too many grants to compare them.".to_owned(),
+            ));
         }
     }
     if let [only] = replicas {
         let problem = "The key has no replica in another Region.".to_owned();
-        gaps.push(ReadinessGap { region: only.region.clone(), problem, is_certain: true });
+        gaps.push(ReadinessGap { region: only.region.clone(), problem, kind: GapKind::Certain });
     }
     gaps
 }
@@ -182,46 +203,43 @@ fn first_few(mut sentences: Vec<String>, plural: &str) -> Vec<String> {
     sentences
 }
 
-/// Compares a policy with that of the first key. Each may name its own Region instead of the other.
+/// Compares what a policy allows in its Region with what the first key's policy allows in its own.
 fn other_policy(
     (region, own): (&Region, &KeyAccess),
     (first_region, first): (&Region, &KeyAccess),
-    regions: &[&Region],
+    all: &[Region],
 ) -> Option<String> {
-    let named = regions.iter().find(|other| own.policy.contains(other.as_str()));
-    if let Some(other) = named.filter(|_| !own.policy.contains(region.as_str())) {
-        return Some(format!("The key policy names {other}, but not {region}."));
+    let meaning = |policy: &str, own| Viewpoint { own, all }.meaning(policy);
+    let wanted = meaning(&first.policy, first_region);
+    if meaning(&own.policy, region) == wanted {
+        return None;
     }
-    let neutral = |access: &KeyAccess, region: &Region| {
-        statements(&access.policy.replace(region.as_str(), OWN_REGION))
+    Some(if meaning(&own.policy, first_region) == wanted {
+        format!("The key policy is written for {first_region}, and has another effect here.")
+    } else {
+        format!("The key policy differs from the one in {first_region}.")
+    })
+}
+
+fn other_tags(
+    (region, own): (&Region, &KeyAccess),
+    (first_region, first): (&Region, &KeyAccess),
+) -> Option<String> {
+    let differs = |name: &&String| match (first.tags.get(*name), own.tags.get(*name)) {
+        (Some(wanted), Some(own)) => {
+            own != wanted && *own != wanted.replace(first_region.as_str(), region.as_str())
+        }
+        (None, _) | (_, None) => true,
     };
-    let is_same = statements(&own.policy) == statements(&first.policy)
-        || neutral(own, region) == neutral(first, first_region);
-    (!is_same).then(|| format!("The key policy differs from the one in {first_region}."))
-}
-
-/// Returns the statements of a policy, in a form that doesn't depend on their order and names.
-fn statements(policy: &str) -> Value {
-    let document: Value = serde_json::from_str(policy).unwrap_or_else(|_| policy.into());
-    canonical(document.get("Statement").unwrap_or(&document))
-}
-
-fn canonical(value: &Value) -> Value {
-    match value {
-        Value::Array(items) if items.len() == 1 => canonical(&items[0]),
-        Value::Array(items) => {
-            let mut items: Vec<Value> = items.iter().map(canonical).collect();
-            items.sort_by_cached_key(Value::to_string);
-            items.into()
-        }
-        Value::Object(fields) => {
-            let fields = fields.iter().filter(|(name, _)| *name != "Sid");
-            let sorted: BTreeMap<_, _> =
-                fields.map(|(name, it)| (name.clone(), canonical(it))).collect();
-            sorted.into_iter().collect()
-        }
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.clone(),
-    }
+    let all: BTreeSet<&String> = first.tags.keys().chain(own.tags.keys()).collect();
+    let names = all.into_iter().filter(differs).map(|name| format!("{name:?}"));
+    let names = names.take(NAMED_MAX).collect::<Vec<_>>().join(", ");
+    (!names.is_empty()).then(|| {
+        format!(
+            "Tags differ from those in {first_region} ({names}), which matters if an IAM policy \
+             tests them."
+        )
+    })
 }
 
 #[cfg(test)]
@@ -295,6 +313,12 @@ mod tests {
 
     #[test]
     fn policies_are_compared_by_their_meaning() {
+        const BOTH: &str = r#"{"Resource":"kms:us-east-1"},{"Resource":"kms:eu-west-1"}"#;
+        const REPLICATION: &str = r#"{"kms:ReplicaRegion":"eu-west-1"}"#;
+        const ARN_AND_REPLICATION: &str =
+            r#"{"Resource":"kms:us-east-1"},{"kms:ReplicaRegion":"eu-west-1"}"#;
+        const DENY_ELSEWHERE: &str = r#"{"StringNotEquals":{"aws:RequestedRegion":"us-east-1"}}"#;
+        const ONLY_US: &str = "is written for us-east-1, and has another effect here";
         let with = |statement: &str| KeyAccess {
             policy: format!(r#"{{"Statement":[{statement}]}}"#),
             ..access()
@@ -304,15 +328,48 @@ mod tests {
             (r#"{"Via":"s3.us-east-1"}"#, r#"{"Via":["s3.eu-west-1"]}"#, None),
             (r#"{"In":["us-east-1","eu-west-1"]}"#, r#"{"In":["us-east-1","eu-west-1"]}"#, None),
             (r#"{"Action":"a"}"#, r#"{"Action":"b"}"#, Some("differs from the one in us-east-1")),
-            (
-                r#"{"In":"us-east-1"}"#,
-                r#"{"In":"us-east-1"}"#,
-                Some("names us-east-1, but not eu-west-1"),
-            ),
+            (BOTH, BOTH, None),
+            (REPLICATION, REPLICATION, None),
+            (ARN_AND_REPLICATION, ARN_AND_REPLICATION, Some(ONLY_US)),
+            (DENY_ELSEWHERE, DENY_ELSEWHERE, Some(ONLY_US)),
         ] {
             let expected = expected.map(|it| format!("eu-west-1: The key policy {it}."));
             assert_eq!(problems(with(us), with(eu)), Vec::from_iter(expected), "{us} {eu}");
         }
+    }
+
+    #[test]
+    fn a_copied_policy_keeps_its_meaning() {
+        let regions = [US, EU].map(|it| it.parse::<Region>().unwrap());
+        for (policy, expected) in [
+            (
+                r#"{"Via":["s3.us-east-1","s3.eu-west-1"]}"#,
+                Some(r#"{"Via":["s3.us-east-1","s3.eu-west-1"]}"#),
+            ),
+            (
+                r#"{"Resource":":kms:us-east-1:","kms:PrimaryRegion":"us-east-1"}"#,
+                Some(r#"{"Resource":":kms:eu-west-1:","kms:PrimaryRegion":"us-east-1"}"#),
+            ),
+            (r#"{"Via":"s3.us-east-1"}"#, Some(r#"{"Via":"s3.eu-west-1"}"#)),
+            (r#"{"Via":"s3.us-east-1","kms:PrimaryRegion":"us-east-1"}"#, None),
+        ] {
+            let copy = policy_for_replica(policy, &regions[0], &regions[1], &regions);
+            assert_eq!(copy.as_deref(), expected, "{policy}");
+        }
+    }
+
+    #[test]
+    fn a_missing_tag_may_matter() {
+        let with = |tags: &[(&str, &str)]| KeyAccess {
+            tags: tags
+                .iter()
+                .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+                .collect(),
+            ..access()
+        };
+        assert_eq!(problems(with(&[("place", US)]), with(&[("place", EU)])), [""; 0]);
+        assert!(problems(with(&[]), with(&[("more", "")]))[0].contains(r#"("more")"#));
+        assert!(problems(with(&[("team", "a")]), with(&[]))[0].contains(r#"("team")"#));
     }
 
     #[test]
@@ -321,7 +378,7 @@ mod tests {
             Replica { region: US.parse().unwrap(), facts: Err("No answer.".to_owned()) },
             Replica { region: EU.parse().unwrap(), facts: Ok((KeyState::Disabled, access())) },
         ]);
-        let found: Vec<_> = gaps.iter().map(|it| (it.region.as_str(), it.is_certain)).collect();
-        assert_eq!(found, [(US, false), (EU, true)]);
+        let found: Vec<_> = gaps.iter().map(|it| (it.region.as_str(), it.kind)).collect();
+        assert_eq!(found, [(US, GapKind::Unread), (EU, GapKind::Certain)]);
     }
 }
