@@ -13,7 +13,7 @@ const NARROW_MARGIN: f64 = 12.0;
 /// Leaves room for a label between one box and the next.
 const NARROW_STEP: f64 = BOX_HEIGHT + LABEL_HEIGHT + 12.0;
 /// The places that a label tries, as shares of its line. Diagonals cross in the middle.
-const SHARES: [f64; 9] = [0.5, 0.64, 0.36, 0.57, 0.43, 0.7, 0.3, 0.76, 0.24];
+const SHARES: [f64; 10] = [0.5, 0.64, 0.36, 0.57, 0.43, 0.7, 0.3, 0.76, 0.24, 1.0 / 6.0];
 
 /// A rectangle, by its centre.
 #[derive(Clone, Copy, Debug, PartialEq)]
