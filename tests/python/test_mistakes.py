@@ -79,7 +79,8 @@ def test_the_verdict_and_the_rto_are_right(reports, name, version):
     headline = chaos_runs.rto_ms(report, "application", None, None) / 1000
     assert headline == pytest.approx(max(own_clock.values()), rel=0.1, abs=0.3)
     if version == "fixed":
-        assert (report["violations"], report["mistakes"], report["remarks"]) == ([], [], [])
+        assert (report["violations"], report["mistakes"]) == ([], [])
+        assert chaos_runs.steady_remarks(report) == []
         return
     assert own_clock[case.operation] > LIMIT_SECONDS
     assert report["verdict"].startswith(f"Failed: {case.operation} ")

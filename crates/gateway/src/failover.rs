@@ -52,6 +52,6 @@ async fn fail_back(client: &AdminClient, to: &Region) -> Result<String> {
 }
 
 fn describe(region: &Region, keys: usize, identities: bool) -> String {
-    let home = if identities { " and the identities" } else { "" };
-    format!("{region} has got {keys} primary key{}{home}", if keys == 1 { "" } else { "s" })
+    let home = if identities { " and the home of IAM" } else { "" };
+    format!("moved {keys} primary key{}{home} to {region}", if keys == 1 { "" } else { "s" })
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use http::Method;
 use http::header::USER_AGENT;
 use http::request::Parts;
@@ -10,7 +11,7 @@ use meridian_audit::Metrics;
 use meridian_audit::metrics::Reader;
 use meridian_faults::ActiveFault;
 use meridian_faults::api::PROBE_AGENT;
-use meridian_findings::application::requests::{Reply, RequestKind};
+use meridian_findings::application::requests::Reply;
 use meridian_server::answer::{Answer, error_for, refuse_faults};
 use meridian_server::body::{self, BodyMemory, BodySource};
 use meridian_server::health::{self, Readiness};
@@ -22,7 +23,8 @@ use crate::control::Control;
 use crate::delivery::{Counters, Delivery, halting};
 use crate::injection::{self, Fate};
 use crate::node::{Condition, Node, RegionNodes, Regions, Request};
-use crate::{observation, upstream};
+use crate::observation::{self, Fields};
+use crate::upstream;
 
 const NO_UPSTREAM: &str = " With --upstream, it forwards other services to an emulator.";
 
@@ -141,19 +143,13 @@ impl<N: Node> Gateway<N> {
                 Destination::Region(named) => named,
                 Destination::Home | Destination::HomeFirst => region,
             };
-            control.recorder.begin(RequestKind {
-                operation: operation.to_owned(),
-                work,
-                region: meant_for.to_string(),
-                key: observation::key_use(delivery.request.body, meant_for),
-                reply: Reply::Pending,
-            })
+            control.recorder.begin(operation, work, meant_for, delivery.request.body)
         });
         let fate = injection::apply(delivery.faults, parts, region, operation).await;
         if let Fate::Refused(answer) = fate {
             // Whatever its code is, the error of a fault is no decision of the service.
             if let Some(recording) = &mut recording
-                && reply(&answer).await == Reply::Throttled
+                && observation::reply(answer.status(), body_of(&answer).await) == Reply::Throttled
             {
                 recording.reply = Reply::Throttled;
             }
@@ -165,7 +161,9 @@ impl<N: Node> Gateway<N> {
             return None;
         }
         if let Some(recording) = &mut recording {
-            recording.reply = reply(&answer).await;
+            let body = body_of(&answer).await;
+            recording.key_id = Fields::of(&body).key_id();
+            recording.reply = observation::reply(answer.status(), body);
         }
         Some(answer)
     }
@@ -230,7 +228,7 @@ fn is_probe(parts: &Parts) -> bool {
     agent.is_some_and(|agent| agent.contains(PROBE_AGENT))
 }
 
-async fn reply(answer: &Answer) -> Reply {
+async fn body_of(answer: &Answer) -> Bytes {
     let Ok(body) = answer.body().clone().collect().await;
-    observation::reply(answer.status(), body.to_bytes())
+    body.to_bytes()
 }

@@ -1,6 +1,10 @@
 //! What a failover test needs to know about a request and its response.
 //!
-//! Always true: nothing from a body is kept except the name of a key and an error code.
+//! Always true: nothing from a body is kept except the name of a key, an error code, and a keyed
+//! hash that never leaves the gateway.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, RandomState};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -11,33 +15,68 @@ use meridian_crypto::store_ciphertext::key_of;
 use meridian_findings::application::requests::{KeyUse, Reply};
 use meridian_model::{ErrorCode, Region, ServiceError};
 use serde::Deserialize;
+use zeroize::Zeroizing;
 
 /// The longest alias name.
 const NAME_LENGTH_MAX: usize = 256;
+/// The error with which a dry run succeeds.
+const DRY_RUN_CODE: &str = "DryRunOperationException";
 
-/// The fields of KMS requests that name a key.
+/// The fields of KMS requests and responses that a test looks at.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-struct KeyFields {
+pub(crate) struct Fields {
     key_id: Option<String>,
     source_key_id: Option<String>,
     destination_key_id: Option<String>,
     target_key_id: Option<String>,
+    key_metadata: Option<Box<Fields>>,
     ciphertext_blob: Option<String>,
+    plaintext: Option<Zeroizing<String>>,
+    message: Option<String>,
+    encryption_context: Option<BTreeMap<String, String>>,
+    dry_run: Option<bool>,
 }
 
-/// Returns the key that a request to `region` is about.
-pub(crate) fn key_use(body: &[u8], region: &Region) -> KeyUse {
-    let fields: KeyFields = serde_json::from_slice(body).unwrap_or_default();
-    let identifiers =
-        [fields.key_id, fields.source_key_id, fields.destination_key_id, fields.target_key_id];
-    // Of ReEncrypt's two keys, one in another Region is the one that explains a refusal.
-    let is_local = |key: &KeyUse| key.arn_region.as_ref().is_none_or(|it| it == region.as_str());
-    let named = identifiers.iter().flatten().map(|it| parse_identifier(it)).min_by_key(is_local);
-    let named = named.unwrap_or_default();
-    let ciphertext = fields.ciphertext_blob.and_then(|text| STANDARD.decode(text).ok());
-    let of_ciphertext = ciphertext.and_then(|blob| key_of(&blob)).map(|id| id.to_string());
-    KeyUse { name: of_ciphertext.or(named.name), ..named }
+impl Fields {
+    pub(crate) fn of(body: &[u8]) -> Self {
+        serde_json::from_slice(body).unwrap_or_default()
+    }
+
+    /// Returns the name under which a request counts. A dry run does none of the real work.
+    pub(crate) fn operation_name(&self, operation: &str) -> String {
+        let suffix = if self.dry_run == Some(true) { " (dry run)" } else { "" };
+        format!("{operation}{suffix}")
+    }
+
+    /// Returns the key that a request to `region` is about.
+    pub(crate) fn key_use(&self, region: &Region) -> KeyUse {
+        let identifiers =
+            [&self.key_id, &self.source_key_id, &self.destination_key_id, &self.target_key_id];
+        // Of ReEncrypt's two keys, one in another Region is the one that explains a refusal.
+        let is_local =
+            |key: &KeyUse| key.arn_region.as_ref().is_none_or(|it| it == region.as_str());
+        let named = identifiers.into_iter().flatten().map(|it| parse_identifier(it));
+        let named = named.min_by_key(is_local).unwrap_or_default();
+        let ciphertext = self.ciphertext_blob.as_ref().and_then(|text| STANDARD.decode(text).ok());
+        let of_ciphertext = ciphertext.and_then(|blob| key_of(&blob)).map(|id| id.to_string());
+        KeyUse { name: of_ciphertext.or(named.name), ..named }
+    }
+
+    /// Returns the ID of the key that a response names.
+    pub(crate) fn key_id(&self) -> Option<String> {
+        let named = self.key_metadata.as_deref().unwrap_or(self).key_id.as_ref()?;
+        parse_identifier(named).name
+    }
+
+    /// Returns a number that stays the same if the request is retried with another key or Region.
+    pub(crate) fn fingerprint(&self, operation: &str, hasher: &RandomState) -> u64 {
+        if let Some(ciphertext) = &self.ciphertext_blob {
+            return hasher.hash_one((operation, ciphertext));
+        }
+        let plaintext = self.plaintext.as_deref();
+        hasher.hash_one((operation, plaintext, &self.message, &self.encryption_context))
+    }
 }
 
 fn parse_identifier(identifier: &str) -> KeyUse {
@@ -66,6 +105,9 @@ pub(crate) fn reply(status: StatusCode, body: Bytes) -> Reply {
     }
     let response = HttpResponse { status, etag: None, body };
     let code = response.xml_error_code().or_else(|| response.error_code()).unwrap_or_default();
+    if code == DRY_RUN_CODE {
+        return Reply::Success;
+    }
     if code.starts_with("Throttling") {
         return Reply::Throttled;
     }
@@ -92,7 +134,8 @@ mod tests {
             (r#""KeyId":"<b>","CiphertextBlob":"AAAA""#.to_owned(), [None; 3]),
             (r#""KeyId":7"#.to_owned(), [None; 3]),
         ] {
-            let key = key_use(format!("{{{fields}}}").as_bytes(), &"eu-west-1".parse().unwrap());
+            let fields_of_request = Fields::of(format!("{{{fields}}}").as_bytes());
+            let key = fields_of_request.key_use(&"eu-west-1".parse().unwrap());
             let found = [&key.name, &key.alias, &key.arn_region].map(Option::as_deref);
             assert_eq!(found, expected, "{fields}");
         }
@@ -104,6 +147,7 @@ mod tests {
             |code: &str, is_key_missing| Reply::Refusal { code: code.into(), is_key_missing };
         for (status, body, expected) in [
             (200, "{}", Reply::Success),
+            (412, r#"{"__type":"DryRunOperationException"}"#, Reply::Success),
             (503, "{}", Reply::Failure),
             (400, r#"{"__type":"ThrottlingException"}"#, Reply::Throttled),
             (400, "<Error><Code>Throttling</Code></Error>", Reply::Throttled),

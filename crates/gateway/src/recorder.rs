@@ -1,19 +1,27 @@
 //! Records the requests of applications while a scenario asks for them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::hash::RandomState;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use meridian_faults::api::Traffic;
 use meridian_findings::application::requests::{BURST_MS, Burst, KINDS_MAX, Reply, RequestKind};
+use meridian_findings::tally::Work;
+use meridian_model::Region;
+
+use crate::observation::Fields;
 
 /// Time after the last question at which the recording ends.
 const LEASE: Duration = Duration::from_secs(10);
+/// The number of refused requests whose retries are recognized.
+const REFUSED_MAX: usize = 256;
 
 pub(crate) struct Recorder {
     origin: Instant,
     is_on: AtomicBool,
+    hasher: RandomState,
     state: Mutex<State>,
 }
 
@@ -23,6 +31,8 @@ struct State {
     /// The requests that are under way, by their numbers, each with its start in microseconds.
     pending: BTreeMap<u64, (RequestKind, u64)>,
     next_number: u64,
+    /// The fingerprints of the latest refused requests that have not succeeded since.
+    refused: VecDeque<u64>,
 }
 
 /// Requests by their kind and the slot in which they began.
@@ -47,27 +57,46 @@ impl Bursts {
 pub(crate) struct Recording<'a> {
     recorder: &'a Recorder,
     number: u64,
+    fingerprint: u64,
     pub(crate) reply: Reply,
+    /// The key that the response names.
+    pub(crate) key_id: Option<String>,
 }
 
 impl Recorder {
     pub(crate) fn new() -> Self {
         let origin = Instant::now();
-        let (ended, pending) = Default::default();
-        let state = Mutex::new(State { asked_at: origin, ended, pending, next_number: 0 });
-        Self { origin, is_on: AtomicBool::new(false), state }
+        let (ended, pending, refused) = Default::default();
+        let state = Mutex::new(State { asked_at: origin, ended, pending, next_number: 0, refused });
+        Self { origin, is_on: AtomicBool::new(false), hasher: RandomState::new(), state }
     }
 
     pub(crate) fn is_on(&self) -> bool {
         self.is_on.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn begin(&self, kind: RequestKind) -> Recording<'_> {
+    pub(crate) fn begin(
+        &self,
+        operation: &str,
+        work: Work,
+        region: &Region,
+        body: &[u8],
+    ) -> Recording<'_> {
+        let fields = Fields::of(body);
+        let kind = RequestKind {
+            operation: fields.operation_name(operation),
+            work,
+            region: region.to_string(),
+            key: fields.key_use(region),
+            reply: Reply::Pending,
+            is_retry: false,
+        };
+        let fingerprint = fields.fingerprint(&kind.operation, &self.hasher);
         let mut state = self.state();
         let number = state.next_number;
         state.next_number += 1;
         state.pending.insert(number, (kind, self.now_us()));
-        Recording { recorder: self, number, reply: Reply::Failure }
+        Recording { recorder: self, number, fingerprint, reply: Reply::Failure, key_id: None }
     }
 
     /// Returns the requests since the last call, and continues the recording.
@@ -97,11 +126,33 @@ impl Recorder {
     }
 }
 
+impl State {
+    /// Remembers a refusal. Returns true for the success of a request that was refused before.
+    fn note_reply(&mut self, fingerprint: u64, reply: &Reply) -> bool {
+        let position = self.refused.iter().position(|refused| *refused == fingerprint);
+        match (reply, position) {
+            (Reply::Success, Some(position)) => return self.refused.remove(position).is_some(),
+            (Reply::Refusal { .. }, None) => {
+                self.refused.push_front(fingerprint);
+                self.refused.truncate(REFUSED_MAX);
+            }
+            (Reply::Success, None)
+            | (Reply::Refusal { .. }, Some(_))
+            | (Reply::Throttled | Reply::Failure | Reply::Pending, _) => {}
+        }
+        false
+    }
+}
+
 impl Drop for Recording<'_> {
     fn drop(&mut self) {
         let mut state = self.recorder.state();
-        if let Some((kind, began_us)) = state.pending.remove(&self.number) {
-            let kind = RequestKind { reply: self.reply.clone(), ..kind };
+        if let Some((mut kind, began_us)) = state.pending.remove(&self.number) {
+            kind.is_retry = state.note_reply(self.fingerprint, &self.reply);
+            kind.reply = self.reply.clone();
+            if kind.key.alias.is_some() && kind.key.alias == kind.key.name {
+                kind.key.name = self.key_id.take().or(kind.key.name);
+            }
             state.ended.add(kind, Burst::of_one(began_us, self.recorder.now_us()));
         }
         if state.asked_at.elapsed() > LEASE {

@@ -39,10 +39,11 @@ pub struct RunArguments {
     /// is started for the run.
     #[arg(long, value_name = "URL")]
     endpoint: Option<String>,
-    /// PEM file with the authorities of an https endpoint; those of the system if it is left out.
+    /// PEM file with the CAs of an https endpoint. The default is the system's CAs.
     #[arg(long, value_name = "FILE", requires = "endpoint")]
     ca: Option<PathBuf>,
-    /// File like ~/.aws/credentials with an access key that has all rights; `test` if left out.
+    /// File like ~/.aws/credentials with an access key that has all permissions. The default is
+    /// the key `test`.
     #[arg(long, value_name = "FILE", requires = "endpoint")]
     credentials_file: Option<PathBuf>,
     /// Seed file with keys and aliases for the application, as for `meridian dev --seed`.
@@ -63,11 +64,11 @@ pub struct RunArguments {
     /// Seed of the random choices; a new one if it is left out.
     #[arg(long)]
     seed: Option<u64>,
-    /// Folder for report.html, report.json, junit.xml and history.json, which are replaced.
+    /// Directory for report.html, report.json, junit.xml and history.json, which are replaced.
     #[arg(long, value_name = "FOLDER", default_value = "chaos-report")]
     pub out: PathBuf,
     /// The application. It gets the AWS_* variables, and a multi-Region key in MERIDIAN_KEY_ID. It
-    /// is started again whenever it ends, and stopped at the end of the scenario.
+    /// is started again whenever it exits, and stopped at the end of the scenario.
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 }
@@ -286,6 +287,10 @@ impl Run<'_> {
     fn judge(&self, mut findings: Findings, blind_since: Option<Duration>) -> Report {
         if !self.interrupt.is_cancelled() {
             verdict::judge(&mut findings, &self.scenario, blind_since);
+            if self.arguments.upstream_services.iter().any(|it| it.issues_credentials()) {
+                let remark = "requests for credentials went to the upstream, which had no faults";
+                findings.remarks.push(remark.to_owned());
+            }
             let Findings { checks, steps, history, rpo, .. } = &mut findings;
             checks.push(steps::check(steps));
             checks.push(steps::check_losses(steps, rpo));

@@ -47,7 +47,7 @@ pub enum Pattern {
     LongPause,
     /// It never tries the operation again.
     GaveUp,
-    /// It stops calling the operation after another one has failed.
+    /// It stops calling the operation when a fault begins.
     Skipped,
     /// It has no second Region.
     OneRegion,
@@ -93,9 +93,9 @@ pub(super) fn diagnose<'a>(
     all: &[Seen<'a>],
 ) -> Option<Mistake> {
     let is_part = |seen: &&Seen<'a>| {
-        seen.burst.last_end_ms() >= outage.from_ms
+        (seen.burst.last_end_ms() > outage.from_ms || seen.burst.began_ms == outage.from_ms)
             && seen.burst.began_ms <= outage.to_ms
-            && (outage.key.is_none() || seen.key() == outage.key)
+            && (outage.key.is_none() || seen.key == outage.key)
     };
     let requests = operation.requests.iter().filter(is_part).copied().collect();
     let evidence = Evidence { operation, outage, requests, all };
@@ -140,8 +140,8 @@ impl<'a> Evidence<'_, 'a> {
         let (name, region, time) = (self.operation.name, &slowest.kind.region, seconds(waited_ms));
         self.explains(waited_ms).then(|| {
             let finding = format!("{name} waited {time} for a response from {region}.");
-            let advice = "Set connect and read timeouts of about a second, and try another Region \
-                          when they expire.";
+            let advice = "Set connect and read timeouts of about a second, turn off the SDK's own \
+                          retries, and try another Region when a timeout expires.";
             (Pattern::LongTimeout, finding, advice.to_owned())
         })
     }
@@ -149,11 +149,11 @@ impl<'a> Evidence<'_, 'a> {
     fn skipped(&self) -> Diagnosis {
         let (name, time) = (self.operation.name, seconds(self.outage.ms()));
         let finding = format!(
-            "The application called {name} regularly until other requests failed, and then \
+            "The application called {name} regularly until the trouble began, and then \
              didn't call it for {time}."
         );
-        let advice = "Check whether the failover turns this work off, or whether the work fails \
-                      before it reaches KMS.";
+        let advice = "Check whether a circuit breaker or the failover turns this work off, or \
+                      whether the work fails before it reaches KMS.";
         (Pattern::Skipped, finding, advice.to_owned())
     }
 
@@ -197,7 +197,7 @@ impl<'a> Evidence<'_, 'a> {
             return None;
         }
         if STS_OPERATIONS.contains(&name) {
-            let finding = format!("{name} was sent only to {region}, so no credentials arrived.");
+            let finding = format!("{name} was sent only to {region}.");
             let advice = "Use the STS endpoint of the Region that you fail over to.";
             return Some((Pattern::StsInOneRegion, finding, advice.to_owned()));
         }
@@ -285,6 +285,7 @@ fn refused(kind: &RequestKind) -> Diagnosis {
     if is_key_missing {
         return key_is_missing(kind);
     }
+    let given = key.alias.as_deref().unwrap_or("The KeyId");
     let key = key.name.as_deref().unwrap_or("the key");
     let (pattern, advice) = match code {
         "AccessDeniedException" | "InvalidGrantTokenException" => (
@@ -303,7 +304,7 @@ fn refused(kind: &RequestKind) -> Diagnosis {
         ),
         "IncorrectKeyException" => (
             Pattern::WrongKey,
-            format!("The KeyId means another key in {region}. Point it to the replica of {key}."),
+            format!("{given} names another key in {region}. Point it to the replica of {key}."),
         ),
         "InvalidCiphertextException" => (
             Pattern::ChangedContext,

@@ -1,8 +1,10 @@
 //! What happened to the application of a user, judged by its requests.
 //!
-//! [`requests`] has what the gateway saw, `operation` finds the outages in it, and `mistakes`
-//! explains them.
+//! [`requests`] has what the gateway saw, and `habits` what was normal before the faults.
+//! `operation` finds the outages, `mistakes` explains them, and `doubts` says what remains open.
 
+mod doubts;
+mod habits;
 mod mistakes;
 mod operation;
 pub mod requests;
@@ -14,9 +16,10 @@ use std::fmt;
 
 use serde::Serialize;
 
+use self::habits::PAUSE_MARGIN_MS;
 pub use self::mistakes::{Mistake, Pattern};
 pub use self::operation::Times;
-use self::operation::{Operation, Outage, SERIES_GAP_MS, series};
+use self::operation::{Operation, Outage};
 use self::requests::{Requests, Seen};
 use crate::report::seconds;
 use crate::tally::{Tally, Work};
@@ -87,9 +90,15 @@ pub struct Analysis<'a> {
 }
 
 impl<'a> Analysis<'a> {
-    /// Measures the requests to one Region, or to all with `None`.
+    /// Measures the requests to one Region, or to all with `None`. `steps_ms` has the start of
+    /// each step.
     #[must_use]
-    pub fn new(requests: &'a Requests, times: Times, region: Option<&str>) -> Self {
+    pub fn new(
+        requests: &'a Requests,
+        times: Times,
+        steps_ms: &[u64],
+        region: Option<&str>,
+    ) -> Self {
         let mut requests = requests.in_order();
         requests.retain(|seen| {
             seen.burst.began_ms < times.end_ms && region.is_none_or(|it| seen.kind.region == it)
@@ -103,19 +112,28 @@ impl<'a> Analysis<'a> {
         let errors = operations.iter().flat_map(|operation| {
             operation.requests.iter().filter(|seen| operation.is_error(seen))
         });
-        let errors: BTreeSet<u64> = errors.map(|seen| seen.burst.began_ms).collect();
-        // A health check that keeps succeeding doesn't mean that the application is back at work.
-        let successes =
-            requests.iter().filter(|it| it.is_success() && it.kind.work == Work::Cryptography);
-        let successes: BTreeSet<u64> = successes.map(|seen| seen.burst.last_end_ms()).collect();
-        let measure = |operation: Operation<'a>| {
-            let mut outages = operation.outages();
-            outages.extend(operation.silences(&errors, &successes));
-            let longest = outages.iter().copied().max_by_key(Outage::ms)?;
-            let lasting = outages.into_iter().filter(|it| !it.has_ended).max_by_key(Outage::ms);
+        let troubles: BTreeSet<u64> =
+            errors.map(|seen| seen.burst.began_ms).chain(steps_ms.iter().copied()).collect();
+        let outages: Vec<Vec<Outage<'a>>> = operations.iter().map(Operation::outages).collect();
+        // An application that is stuck in one operation can't call the others.
+        let is_explained = |silence: &Outage<'_>| {
+            outages.iter().flatten().any(|outage| {
+                outage.from_ms <= silence.from_ms + PAUSE_MARGIN_MS
+                    && outage.to_ms + PAUSE_MARGIN_MS >= silence.to_ms
+                    && outage.ms() >= PAUSE_MARGIN_MS
+            })
+        };
+        let measure = |(operation, own): (Operation<'a>, &Vec<Outage<'a>>)| {
+            let mut silences = operation.silences(&troubles);
+            // In a single Region, silence only means that the application has moved on.
+            silences.retain(|silence| region.is_none() && !is_explained(silence));
+            let all = || own.iter().chain(&silences).copied();
+            let longest = all().max_by_key(Outage::ms)?;
+            let lasting = all().filter(|it| !it.has_ended).max_by_key(Outage::ms);
             Some(Measured { operation, longest, lasting })
         };
-        let mut operations: Vec<_> = operations.into_iter().filter_map(measure).collect();
+        let mut operations: Vec<_> =
+            operations.into_iter().zip(&outages).filter_map(measure).collect();
         operations.sort_by_key(|measured| std::cmp::Reverse(measured.longest.ms()));
         Self { requests, operations }
     }
@@ -159,15 +177,7 @@ impl<'a> Analysis<'a> {
     /// Returns what the requests leave open, and what therefore weakens a passed run.
     #[must_use]
     pub fn doubts(&self) -> Vec<String> {
-        let doubt = |measured: &Measured<'_>| {
-            let operation = &measured.operation;
-            if operation.has_succeeded {
-                partial_outage(measured)
-            } else {
-                let code = operation.requests.iter().find_map(Seen::refusal)?;
-                Some(format!("{} never succeeded ({code})", operation.name))
-            }
-        };
+        let doubt = |it: &Measured<'_>| doubts::about(&it.operation, it.longest.ms());
         self.operations.iter().filter_map(doubt).collect()
     }
 
@@ -194,28 +204,4 @@ impl<'a> Analysis<'a> {
             move |it: &&Seen<'a>| it.burst.last_end_ms() >= from_ms && it.burst.began_ms <= to_ms;
         self.requests.iter().filter(overlaps)
     }
-}
-
-/// Describes an operation that kept failing in one Region while it worked in a Region that it had
-/// used all along. The successes may be retries, or they may belong to other clients.
-fn partial_outage(Measured { operation, longest, .. }: &Measured<'_>) -> Option<String> {
-    let is_early = |seen: &&Seen<'_>| seen.burst.last_end_ms() < operation.times.first_step_ms;
-    let early = operation.requests.iter().filter(is_early);
-    let regions: BTreeSet<&str> = early.map(|seen| seen.kind.region.as_str()).collect();
-    let failing_ms = |region: &str| {
-        let in_region = operation.requests.iter().filter(|seen| seen.kind.region == region);
-        let in_region: Vec<Seen<'_>> = in_region.copied().collect();
-        let without_success = in_region.split(|seen| !operation.is_error(seen));
-        let length = |it: &[Seen<'_>]| it[it.len() - 1].burst.last_end_ms() - it[0].burst.began_ms;
-        without_success.flat_map(series).map(length).max().unwrap_or(0)
-    };
-    let (ms, region) = regions.iter().map(|region| (failing_ms(region), region)).max()?;
-    (regions.len() > 1 && ms > longest.ms() + SERIES_GAP_MS).then(|| {
-        format!(
-            "{} kept failing in {region} for {} while it worked elsewhere, and the gateway can't \
-             tell whether those requests were retried",
-            operation.name,
-            seconds(ms)
-        )
-    })
 }

@@ -1,5 +1,7 @@
 //! The application's requests as the gateway saw them.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::tally::{Tally, Work};
@@ -31,7 +33,8 @@ pub enum Reply {
 /// The key that a request is about.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct KeyUse {
-    /// The key ID in the ciphertext. Without one, the key ID or alias name in the request.
+    /// The key ID in the ciphertext or in the response. Without one, the key ID or alias name in
+    /// the request.
     pub name: Option<String>,
     /// The alias, if the request names one.
     pub alias: Option<String>,
@@ -52,6 +55,8 @@ pub struct RequestKind {
     pub key: KeyUse,
     /// Their result.
     pub reply: Reply,
+    /// True for a success with the same data as a request that was refused shortly before.
+    pub is_retry: bool,
 }
 
 impl RequestKind {
@@ -162,13 +167,31 @@ impl Requests {
     }
 
     /// Returns all requests, in the order in which they began.
-    pub(crate) fn in_order(&self) -> Vec<Seen<'_>> {
+    pub(crate) fn in_order<'a>(&'a self) -> Vec<Seen<'a>> {
         let ended = self.ended.iter().flat_map(|(kind, all)| all.iter().map(move |it| (kind, it)));
         let pending = self.pending.iter().map(|(kind, burst)| (kind, burst));
-        let mut all: Vec<_> =
-            ended.chain(pending).map(|(kind, burst)| Seen { kind, burst }).collect();
+        let targets = self.alias_targets();
+        let seen = |(kind, burst): (&'a RequestKind, &'a Burst)| {
+            let name = kind.key.name.as_deref();
+            let key = name.and_then(|name| targets.get(name).copied()).or(name);
+            Seen { kind, burst, key }
+        };
+        let mut all: Vec<_> = ended.chain(pending).map(seen).collect();
         all.sort_by_key(|seen| seen.burst.began_ms);
         all
+    }
+
+    /// Returns the key ID behind each alias that has worked. Failed requests name only the alias.
+    fn alias_targets(&self) -> BTreeMap<&str, &str> {
+        let successes =
+            self.ended.iter().map(|(kind, _)| kind).filter(|it| it.reply == Reply::Success);
+        let mut targets = BTreeMap::new();
+        for (alias, id) in
+            successes.filter_map(|it| it.key.alias.as_ref().zip(it.key.name.as_ref()))
+        {
+            targets.entry(alias.as_str()).or_insert(id.as_str());
+        }
+        targets
     }
 }
 
@@ -177,15 +200,13 @@ impl Requests {
 pub(crate) struct Seen<'a> {
     pub(crate) kind: &'a RequestKind,
     pub(crate) burst: &'a Burst,
+    /// Its key, by the same name however the requests have named it.
+    pub(crate) key: Option<&'a str>,
 }
 
 impl<'a> Seen<'a> {
     pub(crate) fn is_success(&self) -> bool {
         self.kind.reply == Reply::Success
-    }
-
-    pub(crate) fn key(&self) -> Option<&'a str> {
-        self.kind.key.name.as_deref()
     }
 
     /// Returns the error code of a refusal.

@@ -6,7 +6,8 @@ use super::*;
 const TIMES: Times = Times { first_step_ms: 4_000, end_ms: 20_000 };
 
 /// Parses lines such as `Encrypt us ok 0-4000 mrk-1@us /8000`: an operation, its Region and its
-/// reply; one request every 100 ms between two times; optionally a key with the Region of its ARN,
+/// reply; one request every 100 ms between two times; optionally a key with the Region of its ARN
+/// (or `alias/a=mrk-1` for an alias that has worked),
 /// and a latency.
 fn requests(lines: &str) -> Requests {
     let mut requests = Requests::default();
@@ -32,6 +33,7 @@ fn requests(lines: &str) -> Requests {
 
 fn kind(operation: &str, region: &str, reply: &str, key: &str) -> RequestKind {
     let (name, arn_region) = key.split_once('@').map_or((key, None), |(a, b)| (a, Some(b)));
+    let (name, id) = name.split_once('=').unwrap_or((name, name));
     RequestKind {
         operation: operation.to_owned(),
         work: match operation {
@@ -41,13 +43,14 @@ fn kind(operation: &str, region: &str, reply: &str, key: &str) -> RequestKind {
             _ => Work::Cryptography,
         },
         region: region.to_owned(),
+        is_retry: reply == "retried",
         key: KeyUse {
-            name: Some(name.to_owned()),
+            name: Some(id.to_owned()),
             alias: name.starts_with("alias/").then(|| name.to_owned()),
             arn_region: arn_region.map(str::to_owned),
         },
         reply: match reply {
-            "ok" => Reply::Success,
+            "ok" | "retried" => Reply::Success,
             "fail" => Reply::Failure,
             "throttled" => Reply::Throttled,
             "pending" => Reply::Pending,
@@ -62,14 +65,14 @@ fn kind(operation: &str, region: &str, reply: &str, key: &str) -> RequestKind {
 /// Returns the worst operation, its RTO in tenths of a second, and the mistakes.
 fn judge(lines: &str) -> (String, u64, Vec<Pattern>) {
     let requests = requests(lines);
-    let analysis = Analysis::new(&requests, TIMES, None);
+    let analysis = Analysis::new(&requests, TIMES, &[4_000], None);
     let worst = analysis.rto().remove(0);
     let patterns = analysis.mistakes(2_000).iter().map(|it| it.pattern).collect();
     (worst.subject(), worst.ms / 100, patterns)
 }
 
 fn doubts(lines: &str) -> Vec<String> {
-    Analysis::new(&requests(lines), TIMES, None).doubts()
+    Analysis::new(&requests(lines), TIMES, &[4_000], None).doubts()
 }
 
 const MOVES: &str = "Encrypt us ok 0-3900; Encrypt us fail 4000; Encrypt eu ok 4010-19900";
@@ -89,6 +92,10 @@ fn working_applications_have_no_outage() {
         "CreateAlias eu AlreadyExists 4100",
         // Calls at the start, and rare calls.
         "Decrypt us ok 100-1000; Sign us ok 3900; Sign eu ok 19000",
+        // After each refusal of the stored ARN, it tries again without.
+        "Decrypt us ok 0-3900; Decrypt eu NotFound 4000-19900 mrk-1@us; Decrypt eu retried 4010-19910",
+        // One of many keys fails once, and isn't needed for a while.
+        "Sign us ok 0-3900 a; Sign us ok 1000 b; Sign us fail 4000 b; Sign eu ok 4010-19900 a",
         // The end of the run cuts a request off.
         "Sign eu fail 19990 /50",
     ] {
@@ -120,6 +127,23 @@ fn an_operation_is_down_although_another_one_works() {
         ("eu Validation 4000-19900", 160, Pattern::Refused),
         // New ciphertexts are readable, and older ones are not.
         ("eu NotFound 4000-19900 mrk-1@us; Decrypt eu ok 4050-19950", 160, Pattern::ForeignArn),
+        // Older ciphertexts are seldom read.
+        (
+            "eu NotFound 4000 mrk-1@us; Decrypt eu NotFound 9000 mrk-1@us; Decrypt eu ok 4050-19950",
+            50,
+            Pattern::ForeignArn,
+        ),
+        // The same refusal was normal before, but so were successes.
+        (
+            "us InvalidCiphertext 1000; Decrypt eu InvalidCiphertext 4000-19900",
+            160,
+            Pattern::ChangedContext,
+        ),
+        (
+            "us NotFound 1000 alias/x; Decrypt eu NotFound 4000-19900 alias/a",
+            160,
+            Pattern::MissingAlias,
+        ),
         // The same code was normal before, but for another key.
         ("us NotFound 1000 a; Decrypt eu NotFound 4000-19900 mrk-1@us", 160, Pattern::ForeignArn),
     ] {
@@ -136,13 +160,37 @@ fn a_key_is_down_although_another_one_works() {
 }
 
 #[test]
+fn another_alias_of_one_key_does_not_replace_a_second_key() {
+    let lines = "Sign us ok 0-3900 alias/us=a; Sign us fail 4000 alias/us; \
+                 Sign eu ok 4010-19900 alias/eu=a; Sign us ok 0-3900 alias/b=b; \
+                 Sign us fail 4000-15900 alias/b; Sign us ok 16000 alias/b=b";
+    assert_eq!(judge(lines), ("Sign with b".to_owned(), 120, vec![Pattern::LeftBehind]));
+}
+
+#[test]
+fn an_application_that_stops_working_is_down_without_an_error() {
+    for (rest, rto) in [
+        ("Sign us ok 16000-19900", 120),
+        ("Sign us fail 4000; Sign eu ok 4010; Sign eu ok 10020-19900", 60),
+        ("DescribeKey us fail 4000; DescribeKey eu ok 4010-19900", 160),
+    ] {
+        let found = judge(&format!("Sign us ok 0-3900; {rest}"));
+        assert_eq!(found, ("Sign".to_owned(), rto, vec![Pattern::Skipped]), "{rest}");
+    }
+    let blocked = "Sign us ok 0-3900; Sign eu ok 12050-19900; \
+                   Encrypt us ok 0-3900; Encrypt us fail 4000 /8000; Encrypt eu ok 12010-19900";
+    assert_eq!(judge(blocked), ("Encrypt".to_owned(), 80, vec![Pattern::LongTimeout]));
+}
+
+#[test]
 fn an_application_with_one_region_is_told_so() {
     for (operation, pattern) in [
         ("Encrypt", Pattern::OneRegion),
         ("AssumeRole", Pattern::StsInOneRegion),
         ("RotateKeyOnDemand", Pattern::NeedsPrimary),
     ] {
-        let lines = "X us ok 0-3900; X us fail 4000-15900; X us ok 16000".replace('X', operation);
+        let lines =
+            "X us ok 0-3900; X us fail 4000-15900; X us ok 16000-19900".replace('X', operation);
         assert_eq!(judge(&lines), (operation.to_owned(), 120, vec![pattern]));
     }
 }
@@ -150,19 +198,22 @@ fn an_application_with_one_region_is_told_so() {
 #[test]
 fn a_longer_outage_does_not_hide_one_at_the_end() {
     let requests = requests("Sign us fail 1000; Sign us ok 9000; Sign us fail 16000-19900");
-    let rto = Analysis::new(&requests, TIMES, None).rto().remove(0);
+    let rto = Analysis::new(&requests, TIMES, &[4_000], None).rto().remove(0);
     assert_eq!((rto.ms / 100, rto.has_ended, rto.down_at_end_ms), (80, true, 4_000));
 }
 
 #[test]
 fn what_the_requests_leave_open_is_a_doubt() {
     assert_eq!(doubts(MOVES), [""; 0]);
-    let [doubt] = &doubts("Sign us ok 0-3900; Sign us fail 4000-15900; Sign eu ok 50-19950")[..]
-    else {
-        panic!("one doubt")
-    };
-    assert!(doubt.starts_with("Sign kept failing in us for 11.9 s"), "{doubt}");
-    assert_eq!(doubts("Sign us Disabled 0-19900"), ["Sign never succeeded (DisabledException)"]);
+    for (rest, expected) in [
+        ("Sign us fail 4000-15900; Sign eu ok 4050-19950", "Sign kept failing in us for 11.9 s"),
+        ("Sign eu Disabled 9000; Sign eu ok 4050-19950", "Sign had 1 refusal of a new kind"),
+        ("Sign us ok 50-3950; Sign us fail 4000; Sign eu ok 4050-19950", "more than 50% of its"),
+        ("Verify us Disabled 0-19900", "Verify never succeeded (DisabledException)"),
+    ] {
+        let found = doubts(&format!("Sign us ok 0-3900; {rest}"));
+        assert!(found.len() == 1 && found[0].contains(expected), "{rest}: {found:?}");
+    }
 }
 
 #[test]
