@@ -46,17 +46,17 @@ pub(super) fn of_keys(results: &Results, from: &str, note: &str) -> Markup {
         figure(
             "Replica usable",
             Measure::CallUntilEnabled,
-            "This is the median time from ReplicateKey until it works in",
+            "This is the median time from ReplicateKey until the replica works in",
         ),
         figure(
             "Change visible",
             Measure::ChangeEverywhere,
-            "This is the median time from your request until it shows in",
+            "This is the median time from your request until the change shows in",
         ),
         figure(
             "Replication lag",
             Measure::RotationStatus,
-            "This is the median time from its response until it shows in",
+            "This is the median time from the response until the change shows in",
         ),
         commit,
     ];
@@ -88,7 +88,8 @@ fn distribution(lags: &[&Lag], from: &str) -> Markup {
         }));
     }
     let y = Axis::until(100.0, 2, "%");
-    let chart = Chart { title: "Share within this time", x: &x, y: &y, lines: &lines, shaded: &[] };
+    let chart =
+        Chart { title: "Samples within this time", x: &x, y: &y, lines: &lines, shaded: &[] };
     html! { div.tall { (chart.render()) } (x.labels()) }
 }
 

@@ -76,7 +76,7 @@ impl Failover {
 impl fmt::Display for Failover {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Promote { region, from } => write!(f, "promote {region} instead of {from}"),
+            Self::Promote { region, from } => write!(f, "promote {region} to replace {from}"),
             Self::FailBack { to } => write!(f, "fail back to {to}"),
         }
     }

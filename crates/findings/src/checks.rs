@@ -117,7 +117,7 @@ pub fn one_primary(claims: &[(String, Span)], excused: &[Span]) -> Check {
     });
     let mut evidence = format!("{} responses", claims.len());
     if !excused.is_empty() {
-        evidence += ", except while a forced promotion may be unknown";
+        evidence += ", not counting those around a failover step";
     }
     Check::new("Only one primary acknowledges", evidence, violations)
 }

@@ -131,7 +131,7 @@ impl<'a> Steps<'a> {
             (StepRun::begin(StepKind::Fault, name.clone(), began), Some(added.id));
         drop(turn);
         sleep(remaining).await;
-        self.log.show(&format!("end of: {name}"));
+        self.log.show(&format!("`{name}` has ended"));
         Ok(String::new())
     }
 

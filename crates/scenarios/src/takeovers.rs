@@ -18,7 +18,7 @@ pub(crate) fn find(claims: &[(String, Span)], failovers: &[(u64, u64)]) -> Vec<S
             failovers.iter().any(|(began, ended)| *began <= to_ms && *ended >= from_ms);
         (former != next && pause_ms >= PAUSE_MIN_MS && !is_ordered).then(|| StepRun {
             to_ms,
-            result: format!("it accepted changes {} after {former}'s last one", seconds(pause_ms)),
+            result: format!("changes paused for {}", seconds(pause_ms)),
             ..StepRun::begin(
                 StepKind::Takeover,
                 format!("{next} takes over from {former}"),

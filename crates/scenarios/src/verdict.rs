@@ -41,7 +41,8 @@ pub(crate) fn judge(findings: &mut Findings, scenario: &Scenario, blind_since: O
 
 fn does_not_exit(run: &ApplicationRun) -> Check {
     let ApplicationRun { starts, completed, failed, failures, .. } = run;
-    let evidence = format!("started {starts}, completed {completed}, failed {failed}");
+    let evidence =
+        format!("starts: {starts}, exits with code 0: {completed}, other exits: {failed}");
     Check::new("The application does not fail", evidence, failures.clone())
 }
 
@@ -64,7 +65,7 @@ fn works_until_the_end(
              unknown"
         )];
     } else if operations.is_empty() {
-        violations.push("the application sent no request; it must use AWS_ENDPOINT_URL".to_owned());
+        violations.push("the application sent no request to KMS at AWS_ENDPOINT_URL".to_owned());
     } else if requests.successes == 0 {
         violations.insert(0, "no request of the application succeeded".to_owned());
     } else if violations.is_empty() && requests.last_ms < expected_until_ms(&findings.steps, end_ms)

@@ -1,6 +1,6 @@
 """The application retries in the lost Region for seconds before it tries the next one.
 
-The SDKs' own retries add up in the same way: boto3 makes five attempts by default.
+The SDKs' own retries add up in the same way: by default, each call makes several attempts.
 """
 
 import contextlib

@@ -120,7 +120,8 @@ impl Findings {
             first_step_ms: millis(self.first_step.unwrap_or(self.duration)),
             end_ms: millis(self.duration),
         };
-        Analysis::new(&self.timeline.application, times, region)
+        let steps_ms: Vec<u64> = self.steps.iter().map(|step| step.from_ms).collect();
+        Analysis::new(&self.timeline.application, times, &steps_ms, region)
     }
 
     /// Returns the RTO for each kind of request and each Region that has had requests.
@@ -264,7 +265,7 @@ impl Report {
             return format!("Failed: {}.", first.trim_end_matches('.'));
         }
         let Findings { checks, operations, remarks, application, .. } = &self.findings;
-        let mut parts = vec![format!("all {} checks hold", checks.len())];
+        let mut parts = vec![format!("all {} checks succeeded", checks.len())];
         parts.extend(operations.first().filter(|_| application.is_some()).map(|worst| {
             format!("the application's longest outage was {worst} ({})", worst.subject())
         }));

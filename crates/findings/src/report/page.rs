@@ -71,11 +71,11 @@ fn application_figures(operations: &[OperationRto]) -> Markup {
         |count: fn(&OperationRto) -> u64| operations.iter().map(count).sum::<u64>().to_string();
     html! {
         (stat("Longest outage (RTO)", &worst.to_string(), &outage))
-        (stat("Succeeded", &sum(|it| it.successes), "This many requests were carried out."))
+        (stat("Succeeded", &sum(|it| it.successes), "These requests got a successful response."))
         (stat("Failed", &sum(|it| it.failures),
-            "This many got a server error, were throttled, or got no response."))
+            "These got a server error, were throttled, or got no response."))
         (stat("Refused", &sum(|it| it.refusals),
-            "This many were turned down by a working Region, for example with NotFoundException."))
+            "A working Region turned these down, for example with NotFoundException."))
     }
 }
 
@@ -130,7 +130,7 @@ fn cluster_figures(report: &Report) -> Markup {
     ];
     let outage = |(work, title, condition)| {
         let time = seconds(report.probes_rto(work, None)?.ms);
-        Some(stat(title, &time, &format!("This was the longest time in which {condition}.")))
+        Some(stat(title, &time, &format!("For this long, {condition}.")))
     };
     let acknowledged: usize = report.findings.rpo.iter().map(|loss| loss.acknowledged).sum();
     let rpo = report.rpo_ms().zip(report.lost()).map(|(ms, lost)| {

@@ -18,7 +18,7 @@ impl fmt::Display for Report {
         if let Some(application) = application.as_ref().filter(|it| it.failed > 0) {
             let lines: Vec<&str> = application.output.lines().collect();
             for line in &lines[lines.len().saturating_sub(OUTPUT_LINES)..] {
-                writeln!(f, "  | {line:.200}")?;
+                writeln!(f, "  | {line:.400}")?;
             }
         }
         writeln!(f, "{}", self.verdict)?;
