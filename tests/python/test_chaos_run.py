@@ -164,7 +164,7 @@ def test_an_outage_until_the_end(local, tmp_path, region, verdict):
 def test_an_interrupted_run_undoes_its_promotion(local, tmp_path):
     scenario = chaos_runs.FORCED_PROMOTION.replace('"7s"', '"10m"')
     process = chaos_runs.start(tmp_path, scenario, local.flag)
-    next(line for line in process.stdout if "has got" in line)
+    next(line for line in process.stdout if "primary keys" in line)
     process.send_signal(signal.SIGINT)
     chaos_runs.finish(tmp_path, process)
     status = json.loads(meridian("status", "--json", f"--socket={local.data_dir}/admin.sock"))
