@@ -1,7 +1,7 @@
 //! Streams requests for other AWS services to an emulator, such as moto or LocalStack.
 //!
 //! `routing` picks these requests, `issued` remembers the credentials that the emulator hands out,
-//! and `health` imitates LocalStack's health page.
+//! and `health` serves LocalStack's health page.
 //!
 //! Always true: a KMS request never reaches the emulator, and never waits for it.
 
