@@ -93,11 +93,13 @@ impl Layout {
             width,
             height: LABEL_HEIGHT,
         };
-        let is_diagonal = self.boxes.len() > 2 && one.abs_diff(other) * 2 == self.boxes.len();
+        let middle = at(0.5);
+        let off_centre = (middle.x - self.width / 2.0).hypot(middle.y - self.height / 2.0);
+        let is_diagonal = self.boxes.len() > 3 && off_centre < 2.0;
         let is_free =
             |area: &Area| !self.boxes.iter().chain(&self.labels).any(|it| it.overlaps(*area));
         let mut places = SHARES.into_iter().skip(is_diagonal.into()).map(at);
-        let area = places.find(is_free).unwrap_or_else(|| at(0.5));
+        let area = places.find(is_free).unwrap_or(middle);
         self.labels.push(area);
         area
     }
