@@ -65,6 +65,7 @@ def test_a_replica_without_the_alias_and_the_grant_is_not_ready(dev):
     ]
     assert gaps(dev, key) == [f"{EU}: {it}" for it in missing]
     assert "Ready for a failover: no." in meridian("status", f"--key-id={key}", dev.socket)
+    assert "The key was not found." in meridian("status", "--key-id=alias/shop", dev.socket)
     shown = card(visitor, f"keys/{key}/regions", "Ready for a failover?")
     assert f"{US} Ready" in shown and f"{EU} Not ready {' '.join(missing)}" in shown
     tested = words(submit(visitor, f"keys/{key}", "test").text)
@@ -124,7 +125,6 @@ def test_a_node_compares_the_keys_of_other_regions(tmp_path):
         assert "Ready for a failover: unknown." in us.command("status", f"--key-id={key}")
         eu.kms().create_alias(AliasName="alias/shop", TargetKeyId=key)
         assert f"{US}: The key lacks alias/shop" in us.command("status", f"--key-id={key}")
-        assert "The key was not found." in us.command("status", "--key-id=alias/shop")
 
 
 def test_the_policy_editor_warns_about_a_typo(dev):

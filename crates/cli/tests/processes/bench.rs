@@ -70,5 +70,5 @@ fn one_region_has_nothing_to_replicate_but_commits() {
     ];
     let ended = Process::start("bench", &line).wait_end();
     assert_eq!(ended.code, Some(0), "{ended:?}");
-    assert!(ended.stdout.contains("Durable commit"), "{}", ended.stdout);
+    assert!(ended.stdout.contains("A write within one Region"), "{}", ended.stdout);
 }

@@ -313,7 +313,7 @@ mod tests {
         let request = Request::get("/").header(CONNECTION, "close, X-Hop").header("x-hop", "1");
         let mut headers = request.header("x-end", "1").body(()).unwrap().into_parts().0.headers;
         remove_connection_headers(&mut headers);
-        assert_eq!(Vec::from_iter(headers.keys()), ["x-end"]);
+        assert_eq!(headers.keys().collect::<Vec<_>>(), ["x-end"]);
     }
 
     #[tokio::test]
