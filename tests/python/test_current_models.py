@@ -250,7 +250,7 @@ def answered_members(service: str, action: str) -> set[tuple[str, str]]:
 @pytest.mark.parametrize("service", ["iam", "sts"])
 def test_answers_of_iam_and_sts_have_every_member(wire: Wire, service: str) -> None:
     """The members of answers of KMS are compared in `test_declared_shapes`."""
-    sources = (CRATES / "service/src/iam").rglob("*.rs")
+    sources = (CRATES / "services/service/src/iam").rglob("*.rs")
     written = {name for source in sources for name in re.findall(r'"(\w+)"', source.read_text())}
     members = {
         member
@@ -262,7 +262,7 @@ def test_answers_of_iam_and_sts_have_every_member(wire: Wire, service: str) -> N
 
 @pytest.mark.parametrize("service", ["kms", "iam", "sts"])
 def test_every_code_of_an_error_is_known(wire: Wire, service: str) -> None:
-    declarations = "model/src/error.rs" if service == "kms" else "identity/src/query/error.rs"
+    declarations = "model/src/error.rs" if service == "kms" else "services/identity/src/query/error.rs"
     source = (CRATES / declarations).read_text()
     known = set(re.findall(r'^\s+(?:\w+ =)?\s*"(\w+)", \d+;', source, re.MULTILINE))
     model = MODELS[service]

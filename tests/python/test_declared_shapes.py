@@ -11,7 +11,7 @@ import pytest
 
 import service_model as model
 
-SHAPES_FOLDER = pathlib.Path(__file__).parents[2] / "crates/model/src/shapes"
+SHAPES_FOLDER = pathlib.Path(__file__).parents[2] / "crates/core/model/src/shapes"
 SHAPE = re.compile(r"^    (\w+) \{(?:\}|\n(.*?)^    \})$", re.MULTILINE | re.DOTALL)
 MEMBER = re.compile(r"^\s+(required|optional|plain) \w+: ([\w<>, ]+) = \"(\w+)\"", re.MULTILINE)
 # What a Rust type is on the wire; every other name is an enum or a structure of the model.

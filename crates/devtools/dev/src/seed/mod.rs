@@ -1,0 +1,172 @@
+//! Seed files: keys with fixed IDs and fixed key material. `entry` has the TOML format, `local_kms`
+//! the YAML format of Local KMS, and `text` the encodings.
+//!
+//! Always true: the whole file is checked before a key is created, and errors contain no key
+//! material.
+
+mod entry;
+mod local_kms;
+mod text;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use meridian_model::{AccountId, Region};
+use meridian_service::SeedKey;
+
+use crate::local_cluster::LocalCluster;
+
+/// Time limit for one key in one Region.
+const KEY_LIMIT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// Reads and checks the keys for a cluster of `regions`. Their default owner is `account`.
+pub(crate) fn read(file: &Path, regions: &[Region], account: AccountId) -> Result<Vec<SeedKey>> {
+    text::read(file, text::SEED_MEBIBYTES_MAX)
+        .and_then(|text| parse(&text, file, regions, account))
+        .with_context(|| format!("correct the seed file {}", file.display()))
+}
+
+/// Parses `text`, the content of `file`.
+fn parse(text: &str, file: &Path, regions: &[Region], account: AccountId) -> Result<Vec<SeedKey>> {
+    let entries = match file.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
+        Some("toml") => entry::parse(text),
+        Some("yaml" | "yml" | "json") => local_kms::parse(text),
+        _ => bail!("its name must end in .toml, or in .yaml for the format of Local KMS"),
+    };
+    let entries = entries.map_err(|error| anyhow!(text::hide_material(&error.to_string())))?;
+    let folder = file.parent().unwrap_or(Path::new("."));
+    let mut keys = Vec::new();
+    for (entry, number) in entries.into_iter().zip(1..) {
+        let id = entry.key_id().with_context(|| format!("key number {number}"))?;
+        keys.push(entry.into_key(folder, regions, account).with_context(|| format!("key {id}"))?);
+    }
+    check_unique(&keys)?;
+    Ok(keys)
+}
+
+fn check_unique(keys: &[SeedKey]) -> Result<()> {
+    let mut ids = BTreeSet::new();
+    let mut aliases = BTreeSet::new();
+    for key in keys {
+        ensure!(ids.insert(key.key_id), "the key {} occurs twice", key.key_id);
+        for region in key.regions() {
+            for alias in &key.aliases {
+                ensure!(
+                    aliases.insert((region, key.account, alias)),
+                    "{alias} occurs twice in {region}"
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Creates the missing keys, replicas and aliases, and waits until every node has them.
+pub(crate) async fn create(cluster: &LocalCluster, keys: &[SeedKey]) -> Result<()> {
+    for key in keys {
+        let mut nodes = key.regions().flat_map(|region| cluster.nodes_of(region));
+        ensure!(
+            !nodes.any(|node| node.service().conflicts_with_seed(key))
+                && !is_elsewhere(cluster, key),
+            "the key {} of the seed file exists with other material, account or Region; \
+             choose another --data-dir, or --ephemeral",
+            key.key_id
+        );
+    }
+    for key in keys {
+        create_in(cluster, key, &key.region).await?;
+    }
+    for key in keys {
+        for region in &key.replicas {
+            // A key that a client has disabled gets no more replicas.
+            let mut nodes = cluster.nodes_of(&key.region);
+            if nodes.any(|node| node.service().has_seed_replica(key, region)) {
+                create_in(cluster, key, region).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether only other Regions have the key. Creating it would make a second primary key.
+fn is_elsewhere(cluster: &LocalCluster, key: &SeedKey) -> bool {
+    let has_key = |region: &Region| {
+        cluster.nodes_of(region).any(|node| node.group().state().key(key.key_id).is_some())
+    };
+    !has_key(&key.region) && cluster.names().iter().any(|name| has_key(&name.region))
+}
+
+async fn create_in(cluster: &LocalCluster, key: &SeedKey, region: &Region) -> Result<()> {
+    let steps = async {
+        loop {
+            let mut is_done = true;
+            for node in cluster.nodes_of(region) {
+                is_done &= node.service().seed(key).await?;
+            }
+            if is_done {
+                return anyhow::Ok(());
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    let doing = || format!("creating the key {} of the seed file in {region}", key.key_id);
+    tokio::time::timeout(KEY_LIMIT, steps).await.with_context(doing)?.with_context(doing)
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_hostile::Campaign;
+
+    use super::*;
+
+    const MATERIAL: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
+
+    fn regions() -> [Region; 2] {
+        ["us-east-1", "eu-west-1"].map(|name| name.parse().unwrap())
+    }
+
+    fn account() -> AccountId {
+        "111122223333".parse().unwrap()
+    }
+
+    fn try_hostile(name: &'static str, valid: &str, words: &[&'static str]) {
+        assert!(!parse(valid, name.as_ref(), &regions(), account()).unwrap().is_empty());
+        Campaign::new(name).inputs([valid]).words(words).run(|input| {
+            if let Err(error) =
+                parse(&String::from_utf8_lossy(input), name.as_ref(), &regions(), account())
+            {
+                let message = format!("{error:#}");
+                assert!(!message.contains(MATERIAL), "the error quotes key material: {message}");
+            }
+        });
+    }
+
+    #[test]
+    fn hostile_toml() {
+        let words = ["[[keys]]\n", "earlier_material = [", "policy = ", "\"\"\"", "[[[[", "{a="];
+        try_hostile("seed.toml", include_str!("../../../../../config/seed.toml"), &words);
+    }
+
+    #[test]
+    fn hostile_yaml() {
+        let id = "bc436485-5092-42b8-92a3-0aa8b93536dc";
+        let valid = format!(
+            "Keys:\n  Symmetric:\n    Aes:\n      - Metadata:\n          KeyId: {id}\n        \
+             BackingKeys:\n          - {MATERIAL}\n\
+             Aliases:\n  - AliasName: alias/a\n    TargetKeyId: {id}\n"
+        );
+        try_hostile("seed.yaml", &valid, &["&a ", "*a", "<<: ", "!!binary ", "[[[[", "? ", "|\n"]);
+    }
+
+    #[test]
+    fn a_large_file_is_refused_before_it_is_parsed() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("seed.toml");
+        std::fs::File::create(&file).unwrap().set_len(8 << 20).unwrap();
+        let error = read(&file, &regions(), account()).map(drop).unwrap_err();
+        assert!(format!("{error:#}").ends_with("it must be smaller than 8 MiB"), "{error:#}");
+    }
+}

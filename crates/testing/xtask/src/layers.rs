@@ -1,0 +1,195 @@
+//! Check of the dependencies between the modules of a crate. A module may use only modules of its
+//! own layer and of the layers below.
+//!
+//! The source is the text of the code: paths that begin with `crate::`, or that reach the root of
+//! the crate with `super::`. A name that the root re-exports counts for the module that defines it.
+//! Tests may use everything.
+//!
+//! Always true: the check fails for a module that is in no layer, and for a path whose module it
+//! cannot tell.
+
+mod paths;
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+
+use crate::workspace;
+
+/// The layers of a crate, the highest one first. Each layer lists top-level modules.
+type Layers<'a> = &'a [&'a [&'a str]];
+
+const CRATES: [(&str, Layers<'static>); 7] = [
+    (
+        "programs/console",
+        &[
+            &["web"],
+            &["pages"],
+            &["page"],
+            &["forms", "listing", "metrics", "records"],
+            &["ui"],
+            &["visit"],
+            &["client"],
+            &["settings"],
+        ],
+    ),
+    (
+        "core/crypto",
+        &[
+            &["attestation", "backup", "import"],
+            &["transport"],
+            &["root_key"],
+            &["tokens"],
+            &["keys"],
+            &["primitives"],
+        ],
+    ),
+    ("core/state", &[&["apply"], &["rules"], &["draft"], &["tables"], &["records"], &["quotas"]]),
+    (
+        "cluster/storage",
+        &[
+            &["new_group", "node"],
+            &["metrics"],
+            &["machine"],
+            &["image", "log", "snapshot"],
+            &["folder"],
+            &["codec", "vault"],
+            &["error", "raft_types", "read_ahead"],
+        ],
+    ),
+    ("cluster/consensus", &[&["group"], &["clock", "transport"], &["names", "proto", "timing"]]),
+    (
+        "cluster/replication",
+        &[
+            &["replicator"],
+            &["send"],
+            &["receive"],
+            &["link"],
+            &["envelope", "local", "signatures"],
+            &["wire"],
+        ],
+    ),
+    (
+        "services/service",
+        &[
+            &["replication_adapter"],
+            &["console"],
+            &["expiry_metrics", "key_store_metrics", "background", "admin"],
+            &["dispatch", "monitoring"],
+            &["iam"],
+            &["operations"],
+            &["changes", "credential_store"],
+            &["audit", "freshness"],
+            &["node"],
+            &["authorization"],
+            &["credentials", "monitoring_state", "pending_usage", "refusal_rates"],
+            &["key_workers", "key_ring"],
+            &["request_context", "audit_context", "route", "issuer_keys"],
+            &["vpc_endpoint"],
+        ],
+    ),
+];
+
+/// Returns the forbidden dependencies, one sentence per line; an empty text if there are none.
+pub(crate) fn forbidden_dependencies() -> Result<String> {
+    let read = |file: &Path| fs::read_to_string(file).with_context(|| file.display().to_string());
+    let mut faults = String::new();
+    for (name, layers) in CRATES {
+        let source = workspace::root().join("crates").join(name).join("src");
+        let exports = paths::exports(&read(&source.join("lib.rs"))?);
+        for file in files_in(&source)? {
+            let module = module_path(&source, &file);
+            if module[0] == "lib" || file.ends_with("tests.rs") || module[0] == "api_coverage" {
+                continue;
+            }
+            for fault in faults_of(layers, &exports, &module, &read(&file)?) {
+                let _ = writeln!(faults, "  {}: {fault}", file.display()); // cannot fail
+            }
+        }
+    }
+    Ok(faults)
+}
+
+fn files_in(folder: &Path) -> Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder).with_context(|| folder.display().to_string())? {
+        let path = entry?.path();
+        if path.is_dir() {
+            files.extend(files_in(&path)?);
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            files.push(path);
+        }
+    }
+    files.sort();
+    Ok(files)
+}
+
+/// Returns the path of the module in a file, from the root of its crate.
+fn module_path(source: &Path, file: &Path) -> Vec<String> {
+    let path = file.strip_prefix(source).unwrap_or(file).with_extension("");
+    let names = path.iter().map(|name| name.to_string_lossy().into_owned());
+    names.filter(|name| name != "mod").collect()
+}
+
+/// Returns the faults in the code of `module`. `exports` has the module of each re-exported name.
+fn faults_of(
+    layers: Layers<'_>,
+    exports: &BTreeMap<String, String>,
+    module: &[String],
+    text: &str,
+) -> Vec<String> {
+    let layer = |name: &str| layers.iter().position(|modules| modules.contains(&name));
+    let top = &module[0];
+    let Some(own) = layer(top) else {
+        return vec![format!("{top} is in no layer (crates/testing/xtask/src/layers.rs)")];
+    };
+    let fault = |name: String| {
+        let used = exports.get(&name).unwrap_or(&name);
+        match layer(used) {
+            Some(other) if other >= own => None,
+            Some(_) => Some(format!("{top} uses {used}, which is in a layer above it")),
+            None => Some(format!("{top} uses crate::{name}, which is in no layer")),
+        }
+    };
+    paths::used_in_root(text, module.len()).into_iter().filter_map(fault).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LAYERS: Layers<'static> = &[&["top"], &["middle", "beside"], &["bottom"]];
+
+    #[test]
+    fn a_module_uses_its_own_layer_and_lower_ones() {
+        let exports = paths::exports("pub use top::{High, inner};\npub use bottom::Low;");
+        for (file, code, is_allowed) in [
+            ("top.rs", "use crate::bottom::A;", true),
+            ("middle.rs", "use crate::beside::A;", true),
+            ("middle.rs", "use crate::Low;", true),
+            ("middle/part.rs", "use super::top;", true),
+            ("middle.rs", "use crate::top::A;", false),
+            ("bottom/part.rs", "use crate::middle::A;", false),
+            ("middle.rs", "use crate::High;", false),
+            ("middle.rs", "use crate::inner::A;", false),
+            ("middle.rs", "use super::top::A;", false),
+            ("middle/mod.rs", "use super::High;", false),
+            ("middle/part.rs", "use super::super::top::A;", false),
+            ("middle.rs", "use crate::*;", false),
+            ("middle.rs", "use crate::Unknown;", false),
+            ("unknown.rs", "", false),
+        ] {
+            let module = module_path(Path::new("src"), &Path::new("src").join(file));
+            let faults = faults_of(LAYERS, &exports, &module, code);
+            assert_eq!(faults.is_empty(), is_allowed, "{file}: {code}");
+        }
+    }
+
+    #[test]
+    fn this_workspace() {
+        assert_eq!(forbidden_dependencies().expect("readable"), "");
+    }
+}
