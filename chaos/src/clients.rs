@@ -15,7 +15,7 @@ use meridian_findings::checks::{INITIAL, MAX_STALENESS};
 use meridian_findings::history::{Access, Action, History, Message, Span};
 use meridian_findings::tally::{Outcome, Tally, Work};
 use meridian_findings::timeline::{Source, Timeline};
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};

@@ -15,7 +15,7 @@ use aws_sdk_kms::config::Credentials;
 use aws_sdk_kms::primitives::{DateTime, DateTimeFormat};
 use aws_sdk_kms::types::KeyState;
 use aws_smithy_async::time::TimeSource;
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use tokio::time::sleep;
 
 use crate::clients::retry_until_known;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use tokio::time::sleep;
 
 use crate::clients::Clients;

@@ -10,7 +10,7 @@ use aws_sdk_kms::primitives::Blob;
 use aws_sdk_kms::types::{KeyMetadata, KeyState, MultiRegionKeyType};
 use meridian_findings::checks::one_primary;
 use meridian_findings::history::Span;
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};

@@ -9,7 +9,7 @@ use clap::ValueEnum;
 use meridian_findings::checks::{self, Check};
 use meridian_findings::report::{Findings, Report, StepKind, StepRun};
 use meridian_findings::tally::millis;
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use tokio::time::sleep;
 
 use crate::binaries::Binary;

@@ -1,7 +1,7 @@
 //! The random commands. A refusal is a good result.
 
 use anyhow::Result;
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 
 use super::{Careless, HEALTHY, MISTAKES, start};
 use crate::cluster::{Cluster, Place, REGIONS, places};

@@ -8,7 +8,7 @@ mod repair;
 
 use anyhow::{Context, Result};
 use aws_sdk_kms::primitives::Blob;
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use serde_json::Value;
 
 use crate::clients::retry_until_known;

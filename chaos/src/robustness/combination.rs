@@ -1,6 +1,6 @@
 //! The faults that the robustness test combines.
 
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 
 /// The combinations that version 0.3.0 did not survive.
 pub(super) const KNOWN: [Combination; 4] = [

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use serde_json::Value;
 use tokio::time::sleep;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use futures::future::try_join_all;
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use meridian_ledger::{Change, Ledger, Outcome, Read, Span};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};

@@ -124,7 +124,7 @@ pub(crate) fn unavailable(message: impl Into<String>) -> ServiceError {
 
 #[cfg(test)]
 mod tests {
-    use meridian_hostile::Campaign;
+    use meridian_fuzz_support::Campaign;
     use meridian_state::records::plans::Terms;
 
     use super::*;

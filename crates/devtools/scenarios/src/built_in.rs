@@ -104,7 +104,7 @@ fn random(seed: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use meridian_hostile::Campaign;
+    use meridian_fuzz_support::Campaign;
 
     use super::*;
     use crate::scenario::tests::check;

@@ -11,7 +11,7 @@ use meridian_admin::{AdminClient, AdminListener, Administrator, ClientError, Nod
 use meridian_admin_api::{
     AdminRequest, Call, Operator, PromotedKeys, Refusal, Request, Response, calls,
 };
-use meridian_hostile::Campaign;
+use meridian_fuzz_support::Campaign;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;

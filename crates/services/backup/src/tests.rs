@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use meridian_crypto::backup::RecoveryKey;
 use meridian_crypto::{RootKey, Secret};
-use meridian_hostile::Campaign;
+use meridian_fuzz_support::Campaign;
 use meridian_model::Partition;
 use meridian_state::RegionState;
 use sha2::{Digest, Sha256};

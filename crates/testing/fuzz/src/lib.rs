@@ -21,7 +21,7 @@ pub use web_identities::web_identities;
 
 #[cfg(test)]
 mod tests {
-    use meridian_hostile::Campaign;
+    use meridian_fuzz_support::Campaign;
 
     use super::*;
 

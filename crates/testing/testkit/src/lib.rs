@@ -52,7 +52,7 @@ pub use cluster::{Cluster, ClusterBuilder};
 pub use data_files::{Occurrence, Pattern};
 #[cfg(feature = "clusters")]
 pub use http_endpoint::HttpEndpoint;
-pub use meridian_hostile::Seed;
+pub use meridian_fuzz_support::Seed;
 #[cfg(feature = "clusters")]
 pub use network_faults::NetworkFaults;
 #[cfg(feature = "clusters")]

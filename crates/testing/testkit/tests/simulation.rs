@@ -2,7 +2,7 @@
 //! the environment. The report of a failure contains the shortest run that was found, step by step,
 //! and a command that repeats it.
 
-use meridian_hostile::{SeedFailure, Seeds};
+use meridian_fuzz_support::{SeedFailure, Seeds};
 use meridian_testkit::simulation::{self, Failure, Reached};
 
 #[test]

@@ -15,7 +15,7 @@ use crate::command;
 
 /// The order of the crates. Each crate may use the ones before it.
 const ORDER: [&str; 47] = [
-    "meridian-hostile",
+    "meridian-fuzz-support",
     "meridian-ledger",
     "meridian-protocol-model",
     "meridian-model",

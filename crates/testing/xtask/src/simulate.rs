@@ -95,7 +95,7 @@ const OPTIMIZED: [&str; 11] = [
     "meridian-consensus",
     "meridian-storage",
     "turmoil",
-    "meridian-hostile",
+    "meridian-fuzz-support",
     "meridian-model",
     "meridian-crypto",
     "meridian-state",

@@ -16,7 +16,7 @@ mod stories;
 mod workload;
 mod world;
 
-use meridian_hostile::Seeds;
+use meridian_fuzz_support::Seeds;
 
 use crate::faults::ForeignDisks;
 

@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use meridian_hostile::{Reached, Seed};
+use meridian_fuzz_support::{Reached, Seed};
 use meridian_ledger::Ledger;
 
 use crate::network::Mail;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_consensus::{Group, MemberStatus};
-use meridian_hostile::{Reached, Seed, SeedFailure};
+use meridian_fuzz_support::{Reached, Seed, SeedFailure};
 use meridian_ledger::Outcome;
 use meridian_model::Timestamp;
 use tracing_subscriber::EnvFilter;

@@ -2,7 +2,7 @@
 //! of an attack or a fault.
 
 use meridian_crypto::RegionSigner;
-use meridian_hostile::Campaign;
+use meridian_fuzz_support::Campaign;
 use meridian_model::{ErrorCode, KeyId, Region, Timestamp};
 use meridian_state::OutboxRow;
 use meridian_state::records::messages::Message;

@@ -115,11 +115,11 @@ mod tests {
 
     #[test]
     fn a_ciphertext_has_one_encoding() {
-        meridian_hostile::Campaign::new("store_ciphertexts").inputs([blob(12, 3, 16, 200)]).run(
-            |blob| {
+        meridian_fuzz_support::Campaign::new("store_ciphertexts")
+            .inputs([blob(12, 3, 16, 200)])
+            .run(|blob| {
                 assert!(StoreCiphertext::parse(blob).is_none_or(|stored| stored.encode() == blob));
-            },
-        );
+            });
     }
 
     #[test]

@@ -16,7 +16,7 @@ use meridian_crypto::{
     Secret, SecretBinding, SecretBytes, SecretTransportBinding, SessionKey, SessionToken,
     TransportBinding, TransportKeyPair, TransportPublicKey,
 };
-use meridian_hostile::Campaign;
+use meridian_fuzz_support::Campaign;
 use meridian_model::{
     AccountId, AlgorithmSpec, DataKeyPairSpec, EncapsulationAlgorithmSpec, EncryptionAlgorithmSpec,
     GrantId, KeyAgreementAlgorithmSpec, KeyArn, KeyId, KeyMaterialId, KeySpec, KeyUsageType,

@@ -1,7 +1,7 @@
 //! Malicious request bodies and identifiers: each one is either accepted or rejected with an error
 //! of the API.
 
-use meridian_hostile::Campaign;
+use meridian_fuzz_support::Campaign;
 use meridian_model::ids::split_kms_arn;
 use meridian_model::{AliasName, ErrorCode, KeyArn, KeyId, Operation, Region, Request, Response};
 

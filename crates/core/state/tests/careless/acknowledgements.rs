@@ -1,7 +1,7 @@
 //! Shared changes wait for their confirmation as they do in `service`. Whatever is acknowledged
 //! must be in the Region that has the role now.
 
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use meridian_model::{AccessKeyId, KeyId, KeyMaterialId};
 use meridian_state::records::plans::{Move, OwnPlan, OwnerChange};
 use meridian_state::records::signed_promotions::Role;

@@ -20,7 +20,7 @@ mod world;
 
 use std::collections::BTreeSet;
 
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 
 use crate::world::{Kind, World};
 

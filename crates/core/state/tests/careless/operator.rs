@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use meridian_model::{KeyId, Partition};
 use meridian_state::records::command::Promote;
 use meridian_state::records::groups::{GroupChange, Standing};

@@ -1,7 +1,7 @@
 //! Plans for automatic failover. The witness decides at any time, and the answers of witness and
 //! standby arrive at any later time, also twice.
 
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use meridian_model::{Partition, Region};
 use meridian_state::records::plans::{
     Consent, Decision, OwnPlan, OwnerChange, Phase, Plan, PlanId, SignedDecision, StandbyChange,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use meridian_crypto::{DomainKeyId, SealedMaterial, SealedSecret};
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use meridian_model::{
     AccountId, KeyId, KeyMaterialId, KeySpec, KeyUsageType, OriginType, RotationType,
 };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use meridian_model::{AccessKeyId, KeyId, Partition, Region, Timestamp};
 use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_state::records::groups::GroupId;

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use meridian_hostile::Campaign;
+use meridian_fuzz_support::Campaign;
 use meridian_model::{Partition, Region};
 use meridian_state::{Command, RegionState, apply};
 

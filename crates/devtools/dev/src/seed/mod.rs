@@ -118,7 +118,7 @@ async fn create_in(cluster: &LocalCluster, key: &SeedKey, region: &Region) -> Re
 
 #[cfg(test)]
 mod tests {
-    use meridian_hostile::Campaign;
+    use meridian_fuzz_support::Campaign;
 
     use super::*;
 

@@ -231,7 +231,7 @@ fn session_in_json(body: &[u8]) -> Result<Session, IssuerError> {
 
 #[cfg(test)]
 mod tests {
-    use meridian_hostile::Campaign;
+    use meridian_fuzz_support::Campaign;
 
     use super::*;
 

@@ -170,7 +170,7 @@ fn put_literal(block: &mut BytesMut, name: &[u8], value: &[u8]) {
 
 #[cfg(test)]
 mod tests {
-    use meridian_hostile::Campaign;
+    use meridian_fuzz_support::Campaign;
 
     use super::*;
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use meridian_hostile::Campaign;
+use meridian_fuzz_support::Campaign;
 use meridian_server::Limits;
 use tokio::io::AsyncWriteExt;
 

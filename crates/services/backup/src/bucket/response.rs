@@ -71,7 +71,7 @@ fn document(body: &[u8]) -> Option<Document> {
 
 #[cfg(test)]
 mod tests {
-    use meridian_hostile::Campaign;
+    use meridian_fuzz_support::Campaign;
 
     use super::*;
 

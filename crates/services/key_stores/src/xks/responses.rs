@@ -71,7 +71,7 @@ pub(super) fn check_key(key: &KeyMetadataResponse) -> Result<(), ServiceError> {
 
 #[cfg(test)]
 mod tests {
-    use meridian_hostile::Campaign;
+    use meridian_fuzz_support::Campaign;
 
     use super::*;
     use crate::xks::api::{ErrorResponse, ProxyRequest};

@@ -1,7 +1,7 @@
 //! Files with slots, as operators and strangers write them.
 
 use meridian_crypto::SecretBytes;
-use meridian_hostile::Campaign;
+use meridian_fuzz_support::Campaign;
 use serde_json::{Value, json};
 
 use super::*;

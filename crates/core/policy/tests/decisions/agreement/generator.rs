@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use serde_json::{Map, Value, json};
 
 use super::simple::{Caller, Grant, World};

@@ -6,7 +6,7 @@ mod simple;
 
 use std::sync::Arc;
 
-use meridian_hostile::Seed;
+use meridian_fuzz_support::Seed;
 use meridian_model::{GrantOperation, KeyArn, WireEnum};
 use meridian_policy::{
     Action, ConditionContext, Constraints, ContextConstraint, ContextKey, ContextValue, Denial,
