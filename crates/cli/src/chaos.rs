@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 use clap::Subcommand;
+use meridian_chaos_run::{RunArguments, automatic_text, built_in_scenarios, scenario_text};
 use meridian_findings::report::PAGE_FILE;
 use meridian_node::node::Termination;
-use meridian_scenarios::{RunArguments, automatic_text, built_in_scenarios, scenario_text};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -51,7 +51,7 @@ impl Command {
                 let text = automatic.map_or_else(|| scenario_text(&scenario, seed), Ok)?;
                 Output::new(&json!({"toml": text}), text)
             }
-            Self::Guard => meridian_scenarios::guard().await.map(|()| Output::none()),
+            Self::Guard => meridian_chaos_run::guard().await.map(|()| Output::none()),
         }
     }
 }
@@ -68,7 +68,7 @@ async fn run(arguments: &RunArguments, console: Console) -> Result<Output> {
         }
         interrupted.cancel();
     }));
-    let report = meridian_scenarios::run(arguments, &|text| console.note(text), &interrupt).await?;
+    let report = meridian_chaos_run::run(arguments, &|text| console.note(text), &interrupt).await?;
     let text = format!("{report}Report: {}\n", arguments.out.join(PAGE_FILE).display());
     let output = Output::new(&report, text)?;
     Ok(if report.passed { output } else { output.with_exit_code(FAILED) })

@@ -56,7 +56,7 @@ const ORDER: [&str; 47] = [
     "meridian-recovery",
     "meridian-dev",
     "meridian-fixture",
-    "meridian-scenarios",
+    "meridian-chaos-run",
     "meridian-bench",
     "meridian",
     "meridian-testkit",
