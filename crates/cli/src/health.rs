@@ -47,7 +47,7 @@ pub(crate) fn check(arguments: &HealthArguments) -> Result<Output> {
     let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
     let is_tls = scheme == "https";
     let port = port(authority).unwrap_or(if is_tls { 443 } else { 80 });
-    let addresses = meridian_names::resolve_blocking(host(authority), port)
+    let addresses = meridian_system::dns::resolve_blocking(host(authority), port)
         .with_context(|| format!("resolving {authority}"))?;
     let tls = if is_tls { Some(client_config(arguments, &addresses)?) } else { None };
     let stream = connect(&addresses).with_context(|| format!("connecting to {authority}"))?;

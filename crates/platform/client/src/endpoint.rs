@@ -113,7 +113,8 @@ impl Endpoint {
     /// If the host has no address.
     pub async fn resolve(&mut self) -> Result<&[SocketAddr]> {
         let host = || format!("looking up {}", self.host);
-        let found = meridian_names::resolve(&self.host, self.port).await.with_context(host)?;
+        let found =
+            meridian_system::dns::resolve(&self.host, self.port).await.with_context(host)?;
         ensure!(!found.is_empty(), "{} has no address", self.host);
         Ok(self.addresses.insert(found))
     }
@@ -147,8 +148,8 @@ impl Endpoint {
 
     async fn connect_directly(&self) -> Result<Box<dyn Stream>> {
         let stream = match &self.addresses {
-            Some(addresses) => meridian_names::connect_any(addresses).await?,
-            None => meridian_names::connect(&self.host, self.port).await?,
+            Some(addresses) => meridian_system::dns::connect_any(addresses).await?,
+            None => meridian_system::dns::connect(&self.host, self.port).await?,
         };
         stream.set_nodelay(true)?;
         Ok(Box::new(stream))

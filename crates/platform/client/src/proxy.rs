@@ -86,7 +86,7 @@ impl Proxy {
             request = request.header(PROXY_AUTHORIZATION, authorization);
         }
         let request = request.body(Empty::<Bytes>::new())?;
-        let stream = meridian_names::connect(&self.host, self.port).await?;
+        let stream = meridian_system::dns::connect(&self.host, self.port).await?;
         stream.set_nodelay(true)?;
         let (mut sender, connection) = handshake(TokioIo::new(stream)).await?;
         let driver = async { anyhow::Ok(connection.with_upgrades().await?) };

@@ -3,9 +3,10 @@
 //! `clock` reads its time, and `time_text` has dates and durations as people write them.
 //! `private_files` has files and folders that only their owner can read, and `temporary_folder`
 //! such a folder that is removed again. `text_file` reads the files that people write, and
-//! `error_text` formats errors for them.
+//! `error_text` formats errors for them. `dns` resolves host names and connects to them.
 
 mod clock;
+pub mod dns;
 pub mod error_text;
 pub mod private_files;
 mod temporary_folder;

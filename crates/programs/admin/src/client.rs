@@ -165,7 +165,9 @@ async fn network(
         let host =
             address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        TlsConnector::from(config).connect(name, meridian_names::connect_to(address).await?).await
+        TlsConnector::from(config)
+            .connect(name, meridian_system::dns::connect_to(address).await?)
+            .await
     };
     let connected = timeout(CONNECT_TIME_MAX, connecting).await;
     connected.map_err(|_| cannot(io::ErrorKind::TimedOut.into()))?.map_err(cannot)

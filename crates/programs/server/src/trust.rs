@@ -100,7 +100,8 @@ impl TrustedGateways {
     }
 
     async fn resolve(&self) -> Vec<IpAddr> {
-        let found = join_all(self.hosts.iter().map(|host| meridian_names::resolve(host, 0))).await;
+        let found =
+            join_all(self.hosts.iter().map(|host| meridian_system::dns::resolve(host, 0))).await;
         found.into_iter().flatten().flatten().map(|address| address.ip().to_canonical()).collect()
     }
 }

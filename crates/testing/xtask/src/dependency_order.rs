@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::command;
 
 /// The order of the crates. Each crate may use the ones before it.
-const ORDER: [&str; 47] = [
+const ORDER: [&str; 46] = [
     "meridian-fuzz-support",
     "meridian-ledger",
     "meridian-protocol-model",
@@ -24,7 +24,6 @@ const ORDER: [&str; 47] = [
     "meridian-state",
     "meridian-system",
     "meridian-storage",
-    "meridian-names",
     "meridian-consensus",
     "meridian-replication",
     "meridian-identity",

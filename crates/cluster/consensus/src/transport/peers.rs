@@ -59,7 +59,7 @@ pub fn connect(
         async move {
             let name = ServerName::try_from(uri.host().unwrap_or_default().to_owned())
                 .map_err(io::Error::other)?;
-            let tcp_stream = meridian_names::connect_to(&address).await?;
+            let tcp_stream = meridian_system::dns::connect_to(&address).await?;
             tcp_stream.set_nodelay(true)?;
             let tls_stream = tls.connector().connect(name, tcp_stream).await?;
             Ok::<_, io::Error>(TokioIo::new(tls_stream))

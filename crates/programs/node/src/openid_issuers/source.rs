@@ -110,7 +110,7 @@ impl KeysUrl {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let default_port = if self.tls.is_some() { 443 } else { 80 };
         let port = self.uri.port_u16().unwrap_or(default_port);
-        let stream = meridian_names::connect(host, port).await.context("no connection")?;
+        let stream = meridian_system::dns::connect(host, port).await.context("no connection")?;
         let Some(connector) = &self.tls else { return exchange(stream, &self.uri).await };
         let name = ServerName::try_from(host.to_owned()).context("the host name")?;
         let stream = connector.connect(name, stream).await.context("no TLS connection")?;
