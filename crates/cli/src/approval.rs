@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use meridian_admin_api::calls;
+use meridian_api_types::admin::calls;
 use meridian_model::Clock;
 use meridian_replication::SignedAction;
 use meridian_state::records::quorum::{Action, VALIDITY_MAX};

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
-use meridian_admin_api::calls;
+use meridian_api_types::admin::calls;
 use meridian_identity::VpcEndpoint;
 use meridian_node::config::{LogFormat, NodeConfig, Setting, USUAL_FILE, effective_settings};
 use meridian_node::{logging, node};

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use meridian_admin::{AdminClient, NodeAddress, OperatorKey, SOCKET_FILE_NAME, tls};
-use meridian_admin_api::Call;
+use meridian_api_types::admin::Call;
 use meridian_consensus::tls::CertifiedPem;
 use meridian_model::Region;
 use serde_json::json;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use meridian_admin_api::calls::{DisableFailover, EnableFailover, GetStatus};
-use meridian_admin_api::{FailoverStatus, RegionStatus};
+use meridian_api_types::admin::calls::{DisableFailover, EnableFailover, GetStatus};
+use meridian_api_types::admin::{FailoverStatus, RegionStatus};
 use meridian_consensus::parse_party;
 use meridian_deployment::failover::parse_after;
 use meridian_model::{Clock, Region};

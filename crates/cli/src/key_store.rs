@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use meridian_admin::Passphrase;
-use meridian_admin_api::calls;
+use meridian_api_types::admin::calls;
 use meridian_system::text_file;
 use serde_json::json;
 

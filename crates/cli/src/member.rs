@@ -8,7 +8,7 @@ use meridian_admin::{
     MemberChange, MemberEvent, MemberPlan, Membership, NewNode, RegionResult, change_members,
     plan_member_change,
 };
-use meridian_admin_api::{Member, RegionStatus, calls};
+use meridian_api_types::admin::{Member, RegionStatus, calls};
 use meridian_deployment::Deployment;
 use meridian_deployment::addresses::is_host_and_port;
 use meridian_model::Region;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use clap::{Args, Subcommand};
-use meridian_admin_api::{
+use meridian_api_types::admin::{
     KeyInPolicy, Listed, RefusedPolicy, Simulated, SimulatedDecision, Simulation, calls,
 };
 use meridian_model::{Clock, Partition, Region};
@@ -238,7 +238,7 @@ fn decision(decision: &SimulatedDecision) -> String {
 
 #[cfg(test)]
 mod tests {
-    use meridian_admin_api::{SimulatedGrant, SimulatedStatement};
+    use meridian_api_types::admin::{SimulatedGrant, SimulatedStatement};
 
     use super::*;
 

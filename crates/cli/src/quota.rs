@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use anyhow::Result;
-use meridian_admin_api::{ManageQuotas, Quotas};
+use meridian_api_types::admin::{ManageQuotas, Quotas};
 use meridian_model::AccountId;
 
 use crate::connection::RegionConnection;

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::{Context as _, Result, ensure};
-use meridian_admin_api::calls::ListRegions;
+use meridian_api_types::admin::calls::ListRegions;
 use meridian_console::{Access, Operator, PATH, Settings, random_code};
 use meridian_node::node::Termination;
 use serde_json::json;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use anyhow::{Result, ensure};
-use meridian_admin_api::{AuditPage, SearchAudit};
+use meridian_api_types::admin::{AuditPage, SearchAudit};
 use meridian_audit::search::{Filter, Term};
 use meridian_model::{AccountId, Clock as _, Timestamp};
 use meridian_system::SystemClock;

@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
-use meridian_admin_api::calls;
+use meridian_api_types::admin::calls;
 use meridian_node::config::NodeConfig;
 use meridian_node::{node, seal};
 

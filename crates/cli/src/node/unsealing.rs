@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
-use meridian_admin_api::{Passphrase, calls};
+use meridian_api_types::admin::{Passphrase, calls};
 use meridian_node::seal;
 use meridian_seals::Share;
 

@@ -195,7 +195,7 @@ async fn set_recovery_key(file: &Path, place: &RegionConnection) -> Result<Outpu
     let key = meridian_backup::key_files::read_public(file)?;
     let fingerprint = meridian_backup::key_files::fingerprint(&key);
     place
-        .call(meridian_admin_api::calls::SetRecoveryKey { key: hex::encode(key.as_bytes()) })
+        .call(meridian_api_types::admin::calls::SetRecoveryKey { key: hex::encode(key.as_bytes()) })
         .await?;
     let text = format!(
         "Backups of this Region are encrypted to the recovery key {fingerprint} from now on. \

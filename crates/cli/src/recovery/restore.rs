@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use meridian_admin::{AdminClient, NodeAddress};
-use meridian_admin_api::calls;
+use meridian_api_types::admin::calls;
 use meridian_consensus::{NodeId, NodeName};
 use meridian_node::config::NodeConfig;
 use meridian_node::maintenance::Maintenance;

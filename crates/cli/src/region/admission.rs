@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use anyhow::{Result, bail, ensure};
 use meridian_admin::{Admission, Cluster, Signer};
-use meridian_admin_api::calls;
+use meridian_api_types::admin::calls;
 use meridian_model::Region;
 use meridian_system::SystemClock;
 use serde_json::json;

@@ -10,7 +10,7 @@ use std::fmt::Write as _;
 use anyhow::{Result, bail, ensure};
 pub(crate) use fail_back::Arguments as FailBackArguments;
 use meridian_admin::Cluster;
-use meridian_admin_api::calls;
+use meridian_api_types::admin::calls;
 use meridian_model::Region;
 use serde_json::json;
 

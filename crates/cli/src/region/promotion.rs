@@ -6,8 +6,8 @@ use anyhow::{Result, ensure};
 use meridian_admin::{
     AdminClient, LostChanges, Promotion, PromotionEvent, PromotionOutcome, Signer,
 };
-use meridian_admin_api::calls::GetStatus;
-use meridian_admin_api::{PromotedKey, PromotedKeys, RegionStatus};
+use meridian_api_types::admin::calls::GetStatus;
+use meridian_api_types::admin::{PromotedKey, PromotedKeys, RegionStatus};
 use meridian_model::{KeyState, Region};
 use meridian_state::Epoch;
 use meridian_state::records::promotion::PromoteRefusal;

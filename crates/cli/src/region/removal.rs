@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use anyhow::Result;
 use meridian_admin::{RegionRemoval, RemovalEvent};
-use meridian_admin_api::RegionStatus;
-use meridian_admin_api::calls::GetStatus;
+use meridian_api_types::admin::RegionStatus;
+use meridian_api_types::admin::calls::GetStatus;
 use meridian_model::Region;
 use serde::Serialize;
 

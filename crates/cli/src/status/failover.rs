@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use meridian_admin_api::{FailoverStatus, RegionStatus, StandbyStatus};
+use meridian_api_types::admin::{FailoverStatus, RegionStatus, StandbyStatus};
 use meridian_model::Region;
 use meridian_state::records::plans::Terms;
 

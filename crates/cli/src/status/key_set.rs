@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use meridian_admin::RegionResult;
-use meridian_admin_api::{GapKind, KeySetStatus, ReadinessGap};
+use meridian_api_types::admin::{GapKind, KeySetStatus, ReadinessGap};
 use meridian_state::Epoch;
 
 use super::notes::names;

@@ -15,7 +15,7 @@ use std::fmt::Write as _;
 
 use anyhow::Result;
 use meridian_admin::RegionResult;
-use meridian_admin_api::RegionStatus;
+use meridian_api_types::admin::RegionStatus;
 use meridian_model::{Clock, Timestamp};
 use meridian_system::SystemClock;
 pub(crate) use notes::lost_changes;

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use meridian_admin::LostChanges;
-use meridian_admin_api::{
+use meridian_api_types::admin::{
     Link, Listed, LostIdentity, LostKeyChange, NodeStatus, RegionStatus, TakenOver,
 };
 use meridian_model::{Region, Timestamp};

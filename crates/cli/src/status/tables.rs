@@ -1,6 +1,6 @@
 //! The tables of the status. A table without rows is an empty text.
 
-use meridian_admin_api::{Link, Member, MemberReport, RegionStatus};
+use meridian_api_types::admin::{Link, Member, MemberReport, RegionStatus};
 use meridian_model::Timestamp;
 use meridian_system::time_text::{date, date_and_time};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
-use meridian_admin_api::{FailoverStatus, Listed, PlanStatus, StandbyStatus};
+use meridian_api_types::admin::{FailoverStatus, Listed, PlanStatus, StandbyStatus};
 use meridian_model::Region;
 use meridian_state::RegionState;
 use meridian_state::records::plans::{OwnPlan, Phase, Watch, WatchPhase};

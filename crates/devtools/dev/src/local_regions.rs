@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use async_trait::async_trait;
 use meridian_admin::Administrator;
-use meridian_admin_api::{AdminRequest, Operator, Refusal, Request, Response};
+use meridian_api_types::admin::{AdminRequest, Operator, Refusal, Request, Response};
 use meridian_model::Region;
 use meridian_node::admin_handlers::send_to_owner;
 use meridian_node::endpoint::RegionEndpoint;

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use meridian_admin_api::calls::{AdmitRegion, GetStatus};
-use meridian_admin_api::{PromotedKeys, RegionStatus};
+use meridian_api_types::admin::calls::{AdmitRegion, GetStatus};
+use meridian_api_types::admin::{PromotedKeys, RegionStatus};
 use meridian_model::Region;
 use serde::Serialize;
 

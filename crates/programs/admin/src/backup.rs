@@ -1,7 +1,7 @@
 //! Download of a backup.
 
-use meridian_admin_api::Request;
-use meridian_admin_api::calls::RecordBackup;
+use meridian_api_types::admin::Request;
+use meridian_api_types::admin::calls::RecordBackup;
 use meridian_backup::{Destination, Header, StoreError, Summary};
 use meridian_model::Region;
 use meridian_system::error_text::with_causes;

@@ -10,7 +10,7 @@ use http::header::HOST;
 use http::{Method, Request as HttpRequest, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::rt::TokioIo;
-use meridian_admin_api::{AdminRequest, Administration, Call, Refusal, Request};
+use meridian_api_types::admin::{AdminRequest, Administration, Call, Refusal, Request};
 use meridian_model::Region;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use meridian_admin_api::RegionStatus;
-use meridian_admin_api::calls::{GetStatus, ListRegions};
+use meridian_api_types::admin::RegionStatus;
+use meridian_api_types::admin::calls::{GetStatus, ListRegions};
 use meridian_model::Region;
 use tokio::time::Instant;
 

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use meridian_admin_api::calls::{FailBack, HandOverIdentityHome};
-use meridian_admin_api::{PromotedPage, RegionStatus, TakenOver};
+use meridian_api_types::admin::calls::{FailBack, HandOverIdentityHome};
+use meridian_api_types::admin::{PromotedPage, RegionStatus, TakenOver};
 use meridian_model::Region;
 use meridian_replication::SignedAction;
 use meridian_state::records::quorum::Action;

@@ -41,7 +41,7 @@ pub use members::{
     MemberChange, MemberError, MemberEvent, MemberPlan, Membership, NewNode, change_members,
     plan_member_change,
 };
-pub use meridian_admin_api::Passphrase;
+pub use meridian_api_types::admin::Passphrase;
 pub use meridian_replication::{OperatorKey, SignedAction};
 pub use meridian_state::records::quorum::is_counted;
 pub use promotion::{

@@ -20,7 +20,7 @@ use hyper::body::{Frame, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use meridian_admin_api::{AdminRequest, Operator, REQUEST_BYTES_MAX, Refusal, Request};
+use meridian_api_types::admin::{AdminRequest, Operator, REQUEST_BYTES_MAX, Refusal, Request};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_admin_api::RegionStatus;
-use meridian_admin_api::calls::{AddNode, GetStatus, RemoveNode};
+use meridian_api_types::admin::RegionStatus;
+use meridian_api_types::admin::calls::{AddNode, GetStatus, RemoveNode};
 use meridian_consensus::Joining;
 use meridian_model::Region;
 use serde::Serialize;

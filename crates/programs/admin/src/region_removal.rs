@@ -1,6 +1,6 @@
 //! Removal of a lost Region from the records of another one.
 
-use meridian_admin_api::calls::RemoveRegion;
+use meridian_api_types::admin::calls::RemoveRegion;
 use meridian_model::Region;
 use serde::Serialize;
 

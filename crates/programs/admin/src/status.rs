@@ -1,7 +1,7 @@
 //! The status of all Regions that a node serves.
 
-use meridian_admin_api::calls::{GetKeySetStatus, GetNodeStatus, GetStatus, ListRegions};
-use meridian_admin_api::{
+use meridian_api_types::admin::calls::{GetKeySetStatus, GetNodeStatus, GetStatus, ListRegions};
+use meridian_api_types::admin::{
     Call, KeyAccess, KeySetStatus, Listed, LostIdentity, LostKeyChange, RegionStatus, Replica,
     readiness_gaps,
 };
@@ -174,7 +174,7 @@ fn region_result<T>(
 
 #[cfg(test)]
 mod tests {
-    use meridian_admin_api::Refusal;
+    use meridian_api_types::admin::Refusal;
 
     use super::*;
 

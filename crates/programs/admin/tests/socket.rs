@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use meridian_admin::{AdminClient, AdminListener, Administrator, ClientError, NodeAddress};
-use meridian_admin_api::{
+use meridian_api_types::admin::{
     AdminRequest, Call, Operator, PromotedKeys, Refusal, Request, Response, calls,
 };
 use meridian_fuzz_support::Campaign;

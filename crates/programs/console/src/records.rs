@@ -1,7 +1,7 @@
 //! Audit records, as far as lists show them.
 
 use maud::{Markup, html};
-use meridian_admin_api::AuditPage;
+use meridian_api_types::admin::AuditPage;
 use meridian_model::Timestamp;
 use serde_json::Value;
 

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use anyhow::{Result, bail, ensure};
 use meridian_admin::{AdminClient, Cluster, FailingBack, NodeAddress, Promotion};
-use meridian_admin_api::PromotedKeys;
-use meridian_admin_api::calls::{GetKeySetStatus, GetStatus};
+use meridian_api_types::admin::PromotedKeys;
+use meridian_api_types::admin::calls::{GetKeySetStatus, GetStatus};
 use meridian_faults::api::Failover;
 use meridian_model::{KeyState, Region};
 

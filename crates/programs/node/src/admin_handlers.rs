@@ -3,7 +3,7 @@
 use anyhow::Result;
 use async_trait::async_trait;
 use meridian_admin::{Administrator, Download};
-use meridian_admin_api::{
+use meridian_api_types::admin::{
     AdminRequest, CertificateStatus, NodeStatus, Operator, Refusal, Request, Response,
 };
 use meridian_backup::Parts;

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use meridian_admin_api::{Administration, Operator};
+use meridian_api_types::admin::{Administration, Operator};
 use meridian_backup::names::Name;
 use meridian_backup::{Header, Parts, Store, StoreError, Writer, key_files};
 use meridian_crypto::TransportPublicKey;

@@ -62,7 +62,7 @@ pub use issuer_keys::IssuerKeys;
 pub use key_ring::KeyRing;
 pub use key_workers::rsa_key_pool::Prefill;
 pub use key_workers::{KeyWorkers, KeyWorkersConfig};
-pub use meridian_admin_api::{Operator, Simulation};
+pub use meridian_api_types::admin::{Operator, Simulation};
 pub use monitoring::Questions;
 pub use node::{FirstAdministrator, LocalFiles, OnStale, Readiness, Service, ServiceConfig};
 pub use operations::seed::SeedKey;

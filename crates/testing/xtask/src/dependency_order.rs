@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::command;
 
 /// The order of the crates. Each crate may use the ones before it.
-const ORDER: [&str; 46] = [
+const ORDER: [&str; 45] = [
     "meridian-fuzz-support",
     "meridian-ledger",
     "meridian-protocol-model",
@@ -28,8 +28,7 @@ const ORDER: [&str; 46] = [
     "meridian-replication",
     "meridian-identity",
     "meridian-audit",
-    "meridian-admin-api",
-    "meridian-console-api",
+    "meridian-api-types",
     "meridian-failover",
     "meridian-client",
     "meridian-conformance",

@@ -8,8 +8,8 @@ mod signing;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_admin_api::calls::{GetStatus, MoveIdentityHome, Promote};
-use meridian_admin_api::{PromotedKey, PromotedKeys};
+use meridian_api_types::admin::calls::{GetStatus, MoveIdentityHome, Promote};
+use meridian_api_types::admin::{PromotedKey, PromotedKeys};
 use meridian_model::Region;
 use serde::Serialize;
 pub use signing::{Signer, SigningError};

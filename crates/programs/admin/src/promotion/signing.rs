@@ -5,8 +5,10 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use meridian_admin_api::calls::{Promote, StoreSignedPromotion};
-use meridian_admin_api::{PromotedKey, PromotedKeys, SIGNED_ROLES_MAX, SignedRole, SignedRoles};
+use meridian_api_types::admin::calls::{Promote, StoreSignedPromotion};
+use meridian_api_types::admin::{
+    PromotedKey, PromotedKeys, SIGNED_ROLES_MAX, SignedRole, SignedRoles,
+};
 use meridian_crypto::RegionSignatureError;
 use meridian_model::{Clock, Region};
 use meridian_state::records::signed_promotions::Role;

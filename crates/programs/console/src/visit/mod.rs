@@ -12,7 +12,7 @@ use std::time::Duration;
 pub(crate) use dismissed::{DISMISS, Dismissed};
 pub(crate) use link::Link;
 pub(crate) use memory::{Known, Memory};
-use meridian_console_api::{CallerDescription, DescribeCaller};
+use meridian_api_types::console::{CallerDescription, DescribeCaller};
 use meridian_model::{Region, Timestamp};
 pub(crate) use reads::{Items, Permissions};
 use tokio::time::Instant;

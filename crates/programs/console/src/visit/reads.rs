@@ -2,7 +2,7 @@
 
 use std::any::Any;
 
-use meridian_console_api::{CheckPermissions, Permission, Request as ConsoleRequest};
+use meridian_api_types::console::{CheckPermissions, Permission, Request as ConsoleRequest};
 use meridian_model::{KmsRequest, Operation, Region, Response, Timestamp};
 use serde_json::Value;
 

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use meridian_admin_api::Response;
+use meridian_api_types::admin::Response;
 use meridian_model::{Region, ServiceError};
 use meridian_replication::{Greeting, Introduced, Replicator};
 use meridian_state::Op;

@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use meridian_admin_api::{PromotedKey, PromotedPage, Response, SignedRoles, Signing, TakenOver};
+use meridian_api_types::admin::{
+    PromotedKey, PromotedPage, Response, SignedRoles, Signing, TakenOver,
+};
 use meridian_model::{KeyId, KeyState, Region};
 use meridian_state::RegionState;
 use meridian_state::records::command::UpdatePrimaryRegion;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use meridian_admin_api::{
+use meridian_api_types::admin::{
     IdentityHome, LostIdentity, LostKeyChange, Operator, PromotedKey, PromotedKeys, PromotedPage,
     Removal, Response,
 };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_admin_api::{Passphrase, Response};
+use meridian_api_types::admin::{Passphrase, Response};
 use meridian_model::{KeyStoreId, ServiceError};
 use meridian_state::records::key_stores::{Backend, Connection, KeyStoreChange, KeyStoreRecord};
 

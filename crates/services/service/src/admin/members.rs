@@ -1,6 +1,6 @@
 //! Requests to add and remove nodes.
 
-use meridian_admin_api::Response;
+use meridian_api_types::admin::Response;
 use meridian_consensus::{MembershipError, NodeId};
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::groups::GroupChange;

@@ -27,7 +27,7 @@ mod state_log;
 mod status;
 mod supersession;
 
-use meridian_admin_api::{Administration, Leader, Operator, Response};
+use meridian_api_types::admin::{Administration, Leader, Operator, Response};
 use meridian_audit::{JsonText, UserIdentity};
 use meridian_consensus::{NodeId, NodeName, TransferError};
 use meridian_model::{ErrorCode, ServiceError};

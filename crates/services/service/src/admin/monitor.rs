@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use meridian_admin_api::FailoverStatus;
+use meridian_api_types::admin::FailoverStatus;
 use meridian_consensus::{GroupStatus, MemberStatus};
 use meridian_failover::Gaps;
 use meridian_state::RegionState;

@@ -1,6 +1,6 @@
 //! The search of audit records and the management of quotas, for operators.
 
-use meridian_admin_api::{
+use meridian_api_types::admin::{
     AuditPage, ManageQuotas, PendingQuota, QuotaStatus, Quotas, Response, SearchAudit,
 };
 use meridian_model::{AccountId, ServiceError};

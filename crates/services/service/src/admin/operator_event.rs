@@ -1,6 +1,6 @@
 //! Audit records about operators, at running and at stopped nodes.
 
-use meridian_admin_api::Operator;
+use meridian_api_types::admin::Operator;
 use meridian_audit::{
     AuditRecord, EventType, JsonText, SourceAddress, Trail, TrailError, UserIdentity, ids,
 };

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use meridian_admin_api::{KeyInPolicy, LISTED_MAX, PolicyCheck, RefusedPolicy, Simulation};
+use meridian_api_types::admin::{KeyInPolicy, LISTED_MAX, PolicyCheck, RefusedPolicy, Simulation};
 use meridian_model::ServiceError;
 use meridian_policy::{Policy, PolicyKind};
 use meridian_state::tables::stored_policies::PolicyDocument;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_admin_api::{ActionStatus, LISTED_MAX, Listed, QuorumStatus, Response};
+use meridian_api_types::admin::{ActionStatus, LISTED_MAX, Listed, QuorumStatus, Response};
 use meridian_model::{ErrorCode, KeyId, Region, ServiceError, Timestamp};
 use meridian_replication::SignedAction;
 use meridian_state::records::quorum::{Action, ActionRequest, QuorumChange, UnknownAction};

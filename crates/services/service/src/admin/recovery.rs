@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use meridian_admin_api::{LISTED_MAX, Listed, MissingChange, RecoveryStatus, Response};
+use meridian_api_types::admin::{LISTED_MAX, Listed, MissingChange, RecoveryStatus, Response};
 use meridian_model::{ErrorCode, ServiceError, Timestamp};
 use meridian_state::records::recovery::LastBackup;
 use meridian_state::{Op, RegionState};

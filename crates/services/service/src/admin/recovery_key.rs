@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use meridian_admin_api::{Operator, Response};
+use meridian_api_types::admin::{Operator, Response};
 use meridian_crypto::TransportPublicKey;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::Op;

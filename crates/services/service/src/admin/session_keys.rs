@@ -1,7 +1,7 @@
 //! Renewal of the keys for session tokens, after one may have been stolen. It ends all sessions of
 //! the cluster.
 
-use meridian_admin_api::{RenewedSessionKeys, Response};
+use meridian_api_types::admin::{RenewedSessionKeys, Response};
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::rules::identities::session_keys::SESSION_KEY_RENEWAL_FORMAT;
 use meridian_state::{IdentityChange, Op};

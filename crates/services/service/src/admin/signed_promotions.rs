@@ -3,7 +3,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use meridian_admin_api::{Response, SIGNED_ROLES_MAX, SignedRole, SignedRoles, Signing};
+use meridian_api_types::admin::{Response, SIGNED_ROLES_MAX, SignedRole, SignedRoles, Signing};
 use meridian_model::{ErrorCode, Region, ServiceError, Timestamp};
 use meridian_state::records::signed_promotions::{
     OperatorSignature, Role, SIGNED_PROMOTION_FORMAT, SignedPromotion,

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use meridian_admin_api::{
+use meridian_api_types::admin::{
     GrantScope, Health, IncomingLink, KeyAccess, KeySetLag, KeySetStatus, LISTED_MAX, Lag, Link,
     Listed, Member, MemberReport, OutgoingLink, PendingPrimary, PendingVersion, RegionStatus,
     ReservedReplica,

@@ -1,6 +1,6 @@
 //! A Region whose data is outdated or missing, because another group of it exists.
 
-use meridian_admin_api::Response;
+use meridian_api_types::admin::Response;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::groups::GroupChange;
 

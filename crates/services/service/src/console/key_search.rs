@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use meridian_console_api::{
+use meridian_api_types::console::{
     Finding, FoundKey, FoundKeys, KEYS_PER_PAGE, KeyCounts, KeyOrder, LastUse, Regionality,
     SearchKeys,
 };

@@ -8,13 +8,13 @@ mod sign_in;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use meridian_admin_api::KeySetStatus;
-use meridian_admin_api::{Administration, AuditPage, Operator, Response};
-use meridian_audit::search::Filter;
-use meridian_console_api::{
+use meridian_api_types::admin::KeySetStatus;
+use meridian_api_types::admin::{Administration, AuditPage, Operator, Response};
+use meridian_api_types::console::{
     CallerDescription, CheckPermissions, DescribeCaller, DescribeCluster, DescribeKeyStatus,
     ExplainAccess, KeyStatus, ReadInRegion, Request, SearchAudit, SearchKeys,
 };
+use meridian_audit::search::Filter;
 use meridian_identity::CallContext;
 use meridian_model::{ErrorCode, ServiceError, Timestamp};
 use meridian_monitoring::audit_search::HISTORY_DAYS;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use meridian_console_api::{ReadInRegion, Request as _};
+use meridian_api_types::console::{ReadInRegion, Request as _};
 use meridian_identity::{CallContext, Service as SignedService};
 use meridian_model::{ErrorCode, Operation, Region, Request, ServiceError};
 use meridian_monitoring::Call;

@@ -1,7 +1,7 @@
 //! Decisions of the policy engine, without the request that they are about.
 
-use meridian_admin_api::{Simulated, SimulatedStatement};
-use meridian_console_api::{CheckPermissions, ExplainAccess, Permission, Permissions};
+use meridian_api_types::admin::{Simulated, SimulatedStatement};
+use meridian_api_types::console::{CheckPermissions, ExplainAccess, Permission, Permissions};
 use meridian_identity::CallContext;
 use meridian_model::{ErrorCode, ListKeysRequest, Request, ServiceError};
 use meridian_monitoring::TagFacts;

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use meridian_admin_api::{SimulatedDecision, Simulation};
+use meridian_api_types::admin::{SimulatedDecision, Simulation};
 use meridian_identity::query::iam::PolicySimulation;
 use meridian_identity::query::{Members, Value};
 use meridian_identity::{CallContext, Caller};

@@ -1,7 +1,7 @@
 //! A decision with its reasons.
 
 use maud::{Markup, html};
-use meridian_admin_api::{Simulated, SimulatedDecision, Simulation};
+use meridian_api_types::admin::{Simulated, SimulatedDecision, Simulation};
 
 use crate::ui::{self, Tone, format};
 use crate::visit::Visit;
@@ -143,7 +143,7 @@ fn command(visit: &Visit, simulation: &Simulation) -> String {
 
 #[cfg(test)]
 mod tests {
-    use meridian_admin_api::SimulatedStatement;
+    use meridian_api_types::admin::SimulatedStatement;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! Keys and policies that deserve attention.
 
 use maud::{Markup, html};
-use meridian_console_api::{Finding, FoundKeys, KeyOrder, SearchKeys};
+use meridian_api_types::console::{Finding, FoundKeys, KeyOrder, SearchKeys};
 
 use super::decryption::{self, Broad};
 use crate::client::Failure;

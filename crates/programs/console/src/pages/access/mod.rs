@@ -6,7 +6,7 @@ mod findings;
 mod question;
 
 use maud::{Markup, html};
-use meridian_console_api::ExplainAccess;
+use meridian_api_types::console::ExplainAccess;
 
 use self::question::Question;
 use crate::page::{Outcome, Page};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use meridian_admin_api::Simulation;
+use meridian_api_types::admin::Simulation;
 use meridian_policy::action::{IN_ACCOUNT, NAMES, ON_ALIAS};
 
 use crate::client::{Failure, Kind};

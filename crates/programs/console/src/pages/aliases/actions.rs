@@ -4,7 +4,7 @@
 //! the name and on the key, so they are asked for again when a dialog opens.
 
 use maud::html;
-use meridian_console_api::{FoundKey, FoundKeys, SearchKeys};
+use meridian_api_types::console::{FoundKey, FoundKeys, SearchKeys};
 use meridian_model::KeyState;
 use serde_json::json;
 

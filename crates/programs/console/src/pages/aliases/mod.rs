@@ -3,7 +3,7 @@
 mod actions;
 
 use maud::{Markup, html};
-use meridian_console_api::{FoundKey, FoundKeys, SearchKeys};
+use meridian_api_types::console::{FoundKey, FoundKeys, SearchKeys};
 
 use self::actions::Actions;
 use crate::forms::Action;

@@ -1,8 +1,8 @@
 //! The records of a search as a file of JSON lines.
 
 use maud::html;
-use meridian_admin_api::AuditPage;
-use meridian_console_api::{Request as _, SearchAudit};
+use meridian_api_types::admin::AuditPage;
+use meridian_api_types::console::{Request as _, SearchAudit};
 use serde_json::json;
 
 use super::query;

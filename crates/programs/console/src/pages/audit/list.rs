@@ -1,8 +1,8 @@
 //! The records that a search finds.
 
 use maud::{Markup, html};
-use meridian_admin_api::AuditPage;
-use meridian_console_api::SearchAudit;
+use meridian_api_types::admin::AuditPage;
+use meridian_api_types::console::SearchAudit;
 
 use super::download;
 use super::query::{self, KINDS, Offset};

@@ -1,6 +1,6 @@
 //! Healthy clusters, which tests damage.
 
-use meridian_admin_api::RegionStatus;
+use meridian_api_types::admin::RegionStatus;
 use meridian_model::{Region, Timestamp};
 use serde_json::json;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use maud::Markup;
-use meridian_admin_api::{Lag, Member, RegionStatus, TakenOver};
+use meridian_api_types::admin::{Lag, Member, RegionStatus, TakenOver};
 use meridian_model::{Region, Timestamp};
 
 use super::sentence;

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use maud::{Markup, html};
-use meridian_admin_api::RegionStatus;
+use meridian_api_types::admin::RegionStatus;
 use meridian_model::{Region, Timestamp};
 
 use super::health::{self, Flow, roles};
@@ -311,7 +311,7 @@ fn risks(status: &RegionStatus) -> Option<Problem> {
 
 #[cfg(test)]
 mod tests {
-    use meridian_admin_api::TakenOver;
+    use meridian_api_types::admin::TakenOver;
 
     use super::super::fixtures::{healthy, region};
     use super::*;

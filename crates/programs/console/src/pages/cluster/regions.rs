@@ -1,8 +1,8 @@
 //! The page Regions: the nodes of each Region, and the private endpoints.
 
 use maud::{Markup, html};
-use meridian_admin_api::calls::{ListVpcEndpoints, TransferLeader};
-use meridian_admin_api::{Member, MemberReport, RegionStatus};
+use meridian_api_types::admin::calls::{ListVpcEndpoints, TransferLeader};
+use meridian_api_types::admin::{Member, MemberReport, RegionStatus};
 use meridian_identity::VpcEndpoint;
 use meridian_model::{Region, Timestamp};
 

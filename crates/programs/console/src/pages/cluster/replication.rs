@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use maud::{Markup, html};
-use meridian_admin_api::RegionStatus;
+use meridian_api_types::admin::RegionStatus;
 use meridian_model::{Region, Timestamp};
 
 use super::health::Flow;

@@ -2,9 +2,9 @@
 
 use futures::future::join_all;
 use maud::{Markup, html};
-use meridian_admin_api::calls::GetStatus;
-use meridian_admin_api::{Link, RegionStatus, TakenOver};
-use meridian_console_api::DescribeCluster;
+use meridian_api_types::admin::calls::GetStatus;
+use meridian_api_types::admin::{Link, RegionStatus, TakenOver};
+use meridian_api_types::console::DescribeCluster;
 use meridian_model::{Region, Timestamp};
 
 use crate::client::{Failure, Kind};

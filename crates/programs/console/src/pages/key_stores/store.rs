@@ -1,7 +1,7 @@
 //! The page of one key store.
 
 use maud::{Markup, html};
-use meridian_console_api::{FoundKeys, SearchKeys};
+use meridian_api_types::console::{FoundKeys, SearchKeys};
 use meridian_model::{
     ConnectionStateType as State, DescribeCustomKeyStoresRequest, KeyStoreId,
     XksProxyConnectivityType,

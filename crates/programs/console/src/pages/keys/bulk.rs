@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use meridian_console_api::{CheckPermissions, FoundKey, KEYS_PER_PAGE, LastUse, Permission};
+use meridian_api_types::console::{CheckPermissions, FoundKey, KEYS_PER_PAGE, LastUse, Permission};
 use meridian_model::{KeyId, KeyState, Timestamp};
 use serde_json::json;
 

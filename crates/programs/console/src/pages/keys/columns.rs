@@ -1,7 +1,7 @@
 //! The columns of tables of keys.
 
 use maud::{Markup, html};
-use meridian_console_api::{FoundKey, KeyOrder, LastUse};
+use meridian_api_types::console::{FoundKey, KeyOrder, LastUse};
 use meridian_model::{KeyMetadata, KeySpec, KeyUsageType, MultiRegionKeyType, OriginType};
 
 use super::kept_parameters;

@@ -7,7 +7,7 @@ mod table;
 
 pub(super) use columns::{Column, name_of};
 use maud::{Markup, html};
-use meridian_console_api::FoundKeys;
+use meridian_api_types::console::FoundKeys;
 pub(super) use query::{listed, offset};
 pub(super) use table::{beyond_the_end, hidden_values, no_rows, pager, table};
 

@@ -1,6 +1,6 @@
 //! The filters of the list, and the search that they stand for.
 
-use meridian_console_api::{Finding, KeyOrder, Regionality, SearchKeys};
+use meridian_api_types::console::{Finding, KeyOrder, Regionality, SearchKeys};
 use meridian_model::{KeySpec, KeyState, KeyUsageType, OriginType, WireEnum};
 
 use super::columns::{Column, origin_words, usage_words};

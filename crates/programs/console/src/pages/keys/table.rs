@@ -1,7 +1,7 @@
 //! Tables of keys, and their pages.
 
 use maud::{Markup, html};
-use meridian_console_api::{FoundKey, FoundKeys, KEYS_PER_PAGE};
+use meridian_api_types::console::{FoundKey, FoundKeys, KEYS_PER_PAGE};
 
 use super::bulk;
 use super::columns::{Column, missing_permissions};

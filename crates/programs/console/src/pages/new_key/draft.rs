@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use meridian_console_api::SearchKeys;
+use meridian_api_types::console::SearchKeys;
 use meridian_crypto::import::is_importable;
 use meridian_model::{KeyArn, KeyId, KeySpec, OriginType, WireEnum as _};
 use meridian_policy::AccountScope;

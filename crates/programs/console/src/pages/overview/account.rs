@@ -1,7 +1,7 @@
 //! The overview of a caller who may not see the cluster: the account in the Region of the page.
 
 use maud::{Markup, html};
-use meridian_console_api::{Finding, FoundKey, FoundKeys, KeyCounts, KeyOrder, SearchKeys};
+use meridian_api_types::console::{Finding, FoundKey, FoundKeys, KeyCounts, KeyOrder, SearchKeys};
 use meridian_model::{KeyState, Timestamp, WireEnum as _};
 use serde_json::json;
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use maud::{Markup, html};
-use meridian_admin_api::AuditPage;
+use meridian_api_types::admin::AuditPage;
+use meridian_api_types::console::SearchAudit;
 use meridian_audit::search::Term;
-use meridian_console_api::SearchAudit;
 use meridian_model::Timestamp;
 use serde_json::json;
 

@@ -128,7 +128,7 @@ pub(super) fn of_status(survey: &Survey) -> Markup {
     let home = home.map_or("The IAM home is unknown".to_owned(), |it| format!("IAM home: {it}"));
     let serving = survey.serving().count();
     let all = format!("of {}", survey.regions.len());
-    let sum = |of: fn(&meridian_admin_api::RegionStatus) -> f64| {
+    let sum = |of: fn(&meridian_api_types::admin::RegionStatus) -> f64| {
         let sum = survey.last().map(of).reduce(|one, other| one + other);
         sum.map_or(UNKNOWN.0.to_owned(), format::number)
     };

@@ -47,7 +47,7 @@ impl Takeovers {
 
 #[cfg(test)]
 mod tests {
-    use meridian_admin_api::TakenOver;
+    use meridian_api_types::admin::TakenOver;
 
     use super::*;
     use crate::pages::cluster::fixtures::{healthy, region};

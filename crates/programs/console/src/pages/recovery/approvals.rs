@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use maud::{Markup, html};
 use meridian_admin::{SignedAction, is_counted};
-use meridian_admin_api::QuorumStatus;
-use meridian_admin_api::calls::{ApproveAction, WithdrawApprovals};
+use meridian_api_types::admin::QuorumStatus;
+use meridian_api_types::admin::calls::{ApproveAction, WithdrawApprovals};
 use meridian_system::time_text::parse_duration;
 
 use super::options;
@@ -175,7 +175,7 @@ fn plan_withdrawal(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
 
 #[cfg(test)]
 mod tests {
-    use meridian_admin_api::ActionStatus;
+    use meridian_api_types::admin::ActionStatus;
 
     use super::*;
 

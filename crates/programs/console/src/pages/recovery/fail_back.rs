@@ -1,7 +1,7 @@
 //! The return of the roles that promotions have taken from a Region.
 
 use meridian_admin::{AdminClient, Cluster, FailingBack, Returned, Signer};
-use meridian_admin_api::TakenOver;
+use meridian_api_types::admin::TakenOver;
 use meridian_faults::api::Failover;
 use meridian_model::Region;
 

@@ -8,7 +8,7 @@ pub(super) mod promotion;
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use meridian_admin_api::RegionStatus;
+use meridian_api_types::admin::RegionStatus;
 use meridian_model::{Region, Timestamp};
 
 use super::cluster::health::roles;

@@ -1,7 +1,7 @@
 //! The plans for automatic failover, with their state.
 
 use maud::{Markup, html};
-use meridian_admin_api::{PlanStatus, StandbyStatus};
+use meridian_api_types::admin::{PlanStatus, StandbyStatus};
 use meridian_model::Region;
 
 use crate::pages::cluster::survey::{Seen, Survey};

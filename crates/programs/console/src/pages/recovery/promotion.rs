@@ -6,7 +6,7 @@ use std::sync::Arc;
 use http::Method;
 use maud::{Markup, html};
 use meridian_admin::{Promotion, PromotionError, PromotionOutcome, Signer};
-use meridian_admin_api::{PromotedKeys, RegionStatus, TakenOver};
+use meridian_api_types::admin::{PromotedKeys, RegionStatus, TakenOver};
 use meridian_faults::api::{FAILOVER, Failover};
 use meridian_model::Region;
 use serde_json::json;

@@ -3,8 +3,8 @@
 use futures::FutureExt as _;
 use futures::future::select_ok;
 use maud::{Markup, html};
+use meridian_api_types::console::{FoundKeys, SearchAudit, SearchKeys};
 use meridian_audit::search::Term;
-use meridian_console_api::{FoundKeys, SearchAudit, SearchKeys};
 use meridian_model::ids::{KmsArn, split_kms_arn};
 use meridian_model::{AliasName, DescribeKeyRequest, KeyId};
 

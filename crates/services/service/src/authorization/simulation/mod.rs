@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use meridian_admin_api::{Simulated, SimulatedDecision, Simulation};
+use meridian_api_types::admin::{Simulated, SimulatedDecision, Simulation};
 use meridian_identity::{CallContext, Caller, StaticCredentials, VpcEndpoint};
 use meridian_model::shapes::ListKeysRequest;
 use meridian_model::{AliasName, GrantId, Request, ServiceError, Timestamp};

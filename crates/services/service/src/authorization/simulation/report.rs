@@ -1,6 +1,6 @@
 //! Descriptions of a decision and its reasons.
 
-use meridian_admin_api::{SimulatedDecision, SimulatedGrant, SimulatedStatement};
+use meridian_api_types::admin::{SimulatedDecision, SimulatedGrant, SimulatedStatement};
 use meridian_policy::{
     Effect, Explanation, GrantMismatch, GrantOutcome, GrantReport, Layer, Mismatch, NamedBy,
     Policy, PolicyPlace, StatementReport,

@@ -1,9 +1,9 @@
 //! The audit records of a key.
 
 use maud::{Markup, html};
-use meridian_admin_api::AuditPage;
+use meridian_api_types::admin::AuditPage;
+use meridian_api_types::console::SearchAudit;
 use meridian_audit::search::Term;
-use meridian_console_api::SearchAudit;
 
 use crate::metrics::Range;
 use crate::pages::key::Key;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use meridian_admin_api::AuditPage;
+use meridian_api_types::admin::AuditPage;
+use meridian_api_types::console::SearchAudit;
 use meridian_audit::search::Term;
-use meridian_console_api::SearchAudit;
 use meridian_model::{KeyLastUsageTrackingOperation, Timestamp};
 
 use crate::client::Failure;

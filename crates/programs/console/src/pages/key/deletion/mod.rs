@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use maud::{Markup, html};
-use meridian_console_api::{DescribeKeyStatus, KeyStatus};
+use meridian_api_types::console::{DescribeKeyStatus, KeyStatus};
 use meridian_model::{
     GetKeyLastUsageRequest, GetKeyLastUsageResponse, KeySpec, KeyState, KeyUsageType,
     ListGrantsRequest, ListGrantsResponse, Region,

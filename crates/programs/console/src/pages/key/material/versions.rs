@@ -1,7 +1,7 @@
 //! The versions of the material of a key, and the Regions that have them.
 
 use maud::{Markup, html};
-use meridian_admin_api::{KeySetStatus, PendingVersion};
+use meridian_api_types::admin::{KeySetStatus, PendingVersion};
 use meridian_model::{
     ImportState, KeyMaterialState, KeyMetadata, KeyState, OriginType, Region, RotationType,
     RotationsListEntry, Timestamp,

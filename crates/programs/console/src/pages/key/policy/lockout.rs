@@ -1,7 +1,7 @@
 //! The forecast of the lockout safety check, which the Region makes before it saves a policy.
 
 use maud::{Markup, html};
-use meridian_console_api::CallerDescription;
+use meridian_api_types::console::CallerDescription;
 use meridian_model::KeyArn;
 use meridian_policy::{
     Effect, Inquiry, Mismatch, NamedBy, NoContext, Policy, PolicyKind, PolicySet, Principal,

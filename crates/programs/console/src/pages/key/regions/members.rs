@@ -2,8 +2,8 @@
 
 use futures::future::{OptionFuture, join_all};
 use maud::{Markup, html};
-use meridian_admin_api::KeySetStatus;
-use meridian_console_api::{DescribeKeyStatus, KeyStatus, LastUse};
+use meridian_api_types::admin::KeySetStatus;
+use meridian_api_types::console::{DescribeKeyStatus, KeyStatus, LastUse};
 use meridian_model::{
     DescribeKeyRequest, GetKeyLastUsageRequest, IncludeKeyMaterial, KeyMetadata, KeySpec, KeyState,
     ListKeyRotationsRequest, Region, RotationsListEntry, Timestamp,

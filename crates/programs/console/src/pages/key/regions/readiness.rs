@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use maud::{Markup, html};
-use meridian_admin_api::{GapKind, GrantScope, KeyAccess, ReadinessGap, Replica, readiness_gaps};
+use meridian_api_types::admin::{
+    GapKind, GrantScope, KeyAccess, ReadinessGap, Replica, readiness_gaps,
+};
 use meridian_model::{KeyState, ListGrantsRequest, ListResourceTagsRequest, Region};
 use serde_json::json;
 

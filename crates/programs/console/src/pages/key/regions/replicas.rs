@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use maud::{Markup, html};
-use meridian_admin_api::policy_for_replica;
+use meridian_api_types::admin::policy_for_replica;
 use meridian_model::Region;
 use serde_json::json;
 use tokio::time::timeout;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use maud::{Markup, html};
-use meridian_admin_api::KeySetStatus;
-use meridian_console_api::{DescribeCluster, LastUse};
+use meridian_api_types::admin::KeySetStatus;
+use meridian_api_types::console::{DescribeCluster, LastUse};
 use meridian_model::{Region, Timestamp};
 
 use crate::pages::key::Key;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use maud::{Markup, html};
-use meridian_admin_api::{GapKind, ReadinessGap};
+use meridian_api_types::admin::{GapKind, ReadinessGap};
 use meridian_crypto::random::random_bytes;
 use meridian_model::{Blob, KeyState, Region};
 use serde_json::{Value, json};

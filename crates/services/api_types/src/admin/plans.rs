@@ -4,7 +4,7 @@ use meridian_model::Region;
 use meridian_state::records::plans::Terms;
 use serde::{Deserialize, Serialize};
 
-use crate::listed::Listed;
+use crate::admin::listed::Listed;
 
 /// The part of one Region in automatic failover.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

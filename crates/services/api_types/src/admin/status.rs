@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use meridian_model::Region;
 use serde::{Deserialize, Serialize};
 
-use crate::failover::{LostIdentity, LostKeyChange};
-use crate::listed::Listed;
-use crate::node_status::NodeStatus;
-use crate::plans::FailoverStatus;
+use crate::admin::failover::{LostIdentity, LostKeyChange};
+use crate::admin::listed::Listed;
+use crate::admin::node_status::NodeStatus;
+use crate::admin::plans::FailoverStatus;
 
 /// Status of a Region.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -289,10 +289,10 @@ pub struct KeySetStatus {
     pub lag: Vec<KeySetLag>,
     /// The key's aliases, grants and policy in this Region. Version 0.3.0 doesn't report them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub access: Option<crate::KeyAccess>,
+    pub access: Option<crate::admin::KeyAccess>,
     /// What the keys of the set lack for a failover. The client adds it after asking every Region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub readiness_gaps: Option<Vec<crate::ReadinessGap>>,
+    pub readiness_gaps: Option<Vec<crate::admin::ReadinessGap>>,
 }
 
 /// Messages about a set that one other Region has not confirmed.

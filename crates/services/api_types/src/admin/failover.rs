@@ -85,7 +85,7 @@ pub struct SignedRole {
 }
 
 /// Maximum number of signed roles in one request, so that it stays below
-/// [`REQUEST_BYTES_MAX`](crate::REQUEST_BYTES_MAX).
+/// [`REQUEST_BYTES_MAX`](crate::admin::REQUEST_BYTES_MAX).
 pub const SIGNED_ROLES_MAX: usize = 250;
 
 /// Progress of the removal of a Region.

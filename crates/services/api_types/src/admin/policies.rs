@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::listed::Listed;
+use crate::admin::listed::Listed;
 
 /// The request to simulate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,7 +103,7 @@ pub struct PolicyCheck {
     pub checked: usize,
     /// Number of documents that would be refused.
     pub refused: usize,
-    /// The first refused documents, at most [`LISTED_MAX`](crate::LISTED_MAX).
+    /// The first refused documents, at most [`LISTED_MAX`](crate::admin::LISTED_MAX).
     pub listed: Vec<RefusedPolicy>,
     /// The ARNs of the keys whose policy nobody seems to be allowed to change.
     #[serde(default, skip_serializing_if = "Listed::is_empty")]

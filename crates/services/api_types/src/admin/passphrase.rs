@@ -52,7 +52,7 @@ pub struct PassphraseTooShort;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Request;
+    use crate::admin::Request;
 
     #[test]
     fn passphrases_are_long_and_hidden_in_debug_output() {

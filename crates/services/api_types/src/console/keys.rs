@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use meridian_admin_api::KeySetStatus;
+use crate::admin::KeySetStatus;
 use meridian_model::{KeyMetadata, Operation, Response, Timestamp};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};

@@ -10,10 +10,10 @@ use meridian_state::records::signed_promotions::OperatorSignature;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::failover::{PromotedKeys, SignedRoles};
-use crate::monitoring::{ManageQuotas, SearchAudit};
-use crate::passphrase::Passphrase;
-use crate::policies::Simulation;
+use crate::admin::failover::{PromotedKeys, SignedRoles};
+use crate::admin::monitoring::{ManageQuotas, SearchAudit};
+use crate::admin::passphrase::Passphrase;
+use crate::admin::policies::Simulation;
 
 /// The operator who sent a request, as authenticated by the listener.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,13 +1,13 @@
 //! The JSON of every request and response, as released versions send it. Nodes and programs of
 //! different versions exchange it, so an existing text must not change.
 
-use meridian_admin_api::calls::{
+use meridian_api_types::admin::calls::{
     AddNode, AdmitRegion, ApproveAction, CheckPolicies, GetKeySetStatus, GetNodeStatus, GetStatus,
     ListRegions, ListVpcEndpoints, MoveIdentityHome, Promote, ProtectKey, RecordBackup, Reload,
     RemoveNode, RemoveRegion, RenewSessionKeys, Seal, SetQuorum, Simulate, StartRegion, StopRegion,
     StoreSignedPromotion, TransferLeader, UnprotectKey, Unseal, UnsealAutomatically, UnsealShare,
 };
-use meridian_admin_api::{
+use meridian_api_types::admin::{
     AdminRequest, Administration, Call, Operator, Passphrase, PromotedKeys, Refusal, Request,
     Response, SignedRole, SignedRoles, Simulation,
 };

@@ -3,8 +3,8 @@
 use meridian_model::Region;
 use serde::{Deserialize, Serialize};
 
-use crate::administration::Administration;
-use crate::passphrase::Passphrase;
+use crate::admin::administration::Administration;
+use crate::admin::passphrase::Passphrase;
 
 /// Maximum size of a request in bytes. The largest one promotes 500 keys with IDs of 36 characters.
 pub const REQUEST_BYTES_MAX: usize = 64 << 10;

@@ -10,7 +10,7 @@ use meridian_state::records::plans::Terms;
 use meridian_state::records::signed_promotions::OperatorSignature;
 use serde::de::DeserializeOwned;
 
-use crate::{
+use crate::admin::{
     Administration, IdentityHome, KeySetStatus, Leader, NodeStatus, Passphrase, PolicyCheck,
     PromotedKeys, PromotedPage, RegionStatus, Removal, RenewedSessionKeys, Request, SignedRoles,
     Simulated, Simulation,

@@ -38,10 +38,10 @@ macro_rules! requests {
 requests! {
     CheckPermissions -> Permissions,
     DescribeCaller -> CallerDescription,
-    DescribeCluster -> meridian_admin_api::RegionStatus,
+    DescribeCluster -> crate::admin::RegionStatus,
     DescribeKeyStatus -> KeyStatus,
-    ExplainAccess -> meridian_admin_api::Simulated,
+    ExplainAccess -> crate::admin::Simulated,
     ReadInRegion -> serde_json::Value,
-    SearchAudit -> meridian_admin_api::AuditPage,
+    SearchAudit -> crate::admin::AuditPage,
     SearchKeys -> FoundKeys,
 }

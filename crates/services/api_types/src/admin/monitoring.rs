@@ -6,7 +6,7 @@ use meridian_audit::search::Filter;
 use meridian_model::{AccountId, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::{Administration, Call, Request};
+use crate::admin::{Administration, Call, Request};
 
 /// Searches the audit trails of all nodes of the Region. A key may also be named by an alias.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,6 +1,6 @@
 //! The caller and its permissions.
 
-use meridian_admin_api::Simulation;
+use crate::admin::Simulation;
 use meridian_model::{AccountId, Region, Timestamp};
 use serde::{Deserialize, Serialize};
 

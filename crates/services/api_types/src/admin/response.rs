@@ -5,14 +5,14 @@ use meridian_identity::VpcEndpoint;
 use meridian_model::{Region, ServiceError};
 use serde::{Deserialize, Serialize};
 
-use crate::failover::{IdentityHome, PromotedPage, Removal};
-use crate::monitoring::{AuditPage, Quotas};
-use crate::node_status::NodeStatus;
-use crate::policies::{PolicyCheck, Simulated};
-use crate::status::{KeySetStatus, RegionStatus};
+use crate::admin::failover::{IdentityHome, PromotedPage, Removal};
+use crate::admin::monitoring::{AuditPage, Quotas};
+use crate::admin::node_status::NodeStatus;
+use crate::admin::policies::{PolicyCheck, Simulated};
+use crate::admin::status::{KeySetStatus, RegionStatus};
 
 /// The result of any request. Its JSON does not name the variant: a client knows the type from its
-/// [`Call`](crate::Call).
+/// [`Call`](crate::admin::Call).
 #[derive(Clone, Debug)]
 pub enum Response {
     /// The request has no result.
