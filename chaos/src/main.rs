@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 use clap::{Parser, ValueEnum};
 use meridian_chaos::scenarios::{Options, Scenario};
-use meridian_findings::report::Report;
 use meridian_fuzz_support::Seed;
+use meridian_reports::report::Report;
 
 /// Kills, freezes and isolates nodes of a real cluster on this machine while clients send requests,
 /// and checks the results that the clients got.

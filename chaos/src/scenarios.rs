@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
-use meridian_findings::checks::{self, Check};
-use meridian_findings::report::{Findings, Report, StepKind, StepRun};
-use meridian_findings::tally::millis;
 use meridian_fuzz_support::Seed;
+use meridian_reports::checks::{self, Check};
+use meridian_reports::report::{Findings, Report, StepKind, StepRun};
+use meridian_reports::tally::millis;
 use tokio::time::sleep;
 
 use crate::binaries::Binary;

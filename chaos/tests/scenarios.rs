@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
 use meridian_chaos::scenarios::{Options, Scenario};
-use meridian_findings::report::Report;
 use meridian_fuzz_support::Seed;
+use meridian_reports::report::Report;
 
 async fn run(scenario: Scenario, settings: Vec<(&'static str, &'static str)>) -> Report {
     let options = Options { binary: binary(), faults: 1, seed: Seed::from_environment(), settings };

@@ -7,9 +7,9 @@ use anyhow::Result;
 use aws_sdk_kms::primitives::Blob;
 use aws_sdk_kms::types::GrantOperation;
 use meridian_client::{AccessKey, Endpoint, Pool, Signer};
-use meridian_findings::checks::MAX_STALENESS;
 use meridian_ledger::ABSENT;
 use meridian_model::Clock as _;
+use meridian_reports::checks::MAX_STALENESS;
 use meridian_system::SystemClock;
 use serde_json::json;
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_report::Tone;
+use meridian_reports::render::Tone;
 use serde::Serialize;
 
 use super::load::Measured;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use meridian_report::chart::{Axis, Chart, Line};
-use meridian_report::{Tone, card, duration, stat};
+use meridian_reports::render::chart::{Axis, Chart, Line};
+use meridian_reports::render::{Tone, card, duration, stat};
 
 use super::lags::{self, Lag, Measure, Results};
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use maud::{Markup, html};
 use meridian_model::{Clock, Timestamp};
-use meridian_report::{Cell, Page, Tone, card, table};
+use meridian_reports::render::{Cell, Page, Tone, card, table};
 use meridian_system::SystemClock;
 use serde::Serialize;
 

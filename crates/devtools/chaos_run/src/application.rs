@@ -3,8 +3,8 @@
 use std::ffi::OsString;
 use std::time::Duration;
 
-use meridian_findings::report::{ApplicationRun, seconds};
-use meridian_findings::tally::millis;
+use meridian_reports::report::{ApplicationRun, seconds};
+use meridian_reports::tally::millis;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 

@@ -1,9 +1,9 @@
 //! The limits of a scenario, and their checks.
 
-use meridian_findings::checks::Check;
-use meridian_findings::report::{Loss, Rto, counted, seconds, work_name};
-use meridian_findings::tally::{Work, millis};
-use meridian_findings::timeline::Source;
+use meridian_reports::checks::Check;
+use meridian_reports::report::{Loss, Rto, counted, seconds, work_name};
+use meridian_reports::tally::{Work, millis};
+use meridian_reports::timeline::Source;
 use meridian_system::time_text::DurationArgument;
 use serde::Deserialize;
 

@@ -87,8 +87,9 @@ impl Output {
 
     pub(crate) fn text(&self) -> String {
         let mut tail = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let text =
-            meridian_report::printable(&String::from_utf8_lossy(tail.bytes.make_contiguous()));
+        let text = meridian_reports::render::printable(&String::from_utf8_lossy(
+            tail.bytes.make_contiguous(),
+        ));
         if tail.left_out == 0 {
             text
         } else {

@@ -7,11 +7,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use meridian_dev::{DevArguments, SharedService, inherited_upstream};
-use meridian_findings::checks::{self, Check};
-use meridian_findings::report::{Findings, Report};
-use meridian_findings::tally::millis;
-use meridian_findings::timeline::Source;
 use meridian_model::Region;
+use meridian_reports::checks::{self, Check};
+use meridian_reports::report::{Findings, Report};
+use meridian_reports::tally::millis;
+use meridian_reports::timeline::Source;
 use tokio_util::sync::CancellationToken;
 
 use crate::Show;
@@ -196,7 +196,7 @@ impl Run<'_> {
             "{}, {} s, seed {seed}. {}\n",
             arguments.scenario,
             scenario.duration.as_secs(),
-            meridian_report::printable(&scenario.description)
+            meridian_reports::render::printable(&scenario.description)
         ));
         let log = Log::new(show);
         let mut probes = Probes::new(access, regions, &log)?;

@@ -6,10 +6,10 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use meridian_faults::api::Failover;
 use meridian_faults::{Fault, FaultClient, FaultError};
-use meridian_findings::checks::Check;
-use meridian_findings::history::Span;
-use meridian_findings::report::{Loss, Promotion, StepKind, StepRun, counted};
-use meridian_findings::tally::millis;
+use meridian_reports::checks::Check;
+use meridian_reports::history::Span;
+use meridian_reports::report::{Loss, Promotion, StepKind, StepRun, counted};
+use meridian_reports::tally::millis;
 use meridian_system::error_text::with_causes;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -87,7 +87,7 @@ impl<'a> Steps<'a> {
             Action::Fault(fault) => (StepKind::Fault, fault.to_string()),
             Action::Failover(failover) => (StepKind::Failover, failover.to_string()),
             Action::Command(words) => {
-                (StepKind::Command, meridian_report::printable(&words.join(" ")))
+                (StepKind::Command, meridian_reports::render::printable(&words.join(" ")))
             }
         };
         let number = self.begun.borrow().len();

@@ -1,8 +1,8 @@
 //! Notices automatic takeovers: another Region begins to accept the changes of a probe's key.
 
-use meridian_findings::history::Span;
-use meridian_findings::report::{StepKind, StepRun, seconds};
-use meridian_findings::tally::millis;
+use meridian_reports::history::Span;
+use meridian_reports::report::{StepKind, StepRun, seconds};
+use meridian_reports::tally::millis;
 
 /// A takeover follows a silence of at least 5 s. Without a pause, two Regions are taking turns.
 const PAUSE_MIN_MS: u64 = 2_000;

@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use meridian_faults::Target;
-use meridian_findings::application::{Analysis, LAST_MOMENTS_MS, OperationRto};
-use meridian_findings::checks::Check;
-use meridian_findings::report::{ApplicationRun, Findings, StepKind, StepRun, seconds};
-use meridian_findings::tally::{Tally, millis};
-use meridian_findings::timeline::Source;
+use meridian_reports::application::{Analysis, LAST_MOMENTS_MS, OperationRto};
+use meridian_reports::checks::Check;
+use meridian_reports::report::{ApplicationRun, Findings, StepKind, StepRun, seconds};
+use meridian_reports::tally::{Tally, millis};
+use meridian_reports::timeline::Source;
 use meridian_system::time_text::DurationArgument;
 
 use crate::scenario::{Action, Scenario, Step};

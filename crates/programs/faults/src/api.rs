@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use meridian_findings::application::requests::{Burst, RequestKind};
 use meridian_model::Region;
+use meridian_reports::application::requests::{Burst, RequestKind};
 use serde::{Deserialize, Serialize};
 
 use crate::fault::Fault;

@@ -1,13 +1,13 @@
 //! The facts about a request that decide where it goes, and whether it may be repeated.
 
 use http::request::Parts;
-use meridian_findings::tally::Work;
 use meridian_identity::Service;
 use meridian_identity::query::{Form, known_action};
 use meridian_identity::sigv4::{claimed_scope, requested_operation};
 use meridian_model::{Operation, Region};
 use meridian_monitoring::topics::CERTIFICATE_PATH;
 use meridian_monitoring::wire::Protocol;
+use meridian_reports::tally::Work;
 use meridian_server::{is_call, is_query};
 use meridian_service::Route;
 

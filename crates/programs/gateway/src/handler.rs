@@ -11,7 +11,7 @@ use meridian_audit::Metrics;
 use meridian_audit::metrics::Reader;
 use meridian_faults::ActiveFault;
 use meridian_faults::api::PROBE_AGENT;
-use meridian_findings::application::requests::Reply;
+use meridian_reports::application::requests::Reply;
 use meridian_server::answer::{Answer, error_for, refuse_faults};
 use meridian_server::body::{self, BodyMemory, BodySource};
 use meridian_server::health::{self, Readiness};

@@ -15,8 +15,8 @@ use meridian_client::{
 use meridian_consensus::NodeName;
 use meridian_faults::api::{Failover, ListedFault};
 use meridian_faults::{FaultClient, FaultError, Nodes, Target};
-use meridian_findings::tally::millis;
 use meridian_model::Region;
+use meridian_reports::tally::millis;
 use meridian_server::answer::{Answer, relayed};
 use meridian_server::health::Readiness;
 use meridian_server::{CLIENT_HEADER, NodeReadiness};

@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::command;
 
 /// The order of the crates. Each crate may use the ones before it.
-const ORDER: [&str; 45] = [
+const ORDER: [&str; 44] = [
     "meridian-fuzz-support",
     "meridian-ledger",
     "meridian-protocol-model",
@@ -45,8 +45,7 @@ const ORDER: [&str; 45] = [
     "meridian-server",
     "meridian-xks-proxy",
     "meridian-admin",
-    "meridian-report",
-    "meridian-findings",
+    "meridian-reports",
     "meridian-faults",
     "meridian-console",
     "meridian-gateway",

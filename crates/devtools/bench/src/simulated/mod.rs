@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use maud::{Markup, html};
-use meridian_report::Tone;
+use meridian_reports::render::Tone;
 
 pub use arguments::{SimulatedCase, SimulationArguments};
 

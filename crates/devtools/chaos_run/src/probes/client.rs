@@ -10,9 +10,9 @@ use meridian_client::{
     Transport, TransportError,
 };
 use meridian_faults::api::PROBE_AGENT;
-use meridian_findings::tally::{Outcome, Tally, Work};
-use meridian_findings::timeline::Source;
 use meridian_model::{Clock, KmsRequest, Region};
+use meridian_reports::tally::{Outcome, Tally, Work};
+use meridian_reports::timeline::Source;
 use meridian_system::SystemClock;
 use meridian_system::error_text::with_causes;
 use serde_json::Value;

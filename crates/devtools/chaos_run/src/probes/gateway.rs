@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use meridian_faults::api::Traffic;
-use meridian_findings::tally::millis;
+use meridian_reports::tally::millis;
 use meridian_server::health::Readiness;
 use tokio_util::sync::CancellationToken;
 

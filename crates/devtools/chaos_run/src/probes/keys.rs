@@ -4,11 +4,11 @@ use std::cell::RefCell;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::{join_all, try_join_all};
-use meridian_findings::checks::INITIAL;
 use meridian_model::{
     CreateKeyRequest, DescribeKeyRequest, KeyMetadata, KeyState, Region, ReplicateKeyRequest,
     ScheduleKeyDeletionRequest,
 };
+use meridian_reports::checks::INITIAL;
 use tokio::time::Instant;
 
 use super::client::{Client, Failed, until};

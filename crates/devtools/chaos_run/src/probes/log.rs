@@ -3,10 +3,10 @@
 use std::cell::{Cell, RefCell, RefMut};
 use std::time::Duration;
 
-use meridian_findings::history::History;
-use meridian_findings::report::seconds;
-use meridian_findings::tally::millis;
-use meridian_findings::timeline::Timeline;
+use meridian_reports::history::History;
+use meridian_reports::report::seconds;
+use meridian_reports::tally::millis;
+use meridian_reports::timeline::Timeline;
 use tokio::time::Instant;
 
 use crate::Show;

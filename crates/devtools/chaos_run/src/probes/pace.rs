@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use meridian_findings::report::CHANGE_INTERVAL;
+use meridian_reports::report::CHANGE_INTERVAL;
 use tokio::time::{Interval, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use maud::{Markup, html};
 
-use crate::page::Tone;
+use crate::render::page::Tone;
 
 /// The scale of one direction.
 #[derive(Clone, Debug, PartialEq)]

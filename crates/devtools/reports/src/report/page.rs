@@ -1,7 +1,7 @@
 //! The HTML page of a run. One part is about the user's application, and one about the cluster.
 
+use crate::render::{Cell, Page, Tone, badge, card, part, stat, table};
 use maud::{Markup, html};
-use meridian_report::{Cell, Page, Tone, badge, card, part, stat, table};
 
 use super::plots::{self, NOTICEABLE_MS};
 use super::{ApplicationRun, Report, Rto, StepKind, StepRun, counted, seconds, work_name};

@@ -2,7 +2,7 @@
 
 use maud::{PreEscaped, html};
 
-use crate::text::printable;
+use crate::render::text::printable;
 
 /// One test.
 #[derive(Clone, Debug)]

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
+use crate::render::chart::{Axis, Bar, Chart, Line, highest, lanes};
+use crate::render::{Tone, card};
 use maud::{Markup, html};
-use meridian_report::chart::{Axis, Bar, Chart, Line, highest, lanes};
-use meridian_report::{Tone, card};
 
 use super::{Findings, Loss, StepKind, work_name};
 use crate::application::OperationRto;

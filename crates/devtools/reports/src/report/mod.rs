@@ -10,9 +10,9 @@ mod text;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::render::junit;
 use anyhow::{Context, Result};
 use meridian_model::Clock;
-use meridian_report::junit;
 use meridian_system::{SystemClock, time_text};
 use serde::Serialize;
 
