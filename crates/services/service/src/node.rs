@@ -32,7 +32,7 @@ use crate::credentials::cache::CredentialCache;
 use crate::issuer_keys::{IssuerKeys, NoIssuers};
 use crate::key_ring::KeyRing;
 use crate::key_workers::KeyWorkers;
-use crate::monitoring_state::MonitoringState;
+use crate::monitoring::local_state::MonitoringState;
 use crate::pending_usage::PendingUsage;
 use crate::refusal_rates::RefusalRates;
 

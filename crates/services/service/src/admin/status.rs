@@ -23,9 +23,9 @@ use crate::admin::no_leader;
 use crate::admin::quorum::quorum_status;
 use crate::admin::recovery::recovery_status;
 use crate::admin::risks::{Findings, Situation};
-use crate::monitoring_state::lock;
+use crate::kms::operations::{grants, policies};
+use crate::monitoring::local_state::lock;
 use crate::node::Service;
-use crate::operations::{grants, policies};
 
 impl Service {
     /// Returns the status of the Region, according to this node.

@@ -20,8 +20,8 @@ use meridian_state::RegionState;
 use crate::authorization::access::Access;
 use crate::authorization::conditions::Subject;
 use crate::authorization::key_policies;
+use crate::kms::operations::keys::metadata;
 use crate::node::Service;
-use crate::operations::keys::metadata;
 
 /// The most keys that are counted by their state.
 const COUNTED_MAX: usize = 10_000;

@@ -18,7 +18,7 @@ use crate::iam::names::{
 };
 use crate::iam::request_conditions::RequestConditions;
 use crate::iam::{managed_policies, response_members, service_linked_roles};
-use crate::operations::pages;
+use crate::pages;
 
 /// Executes a request that changes nothing.
 pub(super) fn answer(

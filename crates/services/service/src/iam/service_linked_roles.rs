@@ -24,8 +24,8 @@ use crate::iam::linked_services::{self, LinkedService, MULTI_REGION_KEYS};
 use crate::iam::names::name;
 use crate::iam::request_conditions::RequestConditions;
 use crate::key_ring::log_internal;
+use crate::kms::operations::multi_region::RegionRequest;
 use crate::node::Service;
-use crate::operations::multi_region::RegionRequest;
 
 /// `CreateServiceLinkedRole`
 pub(super) fn create(

@@ -22,7 +22,7 @@ use crate::iam::authority::Authority;
 use crate::iam::reads::Reader;
 use crate::iam::request_conditions::{IamConditions, RequestConditions};
 use crate::node::Service;
-use crate::operations::pages::{encode_marker, parse_marker};
+use crate::pages::{encode_marker, parse_marker};
 
 fn invalid(message: impl Into<String>) -> ServiceError {
     ServiceError::new(ErrorCode::IamInvalidInput, message)

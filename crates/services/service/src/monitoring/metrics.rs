@@ -11,8 +11,8 @@ use meridian_monitoring::quotas::{Quota, Rate};
 use meridian_state::RegionState;
 use meridian_state::quotas::ResourceQuota;
 
+use crate::monitoring::local_state::lock;
 use crate::monitoring::questions::Question;
-use crate::monitoring_state::lock;
 use crate::node::Service;
 use crate::route::Route;
 

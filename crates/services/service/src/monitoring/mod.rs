@@ -1,7 +1,10 @@
 //! Requests to the services for monitoring: authorize, execute, record. The crate `monitoring`
 //! decides what each one does.
 
+mod alarms;
 mod changes;
+mod deliveries;
+pub(crate) mod local_state;
 mod metrics;
 mod questions;
 mod rates;

@@ -13,7 +13,7 @@ use meridian_monitoring::quotas::{Demand, Rate};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::monitoring_state::lock;
+use crate::monitoring::local_state::lock;
 use crate::node::{Service, WeakService};
 
 /// A question. New variants go to the end; a node answers an unknown one with nothing.

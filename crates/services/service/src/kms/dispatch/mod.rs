@@ -1,0 +1,305 @@
+//! Dispatch of KMS requests. Each one is authorized, executed and recorded.
+
+mod changes;
+pub(crate) mod managed_keys;
+mod reads;
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use meridian_audit::{JsonText, response_elements};
+use meridian_crypto::AttestedRecipient;
+use meridian_identity::CallContext;
+use meridian_model::{ErrorCode, Operation, Request, Response, ServiceError};
+use meridian_state::RegionState;
+use tokio::task::JoinHandle;
+
+use crate::audit::RecordDetails;
+use crate::audit_context::AuditContext;
+use crate::authorization::access::{Access, AuthorizationInput};
+use crate::authorization::grant_tokens::NamedGrants;
+use crate::authorization::service_calls;
+use crate::changes::forwarding::ChangeRequest;
+use crate::changes::plan::ResponseElements;
+use crate::kms::operations::work::Work;
+use crate::kms::operations::{
+    cryptography, data_key_pairs, grants, key_stores, macs, recipients, shared_secrets, signatures,
+};
+use crate::node::{Service, read_deadline};
+use crate::route::{Route, route, unsupported};
+
+/// The response of an operation in JSON, and its elements for the audit record.
+struct Executed {
+    body: Vec<u8>,
+    elements: Option<JsonText>,
+}
+
+impl Service {
+    /// Authorizes, executes and records one authenticated, well-formed request. Returns the
+    /// response.
+    ///
+    /// A change continues even if this future is dropped, so that every committed change is also
+    /// recorded.
+    ///
+    /// # Errors
+    /// The exceptions of the KMS API.
+    pub async fn call(
+        &self,
+        context: CallContext,
+        request: Request,
+    ) -> Result<Vec<u8>, ServiceError> {
+        let is_change = Route::of(request.operation()) == Route::Change;
+        if is_change || self.needs_managed_key(&context, &request) {
+            return self.begin_change(context, request).await.unwrap_or_else(|panic| {
+                tracing::error!(%panic, "a change ended abnormally");
+                Err(ServiceError::internal())
+            });
+        }
+        self.execute_and_count(&context, &request).await
+    }
+
+    /// Starts a change in a separate task. This is a separate function so that the futures of other
+    /// requests do not contain the future of a change.
+    fn begin_change(
+        &self,
+        context: CallContext,
+        request: Request,
+    ) -> JoinHandle<Result<Vec<u8>, ServiceError>> {
+        let service = self.clone();
+        self.detach(async move { service.execute_and_count(&context, &request).await })
+    }
+
+    async fn execute_and_count(
+        &self,
+        context: &CallContext,
+        request: &Request,
+    ) -> Result<Vec<u8>, ServiceError> {
+        let started = Instant::now();
+        let mut audit_context = AuditContext::default();
+        let result = self.execute_and_record(context, request, &mut audit_context).await;
+        let error = result.as_ref().err().map(|error| error.code);
+        // The rate of a request shows the type of its key, which a refused caller must not learn.
+        let keys =
+            if error == Some(ErrorCode::AccessDenied) { &[] } else { &audit_context.keys[..] };
+        self.count_request(context.caller.account, request, keys, error, started);
+        result
+    }
+
+    async fn execute_and_record(
+        &self,
+        context: &CallContext,
+        request: &Request,
+        audit_context: &mut AuditContext,
+    ) -> Result<Vec<u8>, ServiceError> {
+        let operation = request.operation();
+        let parameters = meridian_audit::request_parameters(request);
+        let of_store = |state: &RegionState| {
+            key_stores::records::of_store(state, context.caller.account, request)
+        };
+        let before = operation.is_about_key_stores().then(|| of_store(&self.state())).flatten();
+        let result = self.execute(context, request, audit_context).await;
+        let of_recipient =
+            audit_context.recipient.as_deref().map(recipients::additional_event_data);
+        let is_denied = result.as_ref().is_err_and(|error| error.code == ErrorCode::AccessDenied);
+        let of_key_store = {
+            let state = self.state();
+            let of_keys = key_stores::records::of_keys(&state, operation, &audit_context.keys);
+            of_keys.or_else(|| of_store(&state)).or(before).filter(|_| !is_denied)
+        };
+        let parts = [of_recipient, of_key_store, grants::additional_event_data(request)];
+        let additional = parts.into_iter().flatten().reduce(|all, part| all.merged(&part));
+        let details =
+            RecordDetails { parameters: parameters.as_ref(), additional: additional.as_ref() };
+        if !audit_context.is_unrecorded {
+            let outcome = result.as_ref().map(|executed| executed.elements.as_ref());
+            let keys = &audit_context.keys;
+            let event_id = self.record(context, operation, details, outcome, keys).await?;
+            if result.is_ok() {
+                self.note_use(context, operation, keys, event_id);
+            }
+        }
+        result.map(|executed| executed.body)
+    }
+
+    async fn execute(
+        &self,
+        context: &CallContext,
+        request: &Request,
+        audit_context: &mut AuditContext,
+    ) -> Result<Executed, ServiceError> {
+        self.ring()?; // a sealed node refuses every request
+        self.require_not_superseded()?;
+        self.check_trail()?;
+        service_calls::check_operation(&context.caller, request.operation())?;
+        if self.needs_managed_key(context, request) {
+            Box::pin(self.change(context, ChangeRequest::Keys(request), audit_context)).await?;
+        }
+        // The future of a cryptographic operation is part of this one, because these operations are
+        // the most frequent. The others are larger and are therefore boxed.
+        let response = match Route::of(request.operation()) {
+            Route::Cryptography => self.use_key(context, request, audit_context).await,
+            Route::Read => Box::pin(self.read(context, request, audit_context)).await,
+            Route::Change => {
+                let change = self.change(context, ChangeRequest::Keys(request), audit_context);
+                match Box::pin(change).await? {
+                    (body, ResponseElements::Known(elements)) => {
+                        return Ok(Executed { body, elements });
+                    }
+                    (body, ResponseElements::Unknown) => {
+                        Response::decode(request.operation(), &body)
+                    }
+                }
+            }
+        }?;
+        let elements = response_elements(&response, audit_context.keys.last());
+        Ok(Executed { body: response.to_json(), elements })
+    }
+
+    /// Executes a cryptographic operation on this node, on the newest applied state if that is
+    /// fresh.
+    ///
+    /// A client can use a change on every node as soon as it is acknowledged. Therefore, before
+    /// this node returns a refusal that newer state could change, it waits until it has applied
+    /// everything that was acknowledged before.
+    async fn use_key(
+        &self,
+        context: &CallContext,
+        request: &Request,
+        audit_context: &mut AuditContext,
+    ) -> Result<Response, ServiceError> {
+        let recipient = self.verify_recipient(request).await?;
+        let state = self.state_for_use(stale_error_code(request.operation())).await?;
+        let (response, is_provisional) = self
+            .use_key_in(Arc::clone(&state), context, request, recipient.clone(), audit_context)
+            .await;
+        if !is_provisional {
+            return response;
+        }
+        // If the leader does not respond, the refusal stands: the state was fresh enough.
+        let is_current = self.group().read_barrier(read_deadline()).await.is_ok();
+        let newest = self.state();
+        if is_current && !Arc::ptr_eq(&state, &newest) {
+            return self.use_key_in(newest, context, request, recipient, audit_context).await.0;
+        }
+        response
+    }
+
+    /// Returns the response from `state`, and whether it is a refusal that newer state could
+    /// change.
+    async fn use_key_in(
+        &self,
+        state: Arc<RegionState>,
+        context: &CallContext,
+        request: &Request,
+        recipient: Option<Arc<AttestedRecipient>>,
+        audit_context: &mut AuditContext,
+    ) -> (Result<Response, ServiceError>, bool) {
+        let refused = |refusal: ServiceError, lacks_version: bool| {
+            let is_provisional = lacks_version || may_be_outdated(&refusal);
+            (Err(refusal), is_provisional)
+        };
+        let account = context.caller.account;
+        let may_be_limited = self.may_limit_rates(&state, account);
+        let named_grants = self.ring().map(|ring| NamedGrants::of(ring.grant_tokens(), request));
+        let opened = named_grants.and_then(|grants| {
+            Access::open(state, self.authorization_input(context, request), grants)
+        });
+        let mut access = match opened {
+            Ok(access) => access.with_recipient(recipient),
+            Err(error) => return refused(error, false),
+        };
+        let work = self.authorize_use(&mut access, request);
+        *audit_context = AuditContext { recipient: access.recipient, ..access.audit_context };
+        let is_valid = work.as_ref().err().is_none_or(|it| it.code == ErrorCode::DryRunOperation);
+        if may_be_limited
+            && is_valid
+            && let Err(throttled) =
+                Box::pin(self.charge(account, request, &audit_context.keys)).await
+        {
+            return (Err(throttled), false);
+        }
+        match work {
+            Ok(work) => (work.finish(self).await, false),
+            Err(refusal) => refused(refusal, access.lacks_version),
+        }
+    }
+
+    /// Returns the input of authorization decisions about `request`.
+    pub(crate) fn authorization_input<'a>(
+        &'a self,
+        context: &'a CallContext,
+        request: &'a Request,
+    ) -> AuthorizationInput<'a> {
+        AuthorizationInput {
+            configured: self.configured_credentials(),
+            pending_usage: None,
+            context,
+            request,
+            now: self.now(),
+            policy_cache: Some(self.policy_cache()),
+        }
+    }
+
+    #[allow(clippy::unnested_or_patterns)] // `route!` makes whole patterns
+    fn authorize_use(
+        &self,
+        access: &mut Access<'_>,
+        request: &Request,
+    ) -> Result<Work, ServiceError> {
+        let ring = self.shared_ring()?;
+        match request {
+            Request::Encrypt(request) => cryptography::encrypt(access, ring, request),
+            Request::Decrypt(request) => cryptography::decrypt(access, ring, request),
+            Request::ReEncrypt(request) => cryptography::re_encrypt(access, ring, request),
+            Request::GenerateDataKey(request) => {
+                cryptography::generate_data_key(access, ring, request)
+            }
+            Request::GenerateDataKeyWithoutPlaintext(request) => {
+                cryptography::generate_data_key_without_plaintext(access, ring, request)
+            }
+            Request::GenerateRandom(request) => cryptography::generate_random(access, request),
+            Request::GenerateDataKeyPair(request) => {
+                data_key_pairs::generate(access, ring, request)
+            }
+            Request::GenerateDataKeyPairWithoutPlaintext(request) => {
+                data_key_pairs::generate_without_plaintext(access, ring, request)
+            }
+            Request::Sign(request) => signatures::sign(access, ring, request),
+            Request::Verify(request) => signatures::verify(access, ring, request),
+            Request::GetPublicKey(request) => signatures::get_public_key(access, ring, request),
+            Request::GenerateMac(request) => macs::generate(access, ring, request),
+            Request::VerifyMac(request) => macs::verify(access, ring, request),
+            Request::DeriveSharedSecret(request) => shared_secrets::derive(access, ring, request),
+            Request::Encapsulate(request) => shared_secrets::encapsulate(access, ring, request),
+            Request::Decapsulate(request) => shared_secrets::decapsulate(access, ring, request),
+            route!(Read: Request(_)) | route!(Change: Request(_)) => Err(unsupported(request)),
+        }
+    }
+}
+
+/// Returns the error code for a node that cannot check whether its state is fresh. Clients retry
+/// after both codes. `KMSInternalException` is only for operations whose API does not list
+/// `DependencyTimeoutException`.
+fn stale_error_code(operation: Operation) -> ErrorCode {
+    match operation {
+        Operation::GenerateMac | Operation::VerifyMac => ErrorCode::KmsInternal,
+        _ => ErrorCode::DependencyTimeout,
+    }
+}
+
+/// Returns whether newer state could change the refusal of a cryptographic operation. It may
+/// contain a new key, alias or permission, an enabled key, an alias with another target, or new key
+/// material.
+fn may_be_outdated(refusal: &ServiceError) -> bool {
+    matches!(
+        refusal.code,
+        ErrorCode::NotFound
+            | ErrorCode::AccessDenied
+            | ErrorCode::Disabled
+            | ErrorCode::KmsInvalidState
+            | ErrorCode::KeyUnavailable
+            | ErrorCode::IncorrectKey
+            | ErrorCode::CustomKeyStoreNotFound
+            | ErrorCode::CustomKeyStoreInvalidState
+    )
+}

@@ -1,0 +1,3 @@
+//! Handlers for the messages of other nodes and other Regions.
+
+mod regions;
