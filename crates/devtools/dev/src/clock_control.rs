@@ -75,8 +75,8 @@ pub async fn serve(
 
 async fn finish_due_work(regions: &[Arc<RegionEndpoint>], time: Timestamp) {
     for region in regions {
-        for (_, service) in region.nodes().iter() {
-            service.finish_due_work(time).await;
+        for (_, services) in region.nodes().iter() {
+            services.scheduler.finish_due_work(time).await;
         }
     }
 }

@@ -164,10 +164,10 @@ impl LocalCluster {
 
     fn insert(&mut self, node: Node) {
         let name = node.name().clone();
-        self.regions[&name.region].endpoint.add(name.clone(), node.service().clone());
+        self.regions[&name.region].endpoint.add(name.clone(), node.services().clone());
         // A local cluster has no port for monitoring.
         self.config.metrics.register_for(Reader::Public, |registry| {
-            node.service().register_key_stores(node_registry(registry, &name));
+            node.services().kms.register_key_stores(node_registry(registry, &name));
         });
         self.nodes.insert(name, node);
     }
@@ -280,13 +280,15 @@ impl LocalCluster {
         let deadline = tokio::time::Instant::now() + limit;
         let mut waiting: Vec<&Node> = self.nodes.values().collect();
         loop {
-            waiting.retain(|node| !(node.service().readiness().is_ready() && knows_home(node)));
+            waiting
+                .retain(|node| !(node.services().node.readiness().is_ready() && knows_home(node)));
             if waiting.is_empty() {
                 return Ok(());
             }
             if tokio::time::Instant::now() >= deadline {
-                let describe =
-                    |node: &&Node| format!("{} ({:?})", node.name(), node.service().readiness());
+                let describe = |node: &&Node| {
+                    format!("{} ({:?})", node.name(), node.services().node.readiness())
+                };
                 bail!(
                     "not ready within {limit:?}: {}",
                     waiting.iter().map(describe).collect::<Vec<_>>().join(", ")
@@ -302,8 +304,9 @@ impl LocalCluster {
     /// # Errors
     /// Returns an error if that takes longer than `limit`.
     pub async fn prepare(&self, limit: Duration) -> Result<()> {
-        let all =
-            futures::future::join_all(self.nodes.values().map(|node| node.service().prepare()));
+        let all = futures::future::join_all(
+            self.nodes.values().map(|node| node.services().scheduler.prepare()),
+        );
         if tokio::time::timeout(limit, all).await.is_err() {
             self.wait_ready(Duration::ZERO).await?; // names the nodes
             bail!("the Regions were not prepared within {limit:?}");
@@ -340,8 +343,10 @@ impl LocalCluster {
     /// Stops every node cleanly.
     pub async fn shutdown(mut self) {
         // before the nodes stop: flushing usage records needs leaders
-        futures::future::join_all(self.nodes.values().map(|node| node.service().flush_usage()))
-            .await;
+        futures::future::join_all(
+            self.nodes.values().map(|node| node.services().kms.flush_usage()),
+        )
+        .await;
         let nodes = std::mem::take(&mut self.nodes);
         futures::future::join_all(nodes.into_values().map(Node::shutdown_with_region)).await;
         if let Some(witness) = self.witness {
@@ -413,7 +418,7 @@ fn identity_home(data_dir: &Path, regions: &[Region]) -> Result<Region> {
 /// Returns whether the state of a node has the home of identities that its configuration names.
 fn knows_home(node: &Node) -> bool {
     let state = node.group().state();
-    let configured = node.service().cluster_regions().home;
+    let configured = node.services().node.cluster_regions().home;
     state.identities().regions().is_some_and(|it| it.home == *state.identity_home(&configured))
 }
 

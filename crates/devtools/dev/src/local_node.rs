@@ -26,14 +26,15 @@ impl Node for LocalNode {
 
     fn condition(&self) -> Condition {
         match self.endpoint.next() {
-            Ok(service) if service.readiness().is_ready() => Condition::Ready,
+            Ok(services) if services.node.readiness().is_ready() => Condition::Ready,
             Ok(_) => Condition::Unready,
             Err(_) => Condition::Unusable,
         }
     }
 
     fn readiness(&self) -> Option<NodeReadiness> {
-        Some(readiness(&self.name, &self.endpoint.next().ok()?))
+        let services = self.endpoint.next().ok()?;
+        Some(readiness(&self.name, &services))
     }
 
     async fn send(&self, request: Request<'_>) -> Result<Answer, Undelivered> {

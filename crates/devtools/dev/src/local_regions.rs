@@ -48,10 +48,10 @@ impl Administrator for LocalRegions {
         match ask.request {
             Request::Regions => Ok(Response::Regions(vec![region])),
             Request::Region(request) => {
-                let service = endpoint
+                let services = endpoint
                     .next()
                     .map_err(|_| Refusal::unavailable(format!("{region} is stopped.")))?;
-                Ok(service.administer(operator, request).await?)
+                Ok(services.admin.administer(operator, request).await?)
             }
             Request::VpcEndpoints => Ok(Response::VpcEndpoints(Vec::new())), // it has none
             Request::Restart => Err(Refusal::invalid("Use `meridian region stop` and `start`.")),
@@ -67,15 +67,21 @@ impl Administrator for LocalRegions {
                 Err(Refusal::invalid("A local cluster has no configuration to reload."))
             }
             Request::StopRegion => {
-                if let Ok(service) = endpoint.next() {
-                    service.record_process_event(&operator, "StopRegion", false, Ok(())).await?;
+                if let Ok(services) = endpoint.next() {
+                    services
+                        .admin
+                        .record_process_event(&operator, "StopRegion", false, Ok(()))
+                        .await?;
                 }
                 self.change(region, false).await
             }
             Request::StartRegion => {
                 let started = self.change(region, true).await?;
-                if let Ok(service) = endpoint.next() {
-                    service.record_process_event(&operator, "StartRegion", false, Ok(())).await?;
+                if let Ok(services) = endpoint.next() {
+                    services
+                        .admin
+                        .record_process_event(&operator, "StartRegion", false, Ok(()))
+                        .await?;
                 }
                 Ok(started)
             }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use meridian_consensus::default_witness;
 use meridian_model::{ErrorCode, Region};
-use meridian_service::Service;
+use meridian_service::Services;
 use meridian_state::records::plans::Terms;
 use tokio::time::{Instant, sleep};
 
@@ -50,10 +50,12 @@ async fn begin_one(cluster: &LocalCluster, terms: &Terms) -> Result<()> {
     let deadline = Instant::now() + PAIRING_TIME;
     let mut obstacle = "it has no leader".to_owned();
     while Instant::now() < deadline {
-        if let Some(node) = cluster.nodes_of(&terms.owner).find(|it| it.service().is_leading()) {
+        if let Some(node) =
+            cluster.nodes_of(&terms.owner).find(|it| it.services().node.is_leading())
+        {
             let state = node.group().state();
             let current = state.active_plan().map(|own| &own.plan.terms);
-            match next_step(node.service(), terms, current).await? {
+            match next_step(node.services(), terms, current).await? {
                 Some(reason) => obstacle = reason,
                 None => return Ok(()),
             }
@@ -66,11 +68,11 @@ async fn begin_one(cluster: &LocalCluster, terms: &Terms) -> Result<()> {
 
 /// Returns the reason why the Region is not protected yet.
 async fn next_step(
-    service: &Service,
+    services: &Services,
     terms: &Terms,
     current: Option<&Terms>,
 ) -> Result<Option<String>> {
-    let failover = service.failover()?;
+    let failover = services.node.failover()?;
     let result = match current {
         Some(current) if current == terms => return Ok(failover.obstacle()),
         // A party of an earlier start may be missing.

@@ -1,5 +1,7 @@
 //! Handlers of operators' requests for one node.
 
+use std::sync::Arc;
+
 use anyhow::Result;
 use async_trait::async_trait;
 use meridian_admin::{Administrator, Download};
@@ -12,7 +14,7 @@ use meridian_identity::VpcEndpoint;
 use meridian_model::{ErrorCode, Region, ServiceError};
 use meridian_replication::Replicator;
 use meridian_seals::{Share, Unlock};
-use meridian_service::Service;
+use meridian_service::Services;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -25,7 +27,7 @@ use crate::version::version;
 pub(crate) struct NodeAdministrator {
     pub(crate) region: Region,
     pub(crate) node: NodeId,
-    pub(crate) service: Service,
+    pub(crate) services: Arc<Services>,
     pub(crate) group: Group,
     pub(crate) replicator: Replicator,
     /// Location of the node's root key.
@@ -68,9 +70,12 @@ impl Administrator for NodeAdministrator {
         };
         match ask.request {
             Request::Regions => Ok(Response::Regions(vec![self.region.clone()])),
-            Request::Region(request) => Ok(self.service.administer(operator, request).await?),
+            Request::Region(request) => {
+                Ok(self.services.admin.administer(operator, request).await?)
+            }
             Request::VpcEndpoints => {
-                self.service
+                self.services
+                    .admin
                     .record_process_event(&operator, "DescribeVpcEndpoints", true, Ok(()))
                     .await?;
                 Ok(Response::VpcEndpoints(self.vpc_endpoints.clone()))
@@ -99,7 +104,8 @@ impl Administrator for NodeAdministrator {
                 let failure = refusal
                     .map(|refusal| ServiceError::new(ErrorCode::Validation, &refusal.message));
                 let outcome = failure.as_ref().map_or(Ok(()), Err);
-                self.service
+                self.services
+                    .admin
                     .record_process_event(&operator, "ReloadConfiguration", false, outcome)
                     .await?;
                 reloaded
@@ -119,7 +125,7 @@ impl NodeAdministrator {
     }
 
     fn status(&self) -> NodeStatus {
-        let readiness = self.service.readiness();
+        let readiness = self.services.node.readiness();
         let certificate = |file: CertificateFile| CertificateStatus {
             certificate: file.kind.to_string(),
             file: file.file,
@@ -157,7 +163,8 @@ impl NodeAdministrator {
             |error: anyhow::Error| ServiceError::new(ErrorCode::Validation, format!("{error:#}"));
         let result = result.map_err(|error| error.downcast().unwrap_or_else(invalid));
         let failure = result.as_ref().err().cloned();
-        self.service
+        self.services
+            .admin
             .record_process_event(operator, name, false, failure.as_ref().map_or(Ok(()), Err))
             .await?;
         Ok(result?)

@@ -47,7 +47,7 @@ impl NodeAdministrator {
             let fingerprint = key.as_ref().map(key_files::fingerprint);
             self.group.change_facts(|facts| facts.recovery_key = fingerprint);
             if let Some(key) = key {
-                self.service.adopt_recovery_key(&key).await;
+                self.services.admin.adopt_recovery_key(&key).await;
             }
             tokio::time::sleep(KEY_FILE_INTERVAL).await;
         }
@@ -71,7 +71,7 @@ impl NodeAdministrator {
     /// Starts a backup. The request does not name its recipient, so an operator who lacks the
     /// recovery key cannot read it.
     pub(crate) async fn start_backup(&self, with_root_key: bool) -> Result<(Header, Parts)> {
-        let source = self.service.backup_source().await?;
+        let source = self.services.admin.backup_source().await?;
         let recipient = self.recipient(&source.state)?;
         let root_key = source.ring.root_key_for_backup();
         let header = Header {
@@ -104,7 +104,7 @@ impl NodeAdministrator {
         let pause = CHECK_INTERVAL_MAX.min(interval / 4);
         loop {
             tokio::time::sleep(pause).await;
-            if !self.service.readiness().is_ready() {
+            if !self.services.node.readiness().is_ready() {
                 continue;
             }
             let delay = if self.group.is_established_leader() { Duration::ZERO } else { pause * 3 };
@@ -138,8 +138,11 @@ impl NodeAdministrator {
         store.put(&self.region, &name, parts).await?;
         tracing::info!(name = name.text, "a backup was written");
         let schedule = Operator { name: "schedule".to_owned(), source: None };
-        if let Err(error) =
-            self.service.administer(schedule, Administration::RecordBackup { at_ms, node }).await
+        if let Err(error) = self
+            .services
+            .admin
+            .administer(schedule, Administration::RecordBackup { at_ms, node })
+            .await
         {
             tracing::warn!(%error, "the backup is complete, but the status does not show it");
         }

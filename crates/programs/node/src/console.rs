@@ -7,7 +7,7 @@ use meridian_console::{Credentials, Entered, Refused, Sessions};
 use meridian_identity::{ClientCredentials, CredentialFault};
 use meridian_model::Region;
 use meridian_server::Endpoint as _;
-use meridian_service::{Service, SignIn, SignInError, TemporaryCredentials};
+use meridian_service::{Services, SignIn, SignInError, TemporaryCredentials};
 
 use crate::endpoint::RegionEndpoint;
 
@@ -17,10 +17,10 @@ pub struct RegionSessions(pub Vec<Arc<RegionEndpoint>>);
 
 impl RegionSessions {
     /// Returns the node of a Region with the newest state.
-    fn node(&self, region: &Region) -> Result<Service, Refused> {
+    fn node(&self, region: &Region) -> Result<Arc<Services>, Refused> {
         let nodes = self.0.iter().find(|it| it.region() == region).map(|it| it.nodes());
-        let services = nodes.iter().flat_map(|nodes| nodes.iter()).map(|(_, service)| service);
-        let newest = services.max_by_key(|service| service.applied_index()).cloned();
+        let services = nodes.iter().flat_map(|nodes| nodes.iter()).map(|(_, services)| services);
+        let newest = services.max_by_key(|services| services.node.applied_index()).cloned();
         newest.ok_or_else(|| Refused::Unavailable(format!("No node of {region} is running.")))
     }
 }
@@ -30,15 +30,15 @@ impl Sessions for RegionSessions {
     async fn open(&self, region: &Region, entered: Entered<'_>) -> Result<Credentials, Refused> {
         let Entered { access_key_id, secret, session_token, address, user_agent } = entered;
         let given = SignIn { access_key_id, secret: &secret, session_token, address, user_agent };
-        self.node(region)?.sign_in(given).await.map(credentials).map_err(refused)
+        self.node(region)?.console.sign_in(given).await.map(credentials).map_err(refused)
     }
 
     fn resume(&self, region: &Region, token: &str) -> Result<Credentials, Refused> {
-        self.node(region)?.resume_console(token).map(credentials).map_err(of_fault)
+        self.node(region)?.console.resume_console(token).map(credentials).map_err(of_fault)
     }
 
     fn danger_act_as(&self, region: &Region, arn: &str) -> Result<Credentials, Refused> {
-        self.node(region)?.danger_act_as(arn).map(credentials).map_err(refused)
+        self.node(region)?.console.danger_act_as(arn).map(credentials).map_err(refused)
     }
 }
 

@@ -13,7 +13,7 @@ use meridian_identity::{
 };
 use meridian_model::{ErrorCode, Operation, Region, Request, ServiceError};
 use meridian_server::{Endpoint, FailoverReadiness, NodeReadiness};
-use meridian_service::Service;
+use meridian_service::Services;
 
 /// The nodes of one Region that run in this process. Each request goes to the next one.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ pub struct RegionEndpoint {
 /// Nodes, and a counter that selects the next one.
 #[derive(Debug, Default)]
 struct Nodes {
-    known: RwLock<Arc<Vec<(NodeName, Service)>>>,
+    known: RwLock<Arc<Vec<(NodeName, Arc<Services>)>>>,
     next: AtomicUsize,
 }
 
@@ -58,10 +58,10 @@ impl RegionEndpoint {
     }
 
     /// Adds a node, or replaces it after a restart.
-    pub fn add(&self, name: NodeName, service: Service) {
+    pub fn add(&self, name: NodeName, services: Arc<Services>) {
         self.change(|nodes| {
             nodes.retain(|(known, _)| *known != name);
-            nodes.push((name, service));
+            nodes.push((name, services));
         });
     }
 
@@ -70,7 +70,7 @@ impl RegionEndpoint {
         self.change(|nodes| nodes.retain(|(known, _)| known != name));
     }
 
-    fn change(&self, change: impl FnOnce(&mut Vec<(NodeName, Service)>)) {
+    fn change(&self, change: impl FnOnce(&mut Vec<(NodeName, Arc<Services>)>)) {
         let mut nodes = self.nodes.known.write().unwrap_or_else(PoisonError::into_inner);
         let mut changed = Vec::clone(&nodes);
         change(&mut changed);
@@ -79,7 +79,7 @@ impl RegionEndpoint {
 
     /// Returns the nodes that run.
     #[must_use]
-    pub fn nodes(&self) -> Arc<Vec<(NodeName, Service)>> {
+    pub fn nodes(&self) -> Arc<Vec<(NodeName, Arc<Services>)>> {
         Arc::clone(&self.nodes.known.read().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -87,7 +87,7 @@ impl RegionEndpoint {
     ///
     /// # Errors
     /// If no node runs.
-    pub fn next(&self) -> Result<Service, ServiceError> {
+    pub fn next(&self) -> Result<Arc<Services>, ServiceError> {
         let nodes = self.nodes();
         let chosen = if let Some(only) = &self.only {
             nodes.iter().find(|(name, _)| name == only)
@@ -95,7 +95,7 @@ impl RegionEndpoint {
             let turn = self.nodes.next.fetch_add(1, Ordering::Relaxed);
             turn.checked_rem(nodes.len()).and_then(|turn| nodes.get(turn))
         };
-        chosen.map(|(_, service)| service.clone()).ok_or_else(|| {
+        chosen.map(|(_, services)| services.clone()).ok_or_else(|| {
             ServiceError::new(
                 ErrorCode::ServiceUnavailable,
                 "No node of the Region is running. Try again.",
@@ -123,7 +123,7 @@ impl IdentityCredentials {
     fn on_newest_node<T>(
         &self,
         region: &Region,
-        lookup: impl FnOnce(&Service) -> Result<T, CredentialFault>,
+        lookup: impl FnOnce(&Arc<Services>) -> Result<T, CredentialFault>,
     ) -> Result<T, CredentialFault> {
         let nodes = self
             .0
@@ -135,8 +135,8 @@ impl IdentityCredentials {
             [(_, only)] => Some(only),
             several => several
                 .iter()
-                .map(|(_, service)| service)
-                .max_by_key(|service| service.applied_index()),
+                .map(|(_, services)| services)
+                .max_by_key(|services| services.node.applied_index()),
         };
         newest.map_or(Err(CredentialFault::Unavailable), lookup)
     }
@@ -144,16 +144,18 @@ impl IdentityCredentials {
 
 impl CredentialStore for IdentityCredentials {
     fn lookup(&self, claimed: ClaimedCredentials<'_>) -> Result<AccessKey, CredentialFault> {
-        self.on_newest_node(claimed.region, |service| service.lookup(claimed))
+        self.on_newest_node(claimed.region, |services| services.authenticator.lookup(claimed))
     }
 
     fn principal_for_service(
         &self,
-        service: &Caller,
+        services: &Caller,
         arn: &str,
         region: &Region,
     ) -> Result<Caller, CredentialFault> {
-        self.on_newest_node(region, |node| node.principal_for_service(service, arn, region))
+        self.on_newest_node(region, |node| {
+            node.authenticator.principal_for_service(services, arn, region)
+        })
     }
 }
 
@@ -167,7 +169,7 @@ impl Endpoint for RegionEndpoint {
         context: CallContext,
         request: Request,
     ) -> BoxFuture<'_, Result<Vec<u8>, ServiceError>> {
-        async move { self.next()?.call(self.context(context), request).await }.boxed()
+        async move { self.next()?.kms.call(self.context(context), request).await }.boxed()
     }
 
     fn query(
@@ -176,7 +178,7 @@ impl Endpoint for RegionEndpoint {
         service: meridian_identity::Service,
         form: Form,
     ) -> BoxFuture<'_, Result<ActionOutput, QueryError>> {
-        async move { self.next()?.query(self.context(context), service, form).await }.boxed()
+        async move { self.next()?.iam.query(self.context(context), service, form).await }.boxed()
     }
 
     fn call_monitoring(
@@ -184,18 +186,19 @@ impl Endpoint for RegionEndpoint {
         context: CallContext,
         call: meridian_monitoring::Call,
     ) -> BoxFuture<'_, Result<serde_json::Value, ServiceError>> {
-        async move { self.next()?.call_monitoring(self.context(context), call).await }.boxed()
+        async move { self.next()?.console.call_monitoring(self.context(context), call).await }
+            .boxed()
     }
 
     fn notification_certificate(&self) -> Option<String> {
-        self.nodes().iter().find_map(|(_, service)| service.notification_certificate())
+        self.nodes().iter().find_map(|(_, services)| services.monitoring.notification_certificate())
     }
 
     fn authenticate_web_identity<'a>(
         &'a self,
         form: &'a Form,
     ) -> BoxFuture<'a, Result<Caller, QueryError>> {
-        async move { self.next()?.authenticate_web_identity(form).await }.boxed()
+        async move { self.next()?.iam.authenticate_web_identity(form).await }.boxed()
     }
 
     fn record_refusal<'a>(
@@ -205,7 +208,7 @@ impl Endpoint for RegionEndpoint {
         error: &'a ServiceError,
     ) -> BoxFuture<'a, Result<(), ServiceError>> {
         async move {
-            self.next()?.record_refusal(&self.context(context.clone()), operation, error).await
+            self.next()?.node.record_refusal(&self.context(context.clone()), operation, error).await
         }
         .boxed()
     }
@@ -216,15 +219,15 @@ impl Endpoint for RegionEndpoint {
 
     fn readiness(&self) -> Vec<NodeReadiness> {
         let nodes = self.nodes();
-        nodes.iter().map(|(name, service)| readiness(name, service)).collect()
+        nodes.iter().map(|(name, services)| readiness(name, services)).collect()
     }
 }
 
 /// Returns the state of a node for `/readyz`.
 #[must_use]
-pub fn readiness(name: &NodeName, service: &Service) -> NodeReadiness {
-    let readiness = service.readiness();
-    let (home_moves, identity_home) = service.known_home().unzip();
+pub fn readiness(name: &NodeName, services: &Services) -> NodeReadiness {
+    let readiness = services.node.readiness();
+    let (home_moves, identity_home) = services.node.known_home().unzip();
     NodeReadiness {
         node: name.to_string(),
         ready: readiness.is_ready(),
@@ -234,10 +237,11 @@ pub fn readiness(name: &NodeName, service: &Service) -> NodeReadiness {
         recording: readiness.can_record,
         superseded: readiness.is_superseded,
         greeted: readiness.has_greeted,
-        leader: service.is_leading(),
+        leader: services.node.is_leading(),
         identity_home,
         home_moves: home_moves.unwrap_or_default(),
-        failover: service
+        failover: services
+            .node
             .protection()
             .map(|(witness, protected)| FailoverReadiness { witness, protected }),
     }

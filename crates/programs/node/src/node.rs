@@ -1,4 +1,4 @@
-//! Wiring of one node: storage, Raft group, links, service, audit trail and peer listener.
+//! Wiring of one node: storage, Raft group, links, services, audit trail and peer listener.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use meridian_replication::{
     Authority, LinkMetrics, LinkTiming, PeerAddress, RegionIdentity, Replicator, ReplicatorConfig,
 };
 use meridian_service::{
-    Forwarding, KeyRing, KeyWorkers, LocalFiles, Monitor, Questions, Service, ServiceConfig,
+    Forwarding, KeyRing, KeyWorkers, LocalFiles, Monitor, Questions, ServiceConfig, Services,
 };
 use meridian_state::records::identities::ClusterRegions;
 use meridian_storage::{NodeStorage, Owner, StorageHandle};
@@ -93,7 +93,7 @@ pub struct NodeSetup {
 /// A running node.
 pub struct Node {
     name: NodeName,
-    service: Service,
+    services: Arc<Services>,
     group: Group,
     replicator: Replicator,
     server: PeerServer,
@@ -132,7 +132,7 @@ impl Node {
         let files = LocalFiles::new(Arc::clone(&trail), &setup.data_dir);
         let region_names = setup.peers.keys().cloned().chain([region.clone()]).collect();
         let regions = ClusterRegions { home: setup.identity_home, regions: region_names };
-        let service = Service::new(
+        let services = Arc::new(Services::new(
             setup.service,
             regions,
             group.clone(),
@@ -140,11 +140,11 @@ impl Node {
             Arc::clone(&clock),
             files,
             setup.key_workers,
-        );
-        let monitor = Monitor::new(&service);
-        register(&setup.metrics, &name, &trail, &service, &monitor, &handle);
-        group.set_forward_handler(Arc::new(Forwarding::new(service.clone())));
-        group.set_question_handler(Arc::new(Questions::new(&service)));
+        ));
+        let monitor = Monitor::new(&services.admin);
+        register(&setup.metrics, &name, &trail, &services, &monitor, &handle);
+        group.set_forward_handler(Arc::new(Forwarding::new(services.clone())));
+        group.set_question_handler(Arc::new(Questions::new(&services.monitoring)));
         let identity = setup
             .region_identity
             .map(|pair| RegionIdentity::from_pem(&pair.cert_pem, &pair.key_pem));
@@ -161,10 +161,9 @@ impl Node {
             jitter_seed: name.node.0,
         };
         let local = Arc::new(group.clone());
-        let replicator =
-            Replicator::start(links, local, Arc::new(service.clone()), Arc::new(service.clone()))?;
+        let replicator = Replicator::start(links, local, services.clone(), services.clone())?;
         replicator.set_witnesses(&setup.witnesses)?;
-        service.connect(replicator.clone());
+        services.node.connect(replicator.clone());
         let routes =
             tonic::service::Routes::new(group.service()).add_service(replicator.link_service());
         let server = setup.listener.serve(routes);
@@ -173,8 +172,8 @@ impl Node {
             let registry = node_registry(registry, &name);
             shipping = Shipping::new(setup.audit.s3, &trail, &trail_config, registry);
         });
-        let schedule = tokio::spawn(run_background(service.clone(), monitor, shipping));
-        Ok(Self { name, service, group, replicator, server, schedule, trail })
+        let schedule = tokio::spawn(run_background(services.clone(), monitor, shipping));
+        Ok(Self { name, services, group, replicator, server, schedule, trail })
     }
 
     /// Returns the name of the node.
@@ -185,8 +184,8 @@ impl Node {
 
     /// Returns the service of the node.
     #[must_use]
-    pub fn service(&self) -> &Service {
-        &self.service
+    pub fn services(&self) -> &Arc<Services> {
+        &self.services
     }
 
     /// Returns the Raft group of the node.
@@ -204,7 +203,7 @@ impl Node {
     /// Transfers leadership, and stops cleanly.
     pub async fn shutdown(mut self) {
         self.stop_background_work().await;
-        self.service.flush_usage().await;
+        self.services.kms.flush_usage().await;
         self.replicator.shutdown().await;
         self.group.shutdown().await;
         self.finish().await;
@@ -225,7 +224,7 @@ impl Node {
     }
 
     async fn finish(self) {
-        self.service.close_monitoring().await;
+        self.services.monitoring.close_monitoring().await;
         self.server.shutdown().await;
         if let Err(error) = self.trail.close().await {
             tracing::warn!(%error, "the audit trail could not be closed cleanly");
@@ -246,9 +245,9 @@ impl Node {
     }
 }
 
-async fn run_background(service: Service, monitor: Monitor, shipping: Option<Shipping>) {
+async fn run_background(services: Arc<Services>, monitor: Monitor, shipping: Option<Shipping>) {
     let shipping = OptionFuture::from(shipping.map(Shipping::run));
-    tokio::join!(service.run_schedule(), monitor.run(), shipping);
+    tokio::join!(services.scheduler.run_schedule(), monitor.run(), shipping);
 }
 
 pub(crate) async fn open_storage(
@@ -302,7 +301,7 @@ fn register(
     metrics: &Metrics,
     name: &NodeName,
     trail: &Trail,
-    service: &Service,
+    services: &Services,
     monitor: &Monitor,
     storage: &StorageHandle,
 ) {
@@ -313,11 +312,13 @@ fn register(
         monitor.register(registry);
     });
     metrics.register_for(Reader::Operator, |registry| {
-        service.register_key_stores(node_registry(registry, name));
+        services.kms.register_key_stores(node_registry(registry, name));
     });
     for reader in [Reader::Public, Reader::Operator] {
         metrics.register_for(reader, |registry| {
-            service.register(node_registry(registry, name), reader == Reader::Operator);
+            services
+                .kms
+                .register_expiries(node_registry(registry, name), reader == Reader::Operator);
         });
     }
 }

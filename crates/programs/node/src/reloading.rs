@@ -49,7 +49,7 @@ impl Reloader<'_> {
             tokio::select! {
                 () = termination.requested() => return None,
                 failure = self.node.group().stopped() => return Some(failure.unwrap_or_default()),
-                () = self.node.service().root_key_refuted() => {
+                () = self.node.services().node.root_key_refuted() => {
                     return Some(WRONG_ROOT_KEY.to_owned());
                 }
                 Some(reply) = reloads.recv() => {
@@ -93,7 +93,7 @@ impl Reloader<'_> {
             node.name()
         );
         let authority_pem = read(&config.tls.ca, "ca")?;
-        let open = |sealed: &[u8]| node.service().open_region_key(sealed);
+        let open = |sealed: &[u8]| node.services().node.open_region_key(sealed);
         let certificates = Certificates {
             node: certified(&config.tls.certificate, &config.tls.key)?,
             region: region_identity::read(&config.tls, &authority_pem, &config.node.region, &open)?,
@@ -112,7 +112,7 @@ impl Reloader<'_> {
         if let (Some(current), Some(new)) = (self.api_certificate, for_clients) {
             current.set(&new);
         }
-        node.service().key_stores().reload(backends);
+        node.services().kms.key_stores().reload(backends);
         self.certificates.set(watched);
         node.group().set_addresses(config.member_addresses());
         node.group()
@@ -135,8 +135,8 @@ impl Reloader<'_> {
             .chain([config.node.region])
             .collect();
         // a changed `identity_home_region` takes effect at the next start
-        let home = node.service().cluster_regions().home;
-        node.service().set_cluster_regions(ClusterRegions { home, regions });
+        let home = node.services().node.cluster_regions().home;
+        node.services().node.set_cluster_regions(ClusterRegions { home, regions });
         Ok(summary(&changed))
     }
 

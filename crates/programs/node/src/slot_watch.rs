@@ -30,7 +30,7 @@ impl NodeAdministrator {
     /// Keeps the facts about the slots up to date, until the future is dropped.
     pub(crate) async fn watch_slots(&self) {
         // A slot `file` contains the root key, which a sealed node must not have in memory.
-        while self.service.readiness().is_sealed {
+        while self.services.node.readiness().is_sealed {
             tokio::time::sleep(INTERVAL).await;
         }
         let mut known = None;
@@ -38,13 +38,13 @@ impl NodeAdministrator {
             let path = self.seal.path().to_owned();
             let cluster = Cluster {
                 id: self.replicator.cluster_id().to_owned(),
-                regions: self.service.cluster_regions().regions,
+                regions: self.services.node.cluster_regions().regions,
             };
             known = tokio::task::spawn_blocking(move || examine(&path, &cluster, known)).await.ok();
             let slots = known.as_ref().map(|examined| examined.facts);
             self.group.change_facts(|facts| facts.slots = slots);
             let tokens = known.as_ref().map(|examined| examined.tokens.clone());
-            self.service.key_stores().set_seal_tokens(tokens.unwrap_or_default());
+            self.services.kms.key_stores().set_seal_tokens(tokens.unwrap_or_default());
             tokio::time::sleep(INTERVAL).await;
         }
     }

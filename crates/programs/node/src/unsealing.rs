@@ -22,7 +22,7 @@ impl NodeAdministrator {
         let file = self.seal_file()?;
         let root_key = tokio::task::spawn_blocking(move || file.open(&unlock)).await?;
         let root_key = root_key.with_context(|| self.seal.path().display().to_string())?;
-        self.service.unseal(root_key).map_err(|error| anyhow::Error::msg(error.message))?;
+        self.services.node.unseal(root_key).map_err(|error| anyhow::Error::msg(error.message))?;
         self.shares.lock().await.clear();
         self.group.change_facts(|facts| facts.is_sealed = false);
         self.load_region_identity().await.context(
@@ -65,7 +65,7 @@ impl NodeAdministrator {
     }
 
     fn seal_file(&self) -> Result<SealFile> {
-        ensure!(self.service.readiness().is_sealed, "This node is not sealed.");
+        ensure!(self.services.node.readiness().is_sealed, "This node is not sealed.");
         Ok(SealFile::read(self.seal.path())?)
     }
 
@@ -73,7 +73,7 @@ impl NodeAdministrator {
     /// key.
     async fn load_region_identity(&self) -> Result<()> {
         let authority_pem = crate::node::read(&self.tls_files.ca, "ca")?;
-        let open = |sealed: &[u8]| self.service.open_region_key(sealed);
+        let open = |sealed: &[u8]| self.services.node.open_region_key(sealed);
         if let Some(pair) =
             region_identity::read(&self.tls_files, &authority_pem, &self.region, &open)?
         {

@@ -7,9 +7,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use meridian_identity::ClientCredentials;
-use meridian_model::ErrorCode;
 use meridian_model::key_stores::BackingKeys;
-use meridian_model::{AccountId, Clock, KeyStoreId, Operation, Region, ServiceError, Timestamp};
+use meridian_model::{
+    AccountId, Clock, ErrorCode, KeyStoreId, Operation, Region, ServiceError, Timestamp,
+};
 use meridian_state::RegionState;
 use meridian_state::records::key_stores::{Backend, KeyStoreRecord, XksBackend};
 use prometheus_client::encoding::DescriptorEncoder;
@@ -17,8 +18,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
 use crate::budget::Budget;
-use crate::hsm::TokenPlace;
-use crate::hsm::{self, Cluster, HsmClient, Passwords};
+use crate::hsm::{self, Cluster, HsmClient, Passwords, TokenPlace};
 use crate::measurements::Measurement;
 use crate::metrics::{self, Observed, StoreMetrics};
 use crate::xks::client::{Signing, XksClient};
@@ -71,6 +71,12 @@ impl OpenStore {
             Client::Hsm(client) => client,
             Client::Xks(client) => &**client,
         })
+    }
+}
+
+impl std::fmt::Debug for KeyStores {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("KeyStores").finish_non_exhaustive()
     }
 }
 

@@ -11,7 +11,7 @@ use meridian_identity::{CallContext, Caller, CallerKind, Session, VpcEndpoint};
 use meridian_model::{AccountId, ErrorCode, KeyArn, Operation, Region, ServiceError, Timestamp};
 use uuid::Uuid;
 
-use crate::node::Service;
+use crate::node::NodeContext;
 use crate::refusal_rates;
 
 /// Details of a request for its audit record, besides the outcome.
@@ -23,7 +23,7 @@ pub(crate) struct RecordDetails<'a> {
     pub(crate) additional: Option<&'a JsonText>,
 }
 
-impl Service {
+impl NodeContext {
     /// Records a request that was refused before it was decoded.
     ///
     /// # Errors

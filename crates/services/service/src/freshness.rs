@@ -5,9 +5,9 @@ use std::sync::Arc;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::RegionState;
 
-use crate::node::{Service, read_deadline};
+use crate::node::{NodeContext, read_deadline};
 
-impl Service {
+impl NodeContext {
     /// Waits until this node has applied every command that is committed now.
     ///
     /// # Errors
@@ -53,5 +53,15 @@ impl Service {
             return Err(ServiceError::new(code, message));
         }
         Ok(())
+    }
+
+    /// Refuses a request if this group must not serve. Clients retry, perhaps at another node.
+    pub(crate) fn require_not_superseded(&self) -> Result<(), ServiceError> {
+        if self.group().successor().is_none() {
+            return Ok(());
+        }
+        let message = "This node runs without the current data of its Region, and serves no \
+                       requests. `meridian status` shows the remedy.";
+        Err(ServiceError::new(ErrorCode::KmsInternal, message))
     }
 }

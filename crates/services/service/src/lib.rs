@@ -1,6 +1,6 @@
-//! The operations of the service: authorize, execute, record.
+//! The services of a node. Each one authorizes, executes and records its requests.
 //!
-//! Each node has one [`Service`]. Cryptography and reads run on the node that receives the request,
+//! A node has one [`Services`]. Cryptography and reads run on the node that receives the request,
 //! on its newest applied state. Changes go to the leader of the Region, which authorizes them again
 //! and proposes one command each.
 //!
@@ -8,18 +8,19 @@
 //!
 //! | layer | content |
 //! |---|---|
-//! | [`replication_adapter`] | links with other Regions |
-//! | [`console`] | sign-in, and the operations of the console |
-//! | [`background`], [`admin`] | scheduled work, requests of operators |
-//! | [`dispatch`], [`monitoring`] | the handler of each KMS operation; audit search, metrics, alarms, events and quotas |
+//! | [`peers`] | messages from other nodes and Regions |
+//! | [`services`] | the construction of all services |
+//! | [`console`], [`scheduler`] | the console's operations; background work |
+//! | [`admin`] | requests of operators |
+//! | [`kms`] | KMS |
+//! | [`monitoring`] | audit search, metrics, alarms, events and quotas |
 //! | [`iam`] | IAM and STS |
-//! | [`operations`] | the KMS operations, by resource |
-//! | [`changes`] | plans, commits and forwarding to the leader |
-//! | [`authorization`] | access to a key: policies, grants and conditions |
-//! | [`credentials`], [`audit`], [`freshness`] | access keys and sessions, audit records, waiting for recent state |
-//! | [`node`] | the objects that all requests on a node share |
+//! | [`authenticator`] | the lookup of access keys and sessions |
+//! | [`changes`], [`audit`], [`freshness`] | commits and forwarding, audit records, waiting for recent state |
+//! | [`node`] | the context that all services share |
+//! | [`authorization`], [`credentials`] | decisions about keys and credentials, without I/O |
 //!
-//! Not here: HTTP and signatures (see `server` and `identity`), and the Raft engine (see
+//! Not here: HTTP and signatures (see `server` and `aws_protocol`), and the Raft engine (see
 //! `consensus`).
 
 mod admin;
@@ -46,21 +47,27 @@ mod pending_usage;
 mod refusal_rates;
 mod route;
 mod scheduler;
+mod services;
 
-pub use admin::{BackupSource, Monitor, OperatorEvent};
+pub use admin::{Admin, BackupSource, Monitor, OperatorEvent};
 pub use audit::EVENT_SOURCE;
+pub use authenticator::Authenticator;
 pub use authorization::simulation::simulate;
-pub use changes::forwarding::Forwarding;
-pub use console::{SignIn, SignInError};
+pub use console::{ConsoleBackend, SignIn, SignInError};
 pub use credentials::{SessionGrant, SessionHolder, TemporaryCredentials, check_current};
+pub use iam::Iam;
 pub use issuer_keys::IssuerKeys;
 pub use key_ring::KeyRing;
 pub use key_workers::rsa_key_pool::Prefill;
 pub use key_workers::{KeyWorkers, KeyWorkersConfig};
+pub use kms::Kms;
 pub use kms::dispatch::managed_keys::can_change;
+pub use kms::operations::seed::SeedKey;
 pub use meridian_api_types::admin::{Operator, Simulation};
-pub use monitoring::Questions;
-pub use node::{FirstAdministrator, LocalFiles, OnStale, Readiness, Service, ServiceConfig};
-pub use operations::seed::SeedKey;
+pub use monitoring::{Monitoring, Questions};
+pub use node::{FirstAdministrator, NodeContext, OnStale, Readiness, ServiceConfig};
+pub use peers::Forwarding;
 pub use route::Route;
+pub use scheduler::Scheduler;
 pub use scheduler::plans::record_plan_event;
+pub use services::{LocalFiles, Services};

@@ -1,12 +1,9 @@
-//! The service on one node: its configuration, and the objects that all requests share.
-//!
-//! Not here: the operations, which other modules add to [`Service`].
+//! The context that the services of one node share: its configuration, Raft group, key ring,
+//! clock, audit trail and links. State that only one service needs belongs to that service.
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, Weak};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock, Weak};
 use std::time::Duration;
 
 use meridian_audit::Trail;
@@ -14,7 +11,7 @@ use meridian_consensus::Group;
 use meridian_crypto::{AttestationRoots, RootKey, SecretBytes, UnsealError};
 use meridian_failover::Failover;
 use meridian_identity::{CredentialStore, SecretAccessKey, StaticCredentials};
-use meridian_key_stores::{Backends, KeyStores};
+use meridian_key_stores::Backends;
 use meridian_model::{
     AccessKeyId, AccountId, Clock, EntityName, ErrorCode, Region, ServiceError, Timestamp,
 };
@@ -23,17 +20,12 @@ use meridian_state::RegionState;
 use meridian_state::records::identities::ClusterRegions;
 use meridian_state::records::plans::Terms;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::authorization::policy_cache::PolicyCache;
-use crate::credentials::cache::CredentialCache;
 use crate::issuer_keys::{IssuerKeys, NoIssuers};
 use crate::key_ring::KeyRing;
 use crate::key_workers::KeyWorkers;
-use crate::monitoring::local_state::MonitoringState;
-use crate::pending_usage::PendingUsage;
 use crate::refusal_rates::RefusalRates;
 
 /// Behaviour of cryptographic operations on a node that has had no contact with its leader for too
@@ -58,9 +50,6 @@ pub enum OnStale {
     /// node.
     Serve,
 }
-
-/// The last comparison of quorum and protected keys with each Region: the difference, if any.
-type Comparisons = BTreeMap<Region, Option<String>>;
 
 /// The first administrator of a cluster, from the configuration.
 #[derive(Clone, Debug)]
@@ -130,47 +119,25 @@ impl Default for ServiceConfig {
     }
 }
 
-/// The files of a node that are outside of Raft.
-#[derive(Debug)]
-pub struct LocalFiles {
-    trail: Arc<Trail>,
-    /// The folder for metrics and for the positions of subscriptions.
-    monitoring: PathBuf,
-}
-
-impl LocalFiles {
-    /// Returns the files of the node with this data folder.
-    #[must_use]
-    pub fn new(trail: Arc<Trail>, data_dir: &Path) -> Self {
-        Self { trail, monitoring: data_dir.join("monitoring") }
-    }
-}
-
 /// Maximum time that a read, or any request on a stale node, waits for the leader.
 const READ_DEADLINE: Duration = Duration::from_secs(3);
 
-/// Maximum number of concurrent requests for service-linked roles. While the home Region of
-/// identities is unreachable, each one runs until its timeout.
-const ROLE_REQUESTS_MAX: usize = 64;
-
-/// The service on one node of a Region. Cheap to clone.
+/// The parts of a node that all its services use. Cheap to clone.
 #[derive(Clone)]
-pub struct Service(Arc<Inner>);
+pub struct NodeContext(Arc<Inner>);
 
-/// A weak reference to a service, for objects that can outlive its node.
+/// A weak reference to the context, for objects that can outlive its node.
 #[derive(Debug)]
-pub(crate) struct WeakService(Weak<Inner>);
+pub(crate) struct WeakNodeContext(Weak<Inner>);
 
-impl WeakService {
-    /// Returns the service if its node still exists.
-    pub(crate) fn upgrade(&self) -> Option<Service> {
-        self.0.upgrade().map(Service)
+impl WeakNodeContext {
+    /// Returns the context if its node still exists.
+    pub(crate) fn upgrade(&self) -> Option<NodeContext> {
+        self.0.upgrade().map(NodeContext)
     }
 }
 
 struct Inner {
-    /// Starts a round of scheduled work before its time.
-    schedule_wakeup: Notify,
     config: ServiceConfig,
     cluster_regions: RwLock<ClusterRegions>,
     group: Group,
@@ -179,26 +146,18 @@ struct Inner {
     clock: Arc<dyn Clock>,
     trail: Arc<Trail>,
     key_workers: Arc<KeyWorkers>,
-    key_stores: KeyStores,
     replicator: OnceLock<Replicator>,
     failover: OnceLock<Failover>,
-    pending_usage: PendingUsage,
-    credentials: CredentialCache,
-    policy_cache: PolicyCache,
     refusal_rates: RefusalRates,
-    monitoring: MonitoringState,
-    comparisons: Mutex<Comparisons>,
     /// Set once the node has tried to reach the other Regions after its start.
     has_greeted: AtomicBool,
-    /// Permits for background requests to the home Region of identities.
-    role_requests: Arc<Semaphore>,
     /// Runtime of the node.
     runtime: Handle,
 }
 
-impl fmt::Debug for Service {
+impl fmt::Debug for NodeContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Service").field(self.0.group.name()).finish()
+        f.debug_tuple("NodeContext").field(self.0.group.name()).finish()
     }
 }
 
@@ -233,57 +192,37 @@ impl Readiness {
     }
 }
 
-impl Service {
-    /// Returns the service of a node. Without a key ring, the node is sealed and refuses every
-    /// request until [`Service::unseal`]. `cluster_regions` comes from the configuration; the
-    /// leader proposes it.
-    ///
-    /// # Panics
-    /// If called outside of a Tokio runtime.
-    #[must_use]
-    pub fn new(
+impl NodeContext {
+    pub(crate) fn new(
         config: ServiceConfig,
         cluster_regions: ClusterRegions,
         group: Group,
         ring: Option<Arc<KeyRing>>,
         clock: Arc<dyn Clock>,
-        files: LocalFiles,
+        trail: Arc<Trail>,
         key_workers: Arc<KeyWorkers>,
     ) -> Self {
-        let key_stores = KeyStores::new(
-            Arc::clone(&config.key_store_backends),
-            group.name().region.clone(),
-            Arc::clone(config.signature_clock.as_ref().unwrap_or(&clock)),
-        );
         if let Some(ring) = &ring {
             require_fitting_root_key(&group, Arc::clone(ring));
         }
         let reader = group.reader().clone();
-        files.trail.record_log_positions(move || {
+        trail.record_log_positions(move || {
             // Read first, so that the state is at least as new.
             let index = *reader.applied().borrow();
             Some(reader.state().position_at(index)?.to_string())
         });
         Self(Arc::new(Inner {
-            schedule_wakeup: Notify::new(),
-            monitoring: MonitoringState::new(&files.monitoring, group.name().node.0),
             config,
             cluster_regions: RwLock::new(cluster_regions),
             group,
             ring: ring.map_or_else(OnceLock::new, OnceLock::from),
             clock,
-            trail: files.trail,
+            trail,
             key_workers,
-            key_stores,
             replicator: OnceLock::new(),
             failover: OnceLock::new(),
-            pending_usage: PendingUsage::new(),
-            credentials: CredentialCache::new(),
-            policy_cache: PolicyCache::new(),
             refusal_rates: RefusalRates::new(),
-            comparisons: Mutex::default(),
             has_greeted: AtomicBool::new(false),
-            role_requests: Arc::new(Semaphore::new(ROLE_REQUESTS_MAX)),
             runtime: Handle::current(),
         }))
     }
@@ -297,24 +236,21 @@ impl Service {
         self.0.runtime.spawn(work)
     }
 
-    /// Runs `work` on a thread where it may block.
-    pub(crate) async fn blocking<T: Send + 'static>(
+    /// Runs `work` with a clone of `service`, on a thread where it may block.
+    pub(crate) async fn blocking<S: Clone + Send + 'static, T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Self) -> T + Send + 'static,
+        service: &S,
+        work: impl FnOnce(&S) -> T + Send + 'static,
     ) -> Result<T, ServiceError> {
-        let service = self.clone();
+        let service = service.clone();
         self.0.runtime.spawn_blocking(move || work(&service)).await.map_err(|error| {
             tracing::debug!(%error, "work on another thread panicked or was cancelled");
             ServiceError::internal()
         })
     }
 
-    pub(crate) fn monitoring(&self) -> &MonitoringState {
-        &self.0.monitoring
-    }
-
-    pub(crate) fn downgrade(&self) -> WeakService {
-        WeakService(Arc::downgrade(&self.0))
+    pub(crate) fn downgrade(&self) -> WeakNodeContext {
+        WeakNodeContext(Arc::downgrade(&self.0))
     }
 
     /// Connects the service with the links of its node. May be called only once, before the first
@@ -398,16 +334,8 @@ impl Service {
         self.is_fresh() || self.0.config.on_stale == OnStale::Serve && is_only_stale()
     }
 
-    pub(crate) fn schedule_wakeup(&self) -> &Notify {
-        &self.0.schedule_wakeup
-    }
-
     pub(crate) fn config(&self) -> &ServiceConfig {
         &self.0.config
-    }
-
-    pub(crate) fn policy_cache(&self) -> &PolicyCache {
-        &self.0.policy_cache
     }
 
     pub(crate) fn group(&self) -> &Group {
@@ -431,7 +359,7 @@ impl Service {
     /// Returns the part of this node in automatic failover.
     ///
     /// # Errors
-    /// Before [`Service::connect`].
+    /// Before [`NodeContext::connect`].
     pub fn failover(&self) -> Result<&Failover, ServiceError> {
         self.0.failover.get().ok_or_else(ServiceError::internal)
     }
@@ -444,29 +372,12 @@ impl Service {
         Some((witness, self.failover().is_ok_and(|failover| failover.obstacle().is_none())))
     }
 
-    pub(crate) fn pending_usage(&self) -> &PendingUsage {
-        &self.0.pending_usage
-    }
-
-    /// Returns a permit for a request for a service-linked role; `None` if too many are running.
-    pub(crate) fn role_request_permit(&self) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.0.role_requests).try_acquire_owned().ok()
-    }
-
-    pub(crate) fn comparisons(&self) -> MutexGuard<'_, Comparisons> {
-        self.0.comparisons.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn set_greeted(&self) {
         self.0.has_greeted.store(true, Ordering::Release);
     }
 
     pub(crate) fn refusal_rates(&self) -> &RefusalRates {
         &self.0.refusal_rates
-    }
-
-    pub(crate) fn credentials(&self) -> &CredentialCache {
-        &self.0.credentials
     }
 
     pub(crate) fn requires_signed_promotions(&self) -> bool {
@@ -525,12 +436,6 @@ impl Service {
 
     pub(crate) fn attestation_roots(&self) -> &Arc<AttestationRoots> {
         &self.0.config.attestation_roots
-    }
-
-    /// Returns the key stores of this node.
-    #[must_use]
-    pub fn key_stores(&self) -> &KeyStores {
-        &self.0.key_stores
     }
 
     pub(crate) fn key_workers(&self) -> &KeyWorkers {

@@ -83,11 +83,37 @@ impl Services {
             NodeContext::new(config, cluster_regions, group, ring, clock, files.trail, key_workers);
         let authenticator = Authenticator::new(node.clone());
         let iam = Iam::new(node.clone(), authenticator.clone());
-        let monitoring = Arc::new(Monitoring::new(node.clone(), iam.clone(), Arc::clone(&key_stores), &files.monitoring));
-        let kms = Kms::new(node.clone(), authenticator.clone(), iam.clone(), monitoring.clone(), key_stores);
-        let admin = Arc::new(Admin::new(node.clone(), iam.clone(), monitoring.clone(), kms.clone()));
-        let console = ConsoleBackend::new(node.clone(), authenticator.clone(), iam.clone(), monitoring.clone(), kms.clone(), admin.clone());
-        let scheduler = Scheduler::new(node.clone(), authenticator.clone(), iam.clone(), monitoring.clone(), kms.clone(), admin.clone());
+        let monitoring = Arc::new(Monitoring::new(
+            node.clone(),
+            iam.clone(),
+            Arc::clone(&key_stores),
+            &files.monitoring,
+        ));
+        let kms = Kms::new(
+            node.clone(),
+            authenticator.clone(),
+            iam.clone(),
+            monitoring.clone(),
+            key_stores,
+        );
+        let admin =
+            Arc::new(Admin::new(node.clone(), iam.clone(), monitoring.clone(), kms.clone()));
+        let console = ConsoleBackend::new(
+            node.clone(),
+            authenticator.clone(),
+            iam.clone(),
+            monitoring.clone(),
+            kms.clone(),
+            admin.clone(),
+        );
+        let scheduler = Scheduler::new(
+            node.clone(),
+            authenticator.clone(),
+            iam.clone(),
+            monitoring.clone(),
+            kms.clone(),
+            admin.clone(),
+        );
         Self { node, authenticator, iam, monitoring, kms, admin, console, scheduler }
     }
 }

@@ -17,7 +17,7 @@ use meridian_model::{
 };
 use meridian_node::endpoint::RegionEndpoint;
 use meridian_server::Endpoint;
-use meridian_service::{Service, can_change};
+use meridian_service::{Services, can_change};
 
 use crate::signing::{signed_call, signed_form};
 
@@ -99,7 +99,7 @@ calls! {
 #[derive(Clone, Debug)]
 enum Target {
     /// One node, until it stops.
-    Node(Service, Region),
+    Node(Arc<Services>, Region),
     /// The running nodes of a Region, in turn.
     Region(Arc<RegionEndpoint>),
 }
@@ -114,7 +114,7 @@ pub struct Client {
 }
 
 impl Client {
-    pub(crate) fn of_node(service: Service, region: Region) -> Self {
+    pub(crate) fn of_node(service: Arc<Services>, region: Region) -> Self {
         Self { target: Target::Node(service, region), caller: root(account(1)), endpoint: None }
     }
 
@@ -166,7 +166,7 @@ impl Client {
         let body = match &self.target {
             Target::Node(service, region) => {
                 let signed = self.signed(region, &request);
-                service.call(self.context(signed), request).await?
+                service.kms.call(self.context(signed), request).await?
             }
             Target::Region(endpoint) => {
                 let signed = self.signed(endpoint.region(), &request);
@@ -188,8 +188,10 @@ impl Client {
         let text = format!("Action={action}&Version=2010-05-08&{parameters}");
         let form = Form::parse(&[text.as_bytes()]).expect("a form");
         let signed = signed_form(&self.caller, region, &text);
-        let result =
-            service.query(self.context(Some(signed)), meridian_identity::Service::Iam, form).await;
+        let result = service
+            .iam
+            .query(self.context(Some(signed)), meridian_identity::Service::Iam, form)
+            .await;
         let answer = result.unwrap_or_else(|error| panic!("{action} was refused: {error:?}"));
         success(Format::Xml, meridian_identity::Service::Iam, action, &answer, "testkit").body
     }

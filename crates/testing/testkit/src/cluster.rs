@@ -240,7 +240,7 @@ impl Cluster {
     /// If the node is not running.
     #[must_use]
     pub fn client_on(&self, name: &NodeName) -> Client {
-        Client::of_node(self.node(name).service().clone(), name.region.clone())
+        Client::of_node(self.node(name).services().clone(), name.region.clone())
     }
 
     /// Serves `region` over HTTP on a free port. Accepts the credentials of dev mode.

@@ -69,7 +69,7 @@ pub(crate) async fn create(cluster: &LocalCluster, keys: &[SeedKey]) -> Result<(
     for key in keys {
         let mut nodes = key.regions().flat_map(|region| cluster.nodes_of(region));
         ensure!(
-            !nodes.any(|node| node.service().conflicts_with_seed(key))
+            !nodes.any(|node| node.services().kms.conflicts_with_seed(key))
                 && !is_elsewhere(cluster, key),
             "the key {} of the seed file exists with other material, account or Region; \
              choose another --data-dir, or --ephemeral",
@@ -83,7 +83,7 @@ pub(crate) async fn create(cluster: &LocalCluster, keys: &[SeedKey]) -> Result<(
         for region in &key.replicas {
             // A key that a client has disabled gets no more replicas.
             let mut nodes = cluster.nodes_of(&key.region);
-            if nodes.any(|node| node.service().has_seed_replica(key, region)) {
+            if nodes.any(|node| node.services().kms.has_seed_replica(key, region)) {
                 create_in(cluster, key, region).await?;
             }
         }
@@ -104,7 +104,7 @@ async fn create_in(cluster: &LocalCluster, key: &SeedKey, region: &Region) -> Re
         loop {
             let mut is_done = true;
             for node in cluster.nodes_of(region) {
-                is_done &= node.service().seed(key).await?;
+                is_done &= node.services().kms.seed(key).await?;
             }
             if is_done {
                 return anyhow::Ok(());

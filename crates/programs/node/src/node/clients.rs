@@ -5,8 +5,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use meridian_audit::Metrics;
 use meridian_console::{Access, Console, Settings};
-use meridian_identity::VpcEndpoint;
-use meridian_identity::{CredentialStore, DevCredentials, FallbackStore, Verifier};
+use meridian_identity::{CredentialStore, DevCredentials, FallbackStore, Verifier, VpcEndpoint};
 use meridian_model::Region;
 use meridian_server::{AllowedPages, Api, Endpoint, SharedVerifier, TrustedGateways};
 
@@ -44,7 +43,7 @@ impl<'a> Apis<'a> {
         configured: Arc<dyn CredentialStore>,
     ) -> Self {
         let endpoint = Arc::new(RegionEndpoint::new(node.name().region.clone()));
-        endpoint.add(node.name().clone(), node.service().clone());
+        endpoint.add(node.name().clone(), node.services().clone());
         let identities = IdentityCredentials::new(vec![Arc::clone(&endpoint)]);
         let store: Arc<dyn CredentialStore> = Arc::new(FallbackStore(configured, identities));
         let gateways = config.api.trusted_gateways.iter().filter_map(|it| it.parse().ok());

@@ -94,7 +94,7 @@ async fn serve(
     let administrator = Arc::new(NodeAdministrator {
         region: node.name().region.clone(),
         node: node.name().node,
-        service: node.service().clone(),
+        services: node.services().clone(),
         group: node.group().clone(),
         replicator: node.replicator().clone(),
         seal: config.seal,

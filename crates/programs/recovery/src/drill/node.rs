@@ -109,7 +109,7 @@ async fn decrypt(
         signed: None,
     };
     let body = json!({"CiphertextBlob": sample.ciphertext}).to_string();
-    node.service().call(context, Request::decode(Operation::Decrypt, body.as_bytes())?).await
+    node.services().kms.call(context, Request::decode(Operation::Decrypt, body.as_bytes())?).await
 }
 
 async fn setup(

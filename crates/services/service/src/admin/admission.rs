@@ -14,9 +14,8 @@ use meridian_state::records::recovery::Incarnation;
 use meridian_state::records::signed_promotions::Role;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::admin::{invalid, no_leader};
+use crate::admin::{Admin, invalid, no_leader};
 use crate::changes::commit::Rejected;
-use crate::node::Service;
 
 /// A restored node that has just started elects itself in this time.
 const START_TIME: Duration = Duration::from_secs(3);
@@ -24,7 +23,7 @@ const GREETING_PAUSE: Duration = Duration::from_millis(200);
 /// Time for which a promotion waits for the state of a Region that has admitted this one.
 const TRANSFER_TIME: Duration = Duration::from_secs(2);
 
-impl Service {
+impl Admin {
     pub(super) async fn admit_region(
         &self,
         region: &Region,
@@ -38,7 +37,7 @@ impl Service {
             return Err(invalid(format!("{region} is not another Region of this cluster.")).into());
         }
         let Some(greeting) = find_incarnation(links, region, incarnation).await else {
-            let known = Incarnation::of_sequence(self.state().cursor(region).last_applied);
+            let known = Incarnation::of_sequence(self.node.state().cursor(region).last_applied);
             return if known == incarnation {
                 Ok(Response::Done)
             } else {
@@ -59,7 +58,7 @@ impl Service {
             self.require_former_group_gone(&theirs.peer.region)?;
         }
         let Introduced { peer, facts, .. } = theirs;
-        Ok(if self.state().has_safeguards() {
+        Ok(if self.node.state().has_safeguards() {
             GroupChange::Admit(peer, facts).into()
         } else {
             Op::AdmitRegion { region: peer.region, incarnation: facts.numbering }
@@ -67,7 +66,8 @@ impl Service {
     }
 
     fn is_waiting(&self, theirs: &Introduced) -> bool {
-        self.state().standing_of(&theirs.peer.region, Some(&theirs.facts)) == Standing::NotAdmitted
+        self.node.state().standing_of(&theirs.peer.region, Some(&theirs.facts))
+            == Standing::NotAdmitted
     }
 
     /// Only the accepted group can have a session.
@@ -92,7 +92,7 @@ impl Service {
 
     /// Refuses a promotion with which the data of a backup would replace newer data.
     pub(super) async fn require_newest_data(&self, role: Role) -> Result<(), ServiceError> {
-        let others = self.state().regions_with_newer_data(role, |_| false);
+        let others = self.node.state().regions_with_newer_data(role, |_| false);
         if others.is_empty() {
             return Ok(());
         }
@@ -102,9 +102,9 @@ impl Service {
             let mut groups = greetings.iter().flatten().filter_map(|it| it.introduced.as_ref());
             groups.any(|theirs| theirs.peer.region == *region && theirs.facts.awaits_receiver)
         };
-        let newer = || self.state().regions_with_newer_data(role, is_restored);
+        let newer = || self.node.state().regions_with_newer_data(role, is_restored);
         if greetings.iter().flatten().any(|greeting| greeting.last_sent > 0) {
-            let mut applied = self.group().applied();
+            let mut applied = self.node.group().applied();
             let received =
                 async { while !newer().is_empty() && applied.changed().await.is_ok() {} };
             let _ = timeout(TRANSFER_TIME, received).await; // the check below decides
@@ -117,7 +117,7 @@ impl Service {
     }
 
     pub(super) fn links(&self) -> Result<&Replicator, ServiceError> {
-        self.replicator().ok_or_else(no_leader)
+        self.node.replicator().ok_or_else(no_leader)
     }
 }
 

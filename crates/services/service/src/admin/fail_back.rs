@@ -15,17 +15,16 @@ use meridian_state::records::recovery::SAFEGUARD_FORMAT;
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::rules::key_sets::primary;
 
-use crate::admin::invalid;
 use crate::admin::quorum::parse_key_id;
+use crate::admin::{Admin, invalid};
 use crate::changes::commit::Rejected;
-use crate::node::Service;
 
 /// Keys that one request hands over, each with a command of its own.
 const KEYS_PER_PAGE: usize = 200;
 /// Keys without a replica that the status names for one Region.
 const MISSING_LISTED: usize = 20;
 
-impl Service {
+impl Admin {
     pub(super) async fn fail_back(
         &self,
         to: &Region,
@@ -33,7 +32,7 @@ impl Service {
         dry_run: bool,
     ) -> Result<Response, Rejected> {
         self.require_linked(to).await?;
-        let state = self.state();
+        let state = self.node.state();
         let after = after.map(parse_key_id).transpose()?;
         let mut keys = returnable(&state).filter_map(|(role, region)| match role {
             Role::Primary(key_id) if region == to && Some(*key_id) > after => Some(*key_id),
@@ -58,13 +57,13 @@ impl Service {
         to: &Region,
         dry_run: bool,
     ) -> Result<PromotedKey, Rejected> {
-        let state = self.state();
+        let state = self.node.state();
         let refusal = if dry_run {
             let key = state.key(key_id).filter(|key| key.state != KeyState::Updating);
             key.and_then(|key| primary::check(&state, key, to).err())
         } else {
             let update = UpdatePrimaryRegion { key_id, region: to.clone(), request: Vec::new() };
-            match self.commit_move(Move::Primary(update)).await {
+            match self.node.commit_move(Move::Primary(update)).await {
                 Ok(_) => None,
                 Err(Rejected::Refused(error)) => Some(error),
                 Err(Rejected::NotLeader) => return Err(Rejected::NotLeader),
@@ -84,10 +83,10 @@ impl Service {
         to: &Region,
         signed: Option<&SignedRoles>,
     ) -> Result<Response, Rejected> {
-        if self.state().identities().is_home(to) {
+        if self.node.state().identities().is_home(to) {
             return Ok(Response::Done);
         }
-        if self.state().former_owner(Role::IdentityHome) != Some(to) {
+        if self.node.state().former_owner(Role::IdentityHome) != Some(to) {
             return Err(invalid(format!("The home of identities was not taken from {to}.")).into());
         }
         self.require_linked(to).await?;
@@ -95,17 +94,17 @@ impl Service {
             self.store_signed_promotion(to, signed).await?;
         }
         self.require_format(SAFEGUARD_FORMAT).await?;
-        self.commit_move(Move::Home(to.clone())).await.map(|_| Response::Done)
+        self.node.commit_move(Move::Home(to.clone())).await.map(|_| Response::Done)
     }
 
     /// A role that is offered to a Region that is down has no owner until it returns.
     async fn require_linked(&self, to: &Region) -> Result<(), Rejected> {
         let greeting = self.links()?.greet(to, |greeting| greeting.last_sent > 0).await;
-        let here = &self.group().name().region;
+        let here = &self.node.group().name().region;
         greeting.ok_or_else(|| {
             invalid(format!("{to} is not linked with {here}: start it, or admit it."))
         })?;
-        Ok(self.failover()?.await_return(to).await?)
+        Ok(self.node.failover()?.await_return(to).await?)
     }
 }
 

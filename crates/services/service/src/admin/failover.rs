@@ -16,10 +16,10 @@ use meridian_state::records::signed_promotions::Role;
 use meridian_state::rules::identities::session_keys::SESSION_KEY_RENEWAL_FORMAT;
 use meridian_state::{CommandResult, Epoch, MultiRegion, Op, RegionState};
 
+use crate::admin::Admin;
 use crate::changes::commit::Rejected;
-use crate::node::Service;
 
-impl Service {
+impl Admin {
     /// Promotes the next page of the selected keys: at most as many as fit into one command.
     pub(super) async fn promote(
         &self,
@@ -28,7 +28,7 @@ impl Service {
         after: Option<&str>,
         dry_run: bool,
     ) -> Result<Response, Rejected> {
-        let state = self.state();
+        let state = self.node.state();
         let after = after.map(parse_key_id).transpose()?;
         let (page, next) = next_page(&state, keys, after)?;
         if let Some(key_id) = page.first() {
@@ -45,7 +45,7 @@ impl Service {
             Vec::new()
         } else {
             let request = operator.name.clone().into_bytes();
-            let committed = self.commit(Op::Promote(Promote { keys: page, request })).await?;
+            let committed = self.node.commit(Op::Promote(Promote { keys: page, request })).await?;
             let CommandResult::Promoted(promotions) = committed.result else {
                 return Err(ServiceError::outcome_unknown().into());
             };
@@ -63,28 +63,28 @@ impl Service {
 
     /// Makes this Region the home of identities.
     pub(super) async fn move_identity_home(&self) -> Result<Response, Rejected> {
-        let home = self.state().region().clone();
+        let home = self.node.state().region().clone();
         self.require_newest_data(Role::IdentityHome).await?;
-        self.commit(Op::MoveIdentityHome { to: home.clone() }).await?;
+        self.node.commit(Op::MoveIdentityHome { to: home.clone() }).await?;
         Ok(Response::IdentityHome(IdentityHome { home }))
     }
 
     /// Removes a lost Region, or the first part of its replicas.
     pub(super) async fn remove_region(&self, region: &Region) -> Result<Response, Rejected> {
-        if self.cluster_regions().regions.contains(region) {
+        if self.node.cluster_regions().regions.contains(region) {
             let message = format!(
                 "{region} is configured: take it out of [[peer_regions]] on every node of this \
                  Region, and reload, first."
             );
             return Err(ServiceError::new(ErrorCode::Validation, message).into());
         }
-        let committed = self.commit(Op::RemoveRegion { region: region.clone() }).await?;
+        let committed = self.node.commit(Op::RemoveRegion { region: region.clone() }).await?;
         let CommandResult::RegionRemoved(removed) = committed.result else {
             return Err(ServiceError::outcome_unknown().into());
         };
         // The removed Region has the session keys. An attacker with its disks could still issue
         // credentials.
-        let state = self.state();
+        let state = self.node.state();
         if !removed.remaining
             && state.identities().is_home(state.region())
             && state.format() >= SESSION_KEY_RENEWAL_FORMAT

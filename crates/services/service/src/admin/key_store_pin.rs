@@ -7,16 +7,15 @@ use meridian_api_types::admin::{Passphrase, Response};
 use meridian_model::{KeyStoreId, ServiceError};
 use meridian_state::records::key_stores::{Backend, Connection, KeyStoreChange, KeyStoreRecord};
 
-use crate::admin::invalid;
+use crate::admin::{Admin, invalid};
 use crate::changes::commit::Rejected;
-use crate::node::Service;
 
 /// The limit of `KeyStorePassword`.
 const PIN_BYTES_MAX: usize = 32;
 /// Time for the logins and the change in all tokens.
 const CHANGE_TIME: Duration = Duration::from_secs(6);
 
-impl Service {
+impl Admin {
     pub(super) async fn set_key_store_pin(
         &self,
         id: &str,
@@ -30,15 +29,15 @@ impl Service {
             return Err(invalid(format!("A PIN has at most {PIN_BYTES_MAX} bytes.")).into());
         }
         if let Some(cluster_id) = store.backend.cluster_id() {
-            let cluster = self.key_stores().cluster(store.account, cluster_id)?;
-            self.key_stores().require_own_tokens(&cluster)?;
+            let cluster = self.kms.key_stores().cluster(store.account, cluster_id)?;
+            self.kms.key_stores().require_own_tokens(&cluster)?;
             if cluster.rotates_password() {
                 let message = "The next connection would replace this PIN. First remove \
                                rotate_password on all nodes, and reload them.";
                 return Err(invalid(message).into());
             }
         }
-        let sealed = self.seal_for_key_store(id, &pin)?;
+        let sealed = self.kms.seal_for_key_store(id, &pin)?;
         self.commit_for_operator(store.command(KeyStoreChange::SetPassword(sealed.clone())).into())
             .await?;
         let store = self.await_connection(id).await?;
@@ -58,14 +57,14 @@ impl Service {
     }
 
     fn key_store_by_id(&self, id: KeyStoreId) -> Result<Arc<KeyStoreRecord>, ServiceError> {
-        let found = self.state().key_stores().find(|store| store.id == id).cloned();
+        let found = self.node.state().key_stores().find(|store| store.id == id).cloned();
         found.ok_or_else(|| ServiceError::key_store_not_found(id))
     }
 
     async fn await_connection(&self, id: KeyStoreId) -> Result<Arc<KeyStoreRecord>, ServiceError> {
         let is_connecting =
             |store: Arc<KeyStoreRecord>| matches!(store.connection, Connection::Connecting { .. });
-        let mut applied = self.group().applied();
+        let mut applied = self.node.group().applied();
         let ended = async {
             while self.key_store_by_id(id).is_ok_and(is_connecting)
                 && applied.changed().await.is_ok()

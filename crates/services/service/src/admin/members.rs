@@ -6,32 +6,31 @@ use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::groups::GroupChange;
 use meridian_state::records::recovery::RECOVERY_FORMAT;
 
-use crate::admin::transfer_refused;
+use crate::admin::{Admin, transfer_refused};
 use crate::changes::commit::Rejected;
-use crate::node::Service;
 
-impl Service {
+impl Admin {
     pub(super) async fn add_node(&self, node: u64, address: &str) -> Result<Response, Rejected> {
         self.require_format(RECOVERY_FORMAT).await?;
-        let joining = self.group().add_member(NodeId(node), address.to_owned()).await;
+        let joining = self.node.group().add_member(NodeId(node), address.to_owned()).await;
         Ok(Response::Joining(joining.map_err(rejected)?))
     }
 
     pub(super) async fn remove_node(&self, node: u64) -> Result<Response, Rejected> {
-        let is_expected = self.state().expected_nodes().any(|(expected, _)| *expected == node);
+        let is_expected = self.node.state().expected_nodes().any(|(expected, _)| *expected == node);
         if is_expected {
-            self.commit(GroupChange::ForgetExpectedNode(node).into()).await?;
+            self.node.commit(GroupChange::ForgetExpectedNode(node).into()).await?;
         }
         let node = NodeId(node);
-        if self.group().status().members.iter().all(|member| member.node != node) {
+        if self.node.group().status().members.iter().all(|member| member.node != node) {
             let unknown = || rejected(MembershipError::Refused(format!("there is no node {node}")));
             return is_expected.then_some(Response::Done).ok_or_else(unknown);
         }
-        if node == self.group().name().node {
-            self.group().transfer_leadership(None).await.map_err(transfer_refused)?;
+        if node == self.node.group().name().node {
+            self.node.group().transfer_leadership(None).await.map_err(transfer_refused)?;
             return Err(Rejected::NotLeader);
         }
-        self.group().remove_member(node).await.map_err(rejected)?;
+        self.node.group().remove_member(node).await.map_err(rejected)?;
         Ok(Response::Done)
     }
 }

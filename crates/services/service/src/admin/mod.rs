@@ -27,10 +27,13 @@ mod state_log;
 mod status;
 mod supersession;
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
 use meridian_api_types::admin::{Administration, Leader, Operator, Response};
 use meridian_audit::{JsonText, UserIdentity};
 use meridian_consensus::{NodeId, NodeName, TransferError};
-use meridian_model::{ErrorCode, ServiceError};
+use meridian_model::{ErrorCode, Region, ServiceError};
 use meridian_state::Op;
 use meridian_state::records::quorum::QuorumChange;
 pub use monitor::Monitor;
@@ -44,7 +47,10 @@ use crate::authorization::simulation::simulate;
 use crate::changes::commit::Rejected;
 use crate::changes::forwarding::LEADER_DEADLINE;
 use crate::changes::plan::{CommittedChange, LeaderReply};
-use crate::node::Service;
+use crate::iam::Iam;
+use crate::kms::Kms;
+use crate::monitoring::Monitoring;
+use crate::node::NodeContext;
 
 /// A request that the leader has executed.
 struct Executed {
@@ -53,7 +59,22 @@ struct Executed {
     log_index: u64,
 }
 
-impl Service {
+/// The API for operators on one node.
+#[derive(Clone, Debug)]
+pub struct Admin {
+    node: NodeContext,
+    iam: Iam,
+    monitoring: Arc<Monitoring>,
+    kms: Kms,
+    /// The last comparison of quorum and protected keys with each Region: the difference, if any.
+    comparisons: Arc<Mutex<BTreeMap<Region, Option<String>>>>,
+}
+
+impl Admin {
+    pub(crate) fn new(node: NodeContext, iam: Iam, monitoring: Arc<Monitoring>, kms: Kms) -> Self {
+        Self { node, iam, monitoring, kms, comparisons: Arc::default() }
+    }
+
     /// Executes a request of an operator, on the leader if necessary.
     ///
     /// The task continues if the operator disconnects, so that every committed change is also
@@ -67,7 +88,7 @@ impl Service {
         request: Administration,
     ) -> Result<Response, ServiceError> {
         let service = self.clone();
-        let task = self.detach(async move {
+        let task = self.node.detach(async move {
             let answer = service.execute_on_any_node(&operator, &request).await;
             let recorded =
                 service.record_administration(&operator, &request, answer.as_ref().err()).await;
@@ -90,14 +111,18 @@ impl Service {
         request: &Administration,
     ) -> Result<Response, ServiceError> {
         if let Administration::Simulate(simulation) = request {
-            self.catch_up_or(no_leader).await?;
-            return Ok(Response::Simulated(simulate(&self.state(), simulation, self.now())?));
+            self.node.catch_up_or(no_leader).await?;
+            return Ok(Response::Simulated(simulate(
+                &self.node.state(),
+                simulation,
+                self.node.now(),
+            )?));
         }
         if let Administration::SearchAudit(search) = request {
             return self.search_audit(search).await;
         }
         if let Administration::CheckPolicies = request {
-            self.catch_up_or(no_leader).await?;
+            self.node.catch_up_or(no_leader).await?;
             return Ok(Response::PolicyCheck(self.check_policies().await?));
         }
         if let Administration::Relay { to, request } = request {
@@ -105,14 +130,14 @@ impl Service {
         }
         let deadline = Instant::now() + LEADER_DEADLINE;
         loop {
-            let mut leadership = self.group().leadership();
+            let mut leadership = self.node.group().leadership();
             let is_here = leadership.borrow_and_update().is_leader;
             let reply = if is_here {
                 self.execute_as_leader(operator, request).await
             } else {
                 let forwarded = serde_json::to_vec(&(operator, request))
                     .map_err(|_| ServiceError::internal())?;
-                match self.forward_administration(forwarded).await {
+                match self.node.forward_administration(forwarded).await {
                     // The known leader does not respond. A status can also come from this node.
                     Err(_) if matches!(request, Administration::Status { .. }) => {
                         return self.read_status(request).await;
@@ -122,7 +147,7 @@ impl Service {
             };
             match reply {
                 Ok(Executed { response, log_index }) => {
-                    let visible = self.group().wait_applied(log_index, deadline).await;
+                    let visible = self.node.group().wait_applied(log_index, deadline).await;
                     visible.map_err(|_| ServiceError::outcome_unknown())?;
                     return Ok(response);
                 }
@@ -133,7 +158,7 @@ impl Service {
                     return self.read_status(request).await;
                 }
                 Err(Rejected::NotLeader) => {
-                    match self.await_leader(&mut leadership, deadline).await {
+                    match self.node.await_leader(&mut leadership, deadline).await {
                         Err(_) if request.is_read_only() => return self.read_status(request).await,
                         waited => waited?,
                     }
@@ -144,7 +169,7 @@ impl Service {
 
     /// A node remembers its last leader, even if that has returned without its data.
     fn has_leader(&self) -> bool {
-        let status = self.group().status();
+        let status = self.node.group().status();
         status.leadership.leader.is_some() && (status.has_quorum || status.leadership.is_leader)
     }
 
@@ -154,19 +179,20 @@ impl Service {
         operator: &Operator,
         request: &Administration,
     ) -> Result<Executed, Rejected> {
-        if !self.is_leader() {
+        if !self.node.is_leader() {
             return Err(Rejected::NotLeader);
         }
         let needs_service = !request.is_read_only()
             && !matches!(request, Administration::Resume | Administration::ApproveAction(_));
         if needs_service {
-            self.require_not_superseded()?;
+            self.node.require_not_superseded()?;
         }
         let response = self.execute_request(operator, request).await?;
         // The forwarding node need not wait until it has applied this index if nothing has changed,
         // and cannot if it is the removed node.
         let is_removal = matches!(request, Administration::RemoveNode { .. });
-        let log_index = if request.is_read_only() || is_removal { 0 } else { self.applied_index() };
+        let log_index =
+            if request.is_read_only() || is_removal { 0 } else { self.node.applied_index() };
         Ok(Executed { response, log_index })
     }
 
@@ -183,7 +209,7 @@ impl Service {
                 self.promote(operator, keys, after.as_deref(), *dry_run).await
             }
             Administration::StoreSignedPromotion(signed) => {
-                self.store_signed_promotion(&self.group().name().region, signed).await
+                self.store_signed_promotion(&self.node.group().name().region, signed).await
             }
             Administration::MoveIdentityHome => self.move_identity_home().await,
             Administration::RemoveRegion { lost } => self.remove_region(lost).await,
@@ -224,11 +250,11 @@ impl Service {
                 self.set_key_store_pin(custom_key_store_id, pin).await
             }
             Administration::EnableFailover { terms, signed } => {
-                self.failover()?.enable(terms.clone(), signed.clone()).await?;
+                self.node.failover()?.enable(terms.clone(), signed.clone()).await?;
                 Ok(Response::Done)
             }
             Administration::DisableFailover { force } => {
-                self.failover()?.disable(*force).await?;
+                self.node.failover()?.disable(*force).await?;
                 Ok(Response::Done)
             }
             Administration::Quotas(request) => self.manage_quotas(request).await,
@@ -253,7 +279,7 @@ impl Service {
         if reply.is_ok() && !request.is_read_only() {
             let identity =
                 UserIdentity { principal_id: Some(&operator.name), ..UserIdentity::default() };
-            self.record_forwarded(from, request.event_name(), &identity, None);
+            self.node.record_forwarded(from, request.event_name(), &identity, None);
         }
         to_leader_reply(reply)
     }
@@ -266,7 +292,7 @@ impl Service {
             return Ok(Response::Status(Box::new(self.region_status().await)));
         }
         // Only the status of the Region can say that this node's data is in doubt.
-        self.refuse_if_diverged(ErrorCode::ServiceUnavailable)?;
+        self.node.refuse_if_diverged(ErrorCode::ServiceUnavailable)?;
         match request {
             Administration::Status { key_set: Some(key_id) } => {
                 Ok(Response::KeySet(Box::new(self.key_set_status(key_id)?)))
@@ -276,8 +302,12 @@ impl Service {
     }
 
     async fn transfer_leader(&self, to: Option<u64>) -> Result<Response, ServiceError> {
-        let leader =
-            self.group().transfer_leadership(to.map(NodeId)).await.map_err(transfer_refused)?;
+        let leader = self
+            .node
+            .group()
+            .transfer_leadership(to.map(NodeId))
+            .await
+            .map_err(transfer_refused)?;
         Ok(Response::Leader(Leader { leader: leader.0 }))
     }
 
@@ -323,7 +353,7 @@ impl Service {
     ) -> Result<(), ServiceError> {
         let event = OperatorEvent { operator, name: event_name, read_only, parameters, error };
         event
-            .write(self.trail(), &self.group().name().region, self.now())
+            .write(self.node.trail(), &self.node.group().name().region, self.node.now())
             .await
             .map_err(|error| not_recorded(&error))
     }

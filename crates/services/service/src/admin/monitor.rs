@@ -4,7 +4,7 @@
 //! background, because that takes longer.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use meridian_api_types::admin::FailoverStatus;
@@ -17,10 +17,10 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 use tokio::time::{Instant, MissedTickBehavior};
 
+use crate::admin::Admin;
 use crate::admin::risks::{Kind, Situation};
 use crate::admin::state_log::{Observation, StateLog};
 use crate::admin::status::PendingCounts;
-use crate::node::{Service, WeakService};
 
 /// Interval between two observations of the node.
 const OBSERVATION_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,20 +31,16 @@ const COUNT_EVERY: Duration = Duration::from_secs(15);
 /// Monitor of one node.
 #[derive(Clone, Debug)]
 pub struct Monitor {
-    service: Arc<WeakService>,
+    admin: Weak<Admin>,
     pending: Arc<Mutex<PendingCounts>>,
     gaps: Arc<Mutex<Gaps>>,
 }
 
 impl Monitor {
-    /// Returns a monitor for the node of `service`. It does not keep the service alive.
+    /// Returns a monitor for the node of `admin`, which it does not keep alive.
     #[must_use]
-    pub fn new(service: &Service) -> Self {
-        Self {
-            service: Arc::new(service.downgrade()),
-            pending: Arc::default(),
-            gaps: Arc::default(),
-        }
+    pub fn new(admin: &Arc<Admin>) -> Self {
+        Self { admin: Arc::downgrade(admin), pending: Arc::default(), gaps: Arc::default() }
     }
 
     /// Adds the gauges of the node to `registry`.
@@ -52,9 +48,9 @@ impl Monitor {
         registry.register_collector(Box::new(self.clone()));
     }
 
-    /// Logs changes until the service is dropped.
+    /// Logs changes until the node is dropped.
     pub async fn run(self) {
-        let Some(mut log) = self.service.upgrade().map(|service| StateLog::new(service.state()))
+        let Some(mut log) = self.admin.upgrade().map(|admin| StateLog::new(admin.node.state()))
         else {
             return;
         };
@@ -63,16 +59,16 @@ impl Monitor {
         let mut counted: Option<(Instant, u64)> = None;
         loop {
             looks.tick().await;
-            let Some(service) = self.service.upgrade() else { return };
-            let state = service.state();
-            let applied = service.applied_index();
+            let Some(admin) = self.admin.upgrade() else { return };
+            let state = admin.node.state();
+            let applied = admin.node.applied_index();
             let is_due =
                 counted.is_none_or(|(at, index)| index != applied && at.elapsed() >= COUNT_EVERY);
-            if is_due && service.is_leader() {
+            if is_due && admin.node.is_leader() {
                 self.count(Arc::clone(&state)).await;
                 counted = Some((Instant::now(), applied));
             }
-            log.log_changes(observe(&service, state, self.pending()));
+            log.log_changes(observe(&admin, state, self.pending()));
         }
     }
 
@@ -91,9 +87,9 @@ impl Monitor {
     }
 }
 
-fn observe(service: &Service, state: Arc<RegionState>, pending: PendingCounts) -> Observation {
+fn observe(admin: &Admin, state: Arc<RegionState>, pending: PendingCounts) -> Observation {
     let GroupStatus { leadership, has_quorum, members, last_log_index, .. } =
-        service.group().status();
+        admin.node.group().status();
     Observation {
         leader: leadership.leader.filter(|_| has_quorum).map(|node| node.0),
         term: leadership.term,
@@ -107,18 +103,18 @@ fn observe(service: &Service, state: Arc<RegionState>, pending: PendingCounts) -
 
 impl Collector for Monitor {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let Some(service) = self.service.upgrade() else { return Ok(()) };
-        encode_node(&mut encoder, &service)?;
-        let status = service.group().status();
+        let Some(admin) = self.admin.upgrade() else { return Ok(()) };
+        encode_node(&mut encoder, &admin)?;
+        let status = admin.node.group().status();
         encode_raft(&mut encoder, &status)?;
         if status.leadership.is_leader {
             encode_members(&mut encoder, &status)?;
         }
-        if service.is_leader() {
-            encode_region(&mut encoder, &service, self.pending())?;
-            encode_risks(&mut encoder, &service.situation(&status))?;
+        if admin.node.is_leader() {
+            encode_region(&mut encoder, &admin, self.pending())?;
+            encode_risks(&mut encoder, &admin.situation(&status))?;
             let gaps = self.gaps.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            if let Ok(failover) = service.failover() {
+            if let Ok(failover) = admin.node.failover() {
                 encode_failover(&mut encoder, &failover.status(gaps))?;
             }
         }
@@ -127,8 +123,8 @@ impl Collector for Monitor {
 }
 
 /// Encodes the conditions that `/readyz` checks, one gauge each.
-fn encode_node(encoder: &mut DescriptorEncoder<'_>, service: &Service) -> fmt::Result {
-    let readiness = service.readiness();
+fn encode_node(encoder: &mut DescriptorEncoder<'_>, admin: &Admin) -> fmt::Result {
+    let readiness = admin.node.readiness();
     for (name, help, value) in [
         ("ready", "1 while the node can serve every request", readiness.is_ready()),
         ("sealed", "1 while the node has no root key", readiness.is_sealed),
@@ -228,11 +224,11 @@ fn encode_members(encoder: &mut DescriptorEncoder<'_>, status: &GroupStatus) -> 
 /// Encodes the gauges of the whole Region. Only the leader exports them.
 fn encode_region(
     encoder: &mut DescriptorEncoder<'_>,
-    service: &Service,
+    admin: &Admin,
     pending: PendingCounts,
 ) -> fmt::Result {
-    let state = service.state();
-    let now = service.now();
+    let state = admin.node.state();
+    let now = admin.node.now();
     let held = state.deletions_held_until(now).map_or(0.0, |until| until.since(now).as_secs_f64());
     gauge(
         encoder,

@@ -8,22 +8,24 @@ use meridian_monitoring::quotas::requests::{self, requested};
 use meridian_monitoring::quotas::{QUOTAS, Quota, units};
 use meridian_state::records::monitoring::{Edit, Kind};
 
+use crate::admin::Admin;
 use crate::changes::commit::Rejected;
-use crate::node::Service;
 
-impl Service {
+impl Admin {
     /// Searches the trails. It needs no leader and no root key.
     pub(crate) async fn search_audit(
         &self,
         search: &SearchAudit,
     ) -> Result<Response, ServiceError> {
         let mut filter = search.filter.clone();
-        let (key, state) = (self.resolve_keys(&mut filter)?, self.state());
+        let (key, state) = (self.monitoring.resolve_keys(&mut filter)?, self.node.state());
         let is_key_unknown = key.is_some_and(|key| state.key(key).is_none());
         let last_use =
             key.and_then(|key| state.last_use(key)).map(|it| (it.operation.to_string(), it.at));
-        let (merged, missing) =
-            self.search_trails(&filter, search.positions.as_ref(), search.limit, None).await;
+        let (merged, missing) = self
+            .monitoring
+            .search_trails(&filter, search.positions.as_ref(), search.limit, None)
+            .await;
         let records = merged.found.into_iter().map(|(node, found)| (node, found.record)).collect();
         Ok(Response::AuditPage(AuditPage {
             records,
@@ -35,7 +37,7 @@ impl Service {
     }
 
     pub(super) async fn manage_quotas(&self, request: &ManageQuotas) -> Result<Response, Rejected> {
-        let (state, now) = (self.state(), self.now());
+        let (state, now) = (self.node.state(), self.node.now());
         let change = match request {
             ManageQuotas::List(account) => return Ok(Response::Quotas(self.list_quotas(*account))),
             ManageQuotas::Set { account, quota, value } => {
@@ -64,14 +66,14 @@ impl Service {
             Edit::Delete(account, _, code) => Some((*account, Quota::find(code)?)),
             Edit::Put(_) => None,
         });
-        self.require_monitoring_format()?;
-        self.commit_monitoring(change).await?;
+        self.monitoring.require_monitoring_format()?;
+        self.monitoring.commit_monitoring(change).await?;
         let quotas = changed.map(|(account, quota)| self.quota_status(account, quota));
         Ok(Response::Quotas(Quotas { quotas: quotas.into_iter().collect(), requests: Vec::new() }))
     }
 
     fn list_quotas(&self, account: Option<AccountId>) -> Quotas {
-        let state = self.state();
+        let state = self.node.state();
         let quotas: Vec<(AccountId, &Quota)> = match account {
             Some(account) => QUOTAS.iter().map(|quota| (account, quota)).collect(),
             None => state
@@ -96,7 +98,7 @@ impl Service {
     }
 
     fn quota_status(&self, account: AccountId, quota: &Quota) -> QuotaStatus {
-        let state = self.state();
+        let state = self.node.state();
         QuotaStatus {
             account,
             code: quota.code.to_owned(),
@@ -104,7 +106,7 @@ impl Service {
             value: quota.value(&state, account),
             default: units(quota.default_in(&state)),
             enforced: quota
-                .limit(&state, account, self.config().monitoring.enforces_rates)
+                .limit(&state, account, self.node.config().monitoring.enforces_rates)
                 .is_some(),
         }
     }

@@ -10,16 +10,16 @@ use meridian_policy::{Policy, PolicyKind};
 use meridian_state::tables::stored_policies::PolicyDocument;
 use meridian_state::{KeyRecord, RegionState};
 
+use crate::admin::Admin;
 use crate::authorization::conditions::table::{self, Supply};
 use crate::authorization::principals::unpin_principals;
 use crate::authorization::simulation::simulate;
-use crate::node::Service;
 
-impl Service {
+impl Admin {
     /// Parses every stored policy again. Runs on a worker thread, because it may take long.
     pub(super) async fn check_policies(&self) -> Result<PolicyCheck, ServiceError> {
-        let state = self.state();
-        self.key_workers().run(move || check(&state)).await
+        let state = self.node.state();
+        self.node.key_workers().run(move || check(&state)).await
     }
 }
 

@@ -2,6 +2,7 @@
 //! material, so a key is only as safe as in the Region that protects it least.
 
 use std::collections::BTreeMap;
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -9,8 +10,8 @@ use meridian_model::{KeyId, Region};
 use meridian_state::RegionState;
 use serde::{Deserialize, Serialize};
 
+use crate::admin::Admin;
 use crate::admin::relay::Question;
-use crate::node::Service;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 const ANSWER_TIME: Duration = Duration::from_secs(1);
@@ -25,10 +26,10 @@ pub(super) struct Protection {
     unprotected: Vec<KeyId>,
 }
 
-impl Service {
+impl Admin {
     /// Returns the Regions with less protection, each with the difference.
     pub(super) fn weaker_regions(&self) -> BTreeMap<Region, String> {
-        let comparisons = self.comparisons();
+        let comparisons = self.comparisons.lock().unwrap_or_else(PoisonError::into_inner);
         comparisons.iter().filter_map(|(region, it)| Some((region.clone(), it.clone()?))).collect()
     }
 
@@ -36,14 +37,14 @@ impl Service {
     pub(crate) async fn run_comparisons(&self) {
         loop {
             tokio::time::sleep(INTERVAL).await;
-            if self.is_leader() {
+            if self.node.is_leader() {
                 self.compare_protection().await;
             }
         }
     }
 
     pub(super) async fn compare_protection(&self) {
-        let state = self.state();
+        let state = self.node.state();
         let compare = async |region: &Region| {
             let keys = protected_keys_shared_with(&state, region);
             if keys.is_empty() && state.quorum() == 0 {
@@ -56,16 +57,25 @@ impl Service {
             let unknown = || Some("no response".to_owned());
             (
                 region.clone(),
-                found.or_else(|| self.comparisons().get(region).cloned()).unwrap_or_else(unknown),
+                found
+                    .or_else(|| {
+                        self.comparisons
+                            .lock()
+                            .unwrap_or_else(PoisonError::into_inner)
+                            .get(region)
+                            .cloned()
+                    })
+                    .unwrap_or_else(unknown),
             )
         };
         let regions: Vec<Region> = state.other_regions().cloned().collect();
         let results = join_all(regions.iter().map(compare)).await;
-        *self.comparisons() = results.into_iter().collect();
+        *self.comparisons.lock().unwrap_or_else(PoisonError::into_inner) =
+            results.into_iter().collect();
     }
 
     pub(super) fn protection_of(&self, keys: &[KeyId]) -> Protection {
-        let state = self.state();
+        let state = self.node.state();
         let is_unprotected = |id: &KeyId| state.key(*id).is_some() && !state.is_protected(*id);
         Protection {
             quorum: state.quorum(),

@@ -9,11 +9,10 @@ use meridian_state::records::quorum::{Action, ActionRequest, QuorumChange, Unkno
 use meridian_state::{Op, RegionState};
 use sha2::{Digest, Sha256};
 
-use crate::admin::{invalid, no_leader};
+use crate::admin::{Admin, invalid, no_leader};
 use crate::changes::commit::Rejected;
-use crate::node::Service;
 
-impl Service {
+impl Admin {
     pub(super) async fn approve_action(&self, signed: &SignedAction) -> Result<Response, Rejected> {
         let action = parse_action(&signed.action)?;
         let operator = self.verify_approval(signed)?;
@@ -25,9 +24,9 @@ impl Service {
 
     /// Returns the operator who has signed an approval for this Region.
     pub(super) fn verify_approval(&self, signed: &SignedAction) -> Result<String, ServiceError> {
-        let authority = self.replicator().ok_or_else(no_leader)?.authority_pem();
+        let authority = self.node.replicator().ok_or_else(no_leader)?.authority_pem();
         signed
-            .verify(&authority, self.state().region(), self.now())
+            .verify(&authority, self.node.state().region(), self.node.now())
             .map_err(|error| ServiceError::new(ErrorCode::AccessDenied, error.to_string()))
     }
 
@@ -45,13 +44,13 @@ impl Service {
 
     /// Stores the authorities that this node trusts. That ends all approvals if one was removed.
     pub(crate) async fn ensure_authorities(&self) -> Result<(), Rejected> {
-        let state = self.state();
-        let Some(links) = self.replicator().filter(|_| state.has_safeguards()) else {
+        let state = self.node.state();
+        let Some(links) = self.node.replicator().filter(|_| state.has_safeguards()) else {
             return Ok(());
         };
         let trusted = fingerprints(&links.authority_pem());
         if state.authorities() != Some(&trusted) {
-            self.commit(Op::Quorum(QuorumChange::SetAuthorities(trusted))).await?;
+            self.node.commit(Op::Quorum(QuorumChange::SetAuthorities(trusted))).await?;
         }
         Ok(())
     }

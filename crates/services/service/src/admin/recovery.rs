@@ -7,10 +7,10 @@ use meridian_model::{ErrorCode, ServiceError, Timestamp};
 use meridian_state::records::recovery::LastBackup;
 use meridian_state::{Op, RegionState};
 
-use crate::admin::{fail_back, no_leader};
+use crate::admin::{Admin, fail_back, no_leader};
 use crate::changes::commit::Rejected;
 use crate::key_ring::KeyRing;
-use crate::node::{Service, read_deadline};
+use crate::node::read_deadline;
 
 /// The data for a backup.
 #[derive(Debug)]
@@ -25,38 +25,39 @@ pub struct BackupSource {
     pub ring: Arc<KeyRing>,
 }
 
-impl Service {
+impl Admin {
     /// Returns the data for a backup.
     ///
     /// # Errors
     /// If the node is sealed or has the wrong root key, or the Region has no leader.
     pub async fn backup_source(&self) -> Result<BackupSource, ServiceError> {
-        self.ring()?; // a sealed node says so without waiting for a leader
-        let at = self.now();
-        self.catch_up_or(no_leader).await?;
-        let log_index = self.applied_index();
-        let state = self.state();
-        let ring = Arc::clone(self.shared_ring()?);
+        self.node.ring()?; // a sealed node says so without waiting for a leader
+        let at = self.node.now();
+        self.node.catch_up_or(no_leader).await?;
+        let log_index = self.node.applied_index();
+        let state = self.node.state();
+        let ring = Arc::clone(self.node.shared_ring()?);
         Ok(BackupSource { state, at, log_index, ring })
     }
 
     pub(super) async fn record_backup(&self, at_ms: u64, node: u64) -> Result<Response, Rejected> {
-        let at = Timestamp::from_millis(at_ms).min(self.now());
+        let at = Timestamp::from_millis(at_ms).min(self.node.now());
         self.commit_for_operator(Op::RecordBackup(LastBackup { at, node })).await
     }
 
     /// Commits a command that has no result, once all nodes can read it.
     pub(super) async fn commit_for_operator(&self, op: Op) -> Result<Response, Rejected> {
         self.require_format(op.format()).await?;
-        self.commit(op).await?;
+        self.node.commit(op).await?;
         Ok(Response::Done)
     }
 
     /// Waits briefly, because a new Region raises its format shortly after its start.
     pub(super) async fn require_format(&self, format: u8) -> Result<(), ServiceError> {
-        let mut applied = self.group().applied();
-        let raised =
-            async { while self.state().format() < format && applied.changed().await.is_ok() {} };
+        let mut applied = self.node.group().applied();
+        let raised = async {
+            while self.node.state().format() < format && applied.changed().await.is_ok() {}
+        };
         tokio::time::timeout_at(read_deadline(), raised).await.map_err(|_| {
             let message = "Some nodes of the Region run an earlier version. Upgrade them first.";
             ServiceError::new(ErrorCode::UnsupportedOperation, message)

@@ -8,11 +8,10 @@ use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::Op;
 use meridian_state::records::recovery::RecoveryRecipient;
 
-use crate::admin::invalid;
+use crate::admin::{Admin, invalid};
 use crate::changes::commit::Rejected;
-use crate::node::Service;
 
-impl Service {
+impl Admin {
     /// The choice of the recipient gives access to all keys, which the user of the socket has.
     pub(super) async fn set_recovery_key(
         &self,
@@ -32,14 +31,14 @@ impl Service {
     /// Makes the key in the file of this node the recipient, if this node leads, all nodes have the
     /// same file, and the key was never the recipient.
     pub async fn adopt_recovery_key(&self, key: &TransportPublicKey) {
-        let state = self.state();
+        let state = self.node.state();
         let fingerprint = meridian_crypto::backup::fingerprint(key);
         let is_new = state.has_safeguards() && !state.knows_recovery_key(&fingerprint);
         let is_everywhere =
             || self.recovery_keys_in_files().iter().all(|it| it.as_ref() == Some(&fingerprint));
-        if is_new && self.is_leader() && is_everywhere() {
+        if is_new && self.node.is_leader() && is_everywhere() {
             let op = Op::AdoptRecoveryRecipient(recipient(key, BTreeSet::new()).into());
-            if self.commit(op).await.is_ok() {
+            if self.node.commit(op).await.is_ok() {
                 tracing::info!(
                     fingerprint,
                     "backups are encrypted to this recovery key from now on"
@@ -50,7 +49,7 @@ impl Service {
 
     /// Returns the fingerprint that each member has reported.
     fn recovery_keys_in_files(&self) -> Vec<Option<String>> {
-        let members = self.group().status().members.into_iter();
+        let members = self.node.group().status().members.into_iter();
         members.map(|member| member.report?.facts.recovery_key).collect()
     }
 }

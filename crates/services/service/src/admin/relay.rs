@@ -13,8 +13,7 @@ use meridian_state::records::quorum::Action;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::admission::not_shown;
-use crate::admin::invalid;
-use crate::node::Service;
+use crate::admin::{Admin, invalid};
 
 /// No other request between Regions begins like this.
 const PREFIX: &[u8] = b"\xffoperator\n";
@@ -34,7 +33,7 @@ pub(super) enum Question {
 /// The JSON of the response, or the refusal.
 type Answer = Result<Vec<u8>, ServiceError>;
 
-impl Service {
+impl Admin {
     pub(super) async fn relay(
         &self,
         operator: &Operator,
@@ -120,7 +119,7 @@ impl Service {
                 named.map(drop).ok_or_else(|| not_shown(restored))
             }
             Administration::MoveIdentityHome => {
-                let known = self.state().identities().regions().cloned();
+                let known = self.node.state().identities().regions().cloned();
                 self.require_waiting(&known.ok_or_else(not_relayed)?.home).await
             }
             Administration::FailBack { to, approval, .. } => {
@@ -159,7 +158,7 @@ impl Service {
         to: &Region,
         approval: Option<&SignedAction>,
     ) -> Result<(), ServiceError> {
-        if !self.state().requires_signed_promotions() {
+        if !self.node.state().requires_signed_promotions() {
             return Ok(());
         }
         let action = Action::FailBack(to.clone()).to_string();

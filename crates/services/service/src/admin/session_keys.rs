@@ -6,14 +6,14 @@ use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::rules::identities::session_keys::SESSION_KEY_RENEWAL_FORMAT;
 use meridian_state::{IdentityChange, Op};
 
+use crate::admin::Admin;
 use crate::changes::commit::Rejected;
-use crate::node::Service;
 
-impl Service {
+impl Admin {
     /// Replaces all keys for session tokens with a new one. Temporary credentials that were issued
     /// before are refused. Other Regions refuse them once they receive the change.
     pub(super) async fn renew_session_keys(&self) -> Result<Response, Rejected> {
-        let state = self.state();
+        let state = self.node.state();
         if let Some(regions) =
             state.identities().regions().filter(|regions| regions.home != *state.region())
         {
@@ -22,10 +22,12 @@ impl Service {
             return Err(ServiceError::new(ErrorCode::Validation, message).into());
         }
         self.require_format(SESSION_KEY_RENEWAL_FORMAT).await?;
-        self.ensure_domain_key().await?;
-        let new = self.new_session_key()?;
+        self.node.ensure_domain_key().await?;
+        let new = self.iam.new_session_key()?;
         let session_key = new.id.to_string();
-        self.commit_shared(Op::Identity(Box::new(IdentityChange::ReplaceSessionKeys(new)))).await?;
+        self.node
+            .commit_shared(Op::Identity(Box::new(IdentityChange::ReplaceSessionKeys(new))))
+            .await?;
         Ok(Response::SessionKeys(RenewedSessionKeys { session_key }))
     }
 }

@@ -11,14 +11,14 @@ use meridian_state::records::signed_promotions::{
 use meridian_state::{Op, RegionState};
 
 use crate::admin::failover::parse_key_id;
-use crate::admin::invalid;
+use crate::admin::{Admin, invalid};
 use crate::changes::commit::Rejected;
-use crate::node::Service;
 
-impl Service {
+impl Admin {
     /// Returns `None` if this Region cannot verify signatures yet.
     pub(super) fn signing(&self, state: &RegionState) -> Option<Signing> {
-        let replicator = self.replicator().filter(|_| state.format() >= SIGNED_PROMOTION_FORMAT)?;
+        let replicator =
+            self.node.replicator().filter(|_| state.format() >= SIGNED_PROMOTION_FORMAT)?;
         let identity_home_generation = home_generation_to_sign(state);
         Some(Signing { cluster_id: replicator.cluster_id().to_owned(), identity_home_generation })
     }
@@ -29,8 +29,9 @@ impl Service {
         region: &Region,
         signed_roles: &SignedRoles,
     ) -> Result<Response, Rejected> {
-        let state = self.state();
+        let state = self.node.state();
         let replicator = self
+            .node
             .replicator()
             .filter(|_| state.format() >= SIGNED_PROMOTION_FORMAT)
             .ok_or_else(|| {
@@ -50,7 +51,7 @@ impl Service {
             })?;
         }
         let count = promotions.len();
-        self.commit(Op::KeepSignedPromotions(promotions)).await?;
+        self.node.commit(Op::KeepSignedPromotions(promotions)).await?;
         Ok(Response::StoredSignatures(count))
     }
 }

@@ -19,35 +19,34 @@ use meridian_replication::{
 use meridian_state::{Epoch, KeyRecord, RegionState, ReplicaStatus};
 
 use crate::admin::failover::{lost_identity, lost_key_change};
-use crate::admin::no_leader;
 use crate::admin::quorum::quorum_status;
 use crate::admin::recovery::recovery_status;
 use crate::admin::risks::{Findings, Situation};
+use crate::admin::{Admin, no_leader};
 use crate::kms::operations::{grants, policies};
-use crate::monitoring::local_state::lock;
-use crate::node::Service;
 
-impl Service {
+impl Admin {
     /// Returns the status of the Region, according to this node.
     pub(crate) async fn region_status(&self) -> RegionStatus {
-        let mut group = self.group().status();
+        let mut group = self.node.group().status();
         let no_leader =
             if leader(&group).is_none() { Some(self.ask_members(&mut group).await) } else { None };
-        let state = self.state();
+        let state = self.node.state();
         let mut status = RegionStatus {
             region: group.name.region.clone(),
-            cluster_id: self.replicator().map(|links| links.cluster_id().to_owned()),
+            cluster_id: self.node.replicator().map(|links| links.cluster_id().to_owned()),
             answered_by: group.name.node.0,
             leader: leader(&group),
             no_leader,
             term: group.leadership.term,
             identity_home: state.identities().regions().map(|regions| regions.home.clone()),
             deletions_held_until_ms: state
-                .deletions_held_until(self.now())
+                .deletions_held_until(self.node.now())
                 .map(Timestamp::as_millis),
             keys: state.total_keys(),
             nodes: members(&group),
             links: self
+                .node
                 .replicator()
                 .map(|links| links.status().iter().map(|one| link(&state, one)).collect())
                 .unwrap_or_default(),
@@ -74,9 +73,9 @@ impl Service {
                     .collect(),
             },
             format: Some(state.format()),
-            recovery: recovery_status(&state, self.group().successor().is_some()),
-            quorum: quorum_status(&state, self.now(), self.weaker_regions()),
-            failover: self.failover().ok().map(|failover| failover.status(Gaps::of(&state))),
+            recovery: recovery_status(&state, self.node.group().successor().is_some()),
+            quorum: quorum_status(&state, self.node.now(), self.weaker_regions()),
+            failover: self.node.failover().ok().map(|failover| failover.status(Gaps::of(&state))),
             risks: self.situation(&group).risks(),
             advice: self.advice(),
             asked_node: None,
@@ -87,7 +86,7 @@ impl Service {
 
     /// Completes `group` with the responses of its members, and returns why it has no leader.
     async fn ask_members(&self, group: &mut GroupStatus) -> String {
-        let survey = self.group().survey().await;
+        let survey = self.node.group().survey().await;
         for member in &mut group.members {
             if let Some(Surveyed::Answers { report, .. }) = survey.get(&member.node) {
                 member.last_contact = Some(Duration::ZERO);
@@ -96,19 +95,19 @@ impl Service {
         }
         let voters = group.members.iter().filter(|member| member.is_voter);
         let voters = voters.map(|member| member.node).collect();
-        no_leader::explain(group.name.node, self.state().format(), &voters, &survey)
+        no_leader::explain(group.name.node, self.node.state().format(), &voters, &survey)
     }
 
     /// Returns the facts from which risks follow.
     pub(super) fn situation<'a>(&self, group: &'a GroupStatus) -> Situation<'a> {
-        let state = self.state();
+        let state = self.node.state();
         Situation {
             node: group.name.node,
             has_leader: leader(group).is_some(),
             members: &group.members,
             is_changing_voters: group.is_changing_voters,
-            configured: self.group().configured_members(),
-            backup_age: state.last_backup().map(|backup| self.now().since(backup.at)),
+            configured: self.node.group().configured_members(),
+            backup_age: state.last_backup().map(|backup| self.node.now().since(backup.at)),
             awaited: state.last_restore().map(|it| it.awaited.clone()).unwrap_or_default(),
             found: self.findings(&state, group),
         }
@@ -125,19 +124,19 @@ impl Service {
         let files =
             group.members.iter().filter_map(|it| it.report.as_ref()?.facts.recovery_key.as_ref());
         let are_files_equal = files.collect::<BTreeSet<_>>().len() <= 1;
-        let links = self.replicator().map(Replicator::status).unwrap_or_default();
+        let links = self.node.replicator().map(Replicator::status).unwrap_or_default();
         let is_blocked = |link: &LinkStatus| {
             let problem = link.outgoing.problem.as_ref();
             problem.is_some_and(LinkProblem::needs_operator) && !state.awaits(&link.peer)
         };
         Findings {
-            successor: self.group().successor(),
+            successor: self.node.group().successor(),
             is_restored: state.last_restore().is_some(),
-            nodes_of_other_groups: self.group().nodes_of_other_groups(),
+            nodes_of_other_groups: self.node.group().nodes_of_other_groups(),
             missing_changes: state.missing_changes().len(),
             disputes: state.disputes().cloned().collect(),
             weaker_regions: self.weaker_regions(),
-            other_settings: lock(&self.monitoring().other_settings).clone(),
+            other_settings: self.monitoring.nodes_with_other_settings(),
             other_recovery_key: if are_files_equal { Vec::new() } else { with_unknown_key },
             no_takeover: self.obstacle_of_plan(),
             blocked_links: links.into_iter().filter(is_blocked).map(|link| link.peer).collect(),
@@ -146,15 +145,15 @@ impl Service {
 
     /// Returns the reason why a plan that is wanted would not work now.
     fn obstacle_of_plan(&self) -> Option<String> {
-        let failover = self.failover().ok()?;
+        let failover = self.node.failover().ok()?;
         let is_wanted =
-            self.state().active_plan().is_some() || failover.delay_of_first_plan().is_some();
+            self.node.state().active_plan().is_some() || failover.delay_of_first_plan().is_some();
         failover.obstacle().filter(|_| is_wanted)
     }
 
     fn advice(&self) -> Vec<String> {
-        let is_advised =
-            self.cluster_regions().regions.len() > 1 && !self.requires_signed_promotions();
+        let is_advised = self.node.cluster_regions().regions.len() > 1
+            && !self.node.requires_signed_promotions();
         let text = "set [admin] require_approvals in every Region, so that no single Region can \
                     take over the keys and identities of the others";
         Vec::from_iter(is_advised.then(|| text.to_owned()))
@@ -162,7 +161,7 @@ impl Service {
 
     /// Returns the status of the set `key_id`.
     pub(crate) fn key_set_status(&self, key_id: &str) -> Result<KeySetStatus, ServiceError> {
-        let state = self.state();
+        let state = self.node.state();
         let parsed: Result<KeyId, _> = key_id.parse();
         let key = parsed.ok().and_then(|key_id| state.key(key_id));
         let of_set = key.and_then(|key| key.multi_region.as_ref().map(|set| (key, set)));
@@ -190,6 +189,7 @@ impl Service {
                 .collect(),
             pending_rotation: pending_version(&state, key),
             lag: self
+                .node
                 .replicator()
                 .map(|links| links.key_lag(key.key_id))
                 .unwrap_or_default()

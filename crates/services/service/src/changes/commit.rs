@@ -1,12 +1,13 @@
-//! The input for authorizing a change, and committing its command on the leader.
+//! Committing a command on the leader.
 
 use meridian_consensus::ProposeError;
-use meridian_identity::CallContext;
-use meridian_model::{ErrorCode, Request, ServiceError};
+use meridian_model::time::days;
+use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::{Command, CommandResult, Op};
 
-use crate::authorization::access::AuthorizationInput;
-use crate::node::Service;
+use crate::audit_context::AuditContext;
+use crate::changes::plan::LeaderReply;
+use crate::node::{NodeContext, read_deadline};
 
 /// A committed command.
 #[derive(Debug)]
@@ -49,23 +50,7 @@ pub(crate) fn depends_on_state(refusal: &ServiceError) -> bool {
     )
 }
 
-impl Service {
-    /// Returns the input for the authorization of a change.
-    pub(crate) fn input_of_change<'a>(
-        &'a self,
-        context: &'a CallContext,
-        request: &'a Request,
-    ) -> AuthorizationInput<'a> {
-        AuthorizationInput {
-            context,
-            request,
-            now: self.now(),
-            policy_cache: None,
-            configured: self.configured_credentials(),
-            pending_usage: Some(self.pending_usage()),
-        }
-    }
-
+impl NodeContext {
     /// Refuses a change that a node of this Region could not read. Clients repeat the request, because
     /// the nodes agree on the format soon after they were started or upgraded.
     pub(crate) fn require_format_for_client(&self, format: u8) -> Result<(), ServiceError> {
@@ -99,5 +84,32 @@ impl Service {
                 Err(Rejected::Refused(ServiceError::outcome_unknown()))
             }
         }
+    }
+
+    /// Adds a domain key if there is none, or if the newest one is a day old.
+    pub(crate) async fn ensure_domain_key(&self) -> Result<(), Rejected> {
+        let now = self.now();
+        let is_fresh = |created_at: meridian_model::Timestamp| now.since(created_at) < days(1);
+        if self.state().newest_domain_key().is_some_and(|newest| is_fresh(newest.created_at)) {
+            return Ok(());
+        }
+        let wrapped = self.ring()?.new_domain_key(now)?;
+        tracing::info!(domain_key = %wrapped.id, "adding a domain key");
+        self.commit(Op::AddDomainKey(wrapped)).await.map(drop)
+    }
+
+    /// Returns the refusal. If it depends on the state, first checks that this node is still the
+    /// leader: a leader that was replaced does not know the newest changes.
+    pub(crate) async fn confirm_refusal(
+        &self,
+        error: ServiceError,
+        audit_context: AuditContext,
+    ) -> LeaderReply {
+        if !depends_on_state(&error)
+            || self.group().read_barrier(read_deadline()).await.is_ok() && self.is_leader()
+        {
+            return LeaderReply::Refused(error, audit_context);
+        }
+        LeaderReply::NotLeader
     }
 }

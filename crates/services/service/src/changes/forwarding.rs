@@ -5,9 +5,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use bytes::Bytes;
-use meridian_consensus::{Effects, ForwardError, ForwardHandler, NodeName};
+use futures::future::BoxFuture;
+use meridian_consensus::{Effects, ForwardError};
 use meridian_identity::query::Form;
 use meridian_identity::{CallContext, Caller, SignedRequest, VpcEndpoint};
 use meridian_model::shapes::ReplicateKeyRequest;
@@ -20,7 +19,7 @@ use crate::audit_context::AuditContext;
 use crate::changes::plan::{LeaderReply, ResponseElements};
 use crate::changes::signed_calls;
 use crate::changes::signed_calls::{Attachment, VerifiedRequest};
-use crate::node::Service;
+use crate::node::NodeContext;
 
 /// Maximum time that a change waits for a leader before it is refused.
 pub(crate) const LEADER_DEADLINE: Duration = Duration::from_secs(8);
@@ -38,7 +37,7 @@ pub(crate) struct ForwardedCall {
 
 /// A message that a node forwards to its leader.
 #[derive(Debug, Serialize, Deserialize)]
-enum Forwarded {
+pub(crate) enum Forwarded {
     /// A change of keys.
     Call(ForwardedCall),
     /// A change of identities, with the form of the IAM request.
@@ -59,7 +58,7 @@ pub(crate) enum ChangeRequest<'a> {
     /// A change of identities, requested from IAM.
     Identities(&'a Form),
     /// A change of alarms, topics, rules or quotas.
-    Monitoring(&'a meridian_monitoring::Call),
+    Monitoring,
 }
 
 impl ChangeRequest<'_> {
@@ -69,7 +68,7 @@ impl ChangeRequest<'_> {
             Self::Keys(Request::CreateKey(request)) if request.custom_key_store_id.is_some() => {
                 Effects::Any
             }
-            Self::Keys(_) | Self::Identities(_) | Self::Monitoring(_) => Effects::Proposals,
+            Self::Keys(_) | Self::Identities(_) | Self::Monitoring => Effects::Proposals,
         }
     }
 }
@@ -130,79 +129,6 @@ impl ForwardedOrigin {
     }
 }
 
-/// Handler of forwarded messages on the leader. The peer server of the node calls it.
-#[derive(Clone, Debug)]
-pub struct Forwarding(Service);
-
-impl Forwarding {
-    /// Returns the handler for `service`.
-    #[must_use]
-    pub fn new(service: Service) -> Self {
-        Self(service)
-    }
-}
-
-#[async_trait]
-impl ForwardHandler for Forwarding {
-    async fn handle(&self, from: &NodeName, payload: Bytes) -> Bytes {
-        let reply = match signed_calls::decode(&payload) {
-            Ok((
-                Forwarded::Call(ForwardedCall { origin, .. })
-                | Forwarded::Identities { origin, .. }
-                | Forwarded::Monitoring(origin),
-                Some(attachment),
-            )) => self.0.execute_forwarded(from, attachment, origin).await,
-            // From format 6 on, every node of the Region sends signatures. A change without one
-            // does not come from such a node.
-            Ok((Forwarded::Call(_) | Forwarded::Identities { .. }, None))
-                if self.0.state().has_rules_of_format_6() =>
-            {
-                LeaderReply::NotLeader
-            }
-            Ok((forwarded, _)) => self.0.handle_forwarded(from, forwarded).await,
-            Err(error) => LeaderReply::Refused(decode_error(&error), AuditContext::default()),
-        };
-        reply.encode().into()
-    }
-}
-
-impl Service {
-    /// Executes a forwarded message that has no signed request. Trusts the caller that the sender
-    /// names.
-    async fn handle_forwarded(&self, from: &NodeName, forwarded: Forwarded) -> LeaderReply {
-        match forwarded {
-            Forwarded::Call(call) => match call.decode() {
-                Ok((context, request)) => self.change_keys_here(&context, &request).await,
-                Err(error) => LeaderReply::Refused(error, AuditContext::default()),
-            },
-            Forwarded::Identities { caller, origin, form } => {
-                let context = origin.into_context(Arc::new(caller), None);
-                self.change_identities_as_leader(&context, &form).await
-            }
-            Forwarded::Monitoring(_) => LeaderReply::NotLeader,
-            Forwarded::Uses(_) if !self.is_leader() => LeaderReply::NotLeader,
-            Forwarded::Uses(uses) => self.record_usage(uses).await,
-            Forwarded::Administration(json) => match serde_json::from_slice(&json) {
-                Ok((operator, request)) => {
-                    self.execute_forwarded_admin_request(from, &operator, &request).await
-                }
-                Err(_) => LeaderReply::Refused(
-                    ServiceError::request_unknown_to_leader(),
-                    AuditContext::default(),
-                ),
-            },
-        }
-    }
-}
-
-fn decode_error(error: &postcard::Error) -> ServiceError {
-    tracing::error!(
-        %error,
-        "a forwarded message cannot be decoded; do all nodes run the same version?"
-    );
-    ServiceError::internal()
-}
-
 impl ForwardedCall {
     pub(crate) fn new(context: &CallContext, request: &Request) -> Self {
         Self {
@@ -239,30 +165,24 @@ impl ForwardedCall {
     }
 }
 
-impl Service {
+impl NodeContext {
     /// Makes a change on the leader. Returns the body of the response after this node has applied
-    /// the change.
-    pub(crate) async fn change(
+    /// the change. `as_leader` makes the change if this node is the leader.
+    pub(crate) async fn change<'a>(
         &self,
         context: &CallContext,
         change: ChangeRequest<'_>,
         audit_context: &mut AuditContext,
+        as_leader: &(dyn Fn() -> BoxFuture<'a, LeaderReply> + Sync),
     ) -> Result<(Vec<u8>, ResponseElements), ServiceError> {
         let deadline = Instant::now() + LEADER_DEADLINE;
         loop {
             let mut leadership = self.group().leadership();
             let leader = *leadership.borrow_and_update();
-            let reply = match change {
-                ChangeRequest::Keys(request) if leader.is_leader => {
-                    self.change_keys_here(context, request).await
-                }
-                ChangeRequest::Identities(form) if leader.is_leader => {
-                    self.change_identities_as_leader(context, form).await
-                }
-                ChangeRequest::Monitoring(call) if leader.is_leader => {
-                    Box::pin(self.change_monitoring_as_leader(context, call)).await
-                }
-                change => self.forward(context, change).await?,
+            let reply = if leader.is_leader {
+                as_leader().await
+            } else {
+                self.forward(context, change).await?
             };
             match reply {
                 LeaderReply::Done(written) => {
@@ -288,7 +208,7 @@ impl Service {
     ) -> Result<LeaderReply, ServiceError> {
         let forwarded = match change {
             ChangeRequest::Keys(request) => Forwarded::Call(ForwardedCall::new(context, request)),
-            ChangeRequest::Monitoring(_) => Forwarded::Monitoring(context.into()),
+            ChangeRequest::Monitoring => Forwarded::Monitoring(context.into()),
             ChangeRequest::Identities(form) => Forwarded::Identities {
                 caller: Caller::clone(&context.caller),
                 origin: context.into(),

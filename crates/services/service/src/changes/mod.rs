@@ -3,5 +3,6 @@
 pub(crate) mod commit;
 pub(crate) mod forwarding;
 pub(crate) mod plan;
+pub(crate) mod region_requests;
 mod shared;
 pub(crate) mod signed_calls;

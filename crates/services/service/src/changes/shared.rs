@@ -1,15 +1,14 @@
 //! Shared changes under a plan for automatic failover: they are acknowledged only if no takeover
 //! can lose them. Without a plan that covers their role, nothing waits.
 
-use meridian_model::{KeyId, Request, ServiceError};
 use meridian_state::records::plans::Move;
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::{IdentityChange, Op};
 
 use crate::changes::commit::{Committed, Rejected};
-use crate::node::Service;
+use crate::node::NodeContext;
 
-impl Service {
+impl NodeContext {
     /// Commits the command of a client or an operator, and waits for the standby if it is shared.
     pub(crate) async fn commit_shared(&self, op: Op) -> Result<Committed, Rejected> {
         let state = self.state();
@@ -48,24 +47,4 @@ impl Service {
             None => self.commit_shared(moved.into()).await,
         }
     }
-
-    /// Promotes the key of a request that needs the primary, if a takeover has not reached it yet.
-    pub(crate) async fn take_over_key_of(&self, request: &Request) -> Result<(), ServiceError> {
-        let Some(key_id) = needed_primary(request) else { return Ok(()) };
-        Box::pin(self.failover()?.take_over_first(key_id)).await
-    }
-}
-
-/// Returns the key whose primary a request may need. These operations accept no aliases.
-fn needed_primary(request: &Request) -> Option<KeyId> {
-    let identifier = match request {
-        Request::ReplicateKey(request) => &request.key_id,
-        Request::UpdatePrimaryRegion(request) => &request.key_id,
-        Request::EnableKeyRotation(request) => &request.key_id,
-        Request::DisableKeyRotation(request) => &request.key_id,
-        Request::RotateKeyOnDemand(request) => &request.key_id,
-        Request::ImportKeyMaterial(request) => &request.key_id,
-        _ => return None,
-    };
-    identifier.rsplit('/').next()?.parse().ok()
 }

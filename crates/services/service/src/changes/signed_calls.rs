@@ -8,25 +8,14 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use meridian_audit::{AuditRecord, EventType, JsonText, SourceAddress, UserIdentity, ids};
-use meridian_consensus::NodeName;
-use meridian_identity::query::{Form, QueryCall};
-use meridian_identity::sigv4::iam_signing_regions;
-use meridian_identity::{
-    Accepted, CallContext, Caller, FallbackStore, SignedRequest, Verified, VpcEndpoint,
-};
-use meridian_model::{AccountId, Region, Request, ServiceError};
-use meridian_monitoring::wire::Protocol;
+use meridian_identity::query::Form;
+use meridian_identity::{CallContext, SignedRequest, VpcEndpoint};
+use meridian_model::{AccountId, Request};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::audit::{EVENT_SOURCE, identity, operators_account};
-use crate::audit_context::AuditContext;
-use crate::authorization::service_calls::{
-    check_direct, check_operation, check_query, lacks_mfa_for_iam,
-};
-use crate::changes::forwarding::ForwardedOrigin;
-use crate::changes::plan::LeaderReply;
-use crate::node::Service;
+use crate::audit::{EVENT_SOURCE, operators_account};
+use crate::node::NodeContext;
 
 /// A request whose signature was verified.
 #[derive(Debug)]
@@ -78,93 +67,7 @@ pub(crate) fn decode<T: DeserializeOwned>(
     Ok((message, Some(Attachment { request: Arc::new(request), endpoint_account })))
 }
 
-impl Service {
-    /// Makes a change that the node `from` has forwarded, for the caller who signed the request.
-    pub(crate) async fn execute_forwarded(
-        &self,
-        from: &NodeName,
-        attachment: Attachment,
-        mut origin: ForwardedOrigin,
-    ) -> LeaderReply {
-        if !self.is_leader() {
-            return LeaderReply::NotLeader;
-        }
-        let verified = self.verify_request(&attachment.request, self.state().region());
-        let (caller, signed) = match verified {
-            Ok(read) => read,
-            Err(error) => {
-                tracing::warn!(
-                    %from, %error,
-                    "the credentials of a forwarded request were refused; do all nodes have the \
-                     same [[credentials]]?"
-                );
-                return LeaderReply::Refused(error, AuditContext::default());
-            }
-        };
-        origin.complete(&attachment);
-        let context = origin.into_context(caller, Some(attachment.request));
-        let (name, reply) = match &signed {
-            VerifiedRequest::Keys(request) => {
-                (request.operation().name(), self.change_keys_here(&context, request).await)
-            }
-            VerifiedRequest::Monitoring(call) => (
-                call.operation.name,
-                Box::pin(self.change_monitoring_as_leader(&context, call)).await,
-            ),
-            VerifiedRequest::Identities(form) => {
-                (form.action(), self.change_identities_as_leader(&context, form).await)
-            }
-        };
-        if let LeaderReply::Done(_) = &reply {
-            self.record_forwarded(from, name, &identity(&context.caller), Some(&context));
-        }
-        reply
-    }
-
-    /// Verifies the signature of a request to the Region `signed_for`. Returns the caller and the
-    /// decoded request. Refuses requests that callers of this kind may never send.
-    pub(crate) fn verify_request(
-        &self,
-        request: &SignedRequest,
-        signed_for: &Region,
-    ) -> Result<(Arc<Caller>, VerifiedRequest), ServiceError> {
-        let cluster = self.cluster_regions();
-        let store = FallbackStore(Arc::clone(self.configured_credentials()), self.clone());
-        let accepted = Accepted {
-            regions: std::slice::from_ref(signed_for),
-            iam_signing_regions: &iam_signing_regions(cluster.regions),
-            iam_home_region: &cluster.home,
-            services: &meridian_identity::Service::ALL,
-            other_regions: "",
-        };
-        let Verified { caller, service, .. } =
-            request.verify(store, self.signature_time(), accepted)?;
-        let signed = if let meridian_identity::Service::Monitoring(_) = service {
-            let parts = request.parts()?;
-            let protocol =
-                Protocol::of(&parts).ok_or_else(ServiceError::request_unknown_to_node)?;
-            let call = protocol.decode(&parts, request.body())?;
-            check_direct(&caller, call.operation.name)?;
-            VerifiedRequest::Monitoring(call)
-        } else if service == meridian_identity::Service::Sts {
-            return Err(ServiceError::request_unknown_to_node());
-        } else if service == meridian_identity::Service::Iam {
-            let form = request.form().map_err(|_| ServiceError::request_unknown_to_node())?;
-            let call = QueryCall::read(service, &form)
-                .map_err(|_| ServiceError::request_unknown_to_node())?;
-            if lacks_mfa_for_iam(&caller) || check_query(&caller, &call).is_err() {
-                return Err(ServiceError::credentials_not_for_iam());
-            }
-            VerifiedRequest::Identities(form)
-        } else {
-            let operation =
-                request.operation()?.ok_or_else(ServiceError::request_unknown_to_node)?;
-            check_operation(&caller, operation)?;
-            VerifiedRequest::Keys(Box::new(Request::decode(operation, request.body())?))
-        };
-        Ok((caller, signed))
-    }
-
+impl NodeContext {
     /// Records that this node has executed a request that `from` received. A record without a
     /// matching one in the audit trail of `from` shows that the private key of a node was stolen.
     pub(crate) fn record_forwarded(

@@ -14,14 +14,13 @@ use meridian_model::{
     KeyId, KeySpec, KeyState, OriginType, ServiceError, Timestamp, WireEnum as _,
 };
 use meridian_policy::{Action, action};
-use meridian_state::KeyRecord;
-use meridian_state::RegionState;
+use meridian_state::{KeyRecord, RegionState};
 
 use crate::authorization::access::Access;
 use crate::authorization::conditions::Subject;
 use crate::authorization::key_policies;
+use crate::console::ConsoleBackend;
 use crate::kms::operations::keys::metadata;
-use crate::node::Service;
 
 /// The most keys that are counted by their state.
 const COUNTED_MAX: usize = 10_000;
@@ -38,7 +37,7 @@ struct Match<'a> {
 /// The place of a key in the order.
 type Rank<'a> = (u64, &'a str, KeyId);
 
-impl Service {
+impl ConsoleBackend {
     pub(super) async fn search_keys(
         &self,
         context: &CallContext,
@@ -48,7 +47,7 @@ impl Service {
             let message = format!("The text must have at most {TEXT_BYTES_MAX} bytes.");
             return Err(ServiceError::validation(message));
         }
-        self.await_current_state().await?;
+        self.node.await_current_state().await?;
         let context = context.clone();
         let run = move |service: &Self| {
             service.with_access(&context, |access| {
@@ -63,12 +62,12 @@ impl Service {
                 Ok(found)
             })
         };
-        self.blocking(run).await?
+        self.node.blocking(self, run).await?
     }
 
     /// Adds a use that this node has not sent to the leader yet.
     fn add_newest_use(&self, key: &mut FoundKey) {
-        let pending = key.key_id.parse().ok().and_then(|id| self.pending_usage().last(id));
+        let pending = key.key_id.parse().ok().and_then(|id| self.kms.pending_usage().last(id));
         if let Some((last_use, used)) = key.last_use.as_mut().zip(pending)
             && !matches!(last_use, LastUse::At(_, stored) if *stored > used.at)
         {

@@ -5,11 +5,11 @@ mod other_regions;
 mod permissions;
 mod sign_in;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use meridian_api_types::admin::KeySetStatus;
-use meridian_api_types::admin::{Administration, AuditPage, Operator, Response};
+use meridian_api_types::admin::{Administration, AuditPage, KeySetStatus, Operator, Response};
 use meridian_api_types::console::{
     CallerDescription, CheckPermissions, DescribeCaller, DescribeCluster, DescribeKeyStatus,
     ExplainAccess, KeyStatus, ReadInRegion, Request, SearchAudit, SearchKeys,
@@ -23,9 +23,14 @@ use meridian_policy::action;
 use serde_json::Value;
 pub use sign_in::{SignIn, SignInError};
 
+use crate::admin::Admin;
+use crate::authenticator::Authenticator;
 use crate::authorization::access::IdentifierForms;
 use crate::credentials::check_current;
-use crate::node::Service;
+use crate::iam::Iam;
+use crate::kms::Kms;
+use crate::monitoring::Monitoring;
+use crate::node::NodeContext;
 
 /// Time for the leader's report. After it, the node reports what it knows itself.
 const LEADER_TIME: Duration = Duration::from_millis(600);
@@ -34,7 +39,29 @@ const NODE_TIME: Duration = Duration::from_millis(1_200);
 const RECORDS_PER_PAGE: usize = 50;
 const TERMS_MAX: usize = 10;
 
-impl Service {
+/// The operations that only the console needs, on one node.
+#[derive(Clone, Debug)]
+pub struct ConsoleBackend {
+    node: NodeContext,
+    authenticator: Authenticator,
+    iam: Iam,
+    monitoring: Arc<Monitoring>,
+    kms: Kms,
+    admin: Arc<Admin>,
+}
+
+impl ConsoleBackend {
+    pub(crate) fn new(
+        node: NodeContext,
+        authenticator: Authenticator,
+        iam: Iam,
+        monitoring: Arc<Monitoring>,
+        kms: Kms,
+        admin: Arc<Admin>,
+    ) -> Self {
+        Self { node, authenticator, iam, monitoring, kms, admin }
+    }
+
     /// Authorizes, executes and records an authenticated request to one of the services for
     /// monitoring. Returns its response.
     ///
@@ -45,13 +72,18 @@ impl Service {
         context: CallContext,
         call: Call,
     ) -> Result<Value, ServiceError> {
-        self.execute_recorded(context, call, |service, context, call| match call.operation.work {
-            Work::OfNode | Work::InOtherRegion => service.execute_on_node(context, call).boxed(),
-            Work::Read | Work::ReadRecords | Work::ReadMetrics | Work::Change => {
-                service.execute_monitoring(context, call).boxed()
+        match call.operation.work {
+            Work::OfNode | Work::InOtherRegion => {
+                self.monitoring
+                    .execute_recorded(self.clone(), context, call, |console, context, call| {
+                        console.execute_on_node(context, call).boxed()
+                    })
+                    .await
             }
-        })
-        .await
+            Work::Read | Work::ReadRecords | Work::ReadMetrics | Work::Change => {
+                self.monitoring.call(context, call).await
+            }
+        }
     }
 
     async fn execute_on_node(
@@ -62,7 +94,7 @@ impl Service {
         // They succeed without a permission, and must not let anyone fill the audit trail.
         let needs_no_permission = [DescribeCaller::NAME, CheckPermissions::NAME];
         if needs_no_permission.contains(&call.operation.name) {
-            self.refusal_rates().admit_refusal(&context.caller)?;
+            self.node.refusal_rates().admit_refusal(&context.caller)?;
         }
         match call.operation.name {
             DescribeCaller::NAME => {
@@ -88,23 +120,23 @@ impl Service {
 
     fn describe_caller(&self, context: &CallContext) -> Result<CallerDescription, ServiceError> {
         let caller = &context.caller;
-        check_current(&self.state(), caller)?;
+        check_current(&self.node.state(), caller)?;
         Ok(CallerDescription {
             arn: caller.arn.clone(),
             entity_arn: caller.entity_arn().to_owned(),
             account: caller.account,
             sees_cluster: self.allow_cluster(context).is_ok(),
-            regions: self.cluster_regions().regions.into_iter().collect(),
-            node: self.group().name().node.0,
-            has_leader: self.group().status().has_quorum,
-            now: self.now(),
+            regions: self.node.cluster_regions().regions.into_iter().collect(),
+            node: self.node.group().name().node.0,
+            has_leader: self.node.group().status().has_quorum,
+            now: self.node.now(),
         })
     }
 
     fn allow_cluster(&self, context: &CallContext) -> Result<(), ServiceError> {
-        self.allow_in_account(context, "meridian:DescribeCluster", "*", TagFacts::default())?;
+        self.iam.allow_in_account(context, "meridian:DescribeCluster", "*", TagFacts::default())?;
         let account = context.caller.account;
-        if self.config().monitoring.shows_cluster_to(account) {
+        if self.node.config().monitoring.shows_cluster_to(account) {
             return Ok(());
         }
         let message = format!("The account {account} is not in [console] cluster_accounts.");
@@ -115,10 +147,10 @@ impl Service {
     async fn status_for_console(&self, key_set: Option<String>) -> Result<Value, ServiceError> {
         let operator = Operator { name: "console".to_owned(), source: None };
         let request = Administration::Status { key_set };
-        let of_leader = Box::pin(self.execute_on_any_node(&operator, &request));
+        let of_leader = Box::pin(self.admin.execute_on_any_node(&operator, &request));
         let response: Response = match tokio::time::timeout(LEADER_TIME, of_leader).await {
             Ok(response) => response?,
-            Err(_) => self.read_status(&request).await?,
+            Err(_) => self.admin.read_status(&request).await?,
         };
         let json = response.into_json().and_then(|json| serde_json::from_slice(&json));
         json.map_err(|_| ServiceError::internal())
@@ -129,7 +161,7 @@ impl Service {
         context: &CallContext,
         request: &DescribeKeyStatus,
     ) -> Result<KeyStatus, ServiceError> {
-        self.await_current_state().await?;
+        self.node.await_current_state().await?;
         let (key, _) = self.with_access(context, |access| {
             access.key::<action::DescribeKey>(&request.key_id, IdentifierForms::Key)
         })?;
@@ -146,7 +178,7 @@ impl Service {
             *access = None; // reading it takes more permissions than DescribeKey
             lag.retain(|it| it.peer == *primary || replicas.contains_key(&it.peer));
         }
-        let state = self.state();
+        let state = self.node.state();
         let approvals_needed =
             if state.is_protected(key.key_id) { state.quorum().max(1) } else { 0 };
         Ok(KeyStatus { set, approvals_needed })
@@ -161,20 +193,22 @@ impl Service {
         if terms.len() > TERMS_MAX {
             return Err(ServiceError::validation(format!("Give at most {TERMS_MAX} terms.")));
         }
-        self.state_for_use(ErrorCode::ServiceUnavailable).await?;
-        self.allow_in_account(context, "cloudtrail:LookupEvents", "*", TagFacts::default())?;
+        self.node.state_for_use(ErrorCode::ServiceUnavailable).await?;
+        self.iam.allow_in_account(context, "cloudtrail:LookupEvents", "*", TagFacts::default())?;
         let account = context.caller.account;
         if terms.iter().any(|term| names_foreign_alias(term, &account.to_string())) {
             return Err(ServiceError::validation("Name the key of another account by its ARN."));
         }
-        let oldest = self.now().as_millis().saturating_sub(HISTORY_DAYS * 86_400_000);
+        let oldest = self.node.now().as_millis().saturating_sub(HISTORY_DAYS * 86_400_000);
         let since = since.max(Some(Timestamp::from_millis(oldest)));
         let mut filter =
             Filter { account: Some(account), since, until, terms, includes_internal: false };
-        self.resolve_keys(&mut filter)?;
+        self.monitoring.resolve_keys(&mut filter)?;
         let limit = limit.unwrap_or(RECORDS_PER_PAGE);
-        let (merged, missing) =
-            self.search_trails(&filter, positions.as_ref(), limit, Some(NODE_TIME)).await;
+        let (merged, missing) = self
+            .monitoring
+            .search_trails(&filter, positions.as_ref(), limit, Some(NODE_TIME))
+            .await;
         // The reasons can name files of the node.
         let reason = || "it does not answer in time, or cannot read its trail".to_owned();
         Ok(AuditPage {

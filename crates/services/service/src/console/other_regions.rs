@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::decode;
 use crate::changes::forwarding::ForwardedOrigin;
 use crate::changes::signed_calls::{self, Attachment, VerifiedRequest};
-use crate::node::Service;
+use crate::console::ConsoleBackend;
 
 /// The beginning of questions and answers. No other message of a link has it.
 const PREFIX: &[u8] = b"\xffread\n";
@@ -53,7 +53,7 @@ fn check(read: &ReadInRegion) -> Result<(), ServiceError> {
     is_allowed(read).then_some(()).ok_or_else(refusal)
 }
 
-impl Service {
+impl ConsoleBackend {
     pub(super) async fn read_in_region(
         &self,
         context: &CallContext,
@@ -61,8 +61,9 @@ impl Service {
     ) -> Result<Value, ServiceError> {
         check(read)?;
         let to = &read.region;
-        let is_peer = self.cluster_regions().regions.contains(to) && to != self.state().region();
-        let links = self.replicator().filter(|_| is_peer);
+        let is_peer =
+            self.node.cluster_regions().regions.contains(to) && to != self.node.state().region();
+        let links = self.node.replicator().filter(|_| is_peer);
         let links = links.ok_or_else(|| ServiceError::unknown_region(to.as_str()))?;
         let signed = Attachment::of(context);
         let question = signed_calls::encode(&ForwardedOrigin::from(context), signed.as_ref());
@@ -91,12 +92,12 @@ impl Service {
         else {
             return Err(unknown());
         };
-        let (caller, call) = match self.verify_request(&signed.request, from)? {
+        let (caller, call) = match self.authenticator.verify_request(&signed.request, from)? {
             (caller, VerifiedRequest::Monitoring(call)) => (caller, call),
             (_, VerifiedRequest::Keys(_) | VerifiedRequest::Identities(_)) => return Err(unknown()),
         };
         let read: ReadInRegion = decode(&call)?;
-        if call.operation.name != ReadInRegion::NAME || read.region != *self.state().region() {
+        if call.operation.name != ReadInRegion::NAME || read.region != *self.node.state().region() {
             return Err(unknown());
         }
         check(&read)?;
@@ -117,7 +118,7 @@ impl Service {
             let operation = Operation::from_name(&operation);
             let body = Value::Object(parameters).to_string();
             let request = Request::decode(operation.ok_or_else(unknown)?, body.as_bytes())?;
-            self.call(context, request).await
+            self.kms.call(context, request).await
         };
         execution.boxed()
     }

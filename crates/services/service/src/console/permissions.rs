@@ -10,11 +10,11 @@ use meridian_policy::action;
 use crate::authorization::access::{Access, AuthorizationInput, IdentifierForms};
 use crate::authorization::grant_tokens::NamedGrants;
 use crate::authorization::simulation::{could_be_allowed, simulate};
-use crate::node::Service;
+use crate::console::ConsoleBackend;
 
 const PERMISSIONS_MAX: usize = 100;
 
-impl Service {
+impl ConsoleBackend {
     /// Runs `decide` with the permissions that the caller has for requests without parameters.
     pub(super) fn with_access<T>(
         &self,
@@ -25,9 +25,9 @@ impl Service {
         // A search must not displace the entries of the cache that applications need.
         let input = AuthorizationInput {
             policy_cache: None,
-            ..self.authorization_input(context, &request)
+            ..self.kms.authorization_input(context, &request)
         };
-        decide(&mut Access::open(self.state(), input, NamedGrants::default())?)
+        decide(&mut Access::open(self.node.state(), input, NamedGrants::default())?)
     }
 
     pub(super) async fn check_permissions(
@@ -39,7 +39,7 @@ impl Service {
             let message = format!("Give at most {PERMISSIONS_MAX} permissions.");
             return Err(ServiceError::validation(message));
         }
-        self.state_for_use(ErrorCode::ServiceUnavailable).await?;
+        self.node.state_for_use(ErrorCode::ServiceUnavailable).await?;
         let context = context.clone();
         let check = move |service: &Self| {
             service.with_access(&context, |access| {
@@ -47,14 +47,14 @@ impl Service {
                 Ok(Permissions { allowed: all.map(|it| service.may(access, it)).collect() })
             })
         };
-        self.blocking(check).await?
+        self.node.blocking(self, check).await?
     }
 
     fn may(&self, access: &Access<'_>, Permission { action, resource }: &Permission) -> bool {
         if action.starts_with("kms:") {
             return could_be_allowed(access, action, resource);
         }
-        self.could_allow_in_account(access.context(), action, resource)
+        self.iam.could_allow_in_account(access.context(), action, resource)
     }
 
     pub(super) async fn explain_access(
@@ -62,8 +62,8 @@ impl Service {
         context: &CallContext,
         ExplainAccess { simulation }: ExplainAccess,
     ) -> Result<Simulated, ServiceError> {
-        self.await_current_state().await?;
-        self.allow_simulation_of(context, &simulation.principal)?;
+        self.node.await_current_state().await?;
+        self.iam.allow_simulation_of(context, &simulation.principal)?;
         let (reads_policy, reads_grants) = self.with_access(context, |access| {
             let Some(name) = &simulation.key else { return Ok((false, false)) };
             let key = access.find(name, IdentifierForms::KeyOrAlias).ok();
@@ -77,9 +77,11 @@ impl Service {
         })?;
         let is_about_key = simulation.key.is_some() || simulation.alias.is_some();
         let details = "iam:GetAccountAuthorizationDetails";
-        let reads_iam = self.allow_in_account(context, details, "*", TagFacts::default()).is_ok();
-        let run = move |service: &Self| simulate(&service.state(), &simulation, service.now());
-        let mut simulated = self.blocking(run).await??;
+        let reads_iam =
+            self.iam.allow_in_account(context, details, "*", TagFacts::default()).is_ok();
+        let run =
+            move |service: &Self| simulate(&service.node.state(), &simulation, service.node.now());
+        let mut simulated = self.node.blocking(self, run).await??;
         for decision in &mut simulated.decisions {
             decision.statements.retain_mut(|it| show(it, reads_policy, reads_iam));
             decision.grants.retain(|_| reads_grants);
@@ -95,7 +97,7 @@ impl Service {
 
     /// Returns whether the caller may read the tags of all keys of its account.
     pub(super) fn allow_tags(&self, context: &CallContext) -> Result<(), ServiceError> {
-        self.allow_in_account(context, "tag:GetResources", "*", TagFacts::default())
+        self.iam.allow_in_account(context, "tag:GetResources", "*", TagFacts::default())
     }
 }
 

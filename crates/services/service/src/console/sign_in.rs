@@ -4,15 +4,14 @@ use std::net::IpAddr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use meridian_audit::JsonText;
-use meridian_audit::{AuditRecord, EventType, RecordedError, SourceAddress};
+use meridian_audit::{AuditRecord, EventType, JsonText, RecordedError, SourceAddress};
 use meridian_identity::{Caller, CredentialFault, SecretAccessKey};
 use meridian_model::ServiceError;
 
 use crate::audit::{identity, own_record};
+use crate::console::ConsoleBackend;
 use crate::credentials::TemporaryCredentials;
 use crate::credentials::console::{Source, digest};
-use crate::node::Service;
 
 /// The credentials that a person has entered, and the origin of the request.
 #[derive(Clone, Copy)]
@@ -40,14 +39,16 @@ pub enum SignInError {
     Service(#[from] ServiceError),
 }
 
-impl Service {
+impl ConsoleBackend {
     /// Checks credentials, and opens a session with their permissions. It needs no leader.
     ///
     /// # Errors
     /// The credentials are wrong, or this node cannot check them.
     pub async fn sign_in(&self, given: SignIn<'_>) -> Result<TemporaryCredentials, SignInError> {
         let SignIn { access_key_id, session_token, .. } = given;
-        let key = self.look_up(|lookup| lookup.any_access_key(access_key_id, session_token));
+        let key = self
+            .authenticator
+            .look_up(|lookup| lookup.any_access_key(access_key_id, session_token));
         // Without a leader too, an unknown access key must look like a wrong secret.
         let uniform = |fault| match fault {
             CredentialFault::Unavailable => CredentialFault::Unrecognized,
@@ -80,11 +81,13 @@ impl Service {
     /// # Errors
     /// The session has ended or is not of this Region, or this node cannot check it.
     pub fn resume_console(&self, token: &str) -> Result<TemporaryCredentials, CredentialFault> {
-        self.look_up(|lookup| lookup.resume_console(token))
+        self.authenticator.look_up(|lookup| lookup.resume_console(token))
     }
 
     fn open_console(&self, source: Source) -> Result<TemporaryCredentials, ServiceError> {
-        self.lookup_in(&self.state(), self.ring()?).issue_for_console(source)
+        self.authenticator
+            .lookup_in(&self.node.state(), self.node.ring()?)
+            .issue_for_console(source)
     }
 
     async fn record_sign_in(
@@ -93,7 +96,7 @@ impl Service {
         given: SignIn<'_>,
         is_right: bool,
     ) -> Result<(), ServiceError> {
-        let (identity, region) = (identity(caller), &self.group().name().region);
+        let (identity, region) = (identity(caller), &self.node.group().name().region);
         let failure = RecordedError { code: "AccessDenied", message: "Failed authentication" };
         let result = JsonText::object(|object| {
             object.string("ConsoleLogin", if is_right { "Success" } else { "Failure" });
@@ -105,8 +108,8 @@ impl Service {
             source_address: SourceAddress::Ip(given.address),
             user_agent: given.user_agent,
             error: (!is_right).then_some(failure),
-            ..own_record(&identity, region, "ConsoleLogin", self.now(), caller.account)
+            ..own_record(&identity, region, "ConsoleLogin", self.node.now(), caller.account)
         };
-        self.write_record(&record).await
+        self.node.write_record(&record).await
     }
 }

@@ -12,14 +12,14 @@ use meridian_state::records::identity_changes::{NewAccessKey, NewUser};
 use meridian_state::{IdentityChange, Op};
 
 use crate::changes::commit::Rejected;
+use crate::iam::Iam;
 use crate::iam::changes::unique_id;
-use crate::node::Service;
 
-impl Service {
+impl Iam {
     /// Creates the first administrator in the home Region, if the account never had a user.
     pub(crate) async fn ensure_administrator(&self) -> Result<(), Rejected> {
-        let Some(first) = self.first_administrator() else { return Ok(()) };
-        let state = self.state();
+        let Some(first) = self.node.first_administrator() else { return Ok(()) };
+        let state = self.node.state();
         if !state.identities().is_home(state.region()) || !state.lacks_administrator(first.account)
         {
             return Ok(());
@@ -32,7 +32,7 @@ impl Service {
             id: first.access_key_id.clone(),
         };
         let secret = SecretBytes::copy_from(first.secret.expose().as_bytes());
-        let sealed = self.ring()?.seal_secret(&state, &place, &secret)?;
+        let sealed = self.node.ring()?.seal_secret(&state, &place, &secret)?;
         let policy: PolicyArn = format!(
             "arn:{}:iam::aws:policy/{}",
             state.partition(),
@@ -61,6 +61,6 @@ impl Service {
                 sealed,
             },
         };
-        self.commit(Op::Identity(Box::new(change))).await.map(drop)
+        self.node.commit(Op::Identity(Box::new(change))).await.map(drop)
     }
 }

@@ -16,9 +16,9 @@ use meridian_model::{AccountId, ServiceError};
 use serde_json::{Map, Value as Json, json};
 
 use crate::audit::{identity, tls_details};
-use crate::node::Service;
+use crate::iam::Iam;
 
-impl Service {
+impl Iam {
     /// Records one request and its outcome in the account of the caller. If it assumed a role of
     /// another account, that account gets a copy.
     pub(super) async fn record_query(
@@ -29,11 +29,11 @@ impl Service {
         outcome: &Result<ActionOutput, QueryError>,
     ) -> Result<(), ServiceError> {
         if outcome.as_ref().is_err_and(|refusal| refusal.code.status() < 500) {
-            self.refusal_rates().admit_refusal(&context.caller)?;
+            self.node.refusal_rates().admit_refusal(&context.caller)?;
         }
         let action = form.action();
         let caller = context.caller.account;
-        let state = self.state();
+        let state = self.node.state();
         let read_only = is_read_only(action);
         let parameters = parameters(form).map(|value| limit_size(JsonText::from_value(&value)));
         let elements = match outcome {
@@ -49,7 +49,7 @@ impl Service {
         let error = outcome.as_ref().err();
         let record = AuditRecord {
             identity: &identity(&context.caller),
-            event_time: self.now(),
+            event_time: self.node.now(),
             event_source: &service.event_source(),
             event_name: action,
             region: state.region(),
@@ -73,11 +73,11 @@ impl Service {
             shared_event_id: other.map(|_| ids::unique_id()),
             vpc_endpoint_id: context.endpoint.as_ref().map(VpcEndpoint::id),
         };
-        self.write_record(&record).await?;
+        self.node.write_record(&record).await?;
         if let Some(account) = other {
             let copy =
                 AuditRecord { event_id: ids::unique_id(), recipient_account: account, ..record };
-            self.write_record(&copy).await?;
+            self.node.write_record(&copy).await?;
         }
         Ok(())
     }

@@ -12,7 +12,7 @@
 //! | [`managed_policies`] | AWS managed policies |
 //! | [`service_linked_roles`], [`linked_services`] | service-linked roles |
 //! | [`simulation`] | decisions about requests that are not made |
-//! | [`sessions`] | temporary credentials |
+//! | [`sessions`], [`session_keys`] | temporary credentials |
 //! | [`web_identity`] | temporary credentials for users of other identity providers |
 //! | [`administrator`] | the first user of a cluster |
 //! | [`response_members`] | records as members of responses |
@@ -37,6 +37,7 @@ mod reads;
 mod request_conditions;
 mod response_members;
 mod service_linked_roles;
+mod session_keys;
 mod sessions;
 mod simulation;
 mod tags;
@@ -44,6 +45,7 @@ mod web_identity;
 
 use std::sync::Arc;
 
+use futures::FutureExt;
 use meridian_identity::CallContext;
 use meridian_identity::query::{
     ActionOutput, Form, IamCall, IamRequest, QueryCall, QueryCode, QueryError, Tag,
@@ -51,17 +53,36 @@ use meridian_identity::query::{
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::{Op, RegionState};
+use tokio::sync::Semaphore;
 
 use crate::audit_context::AuditContext;
+use crate::authenticator::Authenticator;
 use crate::authorization::service_calls::{check_query, lacks_mfa_for_iam};
 use crate::changes::commit::Rejected;
 use crate::changes::forwarding::ChangeRequest;
 use crate::changes::plan::{CommittedChange, LeaderReply};
 use crate::iam::authority::Authority;
 use crate::iam::request_conditions::RequestConditions;
-use crate::node::Service;
+use crate::node::NodeContext;
 
-impl Service {
+/// Maximum number of concurrent requests for service-linked roles. While the home Region of
+/// identities is unreachable, each one runs until its timeout.
+const ROLE_REQUESTS_MAX: usize = 64;
+
+/// IAM and STS on one node.
+#[derive(Clone, Debug)]
+pub struct Iam {
+    node: NodeContext,
+    authenticator: Authenticator,
+    /// Permits for background requests to the home Region of identities.
+    role_requests: Arc<Semaphore>,
+}
+
+impl Iam {
+    pub(crate) fn new(node: NodeContext, authenticator: Authenticator) -> Self {
+        Self { node, authenticator, role_requests: Arc::new(Semaphore::new(ROLE_REQUESTS_MAX)) }
+    }
+
     /// Serves one authenticated request to IAM or STS: authorizes, executes and records it. Returns
     /// the output of the action.
     ///
@@ -76,9 +97,9 @@ impl Service {
         service: meridian_identity::Service,
         form: Form,
     ) -> Result<ActionOutput, QueryError> {
-        let node = self.clone();
+        let iam = self.clone();
         let task =
-            self.detach(async move { node.query_and_record(&context, service, &form).await });
+            self.node.detach(async move { iam.query_and_record(&context, service, &form).await });
         task.await.unwrap_or_else(|panic| {
             tracing::error!(
                 %panic,
@@ -94,9 +115,9 @@ impl Service {
         service: meridian_identity::Service,
         form: &Form,
     ) -> Result<ActionOutput, QueryError> {
-        self.ring()?; // a sealed node refuses every request
-        self.require_not_superseded()?;
-        self.check_trail()?;
+        self.node.ring()?; // a sealed node refuses every request
+        self.node.require_not_superseded()?;
+        self.node.check_trail()?;
         let call = QueryCall::read(service, form);
         if let Err(error) = &call
             && matches!(error.code, QueryCode::InvalidAction | QueryCode::UnsupportedOperation)
@@ -129,10 +150,10 @@ impl Service {
         audit_context: &mut AuditContext,
     ) -> Result<ActionOutput, ServiceError> {
         if !call.is_read_only() {
-            require_home(&self.state(), &call.request)?;
+            require_home(&self.node.state(), &call.request)?;
             return self.change_identities(context, form, audit_context).await;
         }
-        self.await_current_state().await?;
+        self.node.await_current_state().await?;
         let authority = self.authority(context)?;
         let answer = reads::answer(&authority, call);
         audit_context.is_unrecorded = authority.is_denied_by_endpoint_alone();
@@ -141,7 +162,12 @@ impl Service {
 
     /// Returns the authority for a request, on the newest state of this node.
     fn authority<'a>(&'a self, context: &'a CallContext) -> Result<Authority<'a>, ServiceError> {
-        Authority::new(self.state(), self.configured_credentials(), context, self.now())
+        Authority::new(
+            self.node.state(),
+            self.node.configured_credentials(),
+            context,
+            self.node.now(),
+        )
     }
 
     /// Checks that the caller may perform an action of another service in its own account.
@@ -171,8 +197,11 @@ impl Service {
         form: &Form,
         audit_context: &mut AuditContext,
     ) -> Result<ActionOutput, ServiceError> {
-        let (body, _) =
-            self.change(context, ChangeRequest::Identities(form), audit_context).await?;
+        let as_leader = || self.change_identities_as_leader(context, form).boxed();
+        let (body, _) = self
+            .node
+            .change(context, ChangeRequest::Identities(form), audit_context, &as_leader)
+            .await?;
         postcard::from_bytes(&body).map_err(|error| {
             tracing::error!(
                 %error,
@@ -188,7 +217,7 @@ impl Service {
         context: &CallContext,
         form: &Form,
     ) -> LeaderReply {
-        if !self.is_leader() {
+        if !self.node.is_leader() {
             return LeaderReply::NotLeader;
         }
         let mut audit_context = AuditContext::default();
@@ -198,7 +227,7 @@ impl Service {
                     .expect("responses contain only types that postcard can encode");
                 LeaderReply::Done(CommittedChange::new(body, audit_context, log_index))
             }
-            Err(Rejected::Refused(error)) => self.confirm_refusal(error, audit_context).await,
+            Err(Rejected::Refused(error)) => self.node.confirm_refusal(error, audit_context).await,
             Err(Rejected::NotLeader) => LeaderReply::NotLeader,
         }
     }
@@ -217,22 +246,22 @@ impl Service {
             ServiceError::internal()
         })?;
         if matches!(call.request, IamRequest::CreateAccessKey { .. }) {
-            self.ensure_domain_key().await?;
+            self.node.ensure_domain_key().await?;
         }
         let authority = self.authority(context)?;
-        let planned = changes::plan(&authority, self.ring()?, call);
+        let planned = changes::plan(&authority, self.node.ring()?, call);
         audit_context.is_unrecorded = authority.is_denied_by_endpoint_alone();
         let plan = match planned {
             Ok(plan) => plan,
             Err(error) if error.code == ErrorCode::AccessDenied => return Err(error.into()),
             Err(error) => {
                 let refusal = std::future::ready(Err(error.into()));
-                return self.confirmed(Role::IdentityHome, refusal).await;
+                return self.node.confirmed(Role::IdentityHome, refusal).await;
             }
         };
-        self.require_format_for_client(plan.change.format())?;
-        let committed = self.commit_shared(Op::Identity(Box::new(plan.change))).await?;
-        Ok(((plan.reply)(&self.state(), &committed.result), committed.log_index))
+        self.node.require_format_for_client(plan.change.format())?;
+        let committed = self.node.commit_shared(Op::Identity(Box::new(plan.change))).await?;
+        Ok(((plan.reply)(&self.node.state(), &committed.result), committed.log_index))
     }
 }
 

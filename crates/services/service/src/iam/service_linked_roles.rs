@@ -8,6 +8,7 @@
 //! complete when its response is sent.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use meridian_identity::query::Members;
 use meridian_model::entities::id_prefix;
@@ -18,14 +19,14 @@ use meridian_state::rules::identities::refusals;
 use meridian_state::{IdentityChange, Op};
 
 use crate::changes::commit::Rejected;
+use crate::changes::region_requests::RegionRequest;
+use crate::iam::Iam;
 use crate::iam::authority::Authority;
 use crate::iam::changes::{Plan, Planner, SESSION_SECONDS_DEFAULT, show_new_role, unique_id};
 use crate::iam::linked_services::{self, LinkedService, MULTI_REGION_KEYS};
 use crate::iam::names::name;
 use crate::iam::request_conditions::RequestConditions;
 use crate::key_ring::log_internal;
-use crate::kms::operations::multi_region::RegionRequest;
-use crate::node::Service;
 
 /// `CreateServiceLinkedRole`
 pub(super) fn create(
@@ -101,26 +102,30 @@ impl LinkedService {
     }
 }
 
-impl Service {
+impl Iam {
     /// Ensures that `account`, which now has a multi-Region key, has the role for such keys. The
     /// key does not depend on the role: if the home Region of identities cannot be reached, the
     /// next key tries again.
     pub(crate) async fn ensure_multi_region_role(&self, account: AccountId) {
-        let state = self.state();
+        let state = self.node.state();
         let Some(regions) = state.identities().regions() else { return };
         if regions.home == *state.region() {
             return log_failure(account, self.create_multi_region_role(account).await);
         }
         let exists = name(MULTI_REGION_KEYS.role)
             .is_ok_and(|role| state.identities().role(account, &role).is_some());
-        let Some(permit) = self.role_request_permit().filter(|_| !exists) else { return };
+        if exists {
+            return;
+        }
+        let Ok(permit) = Arc::clone(&self.role_requests).try_acquire_owned() else { return };
         // The caller does not wait for the other Region.
         let service = self.clone();
         let home = regions.home.clone();
-        self.detach(async move {
+        self.node.detach(async move {
             log_failure(
                 account,
                 service
+                    .node
                     .send_to_region(&home, &RegionRequest::MultiRegionRole { account }, None)
                     .await,
             );
@@ -136,10 +141,10 @@ impl Service {
     ) -> Result<(), ServiceError> {
         let role = MULTI_REGION_KEYS.role;
         let new = MULTI_REGION_KEYS.new_role(account, role, MULTI_REGION_DESCRIPTION.to_owned())?;
-        if self.state().identities().role(account, &new.name).is_some() {
+        if self.node.state().identities().role(account, &new.name).is_some() {
             return Ok(());
         }
-        match self.commit(Op::Identity(Box::new(IdentityChange::CreateRole(new)))).await {
+        match self.node.commit(Op::Identity(Box::new(IdentityChange::CreateRole(new)))).await {
             Ok(_) => Ok(()),
             Err(Rejected::Refused(refusal))
                 if refusal.code == ErrorCode::IamEntityAlreadyExists =>

@@ -24,10 +24,9 @@ use crate::audit_context::AuditContext;
 use crate::credentials::check_current;
 use crate::credentials::sessions::{SessionGrant, SessionHolder, TemporaryCredentials};
 use crate::iam::authority::Authority;
-use crate::iam::managed_policies;
 use crate::iam::names::validation;
 use crate::iam::request_conditions::RequestConditions;
-use crate::node::Service;
+use crate::iam::{Iam, managed_policies};
 
 /// Default duration of a role session: one hour.
 const ROLE_SECONDS_DEFAULT: u32 = 3600;
@@ -38,7 +37,7 @@ const USER_SECONDS_DEFAULT: u32 = 43_200;
 /// Maximum duration of a session that is requested by a role session or a root user: one hour.
 const CHAINED_SECONDS_MAX: u32 = 3600;
 
-impl Service {
+impl Iam {
     pub(super) async fn answer_sts(
         &self,
         context: &CallContext,
@@ -47,11 +46,11 @@ impl Service {
     ) -> Result<ActionOutput, QueryError> {
         if call.request == StsRequest::GetCallerIdentity {
             // Services such as Vault authenticate their users with this call.
-            let state = self.state_for_use(ErrorCode::ServiceUnavailable).await?;
+            let state = self.node.state_for_use(ErrorCode::ServiceUnavailable).await?;
             check_current(&state, &context.caller)?;
             return Ok(Some(caller_identity(&context.caller)));
         }
-        self.await_current_state().await?;
+        self.node.await_current_state().await?;
         let authority = self.authority(context)?;
         let answer = self.answer_with(&authority, &call.request);
         audit_context.is_unrecorded = authority.is_denied_by_endpoint_alone();
@@ -141,7 +140,11 @@ impl Service {
         let is_packed = is_packed(&session);
         let holder =
             SessionHolder::Role { id: role.id.clone(), session_name: session_name.to_owned() };
-        let issued = self.issue_session(SessionGrant { account: role.account, holder, session })?;
+        let issued = self.authenticator.issue_session(SessionGrant {
+            account: role.account,
+            holder,
+            session,
+        })?;
         let (partition, account, name) = (state.partition(), role.account, &role.name);
         let arn = format!("arn:{partition}:sts::{account}:assumed-role/{name}/{session_name}");
         let assumed = Members::new()
@@ -177,7 +180,7 @@ impl Service {
             _ => None,
         };
         let holder = SessionHolder::Federated { name: request.name.clone(), issuer: requester };
-        let issued = self.issue_session(SessionGrant { account, holder, session })?;
+        let issued = self.authenticator.issue_session(SessionGrant { account, holder, session })?;
         let federated = Members::new()
             .text("FederatedUserId", format!("{account}:{}", request.name))
             .text("Arn", arn);
@@ -202,7 +205,7 @@ impl Service {
         let account = authority.account();
         let holder = holder_of_caller(authority)?;
         let session = new_session(authority, seconds);
-        let issued = self.issue_session(SessionGrant { account, holder, session })?;
+        let issued = self.authenticator.issue_session(SessionGrant { account, holder, session })?;
         let members = Members::new().nested("Credentials", credentials(&issued));
         Ok(with_token_size(members, None, &issued))
     }

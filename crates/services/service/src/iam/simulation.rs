@@ -18,10 +18,10 @@ use crate::authorization::caller_policies::{CallerPolicies, identity_policy_name
 use crate::authorization::conditions::global::Global;
 use crate::authorization::service_calls::lacks_mfa_for_iam;
 use crate::authorization::simulation::{caller, context_of, explain_with, simulate};
+use crate::iam::Iam;
 use crate::iam::authority::Authority;
 use crate::iam::reads::Reader;
 use crate::iam::request_conditions::{IamConditions, RequestConditions};
-use crate::node::Service;
 use crate::pages::{encode_marker, parse_marker};
 
 fn invalid(message: impl Into<String>) -> ServiceError {
@@ -131,7 +131,7 @@ struct Scene<'a> {
     resource_policy: Option<Arc<Policy>>,
 }
 
-impl Service {
+impl Iam {
     /// Returns false if the caller lacks a permission outside of KMS, whatever the tags of the
     /// request and of the resource are. An ARN that ends with `*` has a name that is not known yet.
     pub(crate) fn could_allow_in_account(

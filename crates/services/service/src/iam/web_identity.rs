@@ -17,14 +17,14 @@ use meridian_model::ErrorCode;
 use meridian_model::entities::oidc_provider_url;
 use meridian_state::records::identities::RoleRecord;
 
+use crate::iam::Iam;
 use crate::iam::authority::Authority;
 use crate::iam::request_conditions::RequestConditions;
 use crate::iam::sessions::{
     Inherited, find_role, new_session, parse_role_arn, role_seconds, session_policies,
 };
-use crate::node::Service;
 
-impl Service {
+impl Iam {
     /// Verifies the token of a request for `AssumeRoleWithWebIdentity`, and returns its user as the
     /// caller of the request.
     ///
@@ -32,7 +32,7 @@ impl Service {
     /// If the request is malformed, the token is refused, or its provider is unknown or cannot be
     /// reached.
     pub async fn authenticate_web_identity(&self, form: &Form) -> Result<Caller, QueryError> {
-        self.ring()?; // a sealed node refuses every request
+        self.node.ring()?; // a sealed node refuses every request
         let StsRequest::AssumeRoleWithWebIdentity(request) = StsCall::read(form)?.request else {
             return Err(QueryError::from(&SignatureError::MissingAuthenticationToken));
         };
@@ -46,21 +46,21 @@ impl Service {
         let issuer = token.claimed_issuer()?.to_owned();
         let no_provider = || TokenError::no_provider(&issuer);
         let url = oidc_provider_url(&issuer).ok_or_else(no_provider)?;
-        let keys = self.config().issuer_keys.keys(&issuer, token.key_id()).await;
+        let keys = self.node.config().issuer_keys.keys(&issuer, token.key_id()).await;
         let keys = keys.map_err(|error| {
-            let is_known = self.state().identities().oidc_provider(account, &url).is_some();
+            let is_known = self.node.state().identities().oidc_provider(account, &url).is_some();
             if is_known { error } else { no_provider() }
         })?;
         let claims = token.verify(&keys)?;
-        self.await_current_state().await?; // after the signature, because it asks the leader
-        let state = self.state();
+        self.node.await_current_state().await?; // after the signature, because it asks the leader
+        let state = self.node.state();
         let record = state.identities().oidc_provider(account, &url).ok_or_else(no_provider)?;
         let provider = Provider {
             arn: &record.arn(state.partition()),
             url: &url,
             client_ids: &record.client_ids,
         };
-        let identity = claims.check(provider, self.signature_time())?;
+        let identity = claims.check(provider, self.node.signature_time())?;
         Ok(Caller::web_identity(account, identity))
     }
 

@@ -9,30 +9,31 @@ use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 
-use crate::node::{Service, WeakService};
+use crate::kms::Kms;
+use crate::node::{NodeContext, WeakNodeContext};
 
-impl Service {
+impl Kms {
     /// Adds the metric to `registry`. With `names_keys`, it has one value per key with the key ID
     /// as a label; otherwise it has one value, for the key material that expires first.
-    pub fn register(&self, registry: &mut Registry, names_keys: bool) {
-        registry.register_collector(Box::new(Expiries { service: self.downgrade(), names_keys }));
+    pub fn register_expiries(&self, registry: &mut Registry, names_keys: bool) {
+        registry.register_collector(Box::new(Expiries { node: self.node.downgrade(), names_keys }));
     }
 }
 
 /// Collector that reads the newest state for each scrape, so there are no stored values to update.
 #[derive(Debug)]
 struct Expiries {
-    service: WeakService,
+    node: WeakNodeContext,
     names_keys: bool,
 }
 
 impl Collector for Expiries {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let Some(service) = self.service.upgrade().filter(Service::is_leader) else {
+        let Some(node) = self.node.upgrade().filter(NodeContext::is_leader) else {
             return Ok(());
         };
-        let state = service.state();
-        let now = service.now();
+        let state = node.state();
+        let now = node.now();
         let mut ends = BTreeMap::new();
         for (end, key_id) in state.expiries() {
             ends.entry(key_id).or_insert(end); // of each key, the material that expires first

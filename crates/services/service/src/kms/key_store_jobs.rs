@@ -23,8 +23,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::changes::commit::Rejected;
 use crate::key_ring::log_internal;
+use crate::kms::Kms;
 use crate::kms::operations::key_stores::records;
-use crate::node::Service;
 
 /// Interval between two comparisons with the state.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -58,35 +58,35 @@ fn due_jobs(state: &RegionState) -> impl Iterator<Item = (KeyStoreId, Job)> {
     transitions.chain(deleted.map(|key| (key.store, Job::Destroy(Arc::clone(key)))))
 }
 
-impl Service {
+impl Kms {
     /// Runs until the future is dropped. Each key store has at most one job at a time, in a task of
     /// its own, so that a backend that hangs delays nothing else.
     pub(crate) async fn run_key_stores(&self) {
         let mut jobs: BTreeMap<KeyStoreId, AbortOnDropHandle<()>> = BTreeMap::new();
-        let mut applied = self.group().applied();
+        let mut applied = self.node.group().applied();
         loop {
             tokio::time::sleep(INTERVAL).await;
             jobs.retain(|_, job| !job.is_finished());
             applied.mark_unchanged();
-            let state = self.state();
-            self.key_stores().close_unused(&state);
+            let state = self.node.state();
+            self.key_stores.close_unused(&state);
             if state.key_stores().next().is_none() && due_jobs(&state).next().is_none() {
                 drop(state);
                 let _ = applied.changed().await; // fails only when the node stops
                 continue;
             }
             // Old state can contain an old password, with which a login would fail.
-            if self.ring().is_err() || !self.is_fresh() {
+            if self.node.ring().is_err() || !self.node.is_fresh() {
                 continue;
             }
-            for store in self.state().key_stores().filter(|store| store.is_connected()) {
+            for store in self.node.state().key_stores().filter(|store| store.is_connected()) {
                 // Requests report a backend that is missing in the configuration.
                 drop(self.open_key_store(store));
             }
-            if self.is_leader() {
-                for (id, job) in due_jobs(&self.state()) {
+            if self.node.is_leader() {
+                for (id, job) in due_jobs(&self.node.state()) {
                     let start =
-                        || AbortOnDropHandle::new(self.detach(self.clone().run_job(id, job)));
+                        || AbortOnDropHandle::new(self.node.detach(self.clone().run_job(id, job)));
                     jobs.entry(id).or_insert_with(start);
                 }
             }
@@ -116,7 +116,7 @@ impl Service {
             Backend::Hsm(backend) => self.connect_hsms(store, backend).await?,
             Backend::Xks(backend) => self.connect_proxy(store, backend, request_id).await,
         };
-        self.commit(store.command(change.clone()).into()).await?;
+        self.node.commit(store.command(change.clone()).into()).await?;
         if let KeyStoreChange::Failed(code) = change {
             tracing::warn!(key_store = %store.id, %code, "a key store could not be connected");
         } else {
@@ -133,7 +133,7 @@ impl Service {
     ) -> KeyStoreChange {
         let unseal = self.unsealer(store.id);
         let health = async {
-            let client = self.key_stores().xks_client(store.account, store.id, backend, &unseal)?;
+            let client = self.key_stores.xks_client(store.account, store.id, backend, &unseal)?;
             client.check_health(Operation::ConnectCustomKeyStore.name(), request_id).await
         };
         match health.await {
@@ -147,7 +147,7 @@ impl Service {
         store: &KeyStoreRecord,
         backend: &HsmBackend,
     ) -> Result<KeyStoreChange, Rejected> {
-        let Ok(cluster) = self.key_stores().cluster(store.account, &backend.cluster_id) else {
+        let Ok(cluster) = self.key_stores.cluster(store.account, &backend.cluster_id) else {
             return Ok(KeyStoreChange::Failed(Code::ClusterNotFound));
         };
         if backend.failed_logins >= FAILED_LOGINS_MAX {
@@ -156,7 +156,7 @@ impl Service {
         let passwords = Passwords::open(backend, &self.unsealer(store.id))?;
         let is_unfinished = backend.rotation.is_some();
         // A key store that shares a token with a seal must not change the PIN of that seal.
-        let may_rotate = self.key_stores().require_own_tokens(&cluster).is_ok();
+        let may_rotate = self.key_stores.require_own_tokens(&cluster).is_ok();
         let login = match Login::begin(&cluster, &passwords).await {
             Ok(login) => login,
             Err(code) => return Ok(KeyStoreChange::Failed(code)),
@@ -164,7 +164,7 @@ impl Service {
         if !(is_unfinished || (cluster.rotates_password() && may_rotate)) {
             return Ok(KeyStoreChange::Connected { partly_rotated: None });
         }
-        let may_give_up = !cluster.rotates_password() && self.state().has_safeguards();
+        let may_give_up = !cluster.rotates_password() && self.node.state().has_safeguards();
         Ok(match login.rotate(&self.begin_rotation(store).await?).await {
             Ok(partly_rotated) => KeyStoreChange::Connected { partly_rotated },
             Err(RotationError::Refused) if may_give_up => {
@@ -184,8 +184,8 @@ impl Service {
     async fn begin_rotation(&self, store: &KeyStoreRecord) -> Result<Passwords, Rejected> {
         let password = generate_password().map_err(log_internal("generating a password"))?;
         let change = KeyStoreChange::BeginRotation(self.seal_for_key_store(store.id, &password)?);
-        self.commit(store.command(change).into()).await?;
-        match self.state().key_store(store.account, store.id).map(Arc::as_ref) {
+        self.node.commit(store.command(change).into()).await?;
+        match self.node.state().key_store(store.account, store.id).map(Arc::as_ref) {
             Some(KeyStoreRecord { backend: Backend::Hsm(backend), revision, .. })
                 if *revision == store.revision =>
             {
@@ -197,8 +197,8 @@ impl Service {
 
     /// Waits until every node knows of the disconnection or refuses all requests.
     async fn finish_disconnecting(&self, store: &KeyStoreRecord) -> Result<(), Rejected> {
-        tokio::time::sleep(self.config().max_staleness).await;
-        self.commit(store.command(KeyStoreChange::Disconnected).into()).await?;
+        tokio::time::sleep(self.node.config().max_staleness).await;
+        self.node.commit(store.command(KeyStoreChange::Disconnected).into()).await?;
         tracing::info!(key_store = %store.id, "a key store is disconnected");
         Ok(())
     }
@@ -206,7 +206,7 @@ impl Service {
     /// Makes one attempt, as AWS KMS does, and records the deletion with the result.
     async fn destroy_backing_key(&self, key: &DeletedHsmKey) -> Result<(), Rejected> {
         let DeletedHsmKey { account, key_id, store: id, .. } = *key;
-        let state = self.state();
+        let state = self.node.state();
         let arn = KeyArn {
             partition: state.partition(),
             region: state.region().clone(),
@@ -225,6 +225,9 @@ impl Service {
         let data = records::of_deletion(key, is_destroyed);
         self.record_deletion(key.at, account, key_id, Some(&data)).await?;
         let change = KeyStoreChange::ForgetKey(key_id);
-        self.commit(KeyStoreCommand { account, id, revision: 0, change }.into()).await.map(drop)
+        self.node
+            .commit(KeyStoreCommand { account, id, revision: 0, change }.into())
+            .await
+            .map(drop)
     }
 }

@@ -10,8 +10,8 @@ use meridian_state::records::lost_changes::{LostChange, LostIdentity};
 use meridian_state::records::messages::{ForcedPrimary, RotatedKey};
 
 use crate::audit::{own_record, resource};
+use crate::kms::Kms;
 use crate::kms::operations::keys::metadata;
-use crate::node::Service;
 
 /// An event about one key.
 struct ServiceEvent<'a> {
@@ -34,7 +34,7 @@ enum Elements {
     KeyMetadata,
 }
 
-impl Service {
+impl Kms {
     /// Records that a key was deleted because its waiting period ended.
     pub(crate) async fn record_deletion(
         &self,
@@ -162,7 +162,7 @@ impl Service {
         let details = JsonText::object(|object| {
             object.unescaped("keyId", event.key_id).unescaped("formerPrimaryRegion", &event.former);
             object
-                .unescaped("primaryRegion", self.state().region())
+                .unescaped("primaryRegion", self.node.state().region())
                 .unescaped("epoch", event.epoch);
             object.optional("requestedBy", operator);
         });
@@ -208,13 +208,13 @@ impl Service {
             object.string("identity", &lost.name).unescaped("lostChange", lost.what);
         });
         let identity = UserIdentity::internal(lost.account);
-        let state = self.state();
+        let state = self.node.state();
         let record = AuditRecord {
             event_source: EVENT_SOURCE_IAM,
             service_event_details: Some(&details),
             ..own_record(&identity, state.region(), "LoseIdentityChange", at, lost.account)
         };
-        self.write_record(&record).await
+        self.node.write_record(&record).await
     }
 
     /// Records that a key differed from the digest of its primary. Its data is sent again.
@@ -268,7 +268,7 @@ impl Service {
         event: ServiceEvent<'_>,
         additional: Option<&JsonText>,
     ) -> Result<(), ServiceError> {
-        let state = self.state();
+        let state = self.node.state();
         let ServiceEvent { account, key_id, .. } = event;
         let arn = KeyArn {
             partition: state.partition(),
@@ -298,6 +298,6 @@ impl Service {
             service_event_details: event.details.as_ref(),
             ..own_record(&identity, state.region(), event.name, event.at, account)
         };
-        self.write_record(&record).await
+        self.node.write_record(&record).await
     }
 }

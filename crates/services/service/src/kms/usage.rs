@@ -18,7 +18,7 @@ use uuid::Uuid;
 use crate::audit_context::AuditContext;
 use crate::changes::commit::{Committed, Rejected};
 use crate::changes::plan::{CommittedChange, LeaderReply};
-use crate::node::Service;
+use crate::kms::Kms;
 use crate::pending_usage::BATCH_MAX;
 
 /// Interval at which a node sends the noted uses to the leader.
@@ -27,7 +27,7 @@ pub(crate) const FLUSH_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum time that a node waits for the leader when it shuts down.
 const FLUSH_AT_STOP: Duration = Duration::from_secs(2);
 
-impl Service {
+impl Kms {
     /// Notes that `operation` has used `keys`. `event_id` is the ID of the request's audit record.
     pub(crate) fn note_use(
         &self,
@@ -40,9 +40,9 @@ impl Service {
             return;
         };
         let request_id = Uuid::parse_str(&context.request_id).unwrap_or_default().into_bytes();
-        let at = self.now();
+        let at = self.node.now();
         for key in keys {
-            self.pending_usage().record(UsageRecord {
+            self.pending_usage.record(UsageRecord {
                 key_id: key.key_id,
                 at,
                 operation,
@@ -56,8 +56,8 @@ impl Service {
     pub(crate) async fn run_usage_flush(&self) {
         loop {
             // Continues after the interval, or earlier if the memory for uses fills up.
-            let _ = tokio::time::timeout(FLUSH_INTERVAL, self.pending_usage().half_full.notified())
-                .await;
+            let _ =
+                tokio::time::timeout(FLUSH_INTERVAL, self.pending_usage.half_full.notified()).await;
             if !self.flush_noted_uses().await {
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
@@ -72,14 +72,14 @@ impl Service {
 
     /// Sends the noted uses to the leader. Returns true if all of them are stored.
     async fn flush_noted_uses(&self) -> bool {
-        self.pending_usage().flush(|batch| self.store_batch(batch)).await
+        self.pending_usage.flush(|batch| self.store_batch(batch)).await
     }
 
     async fn store_batch(&self, batch: Vec<UsageRecord>) -> bool {
-        let reply = if self.is_leader() {
+        let reply = if self.node.is_leader() {
             self.record_usage(batch).await
         } else {
-            match self.forward_usage(&batch).await {
+            match self.node.forward_usage(&batch).await {
                 Ok(reply) => reply,
                 Err(error) => LeaderReply::Refused(error, AuditContext::default()),
             }
@@ -102,7 +102,7 @@ impl Service {
         if uses.len() > BATCH_MAX {
             return LeaderReply::Refused(ServiceError::internal(), AuditContext::default());
         }
-        match self.commit(Op::RecordUsage(uses)).await {
+        match self.node.commit(Op::RecordUsage(uses)).await {
             Ok(Committed { log_index, .. }) => LeaderReply::Done(CommittedChange::new(
                 Vec::new(),
                 AuditContext::default(),

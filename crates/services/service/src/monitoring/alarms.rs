@@ -7,22 +7,22 @@ use meridian_monitoring::alarms::{due_minute, evaluate};
 use meridian_state::records::monitoring::Kind;
 
 use crate::changes::commit::Rejected;
-use crate::node::Service;
+use crate::monitoring::Monitoring;
 
 /// Interval of the looks at the clock, which can jump.
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Time for which an evaluation waits for the values of another node.
 const FETCH_TIME: Duration = Duration::from_secs(2);
 
-impl Service {
+impl Monitoring {
     /// Evaluates the alarms while this node leads, until the future is dropped.
-    pub(super) async fn run_alarms(&self) {
-        let mut leadership = self.group().leadership();
+    pub(crate) async fn run_alarms(&self) {
+        let mut leadership = self.node.group().leadership();
         let mut evaluated = None;
         while leadership.wait_for(|now| now.is_leader).await.is_ok() {
             tokio::time::sleep(INTERVAL).await;
-            let due = Some(due_minute(self.now()));
-            if due == evaluated || !self.is_leader() {
+            let due = Some(due_minute(self.node.now()));
+            if due == evaluated || !self.node.is_leader() {
                 continue;
             }
             match self.evaluate_alarms().await {
@@ -34,16 +34,16 @@ impl Service {
     }
 
     async fn evaluate_alarms(&self) -> Result<(), Rejected> {
-        if self.state().all_definitions(Kind::Alarm).next().is_none()
-            || self.group().successor().is_some()
+        if self.node.state().all_definitions(Kind::Alarm).next().is_none()
+            || self.node.group().successor().is_some()
         {
             return Ok(());
         }
         self.fetch_metrics(FETCH_TIME).await;
         let started = std::time::Instant::now();
-        let changes = self.blocking(|service| {
-            let settings = &service.config().monitoring;
-            evaluate(&service.monitoring().store, &service.state(), settings, service.now())
+        let changes = self.node.blocking(self, |service| {
+            let settings = &service.node.config().monitoring;
+            evaluate(&service.local.store, &service.node.state(), settings, service.node.now())
         });
         let mut has_conflict = None;
         for change in changes.await? {

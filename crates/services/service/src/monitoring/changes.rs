@@ -19,24 +19,25 @@ use crate::audit_context::AuditContext;
 use crate::changes::commit::Rejected;
 use crate::changes::plan::{CommittedChange, LeaderReply};
 use crate::key_ring::log_internal;
-use crate::node::{Service, read_deadline};
+use crate::monitoring::Monitoring;
+use crate::node::read_deadline;
 
 /// Plans of one request. Each that fails has lost against another change of the same resource.
 const ATTEMPTS: usize = 32;
 /// Bytes of notifications after which a command takes no further one.
 const COMMAND_BYTES: usize = 1 << 20;
 
-impl Service {
+impl Monitoring {
     /// Refuses a change that a node of this Region could not read.
     pub(crate) fn require_monitoring_format(&self) -> Result<(), ServiceError> {
-        self.require_format_for_client(MONITORING_FORMAT)
+        self.node.require_format_for_client(MONITORING_FORMAT)
     }
 
     /// Same, but first waits a moment: a new Region is ready before its leader has raised the
     /// format.
     pub(super) async fn await_monitoring_format(&self) -> Result<(), ServiceError> {
-        let mut applied = self.group().applied();
-        let raised = applied.wait_for(|_| self.state().format() >= MONITORING_FORMAT);
+        let mut applied = self.node.group().applied();
+        let raised = applied.wait_for(|_| self.node.state().format() >= MONITORING_FORMAT);
         drop(tokio::time::timeout_at(read_deadline(), raised).await);
         self.require_monitoring_format()
     }
@@ -47,7 +48,7 @@ impl Service {
         context: &CallContext,
         call: &Call,
     ) -> LeaderReply {
-        if !self.is_leader() {
+        if !self.node.is_leader() {
             return LeaderReply::NotLeader;
         }
         let mut result = self.plan_and_commit(context, call).await;
@@ -62,28 +63,36 @@ impl Service {
         match result {
             Ok(response) => {
                 let body = response.to_string().into_bytes();
-                LeaderReply::Done(CommittedChange::new(body, audit_context, self.applied_index()))
+                LeaderReply::Done(CommittedChange::new(
+                    body,
+                    audit_context,
+                    self.node.applied_index(),
+                ))
             }
-            Err(Rejected::Refused(error)) => self.confirm_refusal(error, audit_context).await,
+            Err(Rejected::Refused(error)) => self.node.confirm_refusal(error, audit_context).await,
             Err(Rejected::NotLeader) => LeaderReply::NotLeader,
         }
     }
 
     async fn plan_and_commit(&self, context: &CallContext, call: &Call) -> Result<Value, Rejected> {
         self.require_monitoring_format()?;
-        self.ensure_domain_key().await?;
+        self.node.ensure_domain_key().await?;
         match self.run_operation(context, call).await? {
             // A leader that was replaced cannot know that nothing has to change.
             Step::Change(change, response) if *change == MonitoringChange::default() => {
-                let is_current = self.group().read_barrier(read_deadline()).await.is_ok();
-                if is_current && self.is_leader() { Ok(response) } else { Err(Rejected::NotLeader) }
+                let is_current = self.node.group().read_barrier(read_deadline()).await.is_ok();
+                if is_current && self.node.is_leader() {
+                    Ok(response)
+                } else {
+                    Err(Rejected::NotLeader)
+                }
             }
             Step::Change(change, response) => {
                 let key = self.first_notification_key(&change).await?;
                 self.commit_monitoring(MonitoringChange { key, ..*change }).await.map(|()| response)
             }
             Step::Record(samples) => {
-                self.blocking(|service| service.monitoring().store.add(samples)).await?;
+                self.node.blocking(self, |service| service.local.store.add(samples)).await?;
                 Ok(Value::Null)
             }
             Step::Done(_) | Step::Search(_) => Err(ServiceError::internal().into()),
@@ -97,23 +106,23 @@ impl Service {
     ) -> Result<Option<NotificationKey>, ServiceError> {
         let is_subscription =
             |edit: &Edit| matches!(edit, Edit::Put(row) if row.kind() == Kind::Subscription);
-        let state = self.state();
+        let state = self.node.state();
         if state.notification_key().is_some() || !change.edits.iter().any(is_subscription) {
             return Ok(None);
         }
         let region = state.region().clone();
-        let generated = self.key_workers().run(move || Signer::generate(&region)).await?;
+        let generated = self.node.key_workers().run(move || Signer::generate(&region)).await?;
         let (private_key, certificate) =
             generated.map_err(log_internal("generating a key for notifications"))?;
         let sealed =
-            self.ring()?.seal_secret(&state, &SecretBinding::NotificationKey, &private_key)?;
+            self.node.ring()?.seal_secret(&state, &SecretBinding::NotificationKey, &private_key)?;
         Ok(Some(NotificationKey { sealed, certificate }))
     }
 
     /// Commits a change, and records the notifications that found no room.
     pub(crate) async fn commit_monitoring(&self, change: MonitoringChange) -> Result<(), Rejected> {
         for part in split(change) {
-            let committed = self.commit(Op::Monitoring(Box::new(part))).await?;
+            let committed = self.node.commit(Op::Monitoring(Box::new(part))).await?;
             if let CommandResult::Dropped(dropped) = committed.result {
                 for ((account, subscription), count) in dropped {
                     let is_topic = topic_of(&subscription) == subscription;
@@ -137,12 +146,12 @@ impl Service {
         count: u64,
         reason: &str,
     ) {
-        let (state, now) = (self.state(), self.now());
+        let (state, now) = (self.node.state(), self.node.now());
         let series =
             |dimensions| Series::new(Some(account), MERIDIAN, "DroppedNotifications", dimensions);
         let samples = [series(&[]), series(&[("TopicName", topic_of(subscription))])]
             .map(|series| series.at(minute_of(now), Cell::events(count)));
-        drop(self.blocking(|service| service.monitoring().store.add(samples.into())).await);
+        drop(self.node.blocking(self, |service| service.local.store.add(samples.into())).await);
         let details = JsonText::from_value(
             &json!({"subscription": subscription, "count": count, "reason": reason}),
         );
@@ -153,7 +162,7 @@ impl Service {
             ..own_record(&identity, state.region(), "DropNotifications", now, account)
         };
         // A failure is logged there.
-        drop(self.write_record(&record).await);
+        drop(self.node.write_record(&record).await);
     }
 }
 

@@ -1,6 +1,7 @@
 //! The memory and the files of a node for metrics, rates and notifications.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -16,29 +17,35 @@ use tokio::sync::Semaphore;
 const SEARCHES_MAX: usize = 2;
 
 /// The rules for API calls, by account and topic.
-pub(crate) type RulesByTopic = BTreeMap<(AccountId, String), ApiCallRules>;
+pub(super) type RulesByTopic = BTreeMap<(AccountId, String), ApiCallRules>;
 
-pub(crate) struct MonitoringState {
-    pub(crate) counts: RequestCounts,
-    pub(crate) store: MetricStore,
+pub(super) struct LocalState {
+    pub(super) counts: RequestCounts,
+    pub(super) store: MetricStore,
     /// Held while counts move to the store, so that a reader finds them in one of the two.
-    pub(crate) collecting: Mutex<()>,
-    pub(crate) limiter: Limiter,
-    pub(crate) shares: Shares,
-    pub(crate) searches: Arc<Semaphore>,
-    pub(crate) signer: OnceLock<Signer>,
+    pub(super) collecting: Mutex<()>,
+    pub(super) limiter: Limiter,
+    pub(super) shares: Shares,
+    pub(super) searches: Arc<Semaphore>,
+    pub(super) signer: OnceLock<Signer>,
     /// On the leader, the nodes whose settings differ.
-    pub(crate) other_settings: Mutex<Vec<NodeId>>,
+    pub(super) other_settings: Mutex<Vec<NodeId>>,
     /// With the number of all rules and their highest revision.
-    pub(crate) api_call_rules: Mutex<((usize, u64), Arc<RulesByTopic>)>,
+    pub(super) api_call_rules: Mutex<((usize, u64), Arc<RulesByTopic>)>,
     /// The record up to which the trail was sent to each subscription, by account and name.
-    pub(crate) positions: Mutex<BTreeMap<String, u64>>,
+    pub(super) positions: Mutex<BTreeMap<String, u64>>,
     /// Locked while it is written.
-    pub(crate) positions_file: Mutex<PathBuf>,
+    pub(super) positions_file: Mutex<PathBuf>,
 }
 
-impl MonitoringState {
-    pub(crate) fn new(folder: &Path, node: u64) -> Self {
+impl fmt::Debug for LocalState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LocalState").finish_non_exhaustive()
+    }
+}
+
+impl LocalState {
+    pub(super) fn new(folder: &Path, node: u64) -> Self {
         let positions_file = folder.join("positions-1.json");
         // Without the file, subscriptions continue with the next record.
         let stored = std::fs::read(&positions_file).ok();
@@ -59,6 +66,6 @@ impl MonitoringState {
     }
 }
 
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }

@@ -11,9 +11,9 @@ use meridian_monitoring::quotas::{Quota, Rate};
 use meridian_state::RegionState;
 use meridian_state::quotas::ResourceQuota;
 
+use crate::monitoring::Monitoring;
 use crate::monitoring::local_state::lock;
 use crate::monitoring::questions::Question;
-use crate::node::Service;
 use crate::route::Route;
 
 /// Time for which a request waits for the newest values of another node.
@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// Time without contact after which the leader counts a node as unavailable.
 const SILENT: Duration = Duration::from_secs(2);
 
-impl Service {
+impl Monitoring {
     /// Counts a request to KMS that began at `started` and has used `keys`.
     pub(crate) fn count_request(
         &self,
@@ -33,9 +33,9 @@ impl Service {
         error: Option<ErrorCode>,
         started: Instant,
     ) {
-        let state = self.state();
+        let state = self.node.state();
         let counted = metrics::Request {
-            minute: minute_of(self.now()),
+            minute: minute_of(self.node.now()),
             account,
             operation: request.operation(),
             error,
@@ -55,32 +55,32 @@ impl Service {
             }
             Some(_) => None,
         });
-        self.monitoring().counts.count(counted, started.elapsed(), events);
+        self.local.counts.count(counted, started.elapsed(), events);
     }
 
     /// Moves the counts of this node to its store. Blocks.
     pub(crate) fn collect_metrics(&self) {
-        let (monitoring, state) = (self.monitoring(), self.state());
+        let (monitoring, state) = (&self.local, self.node.state());
         let _collecting = lock(&monitoring.collecting);
         let mut samples = monitoring.counts.take(&state);
-        samples.extend(self.of_key_stores(self.key_stores().take_measurements(&state)));
+        samples.extend(self.of_key_stores(self.key_stores.take_measurements(&state)));
         monitoring.store.add(samples);
     }
 
     /// Brings the store up to date with this node, and with the others that answer in time.
     pub(crate) async fn fetch_metrics(&self, within: Duration) {
         let fetch = |node| tokio::time::timeout(within, self.fetch_metrics_of(node, within));
-        let others = join_all(self.group().other_members().into_iter().map(fetch));
-        drop(tokio::join!(self.blocking(Self::collect_metrics), others));
+        let others = join_all(self.node.group().other_members().into_iter().map(fetch));
+        drop(tokio::join!(self.node.blocking(self, Self::collect_metrics), others));
     }
 
     async fn fetch_metrics_of(&self, node: NodeId, within: Duration) -> Option<()> {
         loop {
             let cursors =
-                self.blocking(|service| service.monitoring().store.cursors()).await.ok()?;
+                self.node.blocking(self, |service| service.local.store.cursors()).await.ok()?;
             let exchange: Exchange = self.ask(node, Question::Metrics(cursors), within).await?;
             let has_more = exchange.has_more;
-            self.blocking(|service| service.monitoring().store.accept(exchange)).await.ok()?;
+            self.node.blocking(self, |service| service.local.store.accept(exchange)).await.ok()?;
             has_more.then_some(())?;
         }
     }
@@ -91,32 +91,32 @@ impl Service {
             tokio::time::sleep(INTERVAL).await;
             self.sample_region().await;
             tokio::join!(self.fetch_metrics(INTERVAL / 2), self.compare_settings(INTERVAL / 2));
-            let minute = minute_of(self.now());
+            let minute = minute_of(self.node.now());
             let maintain =
-                move |service: &Self| service.monitoring().store.maintain(minute, Instant::now());
-            drop(self.blocking(maintain).await);
+                move |service: &Self| service.local.store.maintain(minute, Instant::now());
+            drop(self.node.blocking(self, maintain).await);
         }
     }
 
     /// Adds the values that belong to the whole Region, if this node is its leader.
     async fn sample_region(&self) {
-        if !self.is_leader() {
+        if !self.node.is_leader() {
             return;
         }
-        let (state, now) = (self.state(), self.now());
+        let (state, now) = (self.node.state(), self.node.now());
         let gauges = resource_counts(&state).into_iter().chain(self.cluster_gauges(&state));
         #[allow(clippy::cast_precision_loss)]
         let mut samples: Vec<_> =
             gauges.map(|(it, value)| it.at(minute_of(now), Cell::of(value as f64))).collect();
-        samples.extend(self.of_key_stores(self.key_stores().measure_health(&state, now)));
-        drop(self.blocking(|service| service.monitoring().store.add(samples)).await);
+        samples.extend(self.of_key_stores(self.key_stores.measure_health(&state, now)));
+        drop(self.node.blocking(self, |service| service.local.store.add(samples)).await);
     }
 
     fn cluster_gauges(&self, state: &RegionState) -> Vec<(Series, u64)> {
         let [available, lag, term, waiting] = OF_CLUSTER;
         let series =
             |name, dimensions: &[(&str, &str)]| Series::new(None, MERIDIAN, name, dimensions);
-        let status = self.group().status();
+        let status = self.node.group().status();
         let others = status.members.iter().filter(|member| member.node != status.name.node);
         let in_contact =
             others.filter(|member| member.last_contact.is_some_and(|age| age < SILENT));
@@ -124,10 +124,10 @@ impl Service {
             (series(available, &[]), in_contact.count() as u64 + 1),
             (series(term, &[]).in_unit("None"), status.leadership.term),
         ];
-        for peer in self.cluster_regions().regions.iter().filter(|it| *it != state.region()) {
+        for peer in self.node.cluster_regions().regions.iter().filter(|it| *it != state.region()) {
             let oldest = state.outbox_for(peer).next();
             let age = oldest.map_or(0, |row| {
-                self.now().as_millis().saturating_sub(row.committed_at.as_millis())
+                self.node.now().as_millis().saturating_sub(row.committed_at.as_millis())
             });
             let count = oldest
                 .map_or(0, |row| (state.cursor(peer).last_sent + 1).saturating_sub(row.sequence));
@@ -144,7 +144,7 @@ impl Service {
         &self,
         measured: Vec<meridian_key_stores::Measurement>,
     ) -> impl Iterator<Item = Sample> {
-        let minute = minute_of(self.now());
+        let minute = minute_of(self.node.now());
         measured.into_iter().map(move |it| {
             let dimensions =
                 it.dimensions.into_iter().map(|(name, value)| (name.to_owned(), value));

@@ -4,15 +4,21 @@
 mod alarms;
 mod changes;
 mod deliveries;
-pub(crate) mod local_state;
+mod local_state;
 mod metrics;
 mod questions;
 mod rates;
 mod search;
 
+use std::path::Path;
+use std::sync::Arc;
+
+use futures::FutureExt;
 use meridian_audit::{AuditRecord, EventType, JsonText, RecordedError, SourceAddress, ids};
+use meridian_consensus::NodeId;
 use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
 use meridian_identity::{CallContext, VpcEndpoint};
+use meridian_key_stores::KeyStores;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_monitoring::wire::code_in_records;
 use meridian_monitoring::{Call, Host, Scope, Step, TagFacts, Work};
@@ -23,20 +29,31 @@ use crate::audit::{identity, tls_details};
 use crate::audit_context::AuditContext;
 use crate::authorization::service_calls::check_direct;
 use crate::changes::forwarding::ChangeRequest;
-use crate::node::Service;
+use crate::iam::Iam;
+use crate::monitoring::local_state::{LocalState, lock};
+use crate::node::NodeContext;
 
 /// The execution of one request.
 pub(crate) type Execution<'a> = futures::future::BoxFuture<'a, Result<Value, ServiceError>>;
 
+/// CloudWatch, CloudTrail, EventBridge, SNS, Service Quotas and Tagging on one node.
+#[derive(Clone, Debug)]
+pub struct Monitoring {
+    node: NodeContext,
+    iam: Iam,
+    key_stores: Arc<KeyStores>,
+    local: Arc<LocalState>,
+}
+
 /// The node, for the operation of one request.
-struct Node<'a> {
-    service: &'a Service,
+struct RequestHost<'a> {
+    service: &'a Monitoring,
     context: &'a CallContext,
 }
 
-impl Host for Node<'_> {
+impl Host for RequestHost<'_> {
     fn allow(&self, action: &str, resource: &str, tags: TagFacts<'_>) -> Result<(), ServiceError> {
-        self.service.allow_in_account(self.context, action, resource, tags)
+        self.service.iam.allow_in_account(self.context, action, resource, tags)
     }
 
     fn seal(
@@ -44,30 +61,59 @@ impl Host for Node<'_> {
         place: &SecretBinding,
         secret: &SecretBytes,
     ) -> Result<SealedSecret, ServiceError> {
-        self.service.ring()?.seal_secret(&self.service.state(), place, secret)
+        self.service.node.ring()?.seal_secret(&self.service.node.state(), place, secret)
     }
 }
 
-impl Service {
+impl Monitoring {
+    /// `directory` holds the metrics and the positions of subscriptions.
+    pub(crate) fn new(
+        node: NodeContext,
+        iam: Iam,
+        key_stores: Arc<KeyStores>,
+        directory: &Path,
+    ) -> Self {
+        let local = Arc::new(LocalState::new(directory, node.group().name().node.0));
+        Self { node, iam, key_stores, local }
+    }
+
+    /// Returns the nodes whose monitoring settings differ from those of this leader.
+    pub(crate) fn nodes_with_other_settings(&self) -> Vec<NodeId> {
+        lock(&self.local.other_settings).clone()
+    }
+
     /// Authorizes, executes and records one authenticated request. Returns its response.
     ///
     /// The task continues if the client disconnects, so that every committed change is recorded.
     ///
     /// # Errors
     /// The errors of the API.
-    pub(crate) async fn execute_recorded(
+    pub(crate) async fn call(
         &self,
         context: CallContext,
         call: Call,
-        execute: for<'a> fn(&'a Self, &'a CallContext, &'a Call) -> Execution<'a>,
+    ) -> Result<Value, ServiceError> {
+        self.execute_recorded(self.clone(), context, call, |monitoring, context, call| {
+            monitoring.execute_monitoring(context, call).boxed()
+        })
+        .await
+    }
+
+    /// Does the same as [`Self::call`] for an operation that `executor` implements.
+    pub(crate) async fn execute_recorded<E: Send + Sync + 'static>(
+        &self,
+        executor: E,
+        context: CallContext,
+        call: Call,
+        execute: for<'a> fn(&'a E, &'a CallContext, &'a Call) -> Execution<'a>,
     ) -> Result<Value, ServiceError> {
         let service = self.clone();
-        let task = self.detach(async move {
-            service.ring()?; // a sealed node refuses every request
-            service.require_not_superseded()?;
-            service.check_trail()?;
+        let task = self.node.detach(async move {
+            service.node.ring()?; // a sealed node refuses every request
+            service.node.require_not_superseded()?;
+            service.node.check_trail()?;
             let outcome = match check_direct(&context.caller, call.operation.name) {
-                Ok(()) => execute(&service, &context, &call).await,
+                Ok(()) => execute(&executor, &context, &call).await,
                 Err(error) => Err(error),
             };
             service.record_monitoring(&context, &call, &outcome).await?;
@@ -82,10 +128,10 @@ impl Service {
     /// Returns the certificate of the key that signs notifications, as PEM.
     #[must_use]
     pub fn notification_certificate(&self) -> Option<String> {
-        self.state().notification_key().map(|key| key.certificate.clone())
+        self.node.state().notification_key().map(|key| key.certificate.clone())
     }
 
-    pub(crate) async fn execute_monitoring(
+    async fn execute_monitoring(
         &self,
         context: &CallContext,
         call: &Call,
@@ -93,18 +139,24 @@ impl Service {
         match call.operation.work {
             Work::Change => {
                 self.await_monitoring_format().await?;
-                let change = ChangeRequest::Monitoring(call);
-                let (body, _) = self.change(context, change, &mut AuditContext::default()).await?;
+                let as_leader = || self.change_monitoring_as_leader(context, call).boxed();
+                let unused = &mut AuditContext::default();
+                let (body, _) = self
+                    .node
+                    .change(context, ChangeRequest::Monitoring, unused, &as_leader)
+                    .await?;
                 return serde_json::from_slice(&body).map_err(|_| ServiceError::outcome_unknown());
             }
             // Records and metrics matter most during a failure, so they need no leader if this node
             // may use keys without one.
-            Work::ReadRecords => drop(self.state_for_use(ErrorCode::ServiceUnavailable).await?),
+            Work::ReadRecords => {
+                drop(self.node.state_for_use(ErrorCode::ServiceUnavailable).await?)
+            }
             Work::ReadMetrics => {
-                self.state_for_use(ErrorCode::ServiceUnavailable).await?;
+                self.node.state_for_use(ErrorCode::ServiceUnavailable).await?;
                 self.fetch_metrics(metrics::FOR_A_REQUEST).await;
             }
-            Work::Read => self.await_current_state().await?,
+            Work::Read => self.node.await_current_state().await?,
             Work::OfNode | Work::InOtherRegion => return Err(ServiceError::internal()),
         }
         match self.run_operation(context, call).await? {
@@ -122,18 +174,18 @@ impl Service {
         let (context, call) = (context.clone(), call.clone());
         let run = move |service: &Self| {
             call.run(Scope {
-                state: &service.state(),
-                metrics: &service.monitoring().store,
-                settings: &service.config().monitoring,
-                host: &Node { service, context: &context },
+                state: &service.node.state(),
+                metrics: &service.local.store,
+                settings: &service.node.config().monitoring,
+                host: &RequestHost { service, context: &context },
                 account: context.caller.account,
                 principal: &context.caller.arn,
                 console: context.caller.console.as_ref(),
                 api_url: &api_url(&context).unwrap_or_default(),
-                now: service.now(),
+                now: service.node.now(),
             })
         };
-        self.blocking(run).await?
+        self.node.blocking(self, run).await?
     }
 
     async fn record_monitoring(
@@ -144,16 +196,16 @@ impl Service {
     ) -> Result<(), ServiceError> {
         let error = outcome.as_ref().err();
         if error.is_some_and(|refusal| refusal.code.status() < 500) {
-            self.refusal_rates().admit_refusal(&context.caller)?;
+            self.node.refusal_rates().admit_refusal(&context.caller)?;
         }
         let service = call.operation.service;
         let parameters = JsonText::from_value(&call.recorded_parameters());
         let elements = outcome.as_ref().ok().and_then(|response| call.recorded_response(response));
         let elements = elements.as_ref().map(JsonText::from_value);
-        let state = self.state();
+        let state = self.node.state();
         let record = AuditRecord {
             identity: &identity(&context.caller),
-            event_time: self.now(),
+            event_time: self.node.now(),
             event_source: &meridian_identity::Service::Monitoring(service).event_source(),
             event_name: call.operation.name,
             region: state.region(),
@@ -177,7 +229,7 @@ impl Service {
             shared_event_id: None,
             vpc_endpoint_id: context.endpoint.as_ref().map(VpcEndpoint::id),
         };
-        self.write_record(&record).await
+        self.node.write_record(&record).await
     }
 }
 

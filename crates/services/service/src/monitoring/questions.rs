@@ -1,5 +1,6 @@
 //! Questions between the nodes of a Region: audit records, metrics and quotas.
 
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -13,8 +14,8 @@ use meridian_monitoring::quotas::{Demand, Rate};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::monitoring::Monitoring;
 use crate::monitoring::local_state::lock;
-use crate::node::{Service, WeakService};
 
 /// A question. New variants go to the end; a node answers an unknown one with nothing.
 #[derive(Debug, Serialize, Deserialize)]
@@ -33,13 +34,13 @@ pub(super) enum Question {
 
 /// Answers the questions of the other nodes.
 #[derive(Debug)]
-pub struct Questions(WeakService);
+pub struct Questions(Weak<Monitoring>);
 
 impl Questions {
-    /// Returns the handler for `service`.
+    /// Returns the handler for `monitoring`, which it does not keep alive.
     #[must_use]
-    pub fn new(service: &Service) -> Self {
-        Self(service.downgrade())
+    pub fn new(monitoring: &Arc<Monitoring>) -> Self {
+        Self(Arc::downgrade(monitoring))
     }
 }
 
@@ -59,7 +60,7 @@ fn encoded(value: &impl Serialize) -> Option<Bytes> {
     postcard::to_stdvec(value).ok().map(Bytes::from)
 }
 
-impl Service {
+impl Monitoring {
     /// Returns the answer of a member, which can be this node; `None` if there is none in time.
     pub(super) async fn ask<T: DeserializeOwned>(
         &self,
@@ -67,16 +68,16 @@ impl Service {
         question: Question,
         within: Duration,
     ) -> Option<T> {
-        let answer = if node == self.group().name().node {
+        let answer = if node == self.node.group().name().node {
             self.answer(node, question).await
         } else {
-            self.group().ask_member(node, encoded(&question)?, within).await
+            self.node.group().ask_member(node, encoded(&question)?, within).await
         };
         postcard::from_bytes(&answer?).ok()
     }
 
     async fn answer(&self, from: NodeId, question: Question) -> Option<Bytes> {
-        let monitoring = self.monitoring();
+        let monitoring = &self.local;
         match question {
             Question::Search { filter, before, limit } => {
                 encoded(&self.search_own_trail(filter, before, limit).await)
@@ -84,34 +85,38 @@ impl Service {
             Question::Metrics(cursors) => {
                 let read = move |service: &Self| {
                     service.collect_metrics();
-                    encoded(&service.monitoring().store.after(&cursors))
+                    encoded(&service.local.store.after(&cursors))
                 };
-                self.blocking(read).await.ok()?
+                self.node.blocking(self, read).await.ok()?
             }
-            Question::Settings => encoded(&self.config().monitoring.fingerprint()),
-            Question::Charge { .. } | Question::Divide(_) if !self.is_leader() => None,
+            Question::Settings => encoded(&self.node.config().monitoring.fingerprint()),
+            Question::Charge { .. } | Question::Divide(_) if !self.node.is_leader() => None,
             Question::Charge { account, rate, limit } => {
-                encoded(&monitoring.limiter.admit_exactly(account, rate, limit, self.now()))
+                encoded(&monitoring.limiter.admit_exactly(account, rate, limit, self.node.now()))
             }
-            Question::Divide(demands) => {
-                encoded(&monitoring.shares.divide(from.0, self.node_count(), &demands, self.now()))
-            }
+            Question::Divide(demands) => encoded(&monitoring.shares.divide(
+                from.0,
+                self.node_count(),
+                &demands,
+                self.node.now(),
+            )),
         }
     }
 
     /// Notes the nodes whose settings differ from those of this one, if it is the leader.
     pub(super) async fn compare_settings(&self, within: Duration) {
-        let own = self.config().monitoring.fingerprint();
-        let others = self.group().other_members().into_iter().filter(|_| self.is_leader());
+        let own = self.node.config().monitoring.fingerprint();
+        let others =
+            self.node.group().other_members().into_iter().filter(|_| self.node.is_leader());
         let differing = others.map(async |node| {
             let other: [u8; 16] = self.ask(node, Question::Settings, within).await?;
             (other != own).then_some(node)
         });
         let differing = join_all(differing).await.into_iter().flatten().collect();
-        *lock(&self.monitoring().other_settings) = differing;
+        *lock(&self.local.other_settings) = differing;
     }
 
     pub(super) fn node_count(&self) -> usize {
-        self.group().other_members().len() + 1
+        self.node.group().other_members().len() + 1
     }
 }

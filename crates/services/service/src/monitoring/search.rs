@@ -11,15 +11,15 @@ use meridian_monitoring::audit_search::Lookup;
 use meridian_state::RegionState;
 use serde_json::Value;
 
+use crate::monitoring::Monitoring;
 use crate::monitoring::questions::Question;
-use crate::node::Service;
 
 /// Time for one page of one node.
 const SEARCH_TIME: Duration = Duration::from_secs(10);
 /// The most records in one page of one node.
 const RECORDS_MAX: usize = 1_000;
 
-impl Service {
+impl Monitoring {
     /// Returns one page of `LookupEvents`. An incomplete answer could make somebody delete a key
     /// that is in use, so all nodes must answer.
     pub(super) async fn look_up_events(&self, lookup: &Lookup) -> Result<Value, ServiceError> {
@@ -33,7 +33,7 @@ impl Service {
             "The events would be incomplete: the audit trail of {} of {} cannot be searched. \
              `meridian audit search` shows the reason and the other records.",
             nodes.join(" and "),
-            self.group().name().region
+            self.node.group().name().region
         );
         Err(ServiceError::new(ErrorCode::ServiceUnavailable, message))
     }
@@ -43,7 +43,7 @@ impl Service {
         let mut last = None;
         for term in &mut filter.terms {
             let Term::Key(text) = term else { continue };
-            *text = last.insert(key_named(&self.state(), filter.account, text)?).to_string();
+            *text = last.insert(key_named(&self.node.state(), filter.account, text)?).to_string();
         }
         Ok(last)
     }
@@ -58,12 +58,13 @@ impl Service {
         time_for_others: Option<Duration>,
     ) -> (Merged, BTreeMap<u64, String>) {
         let limit = limit.clamp(1, RECORDS_MAX);
-        let members = self.group().other_members().into_iter().chain([self.group().name().node]);
+        let members =
+            self.node.group().other_members().into_iter().chain([self.node.group().name().node]);
         let asked = members.filter(|node| positions.is_none_or(|it| it.contains_key(&node.0))).map(
             |node| {
                 let before = positions.and_then(|positions| positions.get(&node.0)).copied();
                 let question = Question::Search { filter: filter.clone(), before, limit };
-                let time = time_for_others.filter(|_| node != self.group().name().node);
+                let time = time_for_others.filter(|_| node != self.node.group().name().node);
  let time = time.unwrap_or(SEARCH_TIME);
  async move {
                     (node.0, self.ask::<Result<Page, String>>(node, question, time).await)
@@ -90,12 +91,12 @@ impl Service {
         before: Option<u64>,
         limit: usize,
     ) -> Result<Page, String> {
-        let permit = Arc::clone(&self.monitoring().searches).acquire_owned().await;
+        let permit = Arc::clone(&self.local.searches).acquire_owned().await;
         let search = move |service: &Self| {
             let _permit = permit;
-            service.trail().reader().search(&filter, before, limit.min(RECORDS_MAX))
+            service.node.trail().reader().search(&filter, before, limit.min(RECORDS_MAX))
         };
-        self.blocking(search).await.map_err(|error| error.message)?.map_err(|error| {
+        self.node.blocking(self, search).await.map_err(|error| error.message)?.map_err(|error| {
             tracing::error!(
                 error = &error as &dyn std::error::Error,
                 "the audit trail cannot be searched"

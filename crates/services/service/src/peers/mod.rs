@@ -1,3 +1,6 @@
 //! Handlers for the messages of other nodes and other Regions.
 
+mod forwarded;
 mod regions;
+
+pub use forwarded::Forwarding;

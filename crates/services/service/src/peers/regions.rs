@@ -9,15 +9,16 @@ use meridian_replication::{AskHandler, CannotAnswer, MaterialResealer, ResealErr
 use meridian_state::RegionState;
 use meridian_state::records::identity_messages::SecretReference;
 
-use crate::node::{Service, read_deadline};
+use crate::node::read_deadline;
+use crate::services::Services;
 
-impl MaterialResealer for Service {
+impl MaterialResealer for Services {
     fn open(
         &self,
         state: &RegionState,
         binding: &MaterialBinding,
     ) -> Result<SecretBytes, ResealError> {
-        let ring = self.ring().map_err(|_| ResealError::Sealed)?;
+        let ring = self.node.ring().map_err(|_| ResealError::Sealed)?;
         let row =
             state.material(binding.key_id, binding.material_id).ok_or(ResealError::Missing)?;
         let material = ring.open_material(state, binding, &row.sealed).map_err(refused)?;
@@ -25,7 +26,7 @@ impl MaterialResealer for Service {
     }
 
     fn can_seal(&self, state: &RegionState) -> bool {
-        self.ring().is_err() || state.newest_domain_key().is_some()
+        self.node.ring().is_err() || state.newest_domain_key().is_some()
     }
 
     fn seal(
@@ -34,7 +35,7 @@ impl MaterialResealer for Service {
         binding: &MaterialBinding,
         material: &SecretBytes,
     ) -> Result<SealedMaterial, ResealError> {
-        let ring = self.ring().map_err(|_| ResealError::Sealed)?;
+        let ring = self.node.ring().map_err(|_| ResealError::Sealed)?;
         // The leader will add the first domain key soon.
         state.newest_domain_key().ok_or(ResealError::Sealed)?;
         let material =
@@ -47,7 +48,7 @@ impl MaterialResealer for Service {
         state: &RegionState,
         reference: &SecretReference,
     ) -> Result<SecretBytes, ResealError> {
-        let ring = self.ring().map_err(|_| ResealError::Sealed)?;
+        let ring = self.node.ring().map_err(|_| ResealError::Sealed)?;
         let sealed = state.identities().sealed_secret(reference).ok_or(ResealError::Missing)?;
         ring.open_secret(state, &reference.secret_binding(), sealed).map_err(refused)
     }
@@ -58,7 +59,7 @@ impl MaterialResealer for Service {
         reference: &SecretReference,
         secret: &SecretBytes,
     ) -> Result<SealedSecret, ResealError> {
-        let ring = self.ring().map_err(|_| ResealError::Sealed)?;
+        let ring = self.node.ring().map_err(|_| ResealError::Sealed)?;
         // The leader will add the first domain key soon.
         state.newest_domain_key().ok_or(ResealError::Sealed)?;
         ring.seal_secret(state, &reference.secret_binding(), secret).map_err(refused)
@@ -70,22 +71,22 @@ fn refused(error: ServiceError) -> ResealError {
 }
 
 #[async_trait]
-impl AskHandler for Service {
+impl AskHandler for Services {
     async fn answer(&self, from: &Region, question: Bytes) -> Result<Bytes, CannotAnswer> {
         // The response is only a preliminary check. The state machine checks everything again when
         // it applies the message.
-        self.group().read_barrier(read_deadline()).await.map_err(|_| CannotAnswer)?;
-        if let Some(answer) = self.answer_for_operator(from, &question).await {
+        self.node.group().read_barrier(read_deadline()).await.map_err(|_| CannotAnswer)?;
+        if let Some(answer) = self.admin.answer_for_operator(from, &question).await {
             return Ok(answer);
         }
-        self.require_not_superseded().map_err(|_| CannotAnswer)?;
-        if let Some(answer) = self.answer_read(from, &question).await {
+        self.node.require_not_superseded().map_err(|_| CannotAnswer)?;
+        if let Some(answer) = self.console.answer_read(from, &question).await {
             return Ok(answer);
         }
-        let failover = self.failover().map_err(|_| CannotAnswer)?;
+        let failover = self.node.failover().map_err(|_| CannotAnswer)?;
         if let Some(answer) = failover.answer(from, &question).await {
             return Ok(answer);
         }
-        Ok(self.handle_region_request(from, &question).await)
+        Ok(self.kms.handle_region_request(from, &question).await)
     }
 }

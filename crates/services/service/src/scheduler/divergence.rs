@@ -10,19 +10,19 @@ use meridian_audit::{AuditRecord, UserIdentity};
 use tokio::time::Instant;
 
 use crate::audit::{EVENT_SOURCE, operators_account, own_record};
-use crate::node::Service;
+use crate::scheduler::Scheduler;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The record is written again, because a recovery looks only at recent files at first.
 const RECORD_INTERVAL: Duration = Duration::from_hours(1);
 
-impl Service {
+impl Scheduler {
     /// Records a divergence for as long as it lasts. Runs until the future is dropped.
     pub(crate) async fn run_divergence_records(&self) {
         let mut recorded_at: Option<Instant> = None;
         loop {
             let is_due = recorded_at.is_none_or(|at| at.elapsed() >= RECORD_INTERVAL);
-            if !self.group().has_diverged() {
+            if !self.node.group().has_diverged() {
                 recorded_at = None;
             } else if is_due && self.record_own_divergence().await {
                 recorded_at = Some(Instant::now());
@@ -34,11 +34,11 @@ impl Service {
     /// Returns whether the record was written.
     async fn record_own_divergence(&self) -> bool {
         let identity = UserIdentity::internal(operators_account());
-        let region = &self.group().name().region;
+        let region = &self.node.group().name().region;
         let record = AuditRecord {
             event_source: EVENT_SOURCE,
-            ..own_record(&identity, region, DIVERGENCE, self.now(), operators_account())
+            ..own_record(&identity, region, DIVERGENCE, self.node.now(), operators_account())
         };
-        self.write_record(&record).await.is_ok()
+        self.node.write_record(&record).await.is_ok()
     }
 }

@@ -6,32 +6,33 @@ use std::time::Duration;
 use futures::future::join_all;
 use meridian_model::Region;
 
-use crate::node::{Readiness, Service};
+use crate::node::Readiness;
+use crate::scheduler::Scheduler;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// A Region that is down, or has very many changes, delays the start by at most this time.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
-impl Service {
+impl Scheduler {
     pub(super) async fn greet_at_start(&self) {
-        while !(Readiness { has_greeted: true, ..self.readiness() }).is_ready() {
+        while !(Readiness { has_greeted: true, ..self.node.readiness() }).is_ready() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        let regions = self.cluster_regions().regions;
+        let regions = self.node.cluster_regions().regions;
         let greetings = join_all(regions.iter().map(|region| self.catch_up_with(region)));
         // The survey meets the nodes of this Region that were restored meanwhile.
-        let tried = async { tokio::join!(greetings, self.group().survey()) };
+        let tried = async { tokio::join!(greetings, self.node.group().survey()) };
         let _ = tokio::time::timeout(WAIT_MAX, tried).await; // Regions fail independently
-        self.set_greeted();
+        self.node.set_greeted();
     }
 
     async fn catch_up_with(&self, region: &Region) {
-        let Some(links) = self.replicator() else { return };
+        let Some(links) = self.node.replicator() else { return };
         let Some(greeting) = links.greet(region, |_| true).await else { return };
-        let mut applied = self.group().applied();
+        let mut applied = self.node.group().applied();
         // A Region that never had a message has nothing that could be outdated.
         let is_behind =
-            || (1..greeting.last_sent).contains(&self.state().cursor(region).last_applied);
+            || (1..greeting.last_sent).contains(&self.node.state().cursor(region).last_applied);
         while is_behind() && applied.changed().await.is_ok() {}
     }
 }

@@ -8,24 +8,24 @@ use meridian_state::RegionState;
 use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_state::tables::schedule::Due;
 
-use crate::node::Service;
+use crate::scheduler::Scheduler;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-impl Service {
+impl Scheduler {
     /// Waits until the node is ready, and its Region has done the work of its first start.
     pub async fn prepare(&self) {
         loop {
-            let state = self.state();
+            let state = self.node.state();
             // The tracking of usage is the last step of that work.
             let is_done = state.format() == COMMAND_FORMAT
                 && state.deployment().is_some()
                 && state.usage_tracked_since().is_some();
-            if is_done && self.readiness().is_ready() {
+            if is_done && self.node.readiness().is_ready() {
                 return;
             }
-            self.schedule_wakeup().notify_one();
-            if let Err(error) = self.group().raise_format().await {
+            self.wakeup.notify_one();
+            if let Err(error) = self.node.group().raise_format().await {
                 tracing::debug!(%error, "the format was not raised; trying again");
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -35,8 +35,8 @@ impl Service {
     /// Waits until this node has applied the deletions, expiries and rotations that are due at
     /// `time`.
     pub async fn finish_due_work(&self, time: Timestamp) {
-        while self.now() < time || has_due_work(&self.state(), time) {
-            self.schedule_wakeup().notify_one();
+        while self.node.now() < time || has_due_work(&self.node.state(), time) {
+            self.wakeup.notify_one();
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }

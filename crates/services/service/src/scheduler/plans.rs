@@ -7,28 +7,27 @@ use meridian_failover::Failover;
 use meridian_model::{Region, Timestamp};
 use meridian_state::records::plans::{Phase, PlanEvent, Step, Terms, Verdict};
 
-use crate::audit::own_record;
-use crate::audit::{EVENT_SOURCE, operators_account};
-use crate::node::Service;
+use crate::audit::{EVENT_SOURCE, operators_account, own_record};
+use crate::scheduler::Scheduler;
 
 const UNSEAL_PAUSE: Duration = Duration::from_millis(200);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-impl Service {
+impl Scheduler {
     /// Takes part in automatic failover once the node is unsealed, until the future is dropped.
     pub(super) async fn run_failover(&self) {
-        while self.ring().is_err() {
+        while self.node.ring().is_err() {
             tokio::time::sleep(UNSEAL_PAUSE).await;
         }
-        let Ok(failover) = self.failover() else { return };
+        let Ok(failover) = self.node.failover() else { return };
         tokio::join!(failover.run(), self.begin_first_plan(failover));
     }
 
     /// Begins the plan of the configuration, as soon as its standby and its witness run.
     async fn begin_first_plan(&self, failover: &Failover) {
-        let Some(terms) = &self.config().first_plan else { return };
-        while self.state().own_plan().is_none() {
-            if self.is_leader() && self.state().identities().regions().is_some() {
+        let Some(terms) = &self.node.config().first_plan else { return };
+        while self.node.state().own_plan().is_none() {
+            if self.node.is_leader() && self.node.state().identities().regions().is_some() {
                 failover.enable_first(terms).await;
             }
             tokio::time::sleep(RETRY_PAUSE).await;

@@ -95,7 +95,7 @@ async fn a_node_that_is_cut_off_refuses_within_max_staleness() {
     // The API defines no timeout error for this operation.
     assert_refused(client.call(mac).await, ErrorCode::KmsInternal);
     assert!(
-        !scene.cluster.node(&scene.follower).service().readiness().is_ready(),
+        !scene.cluster.node(&scene.follower).services().node.readiness().is_ready(),
         "the node reports that it is not ready"
     );
     for name in scene.others() {

@@ -46,7 +46,7 @@ async fn ask(
     let form = Form::parse(&[body.as_bytes()]).expect("a form");
     let signed = signed_form(caller, &node.region, &body);
     let context = CallContext { signed: Some(signed), ..context_of(caller) };
-    cluster.node(node).service().query(context, service, form).await
+    cluster.node(node).services().iam.query(context, service, form).await
 }
 
 fn context_of(caller: &Arc<Caller>) -> CallContext {
@@ -73,7 +73,7 @@ async fn use_a_key_as(
     owner: &Arc<Caller>,
     session: &Members,
 ) {
-    let service = cluster.node(node).service();
+    let service = cluster.node(node).services();
     let everybody = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow",
         "Principal":{"AWS":"*"},"Action":"kms:*","Resource":"*"}}"#;
     let request =
@@ -81,7 +81,7 @@ async fn use_a_key_as(
     let create = request.into();
     let context =
         CallContext { signed: Some(signed_call(owner, region, &create)), ..context_of(owner) };
-    let created = service.call(context, create).await.expect("made");
+    let created = service.kms.call(context, create).await.expect("made");
     let created = Response::decode(Operation::CreateKey, &created).expect("a response");
     let Response::CreateKey(created) = created else { panic!("a response of another operation") };
     let token = secret(session, "SessionToken");
@@ -90,13 +90,17 @@ async fn use_a_key_as(
         session_token: Some(&token),
         region,
     };
-    let holder = service.lookup(claimed).expect("active").caller;
+    let holder = service.authenticator.lookup(claimed).expect("active").caller;
     let generate = GenerateDataKeyRequest {
         key_id: created.key_metadata.arn,
         key_spec: Some(DataKeySpec::Aes256),
         ..GenerateDataKeyRequest::default()
     };
-    service.call(context_of(&holder), generate.into()).await.expect("allowed by the key policy");
+    service
+        .kms
+        .call(context_of(&holder), generate.into())
+        .await
+        .expect("allowed by the key policy");
 }
 
 fn member<'a>(members: &'a Members, name: &str) -> &'a Value {
@@ -214,7 +218,8 @@ async fn each_request_leaves_its_records_and_no_secret() {
         session_token: None,
         region: &home,
     };
-    let alice = cluster.node(&node).service().lookup(claimed).expect("active").caller;
+    let alice =
+        cluster.node(&node).services().authenticator.lookup(claimed).expect("active").caller;
     let role = "arn:aws:iam::444455556666:role/r";
     let assume = [
         ("Action", "AssumeRole"),

@@ -75,7 +75,8 @@ fn issue(cluster: &Cluster, region: &Region) -> TemporaryCredentials {
     };
     let holder = SessionHolder::Role { id: reader_id(), session_name: "work".to_owned() };
     let node = cluster.node(&cluster.running(region)[0]);
-    node.service()
+    node.services()
+        .authenticator
         .issue_session(SessionGrant { account: account(), holder, session })
         .expect("issued")
 }
@@ -92,7 +93,7 @@ fn look_up(
     cluster
         .running(region)
         .iter()
-        .map(|name| cluster.node(name).service().lookup(claimed))
+        .map(|name| cluster.node(name).services().authenticator.lookup(claimed))
         .collect()
 }
 

@@ -1,40 +1,57 @@
 //! Dispatch of changes. The leader authorizes and plans each one, commits one command, and makes
 //! the response from its result.
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use meridian_identity::CallContext;
-use meridian_model::{CreateKeyRequest, Request, Response, ServiceError};
+use meridian_model::{CreateKeyRequest, KeyId, Request, Response, ServiceError};
 use meridian_state::CommandResult;
 
 use crate::audit_context::AuditContext;
-use crate::authorization::access::Access;
+use crate::authorization::access::{Access, AuthorizationInput};
 use crate::authorization::grant_tokens::NamedGrants;
-use crate::changes::commit::{Rejected, depends_on_state};
-use crate::changes::plan::{CommittedChange, LeaderReply, Plan};
+use crate::changes::commit::Rejected;
+use crate::changes::forwarding::ChangeRequest;
+use crate::changes::plan::{CommittedChange, LeaderReply, Plan, ResponseElements};
+use crate::kms::Kms;
 use crate::kms::operations::{aliases, grants, import, key_stores, keys, policies, rotation, tags};
-use crate::node::{Service, read_deadline};
 use crate::route::{Route, route, unsupported};
 
-impl Service {
+impl Kms {
+    /// Makes a change of keys through the leader, and returns the body of its response.
+    pub(super) fn change_keys<'a>(
+        &'a self,
+        context: &'a CallContext,
+        request: &'a Request,
+        audit_context: &'a mut AuditContext,
+    ) -> BoxFuture<'a, Result<(Vec<u8>, ResponseElements), ServiceError>> {
+        Box::pin(async move {
+            let as_leader = || self.change_keys_here(context, request).boxed();
+            self.node.change(context, ChangeRequest::Keys(request), audit_context, &as_leader).await
+        })
+    }
+
     /// Makes a change of keys, if this node is the leader.
     pub(crate) async fn change_keys_here(
         &self,
         context: &CallContext,
         request: &Request,
     ) -> LeaderReply {
-        if !self.is_leader() {
+        if !self.node.is_leader() {
             return LeaderReply::NotLeader;
         }
         if Route::of(request.operation()) == Route::Change
-            && let Err(throttled) = self.charge_change(context.caller.account, request)
+            && let Err(throttled) = self.monitoring.charge_change(context.caller.account, request)
         {
             return LeaderReply::Refused(throttled, AuditContext::default());
         }
         if let Err(error) = self.take_over_key_of(request).await {
             return LeaderReply::Refused(error, AuditContext::default());
         }
-        let named_grants = self.ring().map(|ring| NamedGrants::of(ring.grant_tokens(), request));
+        let named_grants =
+            self.node.ring().map(|ring| NamedGrants::of(ring.grant_tokens(), request));
         let input = self.input_of_change(context, request);
-        let opened = named_grants.and_then(|grants| Access::open(self.state(), input, grants));
+        let opened = named_grants.and_then(|grants| Access::open(self.node.state(), input, grants));
         let mut access = match opened {
             Ok(access) => access,
             Err(error) => return LeaderReply::Refused(error, AuditContext::default()),
@@ -45,7 +62,7 @@ impl Service {
             Ok((response, index)) => {
                 LeaderReply::Done(CommittedChange::of_keys(response.as_ref(), audit_context, index))
             }
-            Err(Rejected::Refused(error)) => self.confirm_refusal(error, audit_context).await,
+            Err(Rejected::Refused(error)) => self.node.confirm_refusal(error, audit_context).await,
             Err(Rejected::NotLeader) => LeaderReply::NotLeader,
         }
     }
@@ -85,21 +102,6 @@ impl Service {
         Ok((Some(response), log_index))
     }
 
-    /// Returns the refusal. If it depends on the state, first checks that this node is still the
-    /// leader: a leader that was replaced does not know the newest changes.
-    pub(crate) async fn confirm_refusal(
-        &self,
-        error: ServiceError,
-        audit_context: AuditContext,
-    ) -> LeaderReply {
-        if !depends_on_state(&error)
-            || self.group().read_barrier(read_deadline()).await.is_ok() && self.is_leader()
-        {
-            return LeaderReply::Refused(error, audit_context);
-        }
-        LeaderReply::NotLeader
-    }
-
     async fn commit_plan(
         &self,
         access: &mut Access<'_>,
@@ -108,17 +110,17 @@ impl Service {
         let is_creation =
             matches!(request, Request::CreateKey(_) | Request::CreateCustomKeyStore(_));
         if is_creation {
-            self.ensure_domain_key().await?;
-            access.renew(self.state())?;
+            self.node.ensure_domain_key().await?;
+            access.renew(self.node.state())?;
         }
         let plan = self.plan(access, request).await?;
-        self.charge_key(request, &access.audit_context.keys)?;
-        let committed = self.commit_shared(plan.op).await?;
-        let state = self.state();
+        self.monitoring.charge_key(request, &access.audit_context.keys)?;
+        let committed = self.node.commit_shared(plan.op).await?;
+        let state = self.node.state();
         if is_creation && let CommandResult::Key(key) = &committed.result {
             access.audit_context.keys.push(state.key_arn(key));
             if key.multi_region.is_some() {
-                self.ensure_multi_region_role(key.account).await;
+                self.iam.ensure_multi_region_role(key.account).await;
             }
         }
         Ok(((plan.make_response)(&state, &committed.result), committed.log_index))
@@ -142,10 +144,10 @@ impl Service {
             Request::EnableKeyRotation(request) => rotation::enable(access, request),
             Request::DisableKeyRotation(request) => rotation::disable(access, request),
             Request::RotateKeyOnDemand(request) => {
-                rotation::rotate_on_demand(access, self.ring()?, request)
+                rotation::rotate_on_demand(access, self.node.ring()?, request)
             }
-            Request::CreateGrant(request) => grants::create(access, self.ring()?, request),
-            Request::RetireGrant(request) => grants::retire(access, self.ring()?, request),
+            Request::CreateGrant(request) => grants::create(access, self.node.ring()?, request),
+            Request::RetireGrant(request) => grants::retire(access, self.node.ring()?, request),
             Request::RevokeGrant(request) => grants::revoke(access, request),
             Request::DeleteImportedKeyMaterial(request) => import::delete(access, request),
             Request::CreateCustomKeyStore(request) => {
@@ -169,4 +171,40 @@ impl Service {
             | route!(Read: Request(_)) => Err(unsupported(request)),
         }
     }
+
+    /// Returns the input for the authorization of a change.
+    pub(in crate::kms) fn input_of_change<'a>(
+        &'a self,
+        context: &'a CallContext,
+        request: &'a Request,
+    ) -> AuthorizationInput<'a> {
+        AuthorizationInput {
+            context,
+            request,
+            now: self.node.now(),
+            policy_cache: None,
+            configured: self.node.configured_credentials(),
+            pending_usage: Some(&self.pending_usage),
+        }
+    }
+
+    /// Promotes the key of a request that needs the primary, if a takeover has not reached it yet.
+    async fn take_over_key_of(&self, request: &Request) -> Result<(), ServiceError> {
+        let Some(key_id) = needed_primary(request) else { return Ok(()) };
+        Box::pin(self.node.failover()?.take_over_first(key_id)).await
+    }
+}
+
+/// Returns the key whose primary a request may need. These operations accept no aliases.
+fn needed_primary(request: &Request) -> Option<KeyId> {
+    let identifier = match request {
+        Request::ReplicateKey(request) => &request.key_id,
+        Request::UpdatePrimaryRegion(request) => &request.key_id,
+        Request::EnableKeyRotation(request) => &request.key_id,
+        Request::DisableKeyRotation(request) => &request.key_id,
+        Request::RotateKeyOnDemand(request) => &request.key_id,
+        Request::ImportKeyMaterial(request) => &request.key_id,
+        _ => return None,
+    };
+    identifier.rsplit('/').next()?.parse().ok()
 }

@@ -9,9 +9,9 @@ use meridian_state::{Command, Op, RegionState, apply};
 
 use crate::authorization::access::Access;
 use crate::changes::commit::Rejected;
+use crate::kms::Kms;
 use crate::kms::operations::keys::{self, expect_key};
 use crate::kms::operations::managed_keys::{ManagedAlias, names_managed_key};
-use crate::node::Service;
 use crate::route::{Route, unsupported};
 
 /// Returns whether a request can change the Region: changes do, and requests that identify their
@@ -21,11 +21,11 @@ pub fn can_change(request: &Request) -> bool {
     Route::of(request.operation()) == Route::Change || names_managed_key(request)
 }
 
-impl Service {
+impl Kms {
     /// Returns whether the request identifies its key by the alias of an AWS managed key that does
     /// not exist yet.
     pub(super) fn needs_managed_key(&self, context: &CallContext, request: &Request) -> bool {
-        let state = self.state();
+        let state = self.node.state();
         ManagedAlias::of_request(&state, context.caller.account, request)
             .is_some_and(|alias| !alias.has_key(&state))
     }
@@ -40,11 +40,11 @@ impl Service {
         let alias = ManagedAlias::of_request(&access.state, access.account(), request)
             .ok_or_else(|| unsupported(request))?;
         access.recipient = self.verify_recipient(request).await?;
-        self.ensure_domain_key().await?;
-        let state = self.state();
-        let creation = alias.creation(&state, self.ring()?)?;
+        self.node.ensure_domain_key().await?;
+        let state = self.node.state();
+        let creation = alias.creation(&state, self.node.ring()?)?;
         self.try_with_new_key(access, request, &alias, &state, creation.clone())?;
-        Ok(self.commit(creation).await?.log_index)
+        Ok(self.node.commit(creation).await?.log_index)
     }
 
     /// Executes a request on a copy of `state` that has the new key, and drops the response.
@@ -60,7 +60,7 @@ impl Service {
         creation: Op,
     ) -> Result<(), ServiceError> {
         let mut state = state.clone();
-        let created = apply(&mut state, &Command { at: self.now(), op: creation }).outcome?;
+        let created = apply(&mut state, &Command { at: self.node.now(), op: creation }).outcome?;
         let key = state.key_arn(expect_key(&created)).to_string();
         let alias = alias.arn(&state);
         access.renew(Arc::new(state))?;

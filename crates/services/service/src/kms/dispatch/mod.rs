@@ -19,13 +19,13 @@ use crate::audit_context::AuditContext;
 use crate::authorization::access::{Access, AuthorizationInput};
 use crate::authorization::grant_tokens::NamedGrants;
 use crate::authorization::service_calls;
-use crate::changes::forwarding::ChangeRequest;
 use crate::changes::plan::ResponseElements;
+use crate::kms::Kms;
 use crate::kms::operations::work::Work;
 use crate::kms::operations::{
     cryptography, data_key_pairs, grants, key_stores, macs, recipients, shared_secrets, signatures,
 };
-use crate::node::{Service, read_deadline};
+use crate::node::read_deadline;
 use crate::route::{Route, route, unsupported};
 
 /// The response of an operation in JSON, and its elements for the audit record.
@@ -34,7 +34,7 @@ struct Executed {
     elements: Option<JsonText>,
 }
 
-impl Service {
+impl Kms {
     /// Authorizes, executes and records one authenticated, well-formed request. Returns the
     /// response.
     ///
@@ -66,7 +66,7 @@ impl Service {
         request: Request,
     ) -> JoinHandle<Result<Vec<u8>, ServiceError>> {
         let service = self.clone();
-        self.detach(async move { service.execute_and_count(&context, &request).await })
+        self.node.detach(async move { service.execute_and_count(&context, &request).await })
     }
 
     async fn execute_and_count(
@@ -81,7 +81,7 @@ impl Service {
         // The rate of a request shows the type of its key, which a refused caller must not learn.
         let keys =
             if error == Some(ErrorCode::AccessDenied) { &[] } else { &audit_context.keys[..] };
-        self.count_request(context.caller.account, request, keys, error, started);
+        self.monitoring.count_request(context.caller.account, request, keys, error, started);
         result
     }
 
@@ -96,13 +96,14 @@ impl Service {
         let of_store = |state: &RegionState| {
             key_stores::records::of_store(state, context.caller.account, request)
         };
-        let before = operation.is_about_key_stores().then(|| of_store(&self.state())).flatten();
+        let before =
+            operation.is_about_key_stores().then(|| of_store(&self.node.state())).flatten();
         let result = self.execute(context, request, audit_context).await;
         let of_recipient =
             audit_context.recipient.as_deref().map(recipients::additional_event_data);
         let is_denied = result.as_ref().is_err_and(|error| error.code == ErrorCode::AccessDenied);
         let of_key_store = {
-            let state = self.state();
+            let state = self.node.state();
             let of_keys = key_stores::records::of_keys(&state, operation, &audit_context.keys);
             of_keys.or_else(|| of_store(&state)).or(before).filter(|_| !is_denied)
         };
@@ -113,7 +114,7 @@ impl Service {
         if !audit_context.is_unrecorded {
             let outcome = result.as_ref().map(|executed| executed.elements.as_ref());
             let keys = &audit_context.keys;
-            let event_id = self.record(context, operation, details, outcome, keys).await?;
+            let event_id = self.node.record(context, operation, details, outcome, keys).await?;
             if result.is_ok() {
                 self.note_use(context, operation, keys, event_id);
             }
@@ -127,29 +128,24 @@ impl Service {
         request: &Request,
         audit_context: &mut AuditContext,
     ) -> Result<Executed, ServiceError> {
-        self.ring()?; // a sealed node refuses every request
-        self.require_not_superseded()?;
-        self.check_trail()?;
+        self.node.ring()?; // a sealed node refuses every request
+        self.node.require_not_superseded()?;
+        self.node.check_trail()?;
         service_calls::check_operation(&context.caller, request.operation())?;
         if self.needs_managed_key(context, request) {
-            Box::pin(self.change(context, ChangeRequest::Keys(request), audit_context)).await?;
+            self.change_keys(context, request, audit_context).await?;
         }
         // The future of a cryptographic operation is part of this one, because these operations are
         // the most frequent. The others are larger and are therefore boxed.
         let response = match Route::of(request.operation()) {
             Route::Cryptography => self.use_key(context, request, audit_context).await,
             Route::Read => Box::pin(self.read(context, request, audit_context)).await,
-            Route::Change => {
-                let change = self.change(context, ChangeRequest::Keys(request), audit_context);
-                match Box::pin(change).await? {
-                    (body, ResponseElements::Known(elements)) => {
-                        return Ok(Executed { body, elements });
-                    }
-                    (body, ResponseElements::Unknown) => {
-                        Response::decode(request.operation(), &body)
-                    }
+            Route::Change => match self.change_keys(context, request, audit_context).await? {
+                (body, ResponseElements::Known(elements)) => {
+                    return Ok(Executed { body, elements });
                 }
-            }
+                (body, ResponseElements::Unknown) => Response::decode(request.operation(), &body),
+            },
         }?;
         let elements = response_elements(&response, audit_context.keys.last());
         Ok(Executed { body: response.to_json(), elements })
@@ -168,7 +164,7 @@ impl Service {
         audit_context: &mut AuditContext,
     ) -> Result<Response, ServiceError> {
         let recipient = self.verify_recipient(request).await?;
-        let state = self.state_for_use(stale_error_code(request.operation())).await?;
+        let state = self.node.state_for_use(stale_error_code(request.operation())).await?;
         let (response, is_provisional) = self
             .use_key_in(Arc::clone(&state), context, request, recipient.clone(), audit_context)
             .await;
@@ -176,8 +172,8 @@ impl Service {
             return response;
         }
         // If the leader does not respond, the refusal stands: the state was fresh enough.
-        let is_current = self.group().read_barrier(read_deadline()).await.is_ok();
-        let newest = self.state();
+        let is_current = self.node.group().read_barrier(read_deadline()).await.is_ok();
+        let newest = self.node.state();
         if is_current && !Arc::ptr_eq(&state, &newest) {
             return self.use_key_in(newest, context, request, recipient, audit_context).await.0;
         }
@@ -199,8 +195,9 @@ impl Service {
             (Err(refusal), is_provisional)
         };
         let account = context.caller.account;
-        let may_be_limited = self.may_limit_rates(&state, account);
-        let named_grants = self.ring().map(|ring| NamedGrants::of(ring.grant_tokens(), request));
+        let may_be_limited = self.monitoring.may_limit_rates(&state, account);
+        let named_grants =
+            self.node.ring().map(|ring| NamedGrants::of(ring.grant_tokens(), request));
         let opened = named_grants.and_then(|grants| {
             Access::open(state, self.authorization_input(context, request), grants)
         });
@@ -214,7 +211,7 @@ impl Service {
         if may_be_limited
             && is_valid
             && let Err(throttled) =
-                Box::pin(self.charge(account, request, &audit_context.keys)).await
+                Box::pin(self.monitoring.charge(account, request, &audit_context.keys)).await
         {
             return (Err(throttled), false);
         }
@@ -231,12 +228,12 @@ impl Service {
         request: &'a Request,
     ) -> AuthorizationInput<'a> {
         AuthorizationInput {
-            configured: self.configured_credentials(),
+            configured: self.node.configured_credentials(),
             pending_usage: None,
             context,
             request,
-            now: self.now(),
-            policy_cache: Some(self.policy_cache()),
+            now: self.node.now(),
+            policy_cache: Some(&self.policy_cache),
         }
     }
 
@@ -246,7 +243,7 @@ impl Service {
         access: &mut Access<'_>,
         request: &Request,
     ) -> Result<Work, ServiceError> {
-        let ring = self.shared_ring()?;
+        let ring = self.node.shared_ring()?;
         match request {
             Request::Encrypt(request) => cryptography::encrypt(access, ring, request),
             Request::Decrypt(request) => cryptography::decrypt(access, ring, request),

@@ -7,11 +7,11 @@ use meridian_model::{Request, Response, ServiceError};
 use crate::audit_context::AuditContext;
 use crate::authorization::access::Access;
 use crate::authorization::grant_tokens::NamedGrants;
+use crate::kms::Kms;
 use crate::kms::operations::{aliases, grants, key_stores, keys, policies, rotation, tags};
-use crate::node::Service;
 use crate::route::{route, unsupported};
 
-impl Service {
+impl Kms {
     /// Executes a read after this node has applied every command that was committed when the read
     /// arrived.
     pub(crate) async fn read(
@@ -20,13 +20,16 @@ impl Service {
         request: &Request,
         audit_context: &mut AuditContext,
     ) -> Result<Response, ServiceError> {
-        self.await_current_state().await?;
-        if self.may_limit_rates(&self.state(), context.caller.account) {
-            self.charge(context.caller.account, request, &[]).await?;
+        self.node.await_current_state().await?;
+        if self.monitoring.may_limit_rates(&self.node.state(), context.caller.account) {
+            self.monitoring.charge(context.caller.account, request, &[]).await?;
         }
-        let named_grants = NamedGrants::of(self.ring()?.grant_tokens(), request);
-        let mut access =
-            Access::open(self.state(), self.authorization_input(context, request), named_grants)?;
+        let named_grants = NamedGrants::of(self.node.ring()?.grant_tokens(), request);
+        let mut access = Access::open(
+            self.node.state(),
+            self.authorization_input(context, request),
+            named_grants,
+        )?;
         let response = match request {
             Request::GetKeyLastUsage(request) => self.last_usage(&mut access, request),
             Request::GetParametersForImport(request) => {

@@ -28,8 +28,8 @@ use crate::authorization::access::{Access, IdentifierForms};
 use crate::changes::commit::Rejected;
 use crate::changes::plan::Plan;
 use crate::key_ring::log_internal;
+use crate::kms::Kms;
 use crate::kms::operations::keys::expect_key;
-use crate::node::Service;
 
 /// Lifetime of a wrapping key and its import token (AWS KMS API Reference,
 /// "GetParametersForImport").
@@ -38,7 +38,7 @@ const TOKEN_LIFETIME: Duration = days(1);
 /// Maximum time until imported key material expires (AWS KMS API Reference, "ImportKeyMaterial").
 const LONGEST_VALIDITY: Duration = days(365);
 
-impl Service {
+impl Kms {
     /// `GetParametersForImport`
     pub(crate) async fn import_parameters(
         &self,
@@ -53,16 +53,20 @@ impl Service {
         if !is_wrapping_supported(partition, key.spec, wrapping_spec, request.wrapping_algorithm) {
             return Err(unsupported_wrapping(key.spec, request));
         }
-        let private = self.key_workers().generate(key_spec(wrapping_spec)).await?;
+        let private = self.node.key_workers().generate(key_spec(wrapping_spec)).await?;
         let public_key =
             private.public_key_der().map_err(log_internal("encoding a wrapping key"))?;
         let parameters = ImportParameters {
             wrapping_spec,
             algorithm: request.wrapping_algorithm,
-            valid_to: self.now().plus(TOKEN_LIFETIME),
+            valid_to: self.node.now().plus(TOKEN_LIFETIME),
         };
-        let token =
-            self.ring()?.seal_import_token(&access.state, allowed.key(), &parameters, &private)?;
+        let token = self.node.ring()?.seal_import_token(
+            &access.state,
+            allowed.key(),
+            &parameters,
+            &private,
+        )?;
         Ok(GetParametersForImportResponse {
             key_id: allowed.key().to_string(),
             import_token: Blob::from(token),
@@ -78,29 +82,30 @@ impl Service {
         access: &mut Access<'_>,
         request: &ImportKeyMaterialRequest,
     ) -> Result<(Response, u64), Rejected> {
-        let valid_to = validity(request, self.now())?;
+        let valid_to = validity(request, self.node.now())?;
         check_kind(request)?;
         let (key, allowed) =
             access.key::<action::ImportKeyMaterial>(&request.key_id, IdentifierForms::Key)?;
         require(allowed.key(), &key, Requirement::Importable)?;
         check_versions(allowed.key(), key.spec, request)?;
-        let wrapping_key = self.ring()?.open_import_token(
+        let wrapping_key = self.node.ring()?.open_import_token(
             &access.state,
             allowed.key(),
             request.import_token.as_slice(),
         )?;
-        if wrapping_key.parameters().valid_to <= self.now() {
+        if wrapping_key.parameters().valid_to <= self.node.now() {
             return Err(ServiceError::expired_import_token().into());
         }
-        self.ensure_domain_key().await?;
+        self.node.ensure_domain_key().await?;
         let encrypted = request.encrypted_key_material.clone();
         let arn = allowed.key().clone();
         let spec = key.spec;
         let material = self
+            .node
             .key_workers()
             .run(move || unwrap_material(&wrapping_key, &encrypted, &arn, spec))
             .await??;
-        access.renew(self.state())?;
+        access.renew(self.node.state())?;
         access.key::<action::ImportKeyMaterial>(&request.key_id, IdentifierForms::Key)?;
         let new_material = self.seal_imported(key.account, key.key_id, &material)?;
         if request
@@ -112,6 +117,7 @@ impl Service {
         }
         let material_id = shown_material_id(&key, new_material.id);
         let committed = self
+            .node
             .commit_shared(Op::ImportMaterial(ImportMaterial {
                 key_id: key.key_id,
                 material: new_material,
@@ -137,7 +143,7 @@ impl Service {
         let binding = MaterialBinding { account, key_id, material_id: id };
         Ok(NewMaterial {
             id,
-            sealed: self.ring()?.seal_material(&self.state(), &binding, material)?,
+            sealed: self.node.ring()?.seal_material(&self.node.state(), &binding, material)?,
         })
     }
 }

@@ -29,9 +29,9 @@ use crate::authorization::conditions::{KeyProperties, Subject};
 use crate::authorization::principals;
 use crate::changes::plan::Plan;
 use crate::key_ring::log_internal;
+use crate::kms::Kms;
 use crate::kms::operations::import::expiration;
 use crate::kms::operations::{emulator_tags, policies};
-use crate::node::Service;
 use crate::pages;
 
 /// A validated `CreateKey` request.
@@ -69,7 +69,7 @@ impl Creation {
     }
 }
 
-impl Service {
+impl Kms {
     /// `CreateKey`, for keys that are not in a custom key store.
     pub(crate) async fn create_key(
         &self,
@@ -79,16 +79,16 @@ impl Service {
         let partition = access.state.partition();
         let mut creation = check_creation(request, partition)?;
         allow_creation(access, request, &creation)?;
-        let obeys_tags = self.config().danger_obey_emulator_tags;
+        let obeys_tags = self.node.config().danger_obey_emulator_tags;
         let chosen = if obeys_tags { creation.obey_emulator_tags(access)? } else { None };
         let key_id = creation.key_id;
         let material = match (chosen, creation.generated_spec()) {
             (Some(chosen), _) => Some(self.seal_imported(access.account(), key_id, &chosen)?),
             (None, Some(spec)) => {
-                let material = self.key_workers().generate_for(partition, spec).await?;
-                access.renew(self.state())?; // generating an RSA key can take seconds
+                let material = self.node.key_workers().generate_for(partition, spec).await?;
+                access.renew(self.node.state())?; // generating an RSA key can take seconds
                 allow_creation(access, request, &creation)?;
-                Some(self.ring()?.new_material(
+                Some(self.node.ring()?.new_material(
                     &access.state,
                     access.account(),
                     key_id,

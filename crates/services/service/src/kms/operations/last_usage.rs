@@ -7,9 +7,9 @@ use meridian_state::UsageRecord;
 use uuid::Uuid;
 
 use crate::authorization::access::{Access, IdentifierForms};
-use crate::node::Service;
+use crate::kms::Kms;
 
-impl Service {
+impl Kms {
     /// `GetKeyLastUsage`
     pub(crate) fn last_usage(
         &self,
@@ -19,7 +19,7 @@ impl Service {
         let (key, _) =
             access.key::<action::GetKeyLastUsage>(&request.key_id, IdentifierForms::Key)?;
         let stored = access.state.last_use(key.key_id).map(|used| **used);
-        let pending = self.pending_usage().last(key.key_id);
+        let pending = self.pending_usage.last(key.key_id);
         let last = match (stored, pending) {
             (Some(stored), Some(pending)) => {
                 Some(if pending.is_later_than(&stored) { pending } else { stored })
@@ -29,7 +29,10 @@ impl Service {
         Ok(GetKeyLastUsageResponse {
             key_id: key.key_id.to_string(),
             key_last_usage: last.as_ref().map(data),
-            tracking_start_date: access.state.usage_tracked_since().unwrap_or_else(|| self.now()),
+            tracking_start_date: access
+                .state
+                .usage_tracked_since()
+                .unwrap_or_else(|| self.node.now()),
             key_creation_date: key.created_at,
         }
         .into())

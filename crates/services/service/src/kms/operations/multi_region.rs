@@ -13,12 +13,10 @@ use meridian_model::{
     ServiceError,
 };
 use meridian_policy::{action, document, layout};
-use meridian_replication::AskError;
 use meridian_state::records::command::ReserveReplica;
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::rules::key_states::Requirement;
 use meridian_state::{KeyRecord, Op, RegionState, ReplicaStatus};
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};
 
 use crate::audit::identity;
@@ -28,68 +26,19 @@ use crate::authorization::grant_tokens::NamedGrants;
 use crate::authorization::principals;
 use crate::changes::commit::Rejected;
 use crate::changes::forwarding::ForwardedCall;
-use crate::changes::signed_calls::{self, Attachment};
+use crate::changes::region_requests::{Answer, RegionRequest};
+use crate::changes::signed_calls::{self};
+use crate::kms::Kms;
 use crate::kms::operations::keys::{customer_master_key_spec, metadata, tag_map};
 use crate::kms::operations::policies;
-use crate::node::Service;
-
-/// Maximum time for the response of the other Region. Together with [`CREATION_DEADLINE`], it is
-/// shorter than the timeout of a forwarded change.
-const ASK_DEADLINE: Duration = Duration::from_secs(3);
 
 /// Maximum time for the creation of the replica. After that, the client has to repeat the request.
 const CREATION_DEADLINE: Duration = Duration::from_secs(6);
 
-/// A request of one Region to another. Requests are idempotent. The receiving Region authorizes the
-/// caller with its own state.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum RegionRequest {
-    /// Checks that the caller may create a replica of the key in the receiving Region, and that
-    /// this is possible.
-    CreateReplica {
-        /// Partition of the sending Region.
-        partition: Partition,
-        /// Owner of the key.
-        account: AccountId,
-        /// The key.
-        key_id: KeyId,
-        /// Properties of the replica.
-        replica: KeyProperties,
-        /// The `ReplicateKey` request.
-        call: ForwardedCall,
-    },
-    /// Checks that the caller may make the key of the receiving Region the primary key, and that
-    /// this is possible.
-    BecomePrimary {
-        /// The key.
-        key_id: KeyId,
-        /// The `UpdatePrimaryRegion` request.
-        call: ForwardedCall,
-    },
-    /// Creates the service-linked role for multi-Region keys in the account, if it does not exist.
-    /// The receiver is the home Region of identities.
-    MultiRegionRole {
-        /// Owner of the multi-Region keys.
-        account: AccountId,
-    },
-}
-
-impl RegionRequest {
-    /// Returns the request of the client that led to this one, if there is one.
-    fn call(&self) -> Option<&ForwardedCall> {
-        match self {
-            Self::CreateReplica { call, .. } | Self::BecomePrimary { call, .. } => Some(call),
-            Self::MultiRegionRole { .. } => None,
-        }
-    }
-}
-
 /// First message format of Regions that send signatures.
 const SIGNED_FORMAT: u8 = 6;
 
-type Answer = Result<(), ServiceError>;
-
-impl Service {
+impl Kms {
     /// `ReplicateKey`. Returns after the other Region has created the replica, in the state
     /// `Creating`.
     pub(crate) async fn replicate_key(
@@ -114,7 +63,7 @@ impl Service {
         let reserve = ReserveReplica {
             key_id: key.key_id,
             region: region.clone(),
-            created_at: self.now(),
+            created_at: self.node.now(),
             description: request.description.clone().unwrap_or_default(),
             policy: request
                 .policy
@@ -134,8 +83,8 @@ impl Service {
                 replica: KeyProperties::replica_of(&key),
                 call: ForwardedCall::new(context, &Request::ReplicateKey(replicate)),
             };
-            self.send_to_region(&region, &question, Some(context)).await?;
-            access.renew(self.state())?;
+            self.node.send_to_region(&region, &question, Some(context)).await?;
+            access.renew(self.node.state())?;
             access.key_in_state::<action::ReplicateKey>(
                 &request.key_id,
                 IdentifierForms::Key,
@@ -144,11 +93,11 @@ impl Service {
         }
         let replica = replica_metadata(&access.state, &key, &reserve);
         let create = async {
-            let committed = self.commit(Op::ReserveReplica(reserve)).await?;
+            let committed = self.node.commit(Op::ReserveReplica(reserve)).await?;
             self.await_replica(key.key_id, &region).await?;
             Ok(committed)
         };
-        let committed = self.confirmed(Role::Primary(key.key_id), create).await?;
+        let committed = self.node.confirmed(Role::Primary(key.key_id), create).await?;
         let default_policy = || document::default_policy(access.state.partition(), key.account);
         let shown = |policy| layout::key_policy(policy, access.state.partition());
         let response = ReplicateKeyResponse {
@@ -164,49 +113,19 @@ impl Service {
     /// Returns whether the leader of `region` sends signatures. If the link does not know, this is
     /// assumed.
     fn sends_signatures(&self, region: &Region) -> bool {
-        let status = self.replicator().and_then(|replicator| replicator.watch_outgoing(region));
+        let status =
+            self.node.replicator().and_then(|replicator| replicator.watch_outgoing(region));
         let peer_format = status.and_then(|status| status.borrow().peer_reads_format);
         peer_format.is_none_or(|format| format >= SIGNED_FORMAT)
-    }
-
-    /// Sends a request to `region`. A refusal of `region` is returned as the error for the client.
-    /// `context` is that of the request of the client.
-    pub(crate) async fn send_to_region(
-        &self,
-        region: &Region,
-        question: &RegionRequest,
-        context: Option<&CallContext>,
-    ) -> Result<(), ServiceError> {
-        let payload = signed_calls::encode(question, context.and_then(Attachment::of).as_ref());
-        let replicator =
-            self.replicator().ok_or_else(|| ServiceError::unknown_region(region.as_str()))?;
-        let answer =
-            replicator.ask(region, payload.into(), ASK_DEADLINE).await.map_err(|error| {
-                match error {
-                    AskError::UnknownRegion(_) => {
-                        return ServiceError::unknown_region(region.as_str());
-                    }
-                    AskError::TooLong(_) => {
-                        return ServiceError::signed_request_too_long();
-                    }
-                    AskError::Unreachable { .. } => {}
-                }
-                tracing::warn!(
-                    %region, error = &error as &dyn std::error::Error,
-                    "a Region did not respond to a request"
-                );
-                ServiceError::unreachable_region(region)
-            })?;
-        postcard::from_bytes::<Answer>(&answer).map_err(|_| ServiceError::internal())?
     }
 
     /// Waits until the other Region has confirmed the replica, or has refused it.
     async fn await_replica(&self, key_id: KeyId, region: &Region) -> Result<(), ServiceError> {
         let deadline = Instant::now() + CREATION_DEADLINE;
-        let mut applied = self.group().applied();
+        let mut applied = self.node.group().applied();
         loop {
             applied.borrow_and_update();
-            let state = self.state();
+            let state = self.node.state();
             let set = state.key(key_id).and_then(|key| key.multi_region.as_ref());
             match set.and_then(|set| set.replicas.get(region)) {
                 Some(ReplicaStatus::Created) => return Ok(()),
@@ -227,7 +146,7 @@ impl Service {
         let call = question.as_ref().ok().and_then(RegionRequest::call).cloned();
         let answer: Answer = match question {
             Ok(RegionRequest::CreateReplica { partition, account, key_id, replica, call }) => {
-                let state = self.state();
+                let state = self.node.state();
                 check_partition(&state, partition)
                     .and_then(|()| self.authorize_replica(&state, key_id, replica, call))
                     .and_then(|()| check_replica(&state, account, key_id))
@@ -236,7 +155,7 @@ impl Service {
                 self.can_become_primary(key_id, call)
             }
             Ok(RegionRequest::MultiRegionRole { account }) => {
-                self.create_multi_region_role(account).await
+                self.iam.create_multi_region_role(account).await
             }
             Err(error) => Err(error),
         };
@@ -244,7 +163,12 @@ impl Service {
         // limits their rate.
         if let (Ok(()), Some(ForwardedCall { caller, origin, operation, .. })) = (&answer, call) {
             let context = origin.into_context(Arc::new(caller), None);
-            self.record_forwarded(from, &operation, &identity(&context.caller), Some(&context));
+            self.node.record_forwarded(
+                from,
+                &operation,
+                &identity(&context.caller),
+                Some(&context),
+            );
         }
         postcard::to_stdvec(&answer).expect("postcard can encode every answer").into()
     }
@@ -264,7 +188,8 @@ impl Service {
                 | RegionRequest::BecomePrimary { call, .. },
                 Some(attachment),
             ) => {
-                let (caller, signed) = self.verify_request(&attachment.request, from)?;
+                let (caller, signed) =
+                    self.authenticator.verify_request(&attachment.request, from)?;
                 call.check(&signed)?;
                 call.caller = Caller::clone(&caller);
                 call.origin.complete(&attachment);
@@ -280,7 +205,7 @@ impl Service {
     }
 }
 
-impl Service {
+impl Kms {
     /// Checks that the caller of `ReplicateKey` may create the replica in this Region, with the
     /// requested tags and key policy.
     fn authorize_replica(

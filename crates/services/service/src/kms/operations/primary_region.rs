@@ -28,8 +28,8 @@ use crate::authorization::access::{Access, IdentifierForms};
 use crate::authorization::grant_tokens::NamedGrants;
 use crate::changes::commit::Rejected;
 use crate::changes::forwarding::ForwardedCall;
-use crate::kms::operations::multi_region::RegionRequest;
-use crate::node::Service;
+use crate::changes::region_requests::RegionRequest;
+use crate::kms::Kms;
 
 /// Data of the request that is sent with the hand-over, for the audit record of the other Region.
 /// The encoding begins with [`RECORDED_FORMAT`].
@@ -111,7 +111,7 @@ impl RecordedRequest {
     }
 }
 
-impl Service {
+impl Kms {
     /// `UpdatePrimaryRegion`
     pub(crate) async fn update_primary_region(
         &self,
@@ -129,17 +129,17 @@ impl Service {
             primary::check(&access.state, &key, &region)?;
             let call = ForwardedCall::new(context, access.request());
             let question = RegionRequest::BecomePrimary { key_id: key.key_id, call };
-            self.send_to_region(&region, &question, Some(context)).await?;
-            access.renew(self.state())?;
+            self.node.send_to_region(&region, &question, Some(context)).await?;
+            access.renew(self.node.state())?;
             access.key::<action::UpdatePrimaryRegion>(&request.key_id, IdentifierForms::Key)?;
         }
         let recorded = RecordedRequest {
             caller: access.caller.into(),
             origin: context.into(),
-            at: self.now(),
+            at: self.node.now(),
         };
         let update = UpdatePrimaryRegion { key_id: key.key_id, region, request: recorded.encode() };
-        let committed = self.commit_move(Move::Primary(update)).await?;
+        let committed = self.node.commit_move(Move::Primary(update)).await?;
         Ok((Response::from(UpdatePrimaryRegionResponse {}), committed.log_index))
     }
 
@@ -150,7 +150,7 @@ impl Service {
         at: Timestamp,
         event: &NewPrimary,
     ) -> Result<(), ServiceError> {
-        let state = self.state();
+        let state = self.node.state();
         let account = event.account;
         let key_id = event.key_id;
         let arn = KeyArn {
@@ -201,7 +201,7 @@ impl Service {
             shared_event_id: None,
             vpc_endpoint_id: None,
         };
-        self.write_record(&record).await
+        self.node.write_record(&record).await
     }
 }
 
@@ -212,7 +212,7 @@ fn is_under_way(key: &KeyRecord, region: &Region) -> bool {
         && key.multi_region.as_ref().is_some_and(|set| &set.primary == region)
 }
 
-impl Service {
+impl Kms {
     /// Checks that the key of this Region can become the primary key, and that the caller has the
     /// permission in this Region as well.
     pub(crate) fn can_become_primary(
@@ -222,7 +222,7 @@ impl Service {
     ) -> Result<(), ServiceError> {
         let (context, request) = call.decode()?;
         let input = self.input_of_change(&context, &request);
-        let mut access = Access::open(self.state(), input, NamedGrants::default())?;
+        let mut access = Access::open(self.node.state(), input, NamedGrants::default())?;
         let id = key_id.to_string();
         let (key, _) = access.key_in_state::<action::UpdatePrimaryRegion>(
             &id,

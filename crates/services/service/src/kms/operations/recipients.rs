@@ -18,10 +18,10 @@ use meridian_model::shapes::RecipientInfo;
 use meridian_model::{Blob, Request, SecretBlob, ServiceError};
 
 use crate::key_ring::log_internal;
+use crate::kms::Kms;
 use crate::kms::operations::cryptography::to_blob;
-use crate::node::Service;
 
-impl Service {
+impl Kms {
     /// Verifies the attestation document of a request. Returns the recipient, if the request has
     /// one.
     pub(crate) async fn verify_recipient(
@@ -34,11 +34,11 @@ impl Service {
         else {
             return Err(ServiceError::incomplete_recipient());
         };
-        let roots = Arc::clone(self.attestation_roots());
+        let roots = Arc::clone(self.node.attestation_roots());
         let document = document.clone();
-        let now = self.now();
+        let now = self.node.now();
         let verified =
-            self.key_workers().run(move || roots.verify(document.as_slice(), now)).await?;
+            self.node.key_workers().run(move || roots.verify(document.as_slice(), now)).await?;
         verified
             .map(|recipient| Some(Arc::new(recipient)))
             .map_err(|error| attestation_error(&error))

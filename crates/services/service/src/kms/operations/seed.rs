@@ -17,8 +17,8 @@ use meridian_state::{KeyRecord, Op, RegionState};
 
 use crate::authorization::conditions::request::DEFAULT_PERIOD_DAYS;
 use crate::changes::commit::Rejected;
+use crate::kms::Kms;
 use crate::kms::operations::keys::{check_creation, origin, spec_and_usage, tag_map};
-use crate::node::Service;
 
 /// A key of a seed file.
 #[derive(Debug)]
@@ -112,11 +112,11 @@ enum Step {
     Done,
 }
 
-impl Service {
+impl Kms {
     /// Returns whether the Region has another key with the ID of `seed`.
     #[must_use]
     pub fn conflicts_with_seed(&self, seed: &SeedKey) -> bool {
-        let state = self.state();
+        let state = self.node.state();
         state.key(seed.key_id).is_some_and(|key| {
             let is_other =
                 seed.versions.first().is_some_and(|first| !seed.is_stored(&state, first));
@@ -132,12 +132,12 @@ impl Service {
     /// If the Region refuses a change.
     pub async fn seed(&self, seed: &SeedKey) -> Result<bool, ServiceError> {
         loop {
-            let op = match self.next_step(&self.state(), seed)? {
-                Step::Commit(op) if self.is_leader() && self.is_fresh() => op,
+            let op = match self.next_step(&self.node.state(), seed)? {
+                Step::Commit(op) if self.node.is_leader() && self.node.is_fresh() => op,
                 Step::Commit(_) | Step::Wait => return Ok(false),
                 Step::Done => return Ok(true),
             };
-            match self.commit(*op).await {
+            match self.node.commit(*op).await {
                 Ok(_) => {}
                 Err(Rejected::NotLeader) => return Ok(false),
                 Err(Rejected::Refused(error)) => return Err(error),
@@ -148,7 +148,7 @@ impl Service {
     /// Returns whether `region` has the key of `seed` or will get it, as far as this Region knows.
     #[must_use]
     pub fn has_seed_replica(&self, seed: &SeedKey, region: &Region) -> bool {
-        let state = self.state();
+        let state = self.node.state();
         let set = state.key(seed.key_id).and_then(|key| key.multi_region.as_ref());
         set.is_some_and(|set| set.primary == *region || set.replicas.contains_key(region))
     }
@@ -214,7 +214,7 @@ impl Service {
         Ok(Some(Op::ReserveReplica(ReserveReplica {
             key_id,
             region: region.clone(),
-            created_at: self.now(),
+            created_at: self.node.now(),
             description: key.description.clone(),
             policy: seed.request.policy.clone(),
             tags: tag_map(&seed.request.tags)?,

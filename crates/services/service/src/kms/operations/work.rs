@@ -4,8 +4,8 @@
 use meridian_crypto::KeyMaterial;
 use meridian_model::{KeySpec, Response, ServiceError};
 
+use crate::kms::Kms;
 use crate::kms::operations::key_stores::layer::{OuterLayer, StoreWork};
-use crate::node::Service;
 
 /// Remaining work of an authorized request.
 #[allow(clippy::large_enum_variant)] // moved once, and the large variant is the common one
@@ -46,8 +46,8 @@ impl Work {
     }
 
     /// Completes the work, and returns the response.
-    pub(crate) async fn finish(self, service: &Service) -> Result<Response, ServiceError> {
-        let key_workers = service.key_workers();
+    pub(crate) async fn finish(self, service: &Kms) -> Result<Response, ServiceError> {
+        let key_workers = service.node.key_workers();
         match self {
             Self::Done(response) => Ok(response),
             Self::KeyStore(work) => Box::pin(work.finish(service)).await,

@@ -8,15 +8,15 @@ use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
 use meridian_monitoring::topics::{DeliveryError, Ending, Retries, Signer, Webhook};
 use meridian_state::records::monitoring::{Definition, Kind, topic_of};
 
+use crate::monitoring::Monitoring;
 use crate::monitoring::deliveries::Subscription;
-use crate::node::Service;
 
 /// Pause of a task that has nothing to send.
 pub(super) const IDLE: Duration = Duration::from_millis(100);
 
 /// Sends messages that have a position `P` in their source.
 pub(super) struct Courier<'a, P> {
-    service: &'a Service,
+    service: &'a Monitoring,
     subscription: &'a Subscription,
     pub(super) retries: Retries<P>,
     /// With the newer revision of the subscription and its topic.
@@ -25,7 +25,11 @@ pub(super) struct Courier<'a, P> {
 }
 
 impl<'a, P: Copy + Ord> Courier<'a, P> {
-    pub(super) fn new(service: &'a Service, subscription: &'a Subscription, window: usize) -> Self {
+    pub(super) fn new(
+        service: &'a Monitoring,
+        subscription: &'a Subscription,
+        window: usize,
+    ) -> Self {
         Self {
             service,
             subscription,
@@ -38,14 +42,14 @@ impl<'a, P: Copy + Ord> Courier<'a, P> {
     /// Returns the row of the subscription, unless it was removed.
     pub(super) fn row(&self) -> Option<Arc<Definition>> {
         let (account, name) = self.subscription;
-        self.service.state().definition(*account, Kind::Subscription, name).cloned()
+        self.service.node.state().definition(*account, Kind::Subscription, name).cloned()
     }
 
     /// Tries the messages that are due. Returns the positions of those that have ended, or `None`
     /// if none was due.
     pub(super) async fn attempt(&mut self, row: &Definition) -> Option<Vec<P>> {
         let service = self.service;
-        let due = Some(self.retries.due(service.now())).filter(|due| !due.is_empty())?;
+        let due = Some(self.retries.due(service.node.now())).filter(|due| !due.is_empty())?;
         let (results, unusable) = match self.prepare(row) {
             Ok((webhook, signer)) => {
                 (join_all(due.iter().map(|(_, it)| webhook.send(it, signer))).await, None)
@@ -56,7 +60,7 @@ impl<'a, P: Copy + Ord> Courier<'a, P> {
         let (mut ended, mut expired) = (Vec::new(), 0);
         for (index, (position, _)) in due.iter().enumerate() {
             let is_delivered = results.get(index).is_some_and(Result::is_ok);
-            let ending = self.retries.note(*position, is_delivered, service.now());
+            let ending = self.retries.note(*position, is_delivered, service.node.now());
             ended.extend(ending.map(|_| *position));
             expired += u64::from(ending == Some(Ending::Expired));
         }
@@ -69,11 +73,11 @@ impl<'a, P: Copy + Ord> Courier<'a, P> {
 
     fn prepare(&mut self, row: &Definition) -> Result<(&Webhook, &Signer), DeliveryError> {
         let service = self.service;
-        let state = service.state();
+        let state = service.node.state();
         let open = |place: &SecretBinding, sealed: &SealedSecret| -> Option<SecretBytes> {
-            service.ring().ok()?.open_secret(&state, place, sealed).ok()
+            service.node.ring().ok()?.open_secret(&state, place, sealed).ok()
         };
-        let cached = &service.monitoring().signer;
+        let cached = &service.local.signer;
         if cached.get().is_none() {
             let key = state
                 .notification_key()
@@ -84,9 +88,10 @@ impl<'a, P: Copy + Ord> Courier<'a, P> {
         let revision = topic.map_or(0, |topic| topic.revision).max(row.revision);
         let webhook = match self.webhook.take().filter(|(known, _)| *known == revision) {
             Some(known) => known,
-            None => {
-                (revision, Webhook::new(&state, row, &service.config().monitoring.receivers, open)?)
-            }
+            None => (
+                revision,
+                Webhook::new(&state, row, &service.node.config().monitoring.receivers, open)?,
+            ),
         };
         Ok((&self.webhook.insert(webhook).1, cached.get().ok_or(DeliveryError::NoSecret)?))
     }

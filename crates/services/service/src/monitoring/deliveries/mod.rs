@@ -16,7 +16,7 @@ use std::time::Duration;
 use meridian_model::AccountId;
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::node::Service;
+use crate::monitoring::Monitoring;
 
 /// The longest time between two looks for new work.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -34,23 +34,26 @@ enum Source {
     Trail,
 }
 
-impl Service {
+impl Monitoring {
     /// Starts the tasks for subscriptions that have work, until the future is dropped.
-    pub(super) async fn run_deliveries(&self) {
+    pub(crate) async fn run_deliveries(&self) {
         let mut tasks = JoinSet::new();
         let mut running: BTreeMap<(Source, Subscription), AbortHandle> = BTreeMap::new();
-        let mut applied = self.group().applied();
+        let mut applied = self.node.group().applied();
         // A call may follow the creation of its rule before this loop sees the rule.
-        let mut position = self.trail().reader().newest();
+        let mut position = self.node.trail().reader().newest();
         loop {
             drop(tokio::time::timeout(INTERVAL, applied.changed()).await);
             tokio::time::sleep(PAUSE).await;
             while tasks.try_join_next().is_some() {}
             running.retain(|_, task| !task.is_finished());
-            if !self.is_fresh() || self.ring().is_err() || self.group().successor().is_some() {
+            if !self.node.is_fresh()
+                || self.node.ring().is_err()
+                || self.node.group().successor().is_some()
+            {
                 continue;
             }
-            let newest = self.trail().reader().newest();
+            let newest = self.node.trail().reader().newest();
             let queues = self.queues_to_send().into_iter().map(|it| (Source::Queue, it));
             let trails = self.trails_to_send(position).into_iter().map(|it| (Source::Trail, it));
             for (source, subscription) in queues.chain(trails) {
@@ -64,12 +67,14 @@ impl Service {
     }
 
     /// Stores the positions in the trail when they have changed, until the future is dropped.
-    pub(super) async fn run_position_store(&self) {
+    pub(crate) async fn run_position_store(&self) {
         let mut stored = self.positions();
         loop {
             tokio::time::sleep(STORE_INTERVAL).await;
             let present = self.positions();
-            if present != stored && self.blocking(Self::store_positions).await == Ok(true) {
+            if present != stored
+                && self.node.blocking(self, Self::store_positions).await == Ok(true)
+            {
                 stored = present;
             }
         }
@@ -79,11 +84,11 @@ impl Service {
     pub async fn close_monitoring(&self) {
         let close = |service: &Self| {
             service.collect_metrics();
-            service.monitoring().store.close();
+            service.local.store.close();
             if !service.positions().is_empty() {
                 service.store_positions();
             }
         };
-        drop(self.blocking(close).await);
+        drop(self.node.blocking(self, close).await);
     }
 }

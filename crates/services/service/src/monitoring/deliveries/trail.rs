@@ -7,10 +7,10 @@ use meridian_monitoring::events::ApiCallRules;
 use meridian_state::records::monitoring::{Definition, Kind, Notification, topic_of};
 use meridian_system::private_files::{private_folder, replace};
 
+use crate::monitoring::Monitoring;
 use crate::monitoring::deliveries::Subscription;
 use crate::monitoring::deliveries::courier::{Courier, IDLE};
 use crate::monitoring::local_state::{RulesByTopic, lock};
-use crate::node::Service;
 
 /// Messages that are tried in turn. Later records wait until some of them have ended.
 const WINDOW: usize = 1_000;
@@ -27,13 +27,13 @@ fn key_of((account, name): &Subscription) -> String {
     format!("{account}/{name}")
 }
 
-impl Service {
+impl Monitoring {
     fn api_call_rules(&self) -> Arc<RulesByTopic> {
-        let state = self.state();
+        let state = self.node.state();
         let rules = state.all_definitions(Kind::Rule);
         let version =
             rules.fold((0, 0), |(count, newest), row| (count + 1, row.revision.max(newest)));
-        let mut cached = lock(&self.monitoring().api_call_rules);
+        let mut cached = lock(&self.local.api_call_rules);
         if cached.0 != version {
             *cached = (version, Arc::new(ApiCallRules::by_topic(&state)));
         }
@@ -42,12 +42,12 @@ impl Service {
 
     /// Returns the subscriptions that can get API calls. New ones begin after the record `start`.
     pub(super) fn trails_to_send(&self, start: u64) -> Vec<Subscription> {
-        let (rules, state) = (self.api_call_rules(), self.state());
+        let (rules, state) = (self.api_call_rules(), self.node.state());
         let rows =
             rules.keys().flat_map(|(account, topic)| state.subscriptions_of(*account, topic));
         let subscriptions: Vec<Subscription> =
             rows.map(|row| (row.account, row.name.clone())).collect();
-        let mut positions = lock(&self.monitoring().positions);
+        let mut positions = lock(&self.local.positions);
         let with_position = |key: String| {
             let position = positions.get(&key).copied().unwrap_or(start);
             (key, position)
@@ -57,12 +57,12 @@ impl Service {
     }
 
     pub(super) fn positions(&self) -> BTreeMap<String, u64> {
-        lock(&self.monitoring().positions).clone()
+        lock(&self.local.positions).clone()
     }
 
     /// Writes the positions. Returns false after a failure, which can cause repeated messages.
     pub(super) fn store_positions(&self) -> bool {
-        let file = &*lock(&self.monitoring().positions_file);
+        let file = &*lock(&self.local.positions_file);
         let json = serde_json::json!(self.positions()).to_string();
         let stored = file
             .parent()
@@ -75,18 +75,20 @@ impl Service {
     pub(super) async fn send_trail(self, subscription: Subscription) {
         let key = key_of(&subscription);
         // A node that is killed after the first attempt must find the position again.
-        drop(self.blocking(Self::store_positions).await);
+        drop(self.node.blocking(&self, Self::store_positions).await);
         let mut courier = Courier::new(&self, &subscription, WINDOW);
-        let stored = lock(&self.monitoring().positions).get(&key).copied();
+        let stored = lock(&self.local.positions).get(&key).copied();
         // A position beyond the end belongs to a trail that was lost.
-        let mut read = stored.unwrap_or(u64::MAX).min(self.trail().reader().newest());
+        let mut read = stored.unwrap_or(u64::MAX).min(self.node.trail().reader().newest());
         let mut has_failed = false;
         while let Some(row) = courier.row() {
             let before = read;
-            if courier.retries.room() > 0 && self.trail().reader().newest() > read {
+            if courier.retries.room() > 0 && self.node.trail().reader().newest() > read {
                 let (row, room) = (Arc::clone(&row), courier.retries.room());
-                let batch =
-                    self.blocking(move |service| service.next_batch(&row, before, room)).await;
+                let batch = self
+                    .node
+                    .blocking(&self, move |service| service.next_batch(&row, before, room))
+                    .await;
                 let batch = batch.map_err(|error| error.message).flatten();
                 if let (Err(error), false) = (&batch, has_failed) {
                     tracing::warn!(error, key, "the audit trail cannot be read for a subscription");
@@ -100,12 +102,12 @@ impl Service {
             }
             let has_sent = courier.attempt(&row).await.is_some();
             let done = courier.retries.first().map_or(read, |(sequence, _)| sequence - 1);
-            if lock(&self.monitoring().positions).get_mut(&key).map(|it| *it = done).is_none() {
+            if lock(&self.local.positions).get_mut(&key).map(|it| *it = done).is_none() {
                 return;
             }
             // Records that are read in large batches cost less.
             let is_behind =
-                read > before && self.trail().reader().newest().saturating_sub(read) > 500;
+                read > before && self.node.trail().reader().newest().saturating_sub(read) > 500;
             if !has_sent && !is_behind {
                 tokio::time::sleep(IDLE).await;
             }
@@ -114,7 +116,7 @@ impl Service {
 
     /// Returns about `room` messages for the records after `after`. Blocks.
     fn next_batch(&self, row: &Definition, after: u64, room: usize) -> Result<Batch, String> {
-        let records = self.trail().reader().read_after(after, BATCH_BYTES);
+        let records = self.node.trail().reader().read_after(after, BATCH_BYTES);
         let records = records.map_err(|error| meridian_system::error_text::with_causes(&error))?;
         // After the records, so that each meets the rules that existed when it was written.
         let rules = self.api_call_rules();

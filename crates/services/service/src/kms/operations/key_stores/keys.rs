@@ -9,11 +9,11 @@ use meridian_state::records::key_stores::{BackingKey, KeyStoreChange, KeyStoreCo
 use crate::authorization::access::Access;
 use crate::changes::commit::Rejected;
 use crate::key_ring::log_internal;
+use crate::kms::Kms;
 use crate::kms::operations::key_stores::{find, layer};
 use crate::kms::operations::keys::{self, Creation};
-use crate::node::Service;
 
-impl Service {
+impl Kms {
     /// Creates or checks the backing key, then commits the KMS key.
     pub(crate) async fn create_key_in_store(
         &self,
@@ -23,7 +23,7 @@ impl Service {
     ) -> Result<(Response, u64), Rejected> {
         let partition = access.state.partition();
         let mut creation = keys::check_creation(request, partition)?;
-        if self.config().danger_obey_emulator_tags {
+        if self.node.config().danger_obey_emulator_tags {
             creation.obey_emulator_tags(access)?; // refuses material for this origin
         }
         keys::allow_creation(access, request, &creation)?;
@@ -39,7 +39,7 @@ impl Service {
             .map_err(log_internal("generating key material"))?;
         let account = access.account();
         let sealed =
-            self.ring()?.new_material(&access.state, account, creation.key_id(), &material)?;
+            self.node.ring()?.new_material(&access.state, account, creation.key_id(), &material)?;
         let key = keys::new_key(access, request, &creation, Some(sealed));
         let label = access.arn_of_new(key.key_id).to_string();
         let command =
@@ -77,10 +77,10 @@ impl Service {
         creation: &Creation,
         command: KeyStoreCommand,
     ) -> Result<(Response, u64), Rejected> {
-        access.renew(self.state())?;
+        access.renew(self.node.state())?;
         keys::allow_creation(access, request, creation)?;
-        let committed = self.commit(command.into()).await?;
-        let (state, key) = (self.state(), keys::expect_key(&committed.result));
+        let committed = self.node.commit(command.into()).await?;
+        let (state, key) = (self.node.state(), keys::expect_key(&committed.result));
         access.audit_context.keys.push(state.key_arn(key));
         let response = CreateKeyResponse { key_metadata: keys::metadata(&state, key) };
         Ok((Response::from(response), committed.log_index))

@@ -14,11 +14,11 @@ use meridian_policy::action::UsesMaterial;
 use meridian_state::records::key_stores::{BackingKey, KeyStoreRecord};
 
 use crate::authorization::access::Access;
+use crate::kms::Kms;
 use crate::kms::operations::cryptography::Context;
 use crate::kms::operations::key_stores::keys::as_store_error;
 use crate::kms::operations::key_use::KeyInUse;
 use crate::kms::operations::work::Work;
-use crate::node::Service;
 
 /// An authorized use of the backing key of a KMS key.
 pub(crate) struct OuterLayer {
@@ -82,7 +82,7 @@ pub(crate) enum StoreWork {
 }
 
 impl StoreWork {
-    pub(crate) async fn finish(self, service: &Service) -> Result<Response, ServiceError> {
+    pub(crate) async fn finish(self, service: &Kms) -> Result<Response, ServiceError> {
         let rest = match self {
             Self::Encrypt(layer, inner) => {
                 let mut response = inner.finish(service).await?;

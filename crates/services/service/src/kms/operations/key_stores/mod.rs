@@ -37,7 +37,7 @@ use crate::authorization::conditions::Subject;
 use crate::changes::commit::Rejected;
 use crate::changes::plan::Plan;
 use crate::key_ring::log_internal;
-use crate::node::Service;
+use crate::kms::Kms;
 use crate::pages;
 
 /// Maximum time that a request waits for work of the leader in the background.
@@ -131,7 +131,7 @@ pub(crate) fn delete(access: &mut Access<'_>, id: &str) -> Result<Plan, ServiceE
     }))
 }
 
-impl Service {
+impl Kms {
     /// `CreateCustomKeyStore`
     pub(crate) async fn create_key_store(
         &self,
@@ -210,14 +210,14 @@ impl Service {
         let (operation, context) = (access.request().operation(), access.context());
         match backend {
             Backend::Hsm(hsm) => {
-                let cluster = self.key_stores().cluster(account, &hsm.cluster_id)?;
+                let cluster = self.key_stores.cluster(account, &hsm.cluster_id)?;
                 if operation == Operation::CreateCustomKeyStore {
-                    self.key_stores().require_own_tokens(&cluster)?;
+                    self.key_stores.require_own_tokens(&cluster)?;
                 }
                 cluster.probe().await?;
             }
             Backend::Xks(xks) => {
-                let client = self.key_stores().xks_client(account, id, xks, &self.unsealer(id));
+                let client = self.key_stores.xks_client(account, id, xks, &self.unsealer(id));
                 let client = client.map_err(Fault::for_settings)?;
                 // AWS KMS has no route to a VPC endpoint service before the first connection.
                 if xks.service.is_none() || operation != Operation::CreateCustomKeyStore {
@@ -226,7 +226,7 @@ impl Service {
                 }
             }
         }
-        access.renew(self.state())?;
+        access.renew(self.node.state())?;
         access.allow_in_account::<A>(Subject::KeyStores).map(drop)
     }
 
@@ -239,7 +239,7 @@ impl Service {
         let store = allowed_store::<action::ConnectCustomKeyStore>(access, id)?;
         if store.connection == Connection::Disconnected
             && let Some(cluster_id) = store.backend.cluster_id()
-            && let Ok(cluster) = self.key_stores().cluster(store.account, cluster_id)
+            && let Ok(cluster) = self.key_stores.cluster(store.account, cluster_id)
         {
             cluster.require_active()?;
         }
@@ -255,7 +255,7 @@ impl Service {
         id: &str,
     ) -> Result<(Response, u64), Rejected> {
         let store = allowed_store::<action::DisconnectCustomKeyStore>(access, id)?;
-        let committed = self.commit(store.command(KeyStoreChange::Disconnect).into()).await?;
+        let committed = self.node.commit(store.command(KeyStoreChange::Disconnect).into()).await?;
         let is_done = |state: &RegionState| {
             let current = state.key_store(store.account, store.id);
             current.is_none_or(|store| store.connection != Connection::Disconnecting)
@@ -266,9 +266,9 @@ impl Service {
 
     /// Returns whether the state meets `condition` within [`WAIT_MAX`].
     async fn await_state(&self, condition: impl Fn(&RegionState) -> bool) -> bool {
-        let mut applied = self.group().applied();
+        let mut applied = self.node.group().applied();
         let reached = async {
-            while !condition(&self.state()) {
+            while !condition(&self.node.state()) {
                 applied.changed().await.ok()?;
             }
             Some(())
@@ -278,8 +278,8 @@ impl Service {
 
     /// Applies `command` to a copy of the state, and returns its refusal.
     fn try_command(&self, command: &KeyStoreCommand) -> Result<(), ServiceError> {
-        let command = Command { at: self.now(), op: command.clone().into() };
-        apply(&mut RegionState::clone(&self.state()), &command).outcome.map(drop)
+        let command = Command { at: self.node.now(), op: command.clone().into() };
+        apply(&mut RegionState::clone(&self.node.state()), &command).outcome.map(drop)
     }
 
     /// Returns a connected key store on this node.
@@ -287,7 +287,7 @@ impl Service {
         &self,
         store: &KeyStoreRecord,
     ) -> Result<Arc<OpenStore>, ServiceError> {
-        self.key_stores().open(store, &self.unsealer(store.id))
+        self.key_stores.open(store, &self.unsealer(store.id))
     }
 
     /// Returns the function that opens the secrets of a key store.
@@ -295,7 +295,9 @@ impl Service {
         &self,
         id: KeyStoreId,
     ) -> impl Fn(&SealedSecret) -> Result<SecretBytes, ServiceError> {
-        move |sealed| self.ring()?.open_secret(&self.state(), &SecretBinding::KeyStore(id), sealed)
+        move |sealed| {
+            self.node.ring()?.open_secret(&self.node.state(), &SecretBinding::KeyStore(id), sealed)
+        }
     }
 
     pub(crate) fn seal_for_key_store(
@@ -303,6 +305,6 @@ impl Service {
         id: KeyStoreId,
         secret: &SecretBytes,
     ) -> Result<SealedSecret, ServiceError> {
-        self.ring()?.seal_secret(&self.state(), &SecretBinding::KeyStore(id), secret)
+        self.node.ring()?.seal_secret(&self.node.state(), &SecretBinding::KeyStore(id), secret)
     }
 }

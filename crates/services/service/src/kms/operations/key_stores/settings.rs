@@ -13,8 +13,8 @@ use meridian_state::records::key_stores::{
     Backend, EndpointService, HsmBackend, KeyStoreRecord, ProxyCredential, XksBackend,
 };
 
+use crate::kms::Kms;
 use crate::kms::operations::key_stores::connectivity;
-use crate::node::Service;
 
 const FOR_HSM: &str = "for a key store of the type AWS_CLOUDHSM";
 const FOR_XKS: &str = "for a key store of the type EXTERNAL_KEY_STORE";
@@ -80,7 +80,7 @@ fn refuse(member: Option<&str>, case: &str) -> Result<(), ServiceError> {
 
 /// Plans the settings of one key store.
 pub(super) struct Planner<'a> {
-    pub(super) service: &'a Service,
+    pub(super) service: &'a Kms,
     pub(super) account: AccountId,
     pub(super) id: KeyStoreId,
 }
@@ -99,7 +99,7 @@ impl Planner<'_> {
         let cluster_id = required(given.cluster_id, "CloudHsmClusterId", FOR_HSM)?;
         let password = required(given.password, "KeyStorePassword", FOR_HSM)?;
         let anchor = required(anchor, "TrustAnchorCertificate", FOR_HSM)?;
-        let cluster = self.service.key_stores().cluster(self.account, cluster_id)?;
+        let cluster = self.service.key_stores.cluster(self.account, cluster_id)?;
         cluster.require_active()?;
         if !cluster.has_trust_anchor(anchor) {
             return Err(ServiceError::incorrect_trust_anchor(cluster_id));
@@ -140,7 +140,7 @@ impl Planner<'_> {
         mut hsm: HsmBackend,
     ) -> Result<HsmBackend, ServiceError> {
         if let Some(cluster_id) = given.cluster_id {
-            let cluster = self.service.key_stores().cluster(self.account, cluster_id)?;
+            let cluster = self.service.key_stores.cluster(self.account, cluster_id)?;
             cluster.require_active()?;
             if cluster.original_id() != hsm.original_cluster_id
                 || !cluster.has_trust_anchor(&hsm.trust_anchor)
@@ -213,7 +213,7 @@ impl Planner<'_> {
         Ok(ProxyCredential {
             access_key_id: given.access_key_id.expose().to_owned(),
             secret: self.seal(&given.raw_secret_access_key)?,
-            since: self.service.now(),
+            since: self.service.node.now(),
         })
     }
 

@@ -1,0 +1,132 @@
+//! Changes that other nodes of the Region forward to this leader.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use meridian_consensus::{ForwardHandler, NodeName};
+use meridian_model::ServiceError;
+
+use crate::audit::identity;
+use crate::audit_context::AuditContext;
+use crate::changes::forwarding::{Forwarded, ForwardedCall, ForwardedOrigin};
+use crate::changes::plan::LeaderReply;
+use crate::changes::signed_calls;
+use crate::changes::signed_calls::{Attachment, VerifiedRequest};
+use crate::services::Services;
+
+/// Handler of forwarded messages on the leader. The peer server of the node calls it.
+#[derive(Clone, Debug)]
+pub struct Forwarding(Arc<Services>);
+
+impl Forwarding {
+    /// Returns the handler for `services`.
+    #[must_use]
+    pub fn new(services: Arc<Services>) -> Self {
+        Self(services)
+    }
+}
+
+#[async_trait]
+impl ForwardHandler for Forwarding {
+    async fn handle(&self, from: &NodeName, payload: Bytes) -> Bytes {
+        let reply = match signed_calls::decode(&payload) {
+            Ok((
+                Forwarded::Call(ForwardedCall { origin, .. })
+                | Forwarded::Identities { origin, .. }
+                | Forwarded::Monitoring(origin),
+                Some(attachment),
+            )) => self.0.execute_forwarded(from, attachment, origin).await,
+            // From format 6 on, every node of the Region sends signatures. A change without one
+            // does not come from such a node.
+            Ok((Forwarded::Call(_) | Forwarded::Identities { .. }, None))
+                if self.0.node.state().has_rules_of_format_6() =>
+            {
+                LeaderReply::NotLeader
+            }
+            Ok((forwarded, _)) => self.0.handle_forwarded(from, forwarded).await,
+            Err(error) => LeaderReply::Refused(decode_error(&error), AuditContext::default()),
+        };
+        reply.encode().into()
+    }
+}
+
+impl Services {
+    /// Executes a forwarded message that has no signed request. Trusts the caller that the sender
+    /// names.
+    async fn handle_forwarded(&self, from: &NodeName, forwarded: Forwarded) -> LeaderReply {
+        match forwarded {
+            Forwarded::Call(call) => match call.decode() {
+                Ok((context, request)) => self.kms.change_keys_here(&context, &request).await,
+                Err(error) => LeaderReply::Refused(error, AuditContext::default()),
+            },
+            Forwarded::Identities { caller, origin, form } => {
+                let context = origin.into_context(Arc::new(caller), None);
+                self.iam.change_identities_as_leader(&context, &form).await
+            }
+            Forwarded::Monitoring(_) => LeaderReply::NotLeader,
+            Forwarded::Uses(_) if !self.node.is_leader() => LeaderReply::NotLeader,
+            Forwarded::Uses(uses) => self.kms.record_usage(uses).await,
+            Forwarded::Administration(json) => match serde_json::from_slice(&json) {
+                Ok((operator, request)) => {
+                    self.admin.execute_forwarded_admin_request(from, &operator, &request).await
+                }
+                Err(_) => LeaderReply::Refused(
+                    ServiceError::request_unknown_to_leader(),
+                    AuditContext::default(),
+                ),
+            },
+        }
+    }
+
+    /// Makes a change that the node `from` has forwarded, for the caller who signed the request.
+    async fn execute_forwarded(
+        &self,
+        from: &NodeName,
+        attachment: Attachment,
+        mut origin: ForwardedOrigin,
+    ) -> LeaderReply {
+        if !self.node.is_leader() {
+            return LeaderReply::NotLeader;
+        }
+        let verified =
+            self.authenticator.verify_request(&attachment.request, self.node.state().region());
+        let (caller, signed) = match verified {
+            Ok(read) => read,
+            Err(error) => {
+                tracing::warn!(
+                    %from, %error,
+                    "the credentials of a forwarded request were refused; do all nodes have the \
+                     same [[credentials]]?"
+                );
+                return LeaderReply::Refused(error, AuditContext::default());
+            }
+        };
+        origin.complete(&attachment);
+        let context = origin.into_context(caller, Some(attachment.request));
+        let (name, reply) = match &signed {
+            VerifiedRequest::Keys(request) => {
+                (request.operation().name(), self.kms.change_keys_here(&context, request).await)
+            }
+            VerifiedRequest::Monitoring(call) => (
+                call.operation.name,
+                Box::pin(self.monitoring.change_monitoring_as_leader(&context, call)).await,
+            ),
+            VerifiedRequest::Identities(form) => {
+                (form.action(), self.iam.change_identities_as_leader(&context, form).await)
+            }
+        };
+        if let LeaderReply::Done(_) = &reply {
+            self.node.record_forwarded(from, name, &identity(&context.caller), Some(&context));
+        }
+        reply
+    }
+}
+
+fn decode_error(error: &postcard::Error) -> ServiceError {
+    tracing::error!(
+        %error,
+        "a forwarded message cannot be decoded; do all nodes run the same version?"
+    );
+    ServiceError::internal()
+}
