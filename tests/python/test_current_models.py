@@ -262,7 +262,7 @@ def test_answers_of_iam_and_sts_have_every_member(wire: Wire, service: str) -> N
 
 @pytest.mark.parametrize("service", ["kms", "iam", "sts"])
 def test_every_code_of_an_error_is_known(wire: Wire, service: str) -> None:
-    declarations = "core/model/src/error.rs" if service == "kms" else "services/identity/src/query/error.rs"
+    declarations = "core/model/src/error.rs" if service == "kms" else "platform/aws_protocol/src/query/error.rs"
     source = (CRATES / declarations).read_text()
     known = set(re.findall(r'^\s+(?:\w+ =)?\s*"(\w+)", \d+;', source, re.MULTILINE))
     model = MODELS[service]

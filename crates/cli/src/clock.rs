@@ -27,7 +27,7 @@ impl Command {
     pub(crate) fn run(self) -> Result<Output> {
         let Self::Advance { step, data_dir } = self;
         let now = clock_control::advance(&data_dir, step)?;
-        let text = format!("It is now {}.\n", meridian_audit::record::long_date(now));
+        let text = format!("It is now {}.\n", meridian_system::time_text::long_date(now));
         Output::new(&json!({"nowMs": now.as_millis()}), text)
     }
 }

@@ -127,7 +127,7 @@ impl Arguments {
         }
         value["missingNodes"] = json!(found.missing);
         if let Some((operation, at)) = &found.last_use {
-            let time = meridian_audit::iso_seconds(*at);
+            let time = meridian_system::time_text::iso_seconds(*at);
             let _ = writeln!(
                 text,
                 "Last use of the key, also if its record is lost: {operation} at {time}"

@@ -292,7 +292,7 @@ fn signatures(client: &Client, dev: &Dev) {
     check("none", &send(&client.unsigned("ListKeys")), "MissingAuthenticationTokenException");
 
     let as_other = |id: &str, secret: &str| {
-        let credentials = meridian_identity::ClientCredentials::new(id, secret);
+        let credentials = meridian_aws_protocol::sigv4::ClientCredentials::new(id, secret);
         let other = Client { credentials, ..client.clone() };
         send(&other.signed("ListKeys", body))
     };

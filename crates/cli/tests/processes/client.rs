@@ -8,8 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::request::Parts;
-use meridian_identity::ClientCredentials;
-use meridian_identity::sigv4::sign;
+use meridian_aws_protocol::sigv4::{ClientCredentials, sign};
 use meridian_model::{Region, Timestamp};
 use serde_json::{Value, json};
 

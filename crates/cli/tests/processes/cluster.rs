@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use meridian_identity::ClientCredentials;
+use meridian_aws_protocol::sigv4::ClientCredentials;
 
 use crate::client::Client;
 use crate::ports::free_ports;

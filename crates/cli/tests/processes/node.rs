@@ -4,7 +4,7 @@
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
-use meridian_identity::ClientCredentials;
+use meridian_aws_protocol::sigv4::ClientCredentials;
 use rustix::process::Signal;
 use serde_json::json;
 

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use http::HeaderValue;
 use http::header::HeaderName;
-use meridian_identity::ClientCredentials;
+use meridian_aws_protocol::sigv4::ClientCredentials;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 

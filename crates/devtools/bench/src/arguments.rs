@@ -6,7 +6,7 @@ use std::fmt;
 
 use anyhow::{Result, bail};
 use clap::Args;
-use meridian_identity::ClientCredentials;
+use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_identity::credentials::DEV_ACCESS_KEY;
 use serde::Serialize;
 

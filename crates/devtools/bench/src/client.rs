@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
+use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_client::{CallError, Endpoint, LastingConnection, Signer, TransportError};
-use meridian_identity::ClientCredentials;
 use meridian_model::{Clock, KmsRequest, Region};
 use meridian_system::SystemClock;
 

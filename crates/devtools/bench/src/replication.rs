@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use futures::future::join_all;
+use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_client::Endpoint;
 use meridian_faults::FaultClient;
-use meridian_identity::ClientCredentials;
 use meridian_model::{
     EnableKeyRotationRequest, Region, ReplicateKeyRequest, UpdateKeyDescriptionRequest,
 };

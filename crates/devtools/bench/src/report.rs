@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use maud::{Markup, html};
-use meridian_model::{Clock, Timestamp};
+use meridian_model::Clock;
 use meridian_reports::render::{Cell, Page, Tone, card, table};
 use meridian_system::SystemClock;
+use meridian_system::time_text::iso_seconds;
 use serde::Serialize;
 
 use super::machine::Machine;
@@ -38,7 +39,7 @@ pub(super) struct Document<'a, P, R> {
 
 impl<'a, P: Serialize, R: Serialize> Document<'a, P, R> {
     pub(super) fn new(benchmark: &'static str, parameters: &'a P, results: &'a R) -> Self {
-        let date = iso_8601(SystemClock.now());
+        let date = iso_seconds(SystemClock.now());
         Self {
             benchmark,
             version: env!("CARGO_PKG_VERSION"),
@@ -163,34 +164,6 @@ pub(super) fn percent(share: f64) -> String {
     format!("{:.1} %", share * 100.0)
 }
 
-/// Formats a time in UTC, such as `2026-08-30T12:36:00Z`.
-fn iso_8601(at: Timestamp) -> String {
-    let seconds = at.as_millis() / 1000;
-    let (year, month, day) = civil_from_days(seconds / 86_400);
-    let second = seconds % 86_400;
-    format!(
-        "{year:04}-{month:02}-{day:02}T{:02}:{:02}:{:02}Z",
-        second / 3600,
-        second / 60 % 60,
-        second % 60
-    )
-}
-
-/// Returns year, month and day for a number of days since 1970-01-01. Years start in March, so that
-/// the leap day is the last day, and form eras of 400 years (146,097 days).
-fn civil_from_days(days: u64) -> (u64, u64, u64) {
-    let days = days + 719_468; // from 0000-03-01 to 1970-01-01
-    let era = days / 146_097;
-    let day_of_era = days % 146_097;
-    let year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    (era * 400 + year_of_era + u64::from(month <= 2), month, day)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -204,20 +177,6 @@ mod tests {
             table.to_string(),
             "operation        µs\nEncrypt       12345\nGET /healthz      1\n"
         );
-    }
-
-    #[test]
-    fn dates() {
-        for (seconds, text) in [
-            (0, "1970-01-01T00:00:00Z"),
-            (951_782_400, "2000-02-29T00:00:00Z"),
-            (951_868_799, "2000-02-29T23:59:59Z"),
-            (1_440_938_160, "2015-08-30T12:36:00Z"),
-            (1_767_225_599, "2025-12-31T23:59:59Z"),
-            (4_107_542_400, "2100-03-01T00:00:00Z"),
-        ] {
-            assert_eq!(iso_8601(Timestamp::from_millis(seconds * 1000)), text);
-        }
     }
 
     #[test]

@@ -116,7 +116,7 @@ pub(super) async fn watch(
 
 #[cfg(test)]
 mod tests {
-    use meridian_identity::ClientCredentials;
+    use meridian_aws_protocol::sigv4::ClientCredentials;
 
     use super::*;
     use crate::test_server::{KEY_ID, TestServer};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
+use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_client::{Endpoint, Signer};
-use meridian_identity::ClientCredentials;
 use meridian_model::Region;
 use meridian_system::time_text::parse_duration;
 

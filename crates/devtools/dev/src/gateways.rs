@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_admin::{AdminClient, NodeAddress};
-use meridian_audit::Metrics;
 use meridian_consensus::NodeName;
 use meridian_console::{Access, Console, Operator, WithConsole};
 use meridian_faults::Faults;
@@ -16,6 +15,7 @@ use meridian_node::console::RegionSessions;
 use meridian_node::endpoint::{IdentityCredentials, RegionEndpoint};
 use meridian_server::{AllowedPages, Api, Endpoint, Limits, SharedVerifier};
 use meridian_system::SystemClock;
+use meridian_system::metrics::Metrics;
 
 use crate::local_cluster::LocalCluster;
 use crate::local_node::LocalNode;

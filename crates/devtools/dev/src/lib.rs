@@ -30,7 +30,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use meridian_admin::AdminListener;
-use meridian_audit::Metrics;
 use meridian_consensus::Timing;
 use meridian_faults::Faults;
 use meridian_faults::links::LinkConditions;
@@ -47,6 +46,7 @@ use meridian_node::openid_issuers::OpenIdIssuers;
 use meridian_replication::LinkTiming;
 use meridian_service::{KeyWorkersConfig, SeedKey, ServiceConfig};
 use meridian_state::records::plans::Terms;
+use meridian_system::metrics::Metrics;
 use meridian_system::{SystemClock, TemporaryFolder};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;

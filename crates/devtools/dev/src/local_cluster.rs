@@ -13,8 +13,6 @@ use anyhow::{Context, Result, bail, ensure};
 use futures::StreamExt;
 use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
-use meridian_audit::Metrics;
-use meridian_audit::metrics::Reader;
 use meridian_consensus::tls::{CertifiedPem, ClusterCa, PeerTls};
 use meridian_consensus::{FaultGate, NodeId, NodeName, PeerListener, Timing};
 use meridian_deployment::RegionFiles;
@@ -29,6 +27,7 @@ use meridian_replication::{
 };
 use meridian_service::{KeyWorkers, KeyWorkersConfig, ServiceConfig};
 use meridian_storage::vault::FileSeal;
+use meridian_system::metrics::{Metrics, Reader};
 use meridian_system::private_files::{private_folder, read_or_make, read_text, replace};
 
 /// Configuration of a local cluster.

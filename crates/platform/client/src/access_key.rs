@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::Result;
-use meridian_identity::ClientCredentials;
+use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_model::Region;
 
 use crate::{CredentialsError, Endpoint, Signer};

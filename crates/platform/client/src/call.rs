@@ -160,7 +160,7 @@ impl Signer {
 mod tests {
     use std::time::Duration;
 
-    use meridian_identity::ClientCredentials;
+    use meridian_aws_protocol::sigv4::ClientCredentials;
     use meridian_model::{DecryptRequest, DecryptResponse};
 
     use super::*;

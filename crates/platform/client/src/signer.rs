@@ -5,7 +5,8 @@ use bytes::Bytes;
 use http::header::{ACCEPT, CONTENT_TYPE, HOST, HeaderName, HeaderValue};
 use http::{Method, Request as HttpRequest};
 use http_body_util::Full;
-use meridian_identity::{ClientCredentials, Service, sigv4};
+use meridian_aws_protocol::sigv4;
+use meridian_aws_protocol::sigv4::{ClientCredentials, Service};
 use meridian_model::{Region, Request, Timestamp};
 
 use crate::connection::OutgoingRequest;

@@ -26,6 +26,70 @@ pub fn date_and_time(at: Timestamp) -> String {
     format!("{} {:02}:{:02} UTC", date(at), minutes / 60, minutes % 60)
 }
 
+/// Formats a time as `2022-08-10T22:38:27Z`, in whole seconds.
+#[must_use]
+pub fn iso_seconds(at: Timestamp) -> String {
+    IsoSeconds(at).to_string()
+}
+
+/// A time that is displayed as `2022-08-10T22:38:27Z`.
+#[derive(Clone, Copy, Debug)]
+pub struct IsoSeconds(pub Timestamp);
+
+impl fmt::Display for IsoSeconds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let at = utc(self.0);
+        let year = u16::try_from(at.year()).expect("between 1970 and 9999");
+        let mut text = *b"0000-00-00T00:00:00Z";
+        for (place, number) in [
+            (0, year / 100),
+            (2, year % 100),
+            (5, u8::from(at.month()).into()),
+            (8, at.day().into()),
+            (11, at.hour().into()),
+            (14, at.minute().into()),
+            (17, at.second().into()),
+        ] {
+            text[place] += u8::try_from(number / 10).expect("one digit");
+            text[place + 1] += u8::try_from(number % 10).expect("one digit");
+        }
+        f.write_str(std::str::from_utf8(&text).expect("made of ASCII"))
+    }
+}
+
+/// Returns a time like `2026-01-31T12:00:00.000`, followed by `zone`.
+#[must_use]
+pub fn iso_millis(at: Timestamp, zone: &str) -> String {
+    let seconds = iso_seconds(at);
+    format!("{}.{:03}{zone}", seconds.trim_end_matches('Z'), at.as_millis() % 1000)
+}
+
+/// Formats a date for request parameters and response elements, such as `Aug 10, 2022, 10:38:27 PM`
+/// (UTC).
+#[must_use]
+pub fn long_date(at: Timestamp) -> String {
+    let at = utc(at);
+    let month = &at.month().to_string()[..3];
+    let half = if at.hour() < 12 { "AM" } else { "PM" };
+    let hour = match at.hour() % 12 {
+        0 => 12,
+        hour => hour,
+    };
+    format!(
+        "{month} {}, {}, {hour}:{:02}:{:02} {half}",
+        at.day(),
+        at.year(),
+        at.minute(),
+        at.second()
+    )
+}
+
+fn utc(at: Timestamp) -> time::OffsetDateTime {
+    let seconds = i64::try_from(at.as_millis() / 1000).unwrap_or(i64::MAX);
+    // fails only after the year 9999
+    time::OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(time::OffsetDateTime::UNIX_EPOCH)
+}
+
 /// Parses a duration such as `500ms`, `90s`, `15m`, `12h` or `7d`.
 ///
 /// # Errors
@@ -144,5 +208,19 @@ mod tests {
         assert_eq!(date(at), "2028-12-17");
         assert_eq!(date_and_time(at), "2028-12-17 09:30 UTC");
         assert_eq!(date(Timestamp::from_millis(u64::MAX)), "never");
+    }
+
+    #[test]
+    fn dates() {
+        for (seconds, text) in [
+            (0, "1970-01-01T00:00:00Z"),
+            (951_782_400, "2000-02-29T00:00:00Z"),
+            (951_868_799, "2000-02-29T23:59:59Z"),
+            (1_440_938_160, "2015-08-30T12:36:00Z"),
+            (1_767_225_599, "2025-12-31T23:59:59Z"),
+            (4_107_542_400, "2100-03-01T00:00:00Z"),
+        ] {
+            assert_eq!(iso_seconds(Timestamp::from_millis(seconds * 1000)), text);
+        }
     }
 }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use meridian_admin::{AdminClient, OperatorKey};
-use meridian_identity::{ClientCredentials, SecretAccessKey, VpcEndpoint};
+use meridian_aws_protocol::sigv4::{ClientCredentials, SecretAccessKey};
+use meridian_identity::VpcEndpoint;
 use meridian_model::{Clock, Region};
 use meridian_server::TrustedGateways;
 use meridian_system::SystemClock;

@@ -4,8 +4,9 @@ use std::fmt;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use meridian_aws_protocol::query;
+use meridian_aws_protocol::sigv4::Service;
 use meridian_consensus::NodeName;
-use meridian_identity::{Service, query};
 use meridian_model::{ErrorCode, Operation, Region};
 use meridian_system::time_text::DurationArgument;
 use serde::{Deserialize, Serialize};

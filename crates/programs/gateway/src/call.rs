@@ -1,12 +1,11 @@
 //! The facts about a request that decide where it goes, and whether it may be repeated.
 
 use http::request::Parts;
-use meridian_identity::Service;
-use meridian_identity::query::{Form, known_action};
-use meridian_identity::sigv4::{claimed_scope, requested_operation};
+use meridian_aws_protocol::documents::Protocol;
+use meridian_aws_protocol::query::{Form, known_action};
+use meridian_aws_protocol::sigv4::{Service, claimed_scope, requested_operation};
 use meridian_model::{Operation, Region};
 use meridian_monitoring::topics::CERTIFICATE_PATH;
-use meridian_monitoring::wire::Protocol;
 use meridian_reports::tally::Work;
 use meridian_server::{is_call, is_query};
 use meridian_service::Route;
@@ -46,7 +45,9 @@ impl Call {
             return Self { destination, operation: None, is_repeatable: true };
         }
         if let Some(protocol) = Protocol::of(parts) {
-            let operation = protocol.decode(parts, body).ok().map(|call| call.operation);
+            let operation = meridian_monitoring::Call::decode(protocol, parts, body)
+                .ok()
+                .map(|call| call.operation);
             let is_change =
                 operation.is_some_and(|it| it.work == meridian_monitoring::Work::Change);
             // Faults of requests and their records are about keys and identities.

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use http::request::Parts;
 use http::{Method, StatusCode};
-use meridian_audit::Metrics;
 use meridian_consensus::NodeName;
 use meridian_faults::api::{self, ListedFault, Message};
 use meridian_faults::{FaultKind, Faults};
 use meridian_server::answer::{Answer, message};
 use meridian_server::body::{self, BodyMemory, BodySource};
 use meridian_server::{Api, Connection, Handler, Limits, is_about_faults};
+use meridian_system::metrics::Metrics;
 
 use crate::control::{
     ACTIVE_MAX, LEASE, Refusal, conflict, decode, invalid, json, refuse_other_origins,

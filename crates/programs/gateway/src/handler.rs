@@ -7,8 +7,6 @@ use http::Method;
 use http::header::USER_AGENT;
 use http::request::Parts;
 use http_body_util::BodyExt as _;
-use meridian_audit::Metrics;
-use meridian_audit::metrics::Reader;
 use meridian_faults::ActiveFault;
 use meridian_faults::api::PROBE_AGENT;
 use meridian_reports::application::requests::Reply;
@@ -17,6 +15,7 @@ use meridian_server::body::{self, BodyMemory, BodySource};
 use meridian_server::health::{self, Readiness};
 use meridian_server::other_services::{is_for_kms, refusal_with_advice};
 use meridian_server::{AllowedPages, Connection, Handler, Limits, is_about_faults};
+use meridian_system::metrics::{Metrics, Reader};
 
 use crate::call::{Call, Destination};
 use crate::control::Control;

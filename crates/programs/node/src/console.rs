@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_console::{Credentials, Entered, Refused, Sessions};
-use meridian_identity::{ClientCredentials, CredentialFault};
+use meridian_identity::CredentialFault;
 use meridian_model::Region;
 use meridian_server::Endpoint as _;
 use meridian_service::{Services, SignIn, SignInError, TemporaryCredentials};

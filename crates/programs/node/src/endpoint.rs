@@ -5,8 +5,8 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use meridian_aws_protocol::query::{ActionOutput, Form, QueryError};
 use meridian_consensus::NodeName;
-use meridian_identity::query::{ActionOutput, Form, QueryError};
 use meridian_identity::{
     AccessKey, CallContext, Caller, ClaimedCredentials, CredentialFault, CredentialStore,
     VpcEndpoint,
@@ -175,7 +175,7 @@ impl Endpoint for RegionEndpoint {
     fn query(
         &self,
         context: CallContext,
-        service: meridian_identity::Service,
+        service: meridian_aws_protocol::sigv4::Service,
         form: Form,
     ) -> BoxFuture<'_, Result<ActionOutput, QueryError>> {
         async move { self.next()?.iam.query(self.context(context), service, form).await }.boxed()

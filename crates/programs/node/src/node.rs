@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::OptionFuture;
-use meridian_audit::metrics::Reader;
-use meridian_audit::{Metrics, Trail};
+use meridian_audit::Trail;
 use meridian_consensus::tls::{CertifiedPem, PeerTls};
 use meridian_consensus::{
     FaultGate, Group, GroupConfig, NodeFacts, NodeId, NodeName, PeerListener, PeerServer, Timing,
@@ -22,6 +21,7 @@ use meridian_service::{
 };
 use meridian_state::records::identities::ClusterRegions;
 use meridian_storage::{NodeStorage, Owner, StorageHandle};
+use meridian_system::metrics::{Metrics, Reader};
 use prometheus_client::registry::Registry;
 use tokio::task::JoinHandle;
 

@@ -5,7 +5,6 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use meridian_audit::changes::{self, Change, Changes, FORWARDED_BY, KeptData};
-use meridian_audit::record::iso_seconds;
 use meridian_model::{AccountId, Clock, Region, Timestamp, UniqueId};
 use meridian_state::RegionState;
 use meridian_state::records::identities::{AccessKeyRecord, AccessKeyStatus};
@@ -13,6 +12,7 @@ use meridian_state::tables::log_position::LogPosition;
 use meridian_system::SystemClock;
 use meridian_system::error_text::with_causes;
 use meridian_system::private_files::FileError;
+use meridian_system::time_text::iso_seconds;
 use serde::Serialize;
 
 use crate::Refusal;

@@ -12,9 +12,8 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, Response, StatusCode};
 use http_body_util::Full;
 use meridian_audit::ids;
-use meridian_identity::Service;
-use meridian_identity::query::{Format, QueryError, QueryResponse};
-use meridian_identity::sigv4::claimed_scope;
+use meridian_aws_protocol::query::{Format, QueryError, QueryResponse};
+use meridian_aws_protocol::sigv4::{Service, claimed_scope};
 use meridian_model::{ErrorCode, ServiceError};
 
 use crate::api::{is_call, is_query};
@@ -62,7 +61,7 @@ pub fn error_for(parts: &Parts, error: &ServiceError) -> Answer {
         return refusal;
     }
     let request_id = ids::unique_id().to_string();
-    if let Some(protocol) = meridian_monitoring::wire::Protocol::of(parts) {
+    if let Some(protocol) = meridian_aws_protocol::documents::Protocol::of(parts) {
         return of_monitoring(protocol.refusal(error, &request_id), &request_id);
     }
     if !(is_call(parts) && is_query(parts)) {

@@ -12,18 +12,19 @@ use futures::FutureExt as _;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, DATE, HOST, REFERER, USER_AGENT};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
-use meridian_audit::metrics::Reader;
-use meridian_audit::{Metrics, ids, metrics};
-use meridian_identity::sigv4::{TARGET, iam_signing_regions, is_presigned, requested_operation};
-use meridian_identity::{
-    Accepted, CallContext, Caller, CredentialStore, Service, SignatureError, SignedRequest,
-    Verified, Verifier,
+use meridian_audit::ids;
+use meridian_aws_protocol::documents::Protocol;
+use meridian_aws_protocol::sigv4::{
+    Accepted, Service, SignatureError, TARGET, iam_signing_regions, is_presigned,
+    requested_operation,
 };
+use meridian_identity::{CallContext, Caller, CredentialStore, SignedRequest, Verified, Verifier};
 use meridian_model::{
     Clock, ErrorCode, Operation, Region, Request as ApiRequest, ServiceError, Timestamp,
 };
 use meridian_monitoring::topics::CERTIFICATE_PATH;
-use meridian_monitoring::wire::Protocol;
+use meridian_system::metrics;
+use meridian_system::metrics::{Metrics, Reader};
 
 use crate::answer::{
     Answer, PLAIN, document, error_for, json_error, method_not_allowed, refuse_faults, success,

@@ -4,8 +4,9 @@
 //! one Region, with one or more nodes.
 
 use futures::future::BoxFuture;
-use meridian_identity::query::{ActionOutput as QueryMembers, Form, QueryError};
-use meridian_identity::{CallContext, Caller, Service as IdentityService};
+use meridian_aws_protocol::query::{ActionOutput as QueryMembers, Form, QueryError};
+use meridian_aws_protocol::sigv4::Service as IdentityService;
+use meridian_identity::{CallContext, Caller};
 use meridian_model::{Operation, Region, Request, ServiceError};
 use serde::{Deserialize, Serialize};
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use http::request::Parts;
 use http::{Response, StatusCode};
 use http_body_util::Full;
-use meridian_audit::Metrics;
+use meridian_system::metrics::Metrics;
 use rustls_pki_types::CertificateDer;
 
 use crate::answer::{Answer, PLAIN, document};

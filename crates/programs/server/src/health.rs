@@ -7,9 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::StatusCode;
-use meridian_audit::Metrics;
-use meridian_audit::metrics::{CONTENT_TYPE, Reader};
 use meridian_model::Region;
+use meridian_system::metrics::{CONTENT_TYPE, Metrics, Reader};
 use serde::{Deserialize, Serialize};
 
 use crate::answer::{Answer, PLAIN, document};

@@ -1,11 +1,11 @@
 //! Requests to the services for monitoring. The crate `monitoring` decodes and encodes them.
 
 use http::StatusCode;
-use meridian_audit::metrics;
-use meridian_identity::Service;
+use meridian_aws_protocol::documents::{Protocol, code_in_records};
+use meridian_aws_protocol::sigv4::Service;
 use meridian_model::{Region, ServiceError};
 use meridian_monitoring::Work;
-use meridian_monitoring::wire::{Protocol, code_in_records};
+use meridian_system::metrics;
 
 use crate::answer::{Answer, PLAIN, document, of_monitoring};
 use crate::api::{Call, HandledCall, UNKNOWN_OPERATION};
@@ -23,7 +23,7 @@ pub(crate) async fn handle(
         Err(error) => return refused(call, protocol, UNKNOWN_OPERATION, None, &error.into()),
     };
     let (region, endpoint) = call.endpoint(&verified.region);
-    let request = match protocol.decode(call.parts(), &body.bytes) {
+    let request = match meridian_monitoring::Call::decode(protocol, call.parts(), &body.bytes) {
         Ok(request) => request,
         Err(error) => return refused(call, protocol, UNKNOWN_OPERATION, Some(region), &error),
     };

@@ -6,8 +6,7 @@
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, StatusCode};
 use meridian_audit::ids;
-use meridian_identity::Service;
-use meridian_identity::sigv4::{TARGET, claimed_scope};
+use meridian_aws_protocol::sigv4::{Service, TARGET, claimed_scope};
 
 use crate::answer::{Answer, api_answer};
 use crate::api::{is_call, is_query};

@@ -4,12 +4,13 @@
 
 use std::sync::Arc;
 
-use meridian_audit::metrics;
-use meridian_identity::query::answer::success;
-use meridian_identity::query::sts::ASSUME_ROLE_WITH_WEB_IDENTITY;
-use meridian_identity::query::{Form, QueryError, known_action};
-use meridian_identity::{Caller, Service, SignatureError, SignedRequest, Verified};
+use meridian_aws_protocol::query::answer::success;
+use meridian_aws_protocol::query::sts::ASSUME_ROLE_WITH_WEB_IDENTITY;
+use meridian_aws_protocol::query::{Form, QueryError, known_action};
+use meridian_aws_protocol::sigv4::{Service, SignatureError};
+use meridian_identity::{Caller, SignedRequest, Verified};
 use meridian_model::Region;
+use meridian_system::metrics;
 
 use crate::answer;
 use crate::api::{AuthenticationError, Call, HandledCall, UNKNOWN_OPERATION};

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Args;
+use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_client::{Endpoint, Signer, authorities};
-use meridian_identity::ClientCredentials;
 use meridian_model::{Clock, Region};
 use meridian_server::{Limits, Listener};
 use rustls::ServerConfig;

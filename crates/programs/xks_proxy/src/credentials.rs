@@ -8,9 +8,9 @@ use std::path::Path;
 use anyhow::{Context, Result, anyhow, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_crypto::SecretBytes;
 use meridian_crypto::identity_secret::generate_id;
-use meridian_identity::ClientCredentials;
 use meridian_model::{Operation, Request, UpdateCustomKeyStoreRequest};
 use serde_json::{Map, Value, json};
 

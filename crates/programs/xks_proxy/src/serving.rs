@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderValue, Method, Response};
-use meridian_identity::sigv4::verify_for_service;
+use meridian_aws_protocol::sigv4::verify_for_service;
 use meridian_key_stores::xks::api::{self, Api, ErrorResponse, Exception, ProxyRequest};
 use meridian_model::Clock;
 use meridian_server::Protocol;

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use meridian_model::{Region, ServiceError, Timestamp};
+use meridian_system::time_text::iso_seconds;
 use serde_json::Value;
 
 use crate::files::{list_files, open_content};
-use crate::record::iso_seconds;
 use crate::verify::LINE_BYTES_MAX;
 
 /// The object of a change that the leader has executed for another node or Region. Only the trail

@@ -10,9 +10,9 @@ use meridian_model::{
     KeyArn, KeyMetadata, MultiRegionConfiguration, MultiRegionKey, Response,
     ScheduleKeyDeletionResponse, WireEnum,
 };
+use meridian_system::time_text::long_date;
 
 use crate::json::{JsonText, Object};
-use crate::record::long_date;
 
 /// The `responseElements` of `response`; `key` is the key that was changed, if there is exactly
 /// one.

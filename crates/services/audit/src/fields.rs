@@ -292,12 +292,13 @@ impl<'a> Scanner<'a> {
 #[cfg(test)]
 mod tests {
     use meridian_model::AccountId;
+    use meridian_system::time_text::iso_seconds;
     use uuid::Uuid;
 
     use super::*;
     use crate::{
         AuditRecord, EventType, IdentityType, JsonText, RecordedError, SessionContext,
-        SessionIssuer, SourceAddress, TlsDetails, UserIdentity, iso_seconds,
+        SessionIssuer, SourceAddress, TlsDetails, UserIdentity,
     };
 
     const AT: Timestamp = Timestamp::from_millis(1_660_171_107_000);

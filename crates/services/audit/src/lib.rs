@@ -1,9 +1,8 @@
-//! Audit records in the format of AWS CloudTrail, the hash-chained trail that stores them, and
-//! metrics.
+//! Audit records in the format of AWS CloudTrail, and the hash-chained trail that stores them.
 //!
 //! [`record`] defines the form of a record. [`Trail`] writes the record of a request before the
 //! response is sent. [`verify()`] checks that the trail was not changed afterwards, and
-//! [`search`] finds records in it. [`Metrics`] holds counters and histograms. The caller decides
+//! [`search`] finds records in it. The caller decides
 //! for which principal and with which resources an operation is recorded; this crate only knows
 //! which members of a request and response may be in a record.
 //!
@@ -22,7 +21,6 @@ mod index;
 pub mod json;
 mod limits;
 mod maintenance;
-pub mod metrics;
 mod parameters;
 pub mod record;
 mod recovery;
@@ -37,11 +35,10 @@ mod writer;
 pub use chain::{Head, Line};
 pub use elements::response_elements;
 pub use json::JsonText;
-pub use metrics::Metrics;
 pub use parameters::{MATERIAL_TAG, request_parameters};
 pub use record::{
     AuditRecord, EventType, IdentityType, RecordedError, Resource, SessionContext, SessionIssuer,
-    SourceAddress, TlsDetails, UserIdentity, iso_seconds,
+    SourceAddress, TlsDetails, UserIdentity,
 };
 pub use recovery::{Damage, Recovery};
 pub use search::TrailReader;

@@ -16,9 +16,9 @@ use meridian_model::{
     PutKeyPolicyRequest, ReEncryptRequest, ReplicateKeyRequest, Request, Tag,
     UpdateCustomKeyStoreRequest, WireEnum,
 };
+use meridian_system::time_text::long_date;
 
 use crate::json::{JsonText, Object};
-use crate::record::long_date;
 
 /// The `requestParameters` of `request`; `None` if nothing of it is recorded.
 #[must_use]

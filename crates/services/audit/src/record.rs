@@ -5,11 +5,10 @@
 //! record borrows its data from the request. It is serialized once, when it is passed to the trail.
 
 use std::borrow::Cow;
-use std::fmt;
 use std::net::IpAddr;
 
 use meridian_model::{AccountId, Region, ServiceError, Timestamp};
-use time::OffsetDateTime;
+use meridian_system::time_text::IsoSeconds;
 use uuid::Uuid;
 
 use crate::json::{JsonText, Object, write_object};
@@ -353,62 +352,6 @@ impl EventType {
     }
 }
 
-/// Formats a time as `2022-08-10T22:38:27Z`, in whole seconds.
-#[must_use]
-pub fn iso_seconds(at: Timestamp) -> String {
-    IsoSeconds(at).to_string()
-}
-
-/// A time that is displayed as `2022-08-10T22:38:27Z`.
-struct IsoSeconds(Timestamp);
-
-impl fmt::Display for IsoSeconds {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let at = utc(self.0);
-        let year = u16::try_from(at.year()).expect("between 1970 and 9999");
-        let mut text = *b"0000-00-00T00:00:00Z";
-        for (place, number) in [
-            (0, year / 100),
-            (2, year % 100),
-            (5, u8::from(at.month()).into()),
-            (8, at.day().into()),
-            (11, at.hour().into()),
-            (14, at.minute().into()),
-            (17, at.second().into()),
-        ] {
-            text[place] += u8::try_from(number / 10).expect("one digit");
-            text[place + 1] += u8::try_from(number % 10).expect("one digit");
-        }
-        f.write_str(std::str::from_utf8(&text).expect("made of ASCII"))
-    }
-}
-
-/// Formats a date for request parameters and response elements, such as `Aug 10, 2022, 10:38:27 PM`
-/// (UTC).
-#[must_use]
-pub fn long_date(at: Timestamp) -> String {
-    let at = utc(at);
-    let month = &at.month().to_string()[..3];
-    let half = if at.hour() < 12 { "AM" } else { "PM" };
-    let hour = match at.hour() % 12 {
-        0 => 12,
-        hour => hour,
-    };
-    format!(
-        "{month} {}, {}, {hour}:{:02}:{:02} {half}",
-        at.day(),
-        at.year(),
-        at.minute(),
-        at.second()
-    )
-}
-
-fn utc(at: Timestamp) -> OffsetDateTime {
-    let seconds = i64::try_from(at.as_millis() / 1000).unwrap_or(i64::MAX);
-    // fails only after the year 9999
-    OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(OffsetDateTime::UNIX_EPOCH)
-}
-
 /// The name of the service as the origin of its internal actions.
 pub const AWS_INTERNAL: &str = "AWS Internal";
 const EVENT_VERSION: &str = "1.11";
@@ -426,6 +369,7 @@ pub const RESOURCE_ROLE: &str = "AWS::IAM::Role";
 #[cfg(test)]
 mod tests {
     use meridian_model::ErrorCode;
+    use meridian_system::time_text::long_date;
     use serde_json::{Value, json};
 
     use super::*;

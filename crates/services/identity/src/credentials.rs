@@ -9,12 +9,11 @@ mod emulator;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
-use meridian_crypto::SecretBytes;
+use meridian_aws_protocol::sigv4::{ClientCredentials, SecretAccessKey, SignatureError};
 use meridian_model::{AccountId, Partition, Region};
 use sha2::{Digest, Sha256};
-use subtle::ConstantTimeEq;
 
 pub use self::dev::{DEV_ACCESS_KEY, DEV_ACCOUNT, DevCredentials, MadeUpKeys};
 pub use self::emulator::{EmulatedOwner, EmulatorKeys};
@@ -22,62 +21,6 @@ use crate::caller::{Caller, CallerSource};
 
 /// The maximum length of an access key ID; those of AWS have 20 characters.
 pub const ACCESS_KEY_ID_LENGTH_MAX: usize = 128;
-
-/// The secret part of an access key, in locked memory. Clones share one copy of the bytes, which is
-/// wiped when the last clone is dropped.
-#[derive(Clone)]
-pub struct SecretAccessKey(Arc<SecretBytes>);
-
-impl SecretAccessKey {
-    /// Returns the secret. This is the only way to read it.
-    ///
-    /// # Panics
-    /// Never: the bytes come from a string.
-    #[must_use]
-    pub fn expose(&self) -> &str {
-        std::str::from_utf8(self.0.expose()).expect("the bytes come from a string")
-    }
-
-    /// A reference that does not keep the secret in memory.
-    pub(crate) fn downgrade(&self) -> WeakSecret {
-        WeakSecret(Arc::downgrade(&self.0))
-    }
-
-    /// Returns whether both secrets are equal. The comparison takes constant time, unless both are
-    /// clones of one copy.
-    #[must_use]
-    pub fn is_same(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0) || self.0.expose().ct_eq(other.0.expose()).into()
-    }
-}
-
-/// A weak reference to a secret, which may have been dropped and wiped.
-pub(crate) struct WeakSecret(Weak<SecretBytes>);
-
-impl WeakSecret {
-    /// Returns whether the secret still exists and is equal to `other`.
-    pub(crate) fn is_same(&self, other: &SecretAccessKey) -> bool {
-        self.0.upgrade().is_some_and(|held| SecretAccessKey(held).is_same(other))
-    }
-}
-
-impl From<String> for SecretAccessKey {
-    fn from(secret: String) -> Self {
-        Self(Arc::new(SecretBytes::take(secret.into_bytes())))
-    }
-}
-
-impl From<&str> for SecretAccessKey {
-    fn from(secret: &str) -> Self {
-        Self(Arc::new(SecretBytes::copy_from(secret.as_bytes())))
-    }
-}
-
-impl fmt::Debug for SecretAccessKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SecretAccessKey({} bytes)", self.0.len())
-    }
-}
 
 /// An existing access key: its secret and its principal.
 #[derive(Clone, Debug)]
@@ -116,6 +59,19 @@ pub enum CredentialFault {
     Unavailable,
     /// The lookup is not possible on this node, which is sealed: it has no root key.
     Sealed,
+}
+
+impl From<CredentialFault> for SignatureError {
+    fn from(fault: CredentialFault) -> Self {
+        match fault {
+            CredentialFault::Unrecognized => Self::UnrecognizedClient,
+            CredentialFault::MadeUp => Self::MadeUpAccessKey,
+            CredentialFault::Expired => Self::ExpiredToken,
+            CredentialFault::OtherAccount => Self::NotForPrincipal,
+            CredentialFault::Unavailable => Self::Unavailable,
+            CredentialFault::Sealed => Self::Sealed,
+        }
+    }
 }
 
 /// A source of access keys. It is used for every request, on any thread.
@@ -189,23 +145,6 @@ impl<S: CredentialStore + ?Sized> CredentialStore for Arc<S> {
 
     fn danger_unverified_caller(&self, claimed: ClaimedCredentials<'_>) -> Option<Arc<Caller>> {
         (**self).danger_unverified_caller(claimed)
-    }
-}
-
-/// The access key with which a client signs its requests.
-#[derive(Clone, Debug)]
-pub struct ClientCredentials {
-    /// The public part.
-    pub access_key_id: String,
-    /// The secret part.
-    pub secret: SecretAccessKey,
-}
-
-impl ClientCredentials {
-    /// Creates credentials from both parts.
-    #[must_use]
-    pub fn new(access_key_id: &str, secret: &str) -> Self {
-        Self { access_key_id: access_key_id.to_owned(), secret: secret.into() }
     }
 }
 

@@ -1,11 +1,9 @@
-//! Authentication of callers: signatures of requests, access keys, and the query protocol of STS
-//! and IAM.
+//! Authentication of callers.
 //!
-//! [`sigv4`] creates and verifies signatures. [`credentials`] defines access keys and their lookup.
-//! [`caller`] describes a verified caller. [`service_calls`] handles requests that a service sends
-//! on behalf of another principal. [`query`] parses the requests of STS and IAM and writes their
-//! responses. [`web_identity`] verifies tokens of other identity providers. Other crates authorize
-//! and execute the requests.
+//! A [`Verifier`] finds the [`caller`] of a signed request, with the access keys that [`credentials`]
+//! defines. [`service_calls`] handles requests that a service sends on behalf of another principal,
+//! and [`web_identity`] verifies tokens of other identity providers. Other crates authorize and
+//! execute the requests.
 //!
 //! Always true: no part of a request is trusted before its signature is verified, and secrets are
 //! wiped when dropped.
@@ -13,20 +11,19 @@
 pub mod call_context;
 pub mod caller;
 pub mod credentials;
-pub mod query;
 pub mod service_calls;
-pub mod sigv4;
+mod signed_request;
+mod verifier;
 pub mod vpc_endpoint;
 pub mod web_identity;
 
 pub use call_context::{CallContext, TlsSession};
 pub use caller::{Caller, CallerKind, CallerSource, ConsoleSession, ServiceCall, Session};
 pub use credentials::{
-    AccessKey, ClaimedCredentials, ClientCredentials, CredentialFault, CredentialStore,
-    DevCredentials, FallbackStore, SecretAccessKey, StaticCredentials,
+    AccessKey, ClaimedCredentials, CredentialFault, CredentialStore, DevCredentials, FallbackStore,
+    StaticCredentials,
 };
-pub use sigv4::{
-    Accepted, MonitoringService, Service, SignatureError, SignedRequest, Verified, Verifier,
-};
+pub use signed_request::SignedRequest;
+pub use verifier::{Verified, Verifier};
 pub use vpc_endpoint::VpcEndpoint;
 pub use web_identity::WebIdentity;

@@ -15,11 +15,11 @@
 use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName};
+use meridian_aws_protocol::sigv4::SignatureError;
 use meridian_model::{AccountId, Region};
 
 use crate::caller::{Caller, CallerKind, ServiceCall};
 use crate::credentials::{CredentialStore, is_service_principal};
-use crate::sigv4::SignatureError;
 
 /// See the table of this module.
 pub const SOURCE_ACCOUNT: HeaderName = HeaderName::from_static("x-amz-source-account");

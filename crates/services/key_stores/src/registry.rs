@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use meridian_identity::ClientCredentials;
+use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_model::key_stores::BackingKeys;
 use meridian_model::{
     AccountId, Clock, ErrorCode, KeyStoreId, Operation, Region, ServiceError, Timestamp,

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use meridian_audit::search::{Filter, Found, Merged, Summary, Term};
+use meridian_aws_protocol::documents::time;
 use meridian_model::{ErrorCode, ServiceError};
 use serde_json::{Value, json};
 
 use crate::Result;
 use crate::input::Input;
 use crate::operations::Context;
-use crate::output::time;
 use crate::pages::Pages;
 use crate::scope::Step;
 

@@ -47,7 +47,7 @@ pub(crate) fn describe_deliveries(context: &Context<'_>, _: &mut Input) -> Resul
             "SubscriptionArn": arn(state, account, Kind::Subscription, name),
             "Messages": total.rows,
             "Bytes": total.bytes,
-            "OldestTime": oldest.map(|row| crate::output::time(row.notification.at)),
+            "OldestTime": oldest.map(|row| meridian_aws_protocol::documents::time(row.notification.at)),
         })
     });
     Ok(Step::Done(json!({"Deliveries": waiting.collect::<Vec<_>>()})))

@@ -12,7 +12,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use crate::Result;
-use crate::output::shortened;
+use crate::text::shortened;
 
 /// The end of the year 9999, in seconds.
 const TIME_MAX: f64 = 253_402_300_799.0;

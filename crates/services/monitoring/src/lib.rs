@@ -1,7 +1,7 @@
 //! The services that show and limit the use of keys: CloudTrail, Tagging, CloudWatch, SNS,
 //! EventBridge and Service Quotas.
 //!
-//! [`wire`] decodes a request into a [`Call`]. Its [`Operation`] reads a [`Scope`], and returns a
+//! A request is decoded into a [`Call`]. Its [`Operation`] reads a [`Scope`], and returns a
 //! [`Step`]: a response, or a change that the caller commits. So no operation waits for the
 //! network, and none has an effect unless all its parameters are valid.
 //!
@@ -16,14 +16,13 @@ pub mod events;
 mod input;
 pub mod metrics;
 pub mod operations;
-mod output;
 mod pages;
 pub mod quotas;
 mod resources;
 mod scope;
 mod tagging;
+mod text;
 pub mod topics;
-pub mod wire;
 
 pub use operations::{Call, Operation, Work};
 pub use scope::{Host, Scope, Settings, Step, TagFacts};

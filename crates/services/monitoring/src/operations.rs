@@ -2,20 +2,22 @@
 
 use std::fmt;
 
-use meridian_identity::MonitoringService::{
-    self, CloudTrail, CloudWatch, EventBridge, Meridian, ServiceQuotas, Sns, Tagging,
+use http::request::Parts;
+use meridian_aws_protocol::documents::{Description, Protocol};
+use meridian_aws_protocol::sigv4::MonitoringService;
+use meridian_aws_protocol::sigv4::MonitoringService::{
+    CloudTrail, CloudWatch, EventBridge, Meridian, ServiceQuotas, Sns, Tagging,
 };
 use meridian_model::Timestamp;
 use meridian_state::records::monitoring::Definition;
 use serde_json::{Map, Value, json};
 
-use crate::console;
 use crate::input::Input;
 use crate::pages::Pages;
 use crate::scope::{Scope, Step, TagFacts};
 use crate::topics::subscriptions;
 use crate::{
-    Result, alarms, audit_search, events, metrics, quotas, resources, tagging, topics, wire,
+    Result, alarms, audit_search, console, events, metrics, quotas, resources, tagging, topics,
 };
 
 /// The needs of an operation.
@@ -178,6 +180,15 @@ const RECORDED_BYTES_MAX: usize = 64 << 10;
 const OWN_RECORDED_BYTES_MAX: usize = 4 << 10;
 
 impl Call {
+    /// Decodes a request.
+    ///
+    /// # Errors
+    /// If the operation is unknown, or the body is malformed.
+    pub fn decode(protocol: Protocol, parts: &Parts, body: &[u8]) -> Result<Self> {
+        let (operation, parameters) = protocol.decode(parts, body, Operation::find)?;
+        Ok(Self { operation, parameters })
+    }
+
     /// Authorizes the request, and decides what it does.
     ///
     /// # Errors
@@ -225,7 +236,7 @@ impl Call {
     #[must_use]
     pub fn recorded_response(&self, response: &Value) -> Option<Value> {
         let is_recorded = self.operation.work == Work::Change && !response.is_null();
-        is_recorded.then(|| with_lower_names(crate::output::to_json(response)))
+        is_recorded.then(|| with_lower_names(meridian_aws_protocol::documents::to_json(response)))
     }
 }
 
@@ -268,7 +279,7 @@ impl Context<'_> {
         resource: &str,
         tags: TagFacts<'_>,
     ) -> Result<()> {
-        let prefix = wire::Description::of(self.operation.service).action_prefix;
+        let prefix = Description::of(self.operation.service).action_prefix;
         self.host.allow(&format!("{prefix}:{name}"), resource, tags)
     }
 

@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 
 use crate::Result;
 use crate::input::Input;
-use crate::output::digest;
+use crate::text::digest;
 
 /// The longest token that the APIs allow.
 const TOKEN_LENGTH_MAX: usize = 2048;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_identity::MonitoringService;
+use meridian_aws_protocol::sigv4::MonitoringService;
 use meridian_model::{AccountId, ErrorCode, ServiceError};
 use meridian_state::RegionState;
 use meridian_state::records::monitoring::{Definition, Edit, Kind};

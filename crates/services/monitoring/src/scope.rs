@@ -11,7 +11,7 @@ use serde_json::Value;
 use crate::Result;
 use crate::audit_search::Lookup;
 use crate::metrics::{MetricStore, Sample};
-use crate::output::digest;
+use crate::text::digest;
 use crate::topics::Receivers;
 
 /// The settings of a node for these services.

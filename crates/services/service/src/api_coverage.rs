@@ -7,7 +7,7 @@
 
 use std::fmt::Write as _;
 
-use meridian_identity::MonitoringService;
+use meridian_aws_protocol::sigv4::MonitoringService;
 use meridian_model::Operation;
 use meridian_monitoring::Work;
 use meridian_monitoring::operations::OPERATIONS;
@@ -24,8 +24,8 @@ const MARK: &str =
 fn the_coverage_page_is_current() {
     let page = std::fs::read_to_string(PAGE).expect("the page is part of the tree");
     let (by_hand, _) = page.split_once(MARK).expect("the page holds the mark");
-    let iam = actions("IAM", meridian_identity::Service::Iam);
-    let sts = actions("STS", meridian_identity::Service::Sts);
+    let iam = actions("IAM", meridian_aws_protocol::sigv4::Service::Iam);
+    let sts = actions("STS", meridian_aws_protocol::sigv4::Service::Sts);
     let current =
         format!("{by_hand}{MARK}\n\n## AWS KMS\n\n{}\n{iam}\n{sts}{}", coverage(), monitoring());
     if std::env::var_os("UPDATE_DOCS").is_some() {
@@ -55,8 +55,8 @@ fn coverage() -> String {
 }
 
 /// Returns the table of the actions of IAM or STS.
-fn actions(title: &str, service: meridian_identity::Service) -> String {
-    let actions = meridian_identity::query::actions(service);
+fn actions(title: &str, service: meridian_aws_protocol::sigv4::Service) -> String {
+    let actions = meridian_aws_protocol::query::actions(service);
     let supported = actions.values().filter(|is_supported| **is_supported).count();
     let mut text = format!(
         "## {title}\n\n{supported} of {} actions are supported. The others return \

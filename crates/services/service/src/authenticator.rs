@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use meridian_identity::query::QueryCall;
-use meridian_identity::sigv4::iam_signing_regions;
+use meridian_aws_protocol::documents::Protocol;
+use meridian_aws_protocol::query::QueryCall;
+use meridian_aws_protocol::sigv4::{Accepted, iam_signing_regions};
 use meridian_identity::{
-    Accepted, AccessKey, Caller, ClaimedCredentials, CredentialFault, CredentialStore,
-    FallbackStore, SignedRequest, Verified,
+    AccessKey, Caller, ClaimedCredentials, CredentialFault, CredentialStore, FallbackStore,
+    SignedRequest, Verified,
 };
 use meridian_model::{Region, Request, ServiceError};
-use meridian_monitoring::wire::Protocol;
 use meridian_state::RegionState;
 
 use crate::authorization::service_calls::{
@@ -108,21 +108,21 @@ impl Authenticator {
             regions: std::slice::from_ref(signed_for),
             iam_signing_regions: &iam_signing_regions(cluster.regions),
             iam_home_region: &cluster.home,
-            services: &meridian_identity::Service::ALL,
+            services: &meridian_aws_protocol::sigv4::Service::ALL,
             other_regions: "",
         };
         let Verified { caller, service, .. } =
             request.verify(store, self.node.signature_time(), accepted)?;
-        let signed = if let meridian_identity::Service::Monitoring(_) = service {
+        let signed = if let meridian_aws_protocol::sigv4::Service::Monitoring(_) = service {
             let parts = request.parts()?;
             let protocol =
                 Protocol::of(&parts).ok_or_else(ServiceError::request_unknown_to_node)?;
-            let call = protocol.decode(&parts, request.body())?;
+            let call = meridian_monitoring::Call::decode(protocol, &parts, request.body())?;
             check_direct(&caller, call.operation.name)?;
             VerifiedRequest::Monitoring(call)
-        } else if service == meridian_identity::Service::Sts {
+        } else if service == meridian_aws_protocol::sigv4::Service::Sts {
             return Err(ServiceError::request_unknown_to_node());
-        } else if service == meridian_identity::Service::Iam {
+        } else if service == meridian_aws_protocol::sigv4::Service::Iam {
             let form = request.form().map_err(|_| ServiceError::request_unknown_to_node())?;
             let call = QueryCall::read(service, &form)
                 .map_err(|_| ServiceError::request_unknown_to_node())?;

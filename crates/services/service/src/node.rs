@@ -7,10 +7,11 @@ use std::sync::{Arc, OnceLock, PoisonError, RwLock, Weak};
 use std::time::Duration;
 
 use meridian_audit::Trail;
+use meridian_aws_protocol::sigv4::SecretAccessKey;
 use meridian_consensus::Group;
 use meridian_crypto::{AttestationRoots, RootKey, SecretBytes, UnsealError};
 use meridian_failover::Failover;
-use meridian_identity::{CredentialStore, SecretAccessKey, StaticCredentials};
+use meridian_identity::{CredentialStore, StaticCredentials};
 use meridian_key_stores::Backends;
 use meridian_model::{
     AccessKeyId, AccountId, Clock, EntityName, ErrorCode, Region, ServiceError, Timestamp,

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use http::Request;
+use meridian_aws_protocol::documents::Protocol;
 use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
 use meridian_event_patterns::{Input, Pattern, RuleFacts};
 use meridian_model::{AccountId, Partition, ServiceError, Timestamp};
 use meridian_monitoring::metrics::MetricStore;
 use meridian_monitoring::operations::OPERATIONS;
-use meridian_monitoring::wire::Protocol;
 use meridian_monitoring::{Call, Host, Operation, Scope, Settings, Step, TagFacts};
 use meridian_state::RegionState;
 use serde_json::{Map, Value, json};
@@ -76,7 +76,9 @@ pub fn monitoring_requests(input: &[u8]) {
     };
     let Ok((parts, ())) = request.body(()).map(Request::into_parts) else { return };
     let Some(protocol) = Protocol::of(&parts) else { return };
-    let response = match protocol.decode(&parts, body).and_then(|call| run(&call)) {
+    let response = match meridian_monitoring::Call::decode(protocol, &parts, body)
+        .and_then(|call| run(&call))
+    {
         Ok(output) => protocol.success("Operation", &output, "request"),
         Err(error) => protocol.refusal(&error, "request"),
     };
@@ -103,8 +105,10 @@ fn metric_data(expression: &str) -> Map<String, Value> {
 
 /// Evaluates an expression of metric math.
 pub fn metric_expressions(input: &[u8]) {
-    let operation =
-        Operation::find(meridian_identity::MonitoringService::CloudWatch, "GetMetricData");
+    let operation = Operation::find(
+        meridian_aws_protocol::sigv4::MonitoringService::CloudWatch,
+        "GetMetricData",
+    );
     let parameters = metric_data(&String::from_utf8_lossy(input));
     let _ = run(&Call { operation: operation.expect("it exists"), parameters });
 }
@@ -120,7 +124,8 @@ pub fn page_tokens(position: &[u8]) {
             _ => Map::new(),
         };
         let mut call = Call { operation, parameters };
-        let is_tagging = operation.service == meridian_identity::MonitoringService::Tagging;
+        let is_tagging =
+            operation.service == meridian_aws_protocol::sigv4::MonitoringService::Tagging;
         let name = if is_tagging { "PaginationToken" } else { "NextToken" };
         call.parameters.insert(name.to_owned(), call.page_token(account(), position).into());
         let _ = run(&call);

@@ -2,9 +2,9 @@
 
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Request};
-use meridian_identity::query::{Form, Format, QueryCall};
-use meridian_identity::sigv4::claimed_scope;
-use meridian_identity::{Accepted, DevCredentials, Service, Verifier};
+use meridian_aws_protocol::query::{Form, Format, QueryCall};
+use meridian_aws_protocol::sigv4::{Accepted, Service, claimed_scope};
+use meridian_identity::{DevCredentials, Verifier};
 use meridian_model::{Region, ServiceError, Timestamp};
 use meridian_policy::{
     Inquiry, NoContext, Policy, PolicyKind, PolicySet, Principal, PrincipalKind,

@@ -6,8 +6,8 @@ use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use meridian_aws_protocol::query::QueryError;
 use meridian_identity::WebIdentity;
-use meridian_identity::query::QueryError;
 use meridian_identity::web_identity::{KeySet, Provider, Token, TokenError};
 use meridian_model::Timestamp;
 

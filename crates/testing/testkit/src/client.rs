@@ -6,8 +6,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use meridian_identity::query::answer::success;
-use meridian_identity::query::{Form, Format};
+use meridian_aws_protocol::query::answer::success;
+use meridian_aws_protocol::query::{Form, Format};
 use meridian_identity::{CallContext, Caller, CallerSource, SignedRequest, VpcEndpoint};
 #[allow(clippy::wildcard_imports)] // the requests and responses of the operations below
 use meridian_model::shapes::*;
@@ -190,10 +190,11 @@ impl Client {
         let signed = signed_form(&self.caller, region, &text);
         let result = service
             .iam
-            .query(self.context(Some(signed)), meridian_identity::Service::Iam, form)
+            .query(self.context(Some(signed)), meridian_aws_protocol::sigv4::Service::Iam, form)
             .await;
         let answer = result.unwrap_or_else(|error| panic!("{action} was refused: {error:?}"));
-        success(Format::Xml, meridian_identity::Service::Iam, action, &answer, "testkit").body
+        success(Format::Xml, meridian_aws_protocol::sigv4::Service::Iam, action, &answer, "testkit")
+            .body
     }
 
     /// Creates a key with this description.

@@ -3,11 +3,11 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use meridian_audit::Metrics;
 use meridian_identity::{CredentialStore, DevCredentials, FallbackStore, Verifier};
 use meridian_node::endpoint::{IdentityCredentials, RegionEndpoint};
 use meridian_server::{Api, Limits, Listener, SharedVerifier};
 use meridian_system::SystemClock;
+use meridian_system::metrics::Metrics;
 use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 

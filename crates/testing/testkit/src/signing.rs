@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
+use meridian_aws_protocol::sigv4::{ClientCredentials, Service, TARGET, sign};
 use meridian_identity::service_calls::{SOURCE_ACCOUNT, SOURCE_ARN};
-use meridian_identity::sigv4::{TARGET, sign};
 use meridian_identity::{
-    AccessKey, Caller, CallerKind, ClaimedCredentials, ClientCredentials, CredentialFault,
-    CredentialStore, Service, SignedRequest,
+    AccessKey, Caller, CallerKind, ClaimedCredentials, CredentialFault, CredentialStore,
+    SignedRequest,
 };
 use meridian_model::{Clock, Region, Request};
 use meridian_system::SystemClock;

@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::command;
 
 /// The order of the crates. Each crate may use the ones before it.
-const ORDER: [&str; 44] = [
+const ORDER: [&str; 45] = [
     "meridian-fuzz-support",
     "meridian-ledger",
     "meridian-protocol-model",
@@ -23,6 +23,7 @@ const ORDER: [&str; 44] = [
     "meridian-policy",
     "meridian-state",
     "meridian-system",
+    "meridian-aws-protocol",
     "meridian-storage",
     "meridian-consensus",
     "meridian-replication",

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_client::Endpoint;
-use meridian_identity::ClientCredentials;
 use meridian_identity::credentials::DEV_ACCESS_KEY;
 use meridian_model::{Region, Request, Response};
 use tokio::task::JoinSet;

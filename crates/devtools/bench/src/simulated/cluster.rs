@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use meridian_audit::Metrics;
 use meridian_consensus::{FaultGate, Group, NodeName, Timing};
 use meridian_dev::local_cluster::{LocalCluster, LocalClusterConfig};
 use meridian_dev::simulated_links::SimulatedLinks;
@@ -23,6 +22,7 @@ use meridian_replication::LinkTiming;
 use meridian_server::{Api, Endpoint, Limits, Listener, SharedVerifier};
 use meridian_service::{KeyWorkersConfig, ServiceConfig};
 use meridian_state::RegionState;
+use meridian_system::metrics::Metrics;
 use meridian_system::{SystemClock, TemporaryFolder};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;

@@ -1,6 +1,6 @@
 //! A request to one of the services, and its encoding.
 
-use meridian_identity::{MonitoringService, Service};
+use meridian_aws_protocol::sigv4::{MonitoringService, Service};
 use meridian_model::{Region, Request};
 use serde_json::Value;
 

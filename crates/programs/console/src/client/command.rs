@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use heck::ToKebabCase as _;
-use meridian_identity::{MonitoringService, Service};
+use meridian_aws_protocol::sigv4::{MonitoringService, Service};
 use meridian_model::Region;
 use serde_json::{Map, Value};
 

@@ -15,8 +15,7 @@ pub(crate) use failure::{Failure, Kind, need};
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Request, Response};
-use meridian_identity::Service;
-use meridian_identity::sigv4::{TARGET, sign};
+use meridian_aws_protocol::sigv4::{Service, TARGET, sign};
 use meridian_model::Region;
 use serde_json::{Value, json};
 

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use http::request::Parts;
-use meridian_audit::Metrics;
 use meridian_server::answer::Answer;
 use meridian_server::body::{self, BodySource};
 use meridian_server::{Connection, Handler, Limits, Listener};
+use meridian_system::metrics::Metrics;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 

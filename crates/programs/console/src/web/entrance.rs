@@ -5,7 +5,7 @@ use std::sync::PoisonError;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::StatusCode;
-use meridian_identity::ClientCredentials;
+use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_identity::credentials::DEV_ACCESS_KEY;
 use meridian_model::Region;
 use meridian_server::answer::Answer;

@@ -8,11 +8,11 @@ use http::header::X_CONTENT_TYPE_OPTIONS;
 use http::request::Parts;
 use http::{HeaderValue, Response};
 use http_body_util::BodyExt as _;
-use meridian_audit::Metrics;
 use meridian_model::Region;
 use meridian_server::answer::Answer;
 use meridian_server::body::BodySource;
 use meridian_server::{Connection, Handler, Limits};
+use meridian_system::metrics::Metrics;
 
 use crate::client::Transport;
 use crate::web::Console;

@@ -1,7 +1,7 @@
 //! Finds the credentials in a response from the emulator's IAM or STS.
 
+use meridian_aws_protocol::query::Form;
 use meridian_identity::credentials::{EmulatedOwner, EmulatorKeys};
-use meridian_identity::query::Form;
 
 /// Remembers the access key in `response`, if it has a new one. `request` holds the query string
 /// and the body of the request.

@@ -3,9 +3,8 @@
 use clap::ValueEnum;
 use http::header::USER_AGENT;
 use http::request::Parts;
+use meridian_aws_protocol::sigv4::{MonitoringService, Service, TARGET, claimed_scope};
 use meridian_faults::api::PROBE_AGENT;
-use meridian_identity::sigv4::{TARGET, claimed_scope};
-use meridian_identity::{MonitoringService, Service};
 use meridian_monitoring::topics::CERTIFICATE_PATH;
 use meridian_server::other_services::is_for_kms;
 use meridian_server::{is_about_faults, is_call, is_query};

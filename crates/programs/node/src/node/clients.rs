@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use meridian_audit::Metrics;
 use meridian_console::{Access, Console, Settings};
 use meridian_identity::{CredentialStore, DevCredentials, FallbackStore, Verifier, VpcEndpoint};
 use meridian_model::Region;
 use meridian_server::{AllowedPages, Api, Endpoint, SharedVerifier, TrustedGateways};
+use meridian_system::metrics::Metrics;
 
 use super::Node;
 use super::setup::{credentials, limits};

@@ -9,7 +9,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meridian_audit::Metrics;
 use meridian_consensus::tls::{ClusterCa, PeerTls};
 use meridian_consensus::{NoFaults, NodeId, NodeName, PeerListener, Timing};
 use meridian_crypto::RootKey;
@@ -20,6 +19,7 @@ use meridian_node::node::{Node, NodeSetup, register_links, stop_key_workers};
 use meridian_replication::LinkTiming;
 use meridian_service::{KeyWorkers, KeyWorkersConfig, ServiceConfig};
 use meridian_system::SystemClock;
+use meridian_system::metrics::Metrics;
 use serde_json::{Value, json};
 
 use crate::Cause;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use meridian_audit::metrics::Reader;
 use meridian_model::{ErrorCode, Operation, Timestamp};
 use meridian_server::Limits;
+use meridian_system::metrics::Reader;
 use tokio::io::AsyncWriteExt;
 
 use crate::support::{

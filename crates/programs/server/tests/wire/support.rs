@@ -7,13 +7,13 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use futures::future::BoxFuture;
-use meridian_audit::Metrics;
-use meridian_identity::query::{ActionOutput, Form, Members, QueryCall, QueryCode, QueryError};
-use meridian_identity::{
-    CallContext, Caller, ClientCredentials, DevCredentials, Service, Verifier, WebIdentity, sigv4,
-};
+use meridian_aws_protocol::query::{ActionOutput, Form, Members, QueryCall, QueryCode, QueryError};
+use meridian_aws_protocol::sigv4;
+use meridian_aws_protocol::sigv4::{ClientCredentials, Service};
+use meridian_identity::{CallContext, Caller, DevCredentials, Verifier, WebIdentity};
 use meridian_model::{Clock, ErrorCode, Operation, Region, Request, ServiceError, Timestamp};
 use meridian_server::{AllowedPages, Api, Endpoint, Limits, Listener, NodeReadiness};
+use meridian_system::metrics::Metrics;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;

@@ -6,9 +6,9 @@ use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use meridian_audit::metrics::Reader;
 use meridian_audit::verify::verify;
-use meridian_audit::{Fault, Head, Metrics, Trail, TrailConfig};
+use meridian_audit::{Fault, Head, Trail, TrailConfig};
+use meridian_system::metrics::{Metrics, Reader};
 
 use crate::support::{config, fault, files, record, request_ids, wait_for, written};
 

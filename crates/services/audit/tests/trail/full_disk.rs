@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use meridian_audit::metrics::Reader;
 use meridian_audit::verify::verify;
 use meridian_audit::{Trail, TrailConfig, TrailError};
+use meridian_system::metrics::Reader;
 use tempfile::TempDir;
 
 use crate::support::{config, files, record, record_with, request_ids, wait_for};
@@ -164,7 +164,7 @@ async fn space_and_failures_are_metrics() {
     let never = TrailConfig { free_bytes_min: Some(u64::MAX), ..config(directory.path()) };
     let trail = Trail::open(never).unwrap();
     assert!(matches!(record(&trail, "1").await, Err(TrailError::DiskNearlyFull { .. })));
-    let metrics = meridian_audit::Metrics::new();
+    let metrics = meridian_system::metrics::Metrics::new();
     metrics.register(|registry| trail.register(registry));
     wait_for("the files are measured", || {
         !metrics.encode(Reader::Public).contains("audit_trail_bytes 0")

@@ -113,14 +113,14 @@ async fn blocks_of_the_open_file_are_skipped_by_value_and_by_time() {
     write_blocks(&trail).await;
     check_blocks(&trail);
     let file = files(directory.path(), ".jsonl").remove(0);
-    let metrics = meridian_audit::Metrics::new();
+    let metrics = meridian_system::metrics::Metrics::new();
     metrics.register(|registry| trail.register(registry));
     // The second measurement ends a run that has begun after all blocks were written.
     for _ in 0..2 {
         Event::using("common").write(&trail).await;
         let measured = format!("audit_trail_bytes {}\n", file.metadata().unwrap().len());
         wait_for("the maintenance has run", || {
-            metrics.encode(meridian_audit::metrics::Reader::Public).contains(&measured)
+            metrics.encode(meridian_system::metrics::Reader::Public).contains(&measured)
         });
     }
     // From now on, a search that reads the second block fails.

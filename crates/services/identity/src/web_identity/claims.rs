@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+use meridian_aws_protocol::query::constraints::{SESSION_NAME, TAG_KEY, TAG_VALUE, TAGS_MAX};
+use meridian_aws_protocol::sigv4::SKEW_MAX;
 use meridian_model::Timestamp;
 use meridian_model::entities::oidc_provider_url;
 use serde_json::{Map, Value};
 
-use crate::query::constraints::{SESSION_NAME, TAG_KEY, TAG_VALUE, TAGS_MAX};
-use crate::sigv4::SKEW_MAX;
 use crate::web_identity::{TokenError, WebIdentity};
 
 /// Maximum time since a token was issued, whatever its expiry time.

@@ -1,6 +1,6 @@
 //! The reasons why a token is refused, with the codes and, where they are known, the texts of AWS.
 
-use crate::query::{QueryCode, QueryError};
+use meridian_aws_protocol::query::{QueryCode, QueryError};
 
 /// The reason why a token is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

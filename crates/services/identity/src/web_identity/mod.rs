@@ -22,7 +22,6 @@ pub use claims::{Claims, Provider};
 pub use error::TokenError;
 pub use key_set::{DOCUMENT_LEN_MAX, InvalidKeySet, KeySet};
 use serde::{Deserialize, Serialize};
-pub(crate) use token::TOKEN_LEN_MAX;
 pub use token::Token;
 
 /// A user or workload of an identity provider, as its token describes it.

@@ -4,15 +4,13 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use meridian_aws_protocol::query::sts::TOKEN_LEN_MAX;
 use meridian_crypto::TokenAlgorithm;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
 
 use crate::web_identity::{Claims, KeySet, TokenError};
-
-/// Maximum length of a token in characters (AWS STS API Reference).
-pub(crate) const TOKEN_LEN_MAX: usize = 20_000;
 
 /// A well-formed token whose signature was not verified yet.
 pub struct Token<'a> {

@@ -5,11 +5,13 @@ use std::sync::{Arc, Mutex};
 
 use http::request::Parts;
 use http::{HeaderValue, Request};
-use meridian_identity::query::QueryCode;
-use meridian_identity::sigv4::{SKEW_MAX, claimed_scope, sign};
+use meridian_aws_protocol::query::QueryCode;
+use meridian_aws_protocol::sigv4::{
+    Accepted, ClientCredentials, SKEW_MAX, Service, SignatureError, claimed_scope, sign,
+};
 use meridian_identity::{
-    Accepted, AccessKey, Caller, CallerKind, ClaimedCredentials, ClientCredentials,
-    CredentialFault, CredentialStore, DevCredentials, Service, SignatureError, Verified, Verifier,
+    AccessKey, Caller, CallerKind, ClaimedCredentials, CredentialFault, CredentialStore,
+    DevCredentials, Verified, Verifier,
 };
 use meridian_model::ErrorCode::{
     IncompleteSignature, InvalidSignature, MissingAuthenticationToken, UnrecognizedClient,

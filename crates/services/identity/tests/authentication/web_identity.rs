@@ -6,7 +6,7 @@ use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use meridian_identity::query::{QueryCode, QueryError};
+use meridian_aws_protocol::query::{QueryCode, QueryError};
 use meridian_identity::web_identity::{KeySet, Provider, Token, TokenError};
 use meridian_identity::{Caller, WebIdentity};
 use meridian_model::Timestamp;

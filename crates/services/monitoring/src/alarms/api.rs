@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use meridian_aws_protocol::documents::time;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::quotas::{ALARM_STATE_BYTES, HISTORY_AGE};
 use meridian_state::records::monitoring::{
@@ -17,7 +18,6 @@ use crate::events::Router;
 use crate::input::{Input, contradiction, invalid};
 use crate::metrics::queries::{Metric, read_period, read_unit};
 use crate::operations::Context;
-use crate::output::time;
 use crate::resources::{Tags, read_tags};
 use crate::scope::Step;
 

@@ -3,6 +3,7 @@
 use meridian_model::Timestamp;
 use meridian_state::RegionState;
 use meridian_state::records::monitoring::{AlarmState, AlarmValue, Kind, MonitoringChange};
+use meridian_system::time_text::iso_millis;
 use serde_json::json;
 
 use crate::alarms::decision::Condition;
@@ -13,7 +14,6 @@ use crate::events::Router;
 use crate::metrics::reader::{self, Values, Wanted};
 use crate::metrics::series::start_of;
 use crate::metrics::{MetricStore, minute_of};
-use crate::output::iso_millis;
 use crate::scope::Settings;
 
 /// Time after a minute in which the nodes report its values.
@@ -140,7 +140,7 @@ fn reason(condition: &Condition, value: AlarmValue, points: &[(u64, f64)]) -> St
     let is_alarm = value == AlarmValue::Alarm;
     let deciding = points.iter().filter(|(_, value)| condition.is_breached_by(*value) == is_alarm);
     let text = |(at, value): &(u64, f64)| {
-        format!("{value:?} ({})", meridian_audit::iso_seconds(start_of(*at)))
+        format!("{value:?} ({})", meridian_system::time_text::iso_seconds(start_of(*at)))
     };
     let missing = match periods - points.len() {
         0 => String::new(),

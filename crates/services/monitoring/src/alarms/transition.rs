@@ -1,19 +1,21 @@
 //! A change of the state of an alarm: the new row, the history, the notifications and the event.
 //! They are one change, so that a new leader cannot repeat a part of it.
 
+use meridian_aws_protocol::documents::to_json;
 use meridian_model::Timestamp;
 use meridian_state::RegionState;
 use meridian_state::records::monitoring::{
     Alarm, AlarmState, Body, Definition, Edit, HistoryItem, Kind, MonitoringChange,
 };
+use meridian_system::time_text::iso_millis;
 use serde_json::{Value, json};
 
 use crate::alarms::settings::AlarmSettings;
 use crate::alarms::{Stored, name_of};
 use crate::events::{Event, Router};
 use crate::metrics::queries::{Dimension, Query};
-use crate::output::{iso_millis, shortened, stable_id, to_json};
 use crate::resources::{arn, name_in};
+use crate::text::{shortened, stable_id};
 use crate::topics::notification;
 
 /// The zone in the times of CloudWatch's messages.

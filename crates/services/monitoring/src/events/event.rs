@@ -1,11 +1,12 @@
 //! The events of a Region (AWS KMS Developer Guide, "Monitoring with Amazon EventBridge").
 
+use meridian_aws_protocol::documents::to_json;
 use meridian_model::{AccountId, KeyArn, Timestamp};
 use meridian_state::records::messages::Message;
 use meridian_state::{OutboxRow, RegionState};
 use serde_json::{Value, json};
 
-use crate::output::{stable_id, to_json};
+use crate::text::stable_id;
 
 pub(super) const API_CALL: &str = "AWS API Call via CloudTrail";
 pub(super) const SERVICE_EVENT: &str = "AWS Service Event via CloudTrail";
@@ -101,7 +102,7 @@ impl Event {
             "detail-type": self.detail_type,
             "source": self.source,
             "account": self.account.to_string(),
-            "time": meridian_audit::iso_seconds(self.at),
+            "time": meridian_system::time_text::iso_seconds(self.at),
             "region": region,
             "resources": self.resources,
             "detail": self.detail,

@@ -8,11 +8,12 @@ use meridian_model::{AccountId, Timestamp};
 use meridian_state::quotas::NOTIFICATION_BYTES;
 use meridian_state::records::monitoring::{Body, Definition, Kind, Notification, RuleState};
 use meridian_state::{OutboxRow, RegionState};
+use meridian_system::time_text::iso_millis;
 
 use crate::events::event::{API_CALL, Event, SERVICE_EVENT};
 use crate::events::targets::Target;
-use crate::output::{iso_millis, stable_id};
 use crate::resources::{arn, name_in};
+use crate::text::stable_id;
 use crate::topics::notification;
 
 /// An enabled rule.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use meridian_aws_protocol::documents::map;
 use meridian_event_patterns::Input as Transformation;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::monitoring::{Body, Edit, Kind};
@@ -12,7 +13,6 @@ use crate::Result;
 use crate::events::rules::{PER_PAGE, open, read_name};
 use crate::input::{Input, invalid, unsupported};
 use crate::operations::Context;
-use crate::output::map;
 use crate::resources::name_in;
 use crate::scope::Step;
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use meridian_aws_protocol::documents::{map, time};
 use serde_json::{Value, json};
 
 use crate::Result;
@@ -15,7 +16,6 @@ use crate::metrics::series::{
     ACTIVE_MINUTES, KEPT_MINUTES, Sample, Series, SeriesId, minute_of, start_of,
 };
 use crate::operations::Context;
-use crate::output::{map, time};
 use crate::scope::Step;
 
 const METRICS_PER_PAGE: u32 = 500;

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use meridian_aws_protocol::documents::time;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -12,7 +13,6 @@ use crate::metrics::queries::{Line, Queries, Query};
 use crate::metrics::reader::{self, Wanted, Window};
 use crate::metrics::series::start_of;
 use crate::operations::Context;
-use crate::output::time;
 use crate::scope::Step;
 
 const QUERIES_MAX: usize = 500;

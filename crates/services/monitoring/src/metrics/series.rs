@@ -6,7 +6,7 @@ use meridian_model::{AccountId, KeyId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::metrics::cell::Cell;
-use crate::output::digest;
+use crate::text::digest;
 
 /// The namespace of the metrics that AWS KMS has.
 pub const KMS: &str = "AWS/KMS";

@@ -1,5 +1,6 @@
 //! The operations of Service Quotas that read quotas.
 
+use meridian_aws_protocol::documents::map;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::monitoring::Kind;
 use serde_json::{Value, json};
@@ -7,7 +8,6 @@ use serde_json::{Value, json};
 use crate::Result;
 use crate::input::Input;
 use crate::operations::Context;
-use crate::output::map;
 use crate::quotas::table::{QUOTAS, Quota, QuotaKind, units};
 use crate::scope::Step;
 

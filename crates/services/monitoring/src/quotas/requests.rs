@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use meridian_aws_protocol::documents::time;
 use meridian_model::{AccountId, ErrorCode, ServiceError, Timestamp};
 use meridian_state::RegionState;
 use meridian_state::records::monitoring::{
@@ -12,7 +13,6 @@ use serde_json::{Value, json};
 use crate::Result;
 use crate::input::{Input, invalid};
 use crate::operations::Context;
-use crate::output::time;
 use crate::quotas::api::{
     PER_PAGE, SERVICE_CODE, SERVICE_NAME, check_service, not_found, read_level, read_quota,
 };

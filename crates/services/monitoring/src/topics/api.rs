@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use meridian_aws_protocol::documents::map;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::quotas::NOTIFICATION_BYTES;
 use meridian_state::records::monitoring::{
@@ -14,7 +15,6 @@ use serde_json::{Value, json};
 use crate::Result;
 use crate::input::{Input, invalid, unsupported};
 use crate::operations::Context;
-use crate::output::map;
 use crate::resources::{Tags, is_name, name_in, read_tags};
 use crate::scope::Step;
 use crate::topics::notification;

@@ -8,10 +8,9 @@ use base64::engine::general_purpose::STANDARD;
 use meridian_crypto::SecretBytes;
 use meridian_model::Region;
 use meridian_state::records::monitoring::Notification;
+use meridian_system::time_text::iso_millis;
 use rcgen::{CertificateParams, DnType, KeyPair, PKCS_RSA_SHA256, SigningKey as _};
 use serde_json::{Value, json};
-
-use crate::output::iso_millis;
 
 /// The path of the certificates on the API port. The Region and `.pem` follow it.
 pub const CERTIFICATE_PATH: &str = "/sns-certificates/";

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use meridian_aws_protocol::documents::map;
 use meridian_crypto::{SecretBinding, SecretBytes};
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::monitoring::{Body, Definition, Edit, Kind, Subscription, topic_of};
@@ -11,9 +12,9 @@ use serde_json::{Value, json};
 use crate::Result;
 use crate::input::{Input, invalid, unsupported};
 use crate::operations::Context;
-use crate::output::{map, stable_id};
 use crate::resources::Tags;
 use crate::scope::Step;
+use crate::text::stable_id;
 use crate::topics::api::{Attributes, PER_PAGE, open, own_name, read_attribute, read_attributes};
 use crate::topics::urls::{HIDDEN, Url, password_of, without_password};
 

@@ -4,9 +4,10 @@
 //! Always true: nothing that a service obtains in this way gives access after its credentials are
 //! revoked. The only exception is a grant, which the owner of the key can see and revoke.
 
-use meridian_identity::query::sts::ASSUME_ROLE_WITH_WEB_IDENTITY;
-use meridian_identity::query::{QueryCall, QueryCode, QueryError, StsRequest};
-use meridian_identity::{Caller, CallerKind, SignatureError};
+use meridian_aws_protocol::query::sts::ASSUME_ROLE_WITH_WEB_IDENTITY;
+use meridian_aws_protocol::query::{QueryCall, QueryCode, QueryError, StsRequest};
+use meridian_aws_protocol::sigv4::SignatureError;
+use meridian_identity::{Caller, CallerKind};
 use meridian_model::{ErrorCode, Operation, ServiceError};
 
 use crate::route::Route;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use meridian_aws_protocol::query::Form;
 use meridian_consensus::{Effects, ForwardError};
-use meridian_identity::query::Form;
 use meridian_identity::{CallContext, Caller, SignedRequest, VpcEndpoint};
 use meridian_model::shapes::ReplicateKeyRequest;
 use meridian_model::{ErrorCode, Operation, Request, ServiceError};

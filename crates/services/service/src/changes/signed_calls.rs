@@ -8,7 +8,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use meridian_audit::{AuditRecord, EventType, JsonText, SourceAddress, UserIdentity, ids};
-use meridian_identity::query::Form;
+use meridian_aws_protocol::query::Form;
 use meridian_identity::{CallContext, SignedRequest, VpcEndpoint};
 use meridian_model::{AccountId, Request};
 use serde::Serialize;

@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use meridian_audit::{AuditRecord, EventType, JsonText, RecordedError, SourceAddress};
-use meridian_identity::{Caller, CredentialFault, SecretAccessKey};
+use meridian_aws_protocol::sigv4::SecretAccessKey;
+use meridian_identity::{Caller, CredentialFault};
 use meridian_model::ServiceError;
 
 use crate::audit::{identity, own_record};

@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use meridian_aws_protocol::sigv4::SecretAccessKey;
 use meridian_crypto::session_token::PAYLOAD_LEN_MAX;
-use meridian_identity::{
-    AccessKey, Caller, ClaimedCredentials, ConsoleSession, CredentialFault, SecretAccessKey,
-};
+use meridian_identity::{AccessKey, Caller, ClaimedCredentials, ConsoleSession, CredentialFault};
 use meridian_model::{Region, ServiceError, Timestamp};
 use meridian_state::records::monitoring::{Kind, sign_out_name};
 use serde::{Deserialize, Serialize};

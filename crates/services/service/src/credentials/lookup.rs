@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use meridian_crypto::SessionToken;
+use meridian_aws_protocol::sigv4::SecretAccessKey;
 use meridian_crypto::session_token::TOKEN_LEN_MAX;
-use meridian_crypto::{SecretBytes, SessionKeyId};
-use meridian_identity::CredentialStore;
+use meridian_crypto::{SecretBytes, SessionKeyId, SessionToken};
 use meridian_identity::{
-    AccessKey, Caller, ClaimedCredentials, CredentialFault, SecretAccessKey, Session,
+    AccessKey, Caller, ClaimedCredentials, CredentialFault, CredentialStore, Session,
 };
 use meridian_model::Timestamp;
 use meridian_model::entities::id_prefix;

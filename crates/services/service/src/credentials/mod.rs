@@ -24,8 +24,9 @@ mod tests;
 
 pub use callers::check_current;
 pub(crate) use callers::represented_caller;
+use meridian_aws_protocol::sigv4::SecretAccessKey;
 use meridian_crypto::SecretBytes;
-use meridian_identity::{CredentialFault, SecretAccessKey};
+use meridian_identity::CredentialFault;
 pub use sessions::{SessionGrant, SessionHolder, TemporaryCredentials};
 
 fn secret_text(secret: &SecretBytes) -> Result<SecretAccessKey, CredentialFault> {

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use meridian_crypto::SessionKey;
+use meridian_aws_protocol::sigv4::SecretAccessKey;
 use meridian_crypto::session_token::PAYLOAD_LEN_MAX;
-use meridian_crypto::{SealTokenError, identity_secret};
-use meridian_identity::{SecretAccessKey, Session};
+use meridian_crypto::{SealTokenError, SessionKey, identity_secret};
+use meridian_identity::Session;
 use meridian_model::entities::id_prefix;
 use meridian_model::{AccountId, ErrorCode, ServiceError, Timestamp, UniqueId};
 use meridian_state::rules::identities::session_keys::SESSION_SECONDS_MAX;

@@ -1,8 +1,8 @@
 //! The account: its alias and its numbers, and what no account has here: passwords, MFA devices,
 //! certificates and SAML providers.
 
-use meridian_identity::query::iam::{EmptyList, ListOwner, Page};
-use meridian_identity::query::{Members, Value};
+use meridian_aws_protocol::query::iam::{EmptyList, ListOwner, Page};
+use meridian_aws_protocol::query::{Members, Value};
 use meridian_model::{EntityKind, EntityName, ErrorCode, ServiceError};
 use meridian_state::records::identity_changes::Entity;
 use meridian_state::rules::identities::refusals;

@@ -10,9 +10,10 @@ use std::collections::BTreeMap;
 use meridian_audit::{
     AuditRecord, EventType, JsonText, RecordedError, Resource, SourceAddress, ids, record,
 };
-use meridian_identity::query::{ActionOutput, Form, Members, QueryCode, QueryError, Value};
+use meridian_aws_protocol::query::{ActionOutput, Form, Members, QueryCode, QueryError, Value};
 use meridian_identity::{CallContext, VpcEndpoint};
 use meridian_model::{AccountId, ServiceError};
+use meridian_system::time_text::long_date;
 use serde_json::{Map, Value as Json, json};
 
 use crate::audit::{identity, tls_details};
@@ -24,7 +25,7 @@ impl Iam {
     pub(super) async fn record_query(
         &self,
         context: &CallContext,
-        service: meridian_identity::Service,
+        service: meridian_aws_protocol::sigv4::Service,
         form: &Form,
         outcome: &Result<ActionOutput, QueryError>,
     ) -> Result<(), ServiceError> {
@@ -202,11 +203,11 @@ fn elements(members: &Members) -> Json {
 fn element(value: &Value) -> Json {
     match value {
         Value::Text(text) => text.as_str().into(),
-        Value::Document(text) => meridian_identity::query::answer::encoded(text).into(),
+        Value::Document(text) => meridian_aws_protocol::query::answer::encoded(text).into(),
         Value::Secret(_) => Json::Null,
         Value::Flag(flag) => (*flag).into(),
         Value::Number(number) => (*number).into(),
-        Value::Time(at) => record::long_date(*at).into(),
+        Value::Time(at) => long_date(*at).into(),
         Value::List(items) => items.iter().map(element).collect(),
         Value::Members(members) => elements(members),
         Value::Numbers(numbers) => {

@@ -1,8 +1,8 @@
 //! `GetAccountAuthorizationDetails`: users, groups, roles and managed policies with everything that
 //! decides about their permissions. Of the AWS managed policies, only those in use are included.
 
-use meridian_identity::query::iam::{DetailKind, Page};
-use meridian_identity::query::{Members, Value};
+use meridian_aws_protocol::query::iam::{DetailKind, Page};
+use meridian_aws_protocol::query::{Members, Value};
 use meridian_model::{EntityName, PolicyArn, ServiceError};
 use meridian_policy::StoredPolicy;
 use meridian_state::records::identities::{

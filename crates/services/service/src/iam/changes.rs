@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use meridian_aws_protocol::query::iam::{NewPolicy, NewRole, NewUser};
+use meridian_aws_protocol::query::{ActionOutput, IamCall, IamRequest, Members, Tag, Value, iam};
 use meridian_crypto::identity_secret::{SecretBinding, generate_id, generate_secret_access_key};
-use meridian_identity::query::iam::{NewPolicy, NewRole, NewUser};
-use meridian_identity::query::{ActionOutput, IamCall, IamRequest, Members, Tag, Value, iam};
 use meridian_model::entities::id_prefix;
 use meridian_model::{
     AccessKeyId, AccountId, EntityKind, EntityName, EntityPath, ErrorCode, PolicyArn, ServiceError,

@@ -8,11 +8,11 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use meridian_identity::query::Members;
-use meridian_identity::query::answer::iso_seconds;
+use meridian_aws_protocol::query::Members;
 use meridian_model::{AccountId, ServiceError, Timestamp, UniqueId};
 use meridian_state::RegionState;
 use meridian_state::records::identities::AccessKeyStatus;
+use meridian_system::time_text::iso_seconds;
 
 use crate::iam::names::root_arn;
 use crate::iam::reads::Reader;

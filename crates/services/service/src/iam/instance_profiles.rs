@@ -1,8 +1,8 @@
 //! Instance profiles. Nothing uses them here: they are stored for tools that create one with each
 //! role.
 
-use meridian_identity::query::iam::Page;
-use meridian_identity::query::{Members, Tag};
+use meridian_aws_protocol::query::iam::Page;
+use meridian_aws_protocol::query::{Members, Tag};
 use meridian_model::entities::id_prefix;
 use meridian_model::{EntityKind, EntityName, ServiceError};
 use meridian_state::records::identities::InstanceProfileRecord;

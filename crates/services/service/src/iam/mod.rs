@@ -46,10 +46,10 @@ mod web_identity;
 use std::sync::Arc;
 
 use futures::FutureExt;
-use meridian_identity::CallContext;
-use meridian_identity::query::{
+use meridian_aws_protocol::query::{
     ActionOutput, Form, IamCall, IamRequest, QueryCall, QueryCode, QueryError, Tag,
 };
+use meridian_identity::CallContext;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::{Op, RegionState};
@@ -94,7 +94,7 @@ impl Iam {
     pub async fn query(
         &self,
         context: CallContext,
-        service: meridian_identity::Service,
+        service: meridian_aws_protocol::sigv4::Service,
         form: Form,
     ) -> Result<ActionOutput, QueryError> {
         let iam = self.clone();
@@ -112,7 +112,7 @@ impl Iam {
     async fn query_and_record(
         &self,
         context: &CallContext,
-        service: meridian_identity::Service,
+        service: meridian_aws_protocol::sigv4::Service,
         form: &Form,
     ) -> Result<ActionOutput, QueryError> {
         self.node.ring()?; // a sealed node refuses every request

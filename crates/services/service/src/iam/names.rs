@@ -1,7 +1,7 @@
 //! Conversion of request parameters into the names of identities, and into the ARNs for decisions.
 
+use meridian_aws_protocol::query::iam;
 use meridian_identity::CallerKind;
-use meridian_identity::query::iam;
 use meridian_model::{
     AccountId, EntityKind, EntityName, EntityPath, ErrorCode, PolicyArn, ServiceError,
 };

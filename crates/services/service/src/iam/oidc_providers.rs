@@ -1,7 +1,7 @@
 //! OpenID Connect providers.
 
-use meridian_identity::query::Members;
-use meridian_identity::query::iam::{NewOidcProvider, OidcProviderUpdate};
+use meridian_aws_protocol::query::Members;
+use meridian_aws_protocol::query::iam::{NewOidcProvider, OidcProviderUpdate};
 use meridian_model::entities::oidc_provider_url;
 use meridian_model::{AccountId, ServiceError};
 use meridian_state::records::identities::{OidcProviderRecord, oidc_provider_arn};

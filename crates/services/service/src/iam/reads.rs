@@ -4,8 +4,8 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
-use meridian_identity::query::iam::{EntityFilter, Page, PolicyFilter, PolicyUsage, TagTarget};
-use meridian_identity::query::{ActionOutput, IamCall, IamRequest, Members, Value};
+use meridian_aws_protocol::query::iam::{EntityFilter, Page, PolicyFilter, PolicyUsage, TagTarget};
+use meridian_aws_protocol::query::{ActionOutput, IamCall, IamRequest, Members, Value};
 use meridian_model::{EntityKind, EntityName, PolicyArn, ServiceError};
 use meridian_state::records::identities::{ManagedPolicyRecord, Tags};
 use meridian_state::records::identity_changes::Entity;

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use meridian_identity::query::Tag;
+use meridian_aws_protocol::query::Tag;
 use meridian_model::AccountId;
 use meridian_policy::{ConditionContext, ContextKey, ContextValue};
 use meridian_state::records::identities::Tags;

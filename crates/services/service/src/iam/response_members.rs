@@ -3,8 +3,8 @@
 //! Items in lists have fewer members than the response about one entity: no tags and no permissions
 //! boundary (AWS IAM API Reference, `ListUsers`).
 
+use meridian_aws_protocol::query::{Members, Value};
 use meridian_identity::Caller;
-use meridian_identity::query::{Members, Value};
 use meridian_model::{EntityKind, EntityName, Partition, PolicyArn, Timestamp};
 use meridian_state::RegionState;
 use meridian_state::records::identities::{

@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use meridian_identity::query::Members;
+use meridian_aws_protocol::query::Members;
 use meridian_model::entities::id_prefix;
 use meridian_model::{AccountId, EntityKind, EntityName, EntityPath, ErrorCode, ServiceError};
 use meridian_state::records::identities::Tags;

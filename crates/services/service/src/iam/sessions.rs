@@ -10,8 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use meridian_identity::query::sts::{AssumeRole, GetFederationToken, SessionPolicies};
-use meridian_identity::query::{
+use meridian_aws_protocol::query::sts::{AssumeRole, GetFederationToken, SessionPolicies};
+use meridian_aws_protocol::query::{
     ActionOutput, Members, QueryCode, QueryError, StsCall, StsRequest, Tag, Value,
 };
 use meridian_identity::{CallContext, Caller, CallerKind, Session};

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use meridian_api_types::admin::{SimulatedDecision, Simulation};
-use meridian_identity::query::iam::PolicySimulation;
-use meridian_identity::query::{Members, Value};
+use meridian_aws_protocol::query::iam::PolicySimulation;
+use meridian_aws_protocol::query::{Members, Value};
 use meridian_identity::{CallContext, Caller};
 use meridian_model::{AccountId, ErrorCode, KeyArn, ServiceError};
 use meridian_policy::{Inquiry, Layer, Policy, PolicyKind, PolicySet, RequestContext, Target};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use meridian_identity::query::Tag;
-use meridian_identity::query::iam::TagTarget;
+use meridian_aws_protocol::query::Tag;
+use meridian_aws_protocol::query::iam::TagTarget;
 use meridian_model::{EntityKind, ServiceError};
 use meridian_state::IdentityChange;
 use meridian_state::records::identities::Tags;

@@ -9,10 +9,13 @@
 //! Always true: only a trust policy that names the provider lets its users assume a role, and no
 //! response reveals whether a role exists.
 
-use meridian_identity::query::sts::AssumeRoleWithWebIdentity;
-use meridian_identity::query::{Form, Members, QueryCode, QueryError, StsCall, StsRequest, Tag};
+use meridian_aws_protocol::query::sts::AssumeRoleWithWebIdentity;
+use meridian_aws_protocol::query::{
+    Form, Members, QueryCode, QueryError, StsCall, StsRequest, Tag,
+};
+use meridian_aws_protocol::sigv4::SignatureError;
 use meridian_identity::web_identity::{Provider, Token, TokenError};
-use meridian_identity::{Caller, CallerKind, Session, SignatureError, WebIdentity};
+use meridian_identity::{Caller, CallerKind, Session, WebIdentity};
 use meridian_model::ErrorCode;
 use meridian_model::entities::oidc_provider_url;
 use meridian_state::records::identities::RoleRecord;

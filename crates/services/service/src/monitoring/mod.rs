@@ -15,12 +15,12 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use meridian_audit::{AuditRecord, EventType, JsonText, RecordedError, SourceAddress, ids};
+use meridian_aws_protocol::documents::code_in_records;
 use meridian_consensus::NodeId;
 use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
 use meridian_identity::{CallContext, VpcEndpoint};
 use meridian_key_stores::KeyStores;
 use meridian_model::{ErrorCode, ServiceError};
-use meridian_monitoring::wire::code_in_records;
 use meridian_monitoring::{Call, Host, Scope, Step, TagFacts, Work};
 pub use questions::Questions;
 use serde_json::Value;
@@ -206,7 +206,8 @@ impl Monitoring {
         let record = AuditRecord {
             identity: &identity(&context.caller),
             event_time: self.node.now(),
-            event_source: &meridian_identity::Service::Monitoring(service).event_source(),
+            event_source: &meridian_aws_protocol::sigv4::Service::Monitoring(service)
+                .event_source(),
             event_name: call.operation.name,
             region: state.region(),
             source_address: SourceAddress::Ip(context.source_ip),

@@ -4,11 +4,10 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
+use meridian_aws_protocol::query::{ActionOutput, Form, Members, QueryCode, QueryError, Value};
+use meridian_aws_protocol::sigv4::Service;
 use meridian_consensus::NodeName;
-use meridian_identity::query::{ActionOutput, Form, Members, QueryCode, QueryError, Value};
-use meridian_identity::{
-    CallContext, Caller, CallerSource, ClaimedCredentials, CredentialStore, Service,
-};
+use meridian_identity::{CallContext, Caller, CallerSource, ClaimedCredentials, CredentialStore};
 use meridian_model::shapes::{CreateKeyRequest, GenerateDataKeyRequest};
 use meridian_model::{AccountId, DataKeySpec, Operation, Partition, Region, Response};
 use meridian_testkit::Cluster;

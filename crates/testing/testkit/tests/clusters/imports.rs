@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use meridian_audit::metrics::Reader;
 use meridian_model::time::days;
 use meridian_model::{ErrorCode, ExpirationModelType, KeyId, KeyState, Region};
 use meridian_state::RegionState;
+use meridian_system::metrics::Reader;
 use meridian_testkit::waiting::{assert_refused, retry};
 use meridian_testkit::{Client, Cluster};
 

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use meridian_api_types::console::SearchAudit;
-use meridian_audit::iso_seconds;
 use meridian_audit::search::Term;
 use meridian_model::{KeyId, Operation, Timestamp};
-use meridian_system::time_text::parse_moment;
+use meridian_system::time_text::{iso_seconds, parse_moment};
 
 use crate::client::{Failure, Kind, command_line};
 use crate::visit::Visit;

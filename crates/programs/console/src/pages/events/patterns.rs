@@ -1,7 +1,7 @@
 //! Ready-made patterns, and the test of a pattern.
 
 use maud::{Markup, html};
-use meridian_audit::iso_seconds;
+use meridian_system::time_text::iso_seconds;
 use serde_json::{Value, json};
 
 use crate::client::Call;

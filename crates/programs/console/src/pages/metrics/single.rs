@@ -1,7 +1,7 @@
 //! The chart of any one metric.
 
 use maud::{Markup, html};
-use meridian_audit::iso_seconds;
+use meridian_system::time_text::iso_seconds;
 use serde_json::json;
 
 use super::series::{self, Scale};

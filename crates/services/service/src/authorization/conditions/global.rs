@@ -49,7 +49,7 @@ impl<'a> Global<'a> {
     /// The value of `aws:<name>`.
     fn plain(&self, name: &str) -> Option<ContextValue<'a>> {
         match name {
-            "currenttime" => Some(text(meridian_audit::iso_seconds(self.now))),
+            "currenttime" => Some(text(meridian_system::time_text::iso_seconds(self.now))),
             "epochtime" => Some(text((self.now.as_millis() / 1000).to_string())),
             "requestedregion" => Some(one(self.region.as_str())),
             _ => self
@@ -117,7 +117,9 @@ impl<'a> Global<'a> {
     fn of_session(&self, session: &'a Session, name: &str) -> Option<ContextValue<'a>> {
         let age = |mfa: Timestamp| text(self.now.since(mfa).as_secs().to_string());
         match name {
-            "tokenissuetime" => Some(text(meridian_audit::iso_seconds(session.issued_at))),
+            "tokenissuetime" => {
+                Some(text(meridian_system::time_text::iso_seconds(session.issued_at)))
+            }
             "multifactorauthpresent" => Some(boolean(session.mfa_at.is_some())),
             "multifactorauthage" => session.mfa_at.map(age),
             "sourceidentity" => session.source_identity.as_deref().map(one),

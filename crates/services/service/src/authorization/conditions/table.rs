@@ -7,7 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use meridian_identity::{Service, query};
+use meridian_aws_protocol::query;
+use meridian_aws_protocol::sigv4::Service;
 use meridian_policy::{ContextKey, KeyUse, PolicyKind, action};
 use serde::Deserialize;
 

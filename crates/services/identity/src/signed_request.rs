@@ -5,15 +5,14 @@ use std::fmt;
 
 use http::header::REFERER;
 use http::request::Parts;
-use http::{HeaderMap, HeaderName, Request};
+use http::{HeaderName, Request};
+use meridian_aws_protocol::query::{Form, QueryError};
+use meridian_aws_protocol::sigv4::{Accepted, SignatureError, check_recent, requested_operation};
 use meridian_model::{Operation, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::credentials::CredentialStore;
-use crate::query::{Form, QueryError};
-use crate::sigv4::date::SignatureDate;
-use crate::sigv4::verify::check_age;
-use crate::sigv4::{Accepted, SKEW_MAX, SignatureError, Verified, Verifier};
+use crate::verifier::{Verified, Verifier};
 
 /// A signed request in its original form. `Debug` does not print its content, because that may
 /// include a session token.
@@ -43,7 +42,7 @@ impl SignedRequest {
     }
 
     /// Verifies the signature with the access keys in `store`. The request must have arrived at
-    /// most [`SKEW_MAX`] before `now`.
+    /// most five minutes before `now`.
     ///
     /// # Errors
     /// [`SignatureError`]. The request must not be executed then.
@@ -53,7 +52,7 @@ impl SignedRequest {
         now: Timestamp,
         accepted: Accepted<'_>,
     ) -> Result<Verified, SignatureError> {
-        check_age(SignatureDate::from_timestamp(self.received_at), SKEW_MAX, now)?;
+        check_recent(self.received_at, now)?;
         Verifier::for_one_request(store).verify(
             &self.parts()?,
             &self.body,
@@ -115,14 +114,3 @@ impl fmt::Debug for SignedRequest {
             .finish_non_exhaustive()
     }
 }
-
-/// The operation in the header [`TARGET`]; `None` if the header is missing, repeated or unknown.
-#[must_use]
-pub fn requested_operation(headers: &HeaderMap) -> Option<Operation> {
-    let mut targets = headers.get_all(TARGET).iter();
-    let target = targets.next()?.to_str().ok()?;
-    Operation::from_target(target).filter(|_| targets.next().is_none())
-}
-
-/// The header with the operation of a request in the JSON protocol.
-pub const TARGET: HeaderName = HeaderName::from_static("x-amz-target");

@@ -8,7 +8,7 @@
 //! errors").
 
 pub mod answer;
-pub(crate) mod constraints;
+pub mod constraints;
 pub mod error;
 mod form;
 pub mod iam;

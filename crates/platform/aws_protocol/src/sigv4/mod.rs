@@ -11,23 +11,26 @@ use meridian_model::Region;
 
 mod authorization;
 mod canonical;
+mod credentials;
 mod date;
 mod error;
 mod presigned;
 mod service;
 mod sign;
-mod signed_request;
 mod signing_key;
+mod target;
 #[cfg(test)]
 mod vectors;
 mod verify;
 
+pub use credentials::{ClientCredentials, SecretAccessKey};
 pub use error::SignatureError;
 pub use service::{MonitoringService, Service};
 pub use sign::{SignError, sign};
-pub use signed_request::{SignedRequest, TARGET, requested_operation};
+pub use signing_key::SigningKeyCache;
+pub use target::{TARGET, requested_operation};
 pub use verify::{
-    Accepted, ClaimedScope, SKEW_MAX, Verified, Verifier, claimed_scope, is_presigned,
+    Accepted, Claim, ClaimedScope, SKEW_MAX, Signature, check_recent, claimed_scope, is_presigned,
     verify_for_service,
 };
 

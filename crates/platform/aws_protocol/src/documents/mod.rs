@@ -3,6 +3,7 @@
 
 mod cbor;
 mod errors;
+mod output;
 mod query;
 mod services;
 
@@ -12,16 +13,16 @@ use std::io::Read as _;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Response, StatusCode};
-use meridian_identity::sigv4::{TARGET, claimed_scope};
-use meridian_identity::{MonitoringService, Service};
 use meridian_model::{ErrorCode, ServiceError};
 use serde_json::{Map, Value, json};
 
 pub use self::errors::code_in_records;
+pub use self::output::{map, time, to_json};
 pub use self::services::Description;
-use crate::Result;
-use crate::operations::{Call, Operation};
-use crate::output::{shortened, to_json};
+use crate::query::answer::{xml_body, xml_error};
+use crate::sigv4::{MonitoringService, Service, TARGET, claimed_scope};
+
+type Result<T> = std::result::Result<T, ServiceError>;
 
 const SMITHY_PROTOCOL: HeaderName = HeaderName::from_static("smithy-protocol");
 const RPC_V2_CBOR: HeaderValue = HeaderValue::from_static("rpc-v2-cbor");
@@ -75,17 +76,23 @@ impl Protocol {
         self.service
     }
 
-    /// Decodes a request.
+    /// Decodes a request into its operation, which `find` looks up by name, and its parameters.
     ///
     /// # Errors
     /// If the operation is unknown, or the body is malformed.
-    pub fn decode(self, parts: &Parts, body: &[u8]) -> Result<Call> {
+    pub fn decode<T>(
+        self,
+        parts: &Parts,
+        body: &[u8],
+        find: fn(MonitoringService, &str) -> Option<T>,
+    ) -> Result<(T, Map<String, Value>)> {
+        let find = |name: &str| find(self.service, name).ok_or_else(|| self.unknown(name));
         let body = decompressed(parts, body)?;
         if self.encoding == Encoding::Query {
             let (name, parameters) = query::decode(parts.uri.query().unwrap_or_default(), &body)?;
-            return Ok(Call { operation: self.operation(&name)?, parameters });
+            return Ok((find(&name)?, parameters));
         }
-        let operation = self.operation(self.name_in(parts).unwrap_or_default())?;
+        let operation = find(self.name_in(parts).unwrap_or_default())?;
         let parameters = match self.encoding {
             _ if body.is_empty() => Value::Object(Map::new()),
             Encoding::Cbor => cbor::decode(&body)?,
@@ -96,7 +103,7 @@ impl Protocol {
         let Value::Object(parameters) = parameters else {
             return Err(malformed("it is not a structure"));
         };
-        Ok(Call { operation, parameters })
+        Ok((operation, parameters))
     }
 
     /// Returns the name of the operation in the path or in the header of a request.
@@ -116,15 +123,12 @@ impl Protocol {
         (is_own && parts.method == Method::POST).then_some(name)
     }
 
-    fn operation(self, name: &str) -> Result<&'static Operation> {
-        Operation::find(self.service, name).ok_or_else(|| {
-            let message = format!(
-                "Meridian has no operation '{}' of {}. It has only those that concern keys.",
-                shortened(name, 100),
-                Service::Monitoring(self.service)
-            );
-            ServiceError::new(ErrorCode::UnknownOperation, message)
-        })
+    fn unknown(self, operation: &str) -> ServiceError {
+        let message = format!(
+            "Meridian has no operation '{operation:.100}' of {}. It has only those that concern keys.",
+            Service::Monitoring(self.service)
+        );
+        ServiceError::new(ErrorCode::UnknownOperation, message)
     }
 
     /// Returns the response of an operation, without the header for the request ID.
@@ -132,7 +136,7 @@ impl Protocol {
     pub fn success(self, operation: &str, output: &Value, request_id: &str) -> Response<Vec<u8>> {
         let body = match self.encoding {
             Encoding::Query => {
-                query::success(self.namespace(), operation, output, request_id).into()
+                xml_body(self.namespace(), operation, &query::to_output(output), request_id).into()
             }
             Encoding::Json | Encoding::Cbor if output.is_null() => self.encode(&json!({})),
             Encoding::Json | Encoding::Cbor => self.encode(output),
@@ -147,7 +151,7 @@ impl Protocol {
         let is_own_fault = names.status >= 500;
         let body = if self.encoding == Encoding::Query {
             let side = if is_own_fault { "Receiver" } else { "Sender" };
-            query::refusal(self.namespace(), side, names.query, &error.message, request_id).into()
+            xml_error(self.namespace(), side, names.query, &error.message, request_id).into()
         } else {
             // The models differ in the name of the member, and clients of CBOR read only their own.
             self.encode(&json!({"__type": names.shape, names.member: error.message}))

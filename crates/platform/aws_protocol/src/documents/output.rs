@@ -5,20 +5,18 @@
 
 use meridian_model::Timestamp;
 use serde_json::{Map, Value, json};
-use sha2::{Digest, Sha256};
 
 const TIME: &str = "$time";
 const MAP: &str = "$map";
 
 /// Returns a point in time.
-pub(crate) fn time(at: Timestamp) -> Value {
+#[must_use]
+pub fn time(at: Timestamp) -> Value {
     json!({TIME: at.as_millis()})
 }
 
 /// Returns a map, whose keys are data and not names of members.
-pub(crate) fn map<K: Into<String>, V: Into<Value>>(
-    entries: impl IntoIterator<Item = (K, V)>,
-) -> Value {
+pub fn map<K: Into<String>, V: Into<Value>>(entries: impl IntoIterator<Item = (K, V)>) -> Value {
     let entries = entries.into_iter().map(|(key, value)| (key.into(), value.into()));
     json!({MAP: entries.collect::<Map<_, _>>()})
 }
@@ -43,7 +41,8 @@ impl<'a> Object<'a> {
 }
 
 /// Returns a response as the JSON protocol sends it.
-pub(crate) fn to_json(value: &Value) -> Value {
+#[must_use]
+pub fn to_json(value: &Value) -> Value {
     let member = |(name, value): (&String, &Value)| (name.clone(), to_json(value));
     match value {
         Value::Array(items) => items.iter().map(to_json).collect(),
@@ -54,30 +53,4 @@ pub(crate) fn to_json(value: &Value) -> Value {
         },
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.clone(),
     }
-}
-
-/// Returns a time like `2026-01-31T12:00:00.000`, followed by `zone`.
-pub(crate) fn iso_millis(at: Timestamp, zone: &str) -> String {
-    let seconds = meridian_audit::iso_seconds(at);
-    format!("{}.{:03}{zone}", seconds.trim_end_matches('Z'), at.as_millis() % 1000)
-}
-
-/// Returns the hash of a list of texts.
-pub(crate) fn digest(parts: &[&str]) -> [u8; 16] {
-    let mut hash = Sha256::new();
-    for part in parts {
-        hash.update((part.len() as u64).to_be_bytes());
-        hash.update(part);
-    }
-    *hash.finalize().first_chunk().expect("SHA-256 has 32 bytes")
-}
-
-/// Returns a UUID that is the same for the same texts.
-pub(crate) fn stable_id(parts: &[&str]) -> String {
-    uuid::Builder::from_random_bytes(digest(parts)).into_uuid().to_string()
-}
-
-/// Returns at most the first `most` characters.
-pub(crate) fn shortened(text: &str, most: usize) -> String {
-    text.chars().take(most).collect()
 }

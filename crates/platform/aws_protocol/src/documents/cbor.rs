@@ -6,9 +6,8 @@ use base64::engine::general_purpose::STANDARD;
 use ciborium::Value as Cbor;
 use serde_json::Value;
 
-use crate::Result;
-use crate::output::Object;
-use crate::wire::{DEPTH_MAX, malformed};
+use crate::documents::output::Object;
+use crate::documents::{DEPTH_MAX, Result, malformed};
 
 const UNSIGNED: u8 = 0;
 const TEXT: u8 = 3;
@@ -120,7 +119,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::output::time;
+    use crate::documents::output::time;
 
     #[test]
     fn values_are_encoded_as_in_appendix_a_of_the_rfc() {

@@ -1,15 +1,12 @@
 //! The query protocol: a request is a form, and a response is XML.
 
-use std::fmt::Write as _;
-
-use meridian_identity::query::Form;
-use meridian_identity::query::answer::escaped;
 use meridian_model::{ErrorCode, ServiceError};
+use meridian_system::time_text::iso_millis;
 use serde_json::{Map, Value};
 
-use crate::Result;
-use crate::output::{Object, iso_millis};
-use crate::wire::{DEPTH_MAX, malformed};
+use crate::documents::output::Object;
+use crate::documents::{DEPTH_MAX, Result, malformed};
+use crate::query::{ActionOutput, Form, Members, Value as Tree};
 
 /// `GetMetricData` has up to 500 queries of about 15 parameters.
 const PARAMETERS_MAX: usize = 12_000;
@@ -68,58 +65,38 @@ fn entry(entry: Value) -> Option<(String, Value)> {
     Some((take(["key", "Name"])?.as_str()?.to_owned(), take(["value", "Value"])?))
 }
 
-pub(super) fn success(namespace: &str, action: &str, output: &Value, request_id: &str) -> String {
-    let mut xml = format!("<{action}Response xmlns=\"{namespace}\">");
-    if !output.is_null() {
-        write_element(&mut xml, &format!("{action}Result"), output);
+/// Returns a response in the form from which XML is written.
+pub(super) fn to_output(output: &Value) -> ActionOutput {
+    match to_tree(output) {
+        Tree::Members(members) => Some(members),
+        _ => None,
     }
-    let metadata =
-        format!("<ResponseMetadata><RequestId>{request_id}</RequestId></ResponseMetadata>");
-    let _ = writeln!(xml, "{metadata}</{action}Response>");
-    xml
 }
 
-pub(super) fn refusal(
-    namespace: &str,
-    side: &str,
-    code: &str,
-    message: &str,
-    request_id: &str,
-) -> String {
-    format!(
-        "<ErrorResponse xmlns=\"{namespace}\"><Error><Type>{side}</Type><Code>{code}</Code>\
-         <Message>{}</Message></Error><RequestId>{request_id}</RequestId></ErrorResponse>\n",
-        escaped(message)
-    )
-}
-
-fn write_element(xml: &mut String, name: &str, value: &Value) {
-    let _ = write!(xml, "<{name}>");
+fn to_tree(value: &Value) -> Tree {
     match value {
-        Value::Null => {}
-        Value::Bool(_) | Value::Number(_) => xml.push_str(&value.to_string()),
-        Value::String(text) => xml.push_str(&escaped(text)),
-        Value::Array(items) => items.iter().for_each(|item| write_element(xml, "member", item)),
-        Value::Object(members) => write_object(xml, Object::of(members)),
-    }
-    let _ = write!(xml, "</{name}>");
-}
-
-fn write_object(xml: &mut String, object: Object<'_>) {
-    match object {
-        Object::Time(at) => xml.push_str(&iso_millis(at, "Z")),
-        Object::Map(entries) => {
-            for (key, value) in entries {
-                let _ = write!(xml, "<entry><key>{}</key>", escaped(key));
-                write_element(xml, "value", value);
-                xml.push_str("</entry>");
+        Value::Null => Tree::Text(String::new()),
+        Value::Bool(_) | Value::Number(_) => Tree::Text(value.to_string()),
+        Value::String(text) => Tree::Text(text.clone()),
+        Value::Array(items) => Tree::List(items.iter().map(to_tree).collect()),
+        Value::Object(members) => match Object::of(members) {
+            Object::Time(at) => Tree::Text(iso_millis(at, "Z")),
+            Object::Map(entries) => {
+                let entry = |all: Members, (key, value): (&String, &Value)| {
+                    all.nested(
+                        "entry",
+                        Members::new().text("key", key).with("value", to_tree(value)),
+                    )
+                };
+                Tree::Members(entries.iter().fold(Members::new(), entry))
             }
-        }
-        Object::Structure(members) => {
-            for (name, value) in members {
-                write_element(xml, name, value);
+            Object::Structure(members) => {
+                let member = |all: Members, (name, value): (&String, &Value)| {
+                    all.with(name.clone(), to_tree(value))
+                };
+                Tree::Members(members.into_iter().fold(Members::new(), member))
             }
-        }
+        },
     }
 }
 

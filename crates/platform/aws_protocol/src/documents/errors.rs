@@ -1,12 +1,13 @@
 //! The names that each service has for errors, from the API models.
 
-use meridian_identity::MonitoringService;
 use meridian_model::ErrorCode::{
     self, AccessDenied, AlreadyExists, Conflict, ExpiredToken, IncompleteSignature, InvalidMarker,
     InvalidParameterCombination, InvalidParameterValue, InvalidSignature, KmsInternal,
     LimitExceeded, MissingParameter, NotFound, ResourceNotFound, Serialization, Tag, Throttling,
     UnknownOperation, UnrecognizedClient, Validation,
 };
+
+use crate::sigv4::MonitoringService;
 
 /// The errors about one parameter or several.
 const PARAMETERS: &[ErrorCode] =

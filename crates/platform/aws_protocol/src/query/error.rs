@@ -3,7 +3,7 @@
 use meridian_model::{ErrorCode, ServiceError};
 use serde::{Deserialize, Serialize};
 
-use crate::query::answer::{Format, QueryResponse, escaped};
+use crate::query::answer::{Format, QueryResponse, xml_error};
 use crate::query::namespace;
 use crate::sigv4::{Service, SignatureError};
 
@@ -92,7 +92,9 @@ impl QueryError {
     pub fn to_response(&self, format: Format, service: Service, request_id: &str) -> QueryResponse {
         let fault = if self.code.status() < 500 { "Sender" } else { "Receiver" };
         let body = match format {
-            Format::Xml => self.to_xml(fault, service, request_id),
+            Format::Xml => {
+                xml_error(namespace(service), fault, self.code.as_str(), &self.message, request_id)
+            }
             Format::Json => serde_json::json!({
                 "Error": {"Code": self.code.as_str(), "Message": self.message, "Type": fault},
                 "RequestId": request_id,
@@ -100,18 +102,6 @@ impl QueryError {
             .to_string(),
         };
         QueryResponse { status: self.code.status(), format, body }
-    }
-
-    fn to_xml(&self, fault: &str, service: Service, request_id: &str) -> String {
-        format!(
-            "<ErrorResponse xmlns=\"{}\">\n  \
-             <Error>\n    <Type>{fault}</Type>\n    <Code>{}</Code>\n    \
-             <Message>{}</Message>\n  </Error>\n  <RequestId>{}</RequestId>\n</ErrorResponse>\n",
-            namespace(service),
-            self.code.as_str(),
-            escaped(&self.message),
-            escaped(request_id),
-        )
     }
 }
 

@@ -6,8 +6,8 @@
 use http::Request;
 use meridian_model::{Region, Timestamp};
 
-use crate::credentials::{ClientCredentials, SecretAccessKey};
 use crate::sigv4::canonical::{hex_sha256, request_hash};
+use crate::sigv4::credentials::{ClientCredentials, SecretAccessKey};
 use crate::sigv4::date::SignatureDate;
 use crate::sigv4::sign;
 use crate::sigv4::signing_key::SigningKey;

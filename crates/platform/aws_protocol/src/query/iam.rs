@@ -7,10 +7,10 @@
 mod actions;
 mod simulation;
 
-pub use self::simulation::PolicySimulation;
 use meridian_model::EntityKind;
 
 pub(super) use self::actions::{ACTIONS, UNSUPPORTED_ACTIONS};
+pub use self::simulation::PolicySimulation;
 use crate::query::error::QueryError;
 use crate::query::form::{Form, Tag};
 use crate::query::read;

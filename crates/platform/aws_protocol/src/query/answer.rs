@@ -8,11 +8,10 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 
 use meridian_model::Timestamp;
+use meridian_system::time_text::iso_seconds;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 use zeroize::Zeroizing;
 
 use crate::query::namespace;
@@ -144,8 +143,8 @@ impl Members {
 
     /// Adds the member `name`.
     #[must_use]
-    pub fn with(mut self, name: &'static str, value: Value) -> Self {
-        self.0.push((Cow::Borrowed(name), value));
+    pub fn with(mut self, name: impl Into<Cow<'static, str>>, value: Value) -> Self {
+        self.0.push((name.into(), value));
         self
     }
 
@@ -269,7 +268,7 @@ pub fn success(
     request_id: &str,
 ) -> QueryResponse {
     let body = match format {
-        Format::Xml => xml_body(service, action, answer, request_id),
+        Format::Xml => xml_body(namespace(service), action, answer, request_id),
         Format::Json => json_body(action, answer, request_id),
     };
     QueryResponse { status: 200, format, body }
@@ -302,9 +301,15 @@ impl Serialize for JsonResponse<'_> {
     }
 }
 
-fn xml_body(service: Service, action: &str, answer: &ActionOutput, request_id: &str) -> String {
+/// Returns the XML of a successful response.
+pub(crate) fn xml_body(
+    namespace: &str,
+    action: &str,
+    answer: &ActionOutput,
+    request_id: &str,
+) -> String {
     let mut body = String::with_capacity(BODY_LENGTH_USUAL);
-    let _ = write!(body, "<{action}Response xmlns=\"{}\">", namespace(service));
+    let _ = write!(body, "<{action}Response xmlns=\"{namespace}\">");
     if let Some(members) = answer {
         element(&mut body, &format!("{action}Result"), |xml| members.write(xml));
     }
@@ -313,6 +318,23 @@ fn xml_body(service: Service, action: &str, answer: &ActionOutput, request_id: &
     });
     let _ = writeln!(body, "</{action}Response>");
     body
+}
+
+/// Returns the XML of an error. `fault` is `Sender` or `Receiver`.
+pub(crate) fn xml_error(
+    namespace: &str,
+    fault: &str,
+    code: &str,
+    message: &str,
+    request_id: &str,
+) -> String {
+    format!(
+        "<ErrorResponse xmlns=\"{namespace}\">\n  \
+         <Error>\n    <Type>{fault}</Type>\n    <Code>{code}</Code>\n    \
+         <Message>{}</Message>\n  </Error>\n  <RequestId>{}</RequestId>\n</ErrorResponse>\n",
+        escaped(message),
+        escaped(request_id),
+    )
 }
 
 /// Longer than any response that contains a secret: credentials with the longest session token and
@@ -359,15 +381,6 @@ pub fn encoded(document: &str) -> String {
     const RESERVED: &AsciiSet =
         &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
     utf8_percent_encode(document, RESERVED).to_string()
-}
-
-/// Formats a time in whole seconds, such as `2026-05-08T03:01:29Z`.
-#[must_use]
-pub fn iso_seconds(at: Timestamp) -> String {
-    let seconds = i64::try_from(at.as_millis() / 1000).unwrap_or(i64::MAX);
-    // fails only after the year 9999
-    let at = OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    at.format(&Rfc3339).expect("a date in UTC can be formatted")
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@ use http::header::{AUTHORIZATION, HOST, HeaderValue};
 use http::request::Parts;
 use meridian_model::{Region, Timestamp};
 
-use crate::credentials::ClientCredentials;
 use crate::sigv4::canonical::{self, hex_sha256, host};
+use crate::sigv4::credentials::ClientCredentials;
 use crate::sigv4::date::SignatureDate;
 use crate::sigv4::signing_key::SigningKey;
 use crate::sigv4::verify::signature;

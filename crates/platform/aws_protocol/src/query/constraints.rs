@@ -4,11 +4,11 @@
 //! meaning; both apply to the whole value. For some patterns, the error messages of IAM contain a
 //! sentence instead of the expression.
 
-use crate::web_identity::TOKEN_LEN_MAX;
+use crate::query::sts::TOKEN_LEN_MAX;
 
 /// The limits for a text.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Text {
+pub struct Text {
     /// The minimum number of characters.
     pub(crate) min: usize,
     /// The maximum number of characters.
@@ -26,7 +26,8 @@ impl Text {
     }
 
     /// Returns whether `value` is within the limits.
-    pub(crate) fn allows(&self, value: &str) -> bool {
+    #[must_use]
+    pub fn allows(&self, value: &str) -> bool {
         (self.min..=self.max).contains(&value.chars().count())
             && self.pattern.is_none_or(|pattern| (pattern.matches)(value))
     }
@@ -115,17 +116,18 @@ pub(crate) const MARKER: Text = Text::of(1, 320, MARKER_PATTERN);
 pub(crate) const ACCESS_KEY_ID: Text = Text::of(16, 128, WORD);
 pub(crate) const VERSION_ID: Text =
     Text::of(0, 128, pattern(r"v[1-9][0-9]*(\.[A-Za-z0-9-]*)?", is_version_id));
-pub(crate) const TAG_KEY: Text =
-    Text::of(1, 128, pattern(r"[\p{L}\p{Z}\p{N}_.:/=+\-@]+", is_tag_text));
-pub(crate) const TAG_VALUE: Text =
-    Text::of(0, 256, pattern(r"[\p{L}\p{Z}\p{N}_.:/=+\-@]*", is_tag_text));
+/// The key of a tag.
+pub const TAG_KEY: Text = Text::of(1, 128, pattern(r"[\p{L}\p{Z}\p{N}_.:/=+\-@]+", is_tag_text));
+/// The value of a tag.
+pub const TAG_VALUE: Text = Text::of(0, 256, pattern(r"[\p{L}\p{Z}\p{N}_.:/=+\-@]*", is_tag_text));
 pub(crate) const ACCOUNT_ALIAS: Text =
     Text::of(3, 63, pattern("^[a-z0-9]([a-z0-9]|-(?!-)){1,61}[a-z0-9]$", is_account_alias));
 pub(crate) const PROVIDER_URL: Text = Text::any(1, 255);
 pub(crate) const CLIENT_ID: Text = Text::any(1, 255);
 pub(crate) const THUMBPRINT: Text = Text::any(40, 40);
 pub(crate) const TASK_ID: Text = Text::any(1, 1000);
-pub(crate) const SESSION_NAME: Text = Text::of(2, 64, SESSION_WORD);
+/// The name or the source identity of a session.
+pub const SESSION_NAME: Text = Text::of(2, 64, SESSION_WORD);
 pub(crate) const SOURCE_IDENTITY: Text = Text::of(2, 256, SESSION_WORD);
 pub(crate) const FEDERATED_NAME: Text = Text::of(2, 32, SESSION_WORD);
 pub(crate) const SESSION_POLICY: Text = Text::of(1, 2048, DOCUMENT_PATTERN);
@@ -146,7 +148,7 @@ pub(crate) const WEB_IDENTITY_TOKEN: Text = Text::any(4, TOKEN_LEN_MAX);
 pub(crate) const PROVIDER_ID: Text = Text::any(4, 2048);
 
 /// The maximum number of tags of one resource or session.
-pub(crate) const TAGS_MAX: usize = 50;
+pub const TAGS_MAX: usize = 50;
 /// The maximum number of managed policies of one session.
 pub(crate) const SESSION_POLICY_ARNS_MAX: usize = 10;
 

@@ -2,7 +2,6 @@
 
 use meridian_model::{ErrorCode, Region, ServiceError};
 
-use crate::credentials::CredentialFault;
 use crate::query::QueryCode;
 use crate::sigv4::{ALGORITHM, Service, TERMINATOR};
 
@@ -195,19 +194,6 @@ impl SignatureError {
     /// Combines the faults of a credential scope in one message, in the same order as AWS.
     pub(crate) fn wrong_scope(faults: &[ScopeFault<'_>]) -> Self {
         Self::WrongScope(faults.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
-    }
-}
-
-impl From<CredentialFault> for SignatureError {
-    fn from(fault: CredentialFault) -> Self {
-        match fault {
-            CredentialFault::Unrecognized => Self::UnrecognizedClient,
-            CredentialFault::MadeUp => Self::MadeUpAccessKey,
-            CredentialFault::Expired => Self::ExpiredToken,
-            CredentialFault::OtherAccount => Self::NotForPrincipal,
-            CredentialFault::Unavailable => Self::Unavailable,
-            CredentialFault::Sealed => Self::Sealed,
-        }
     }
 }
 

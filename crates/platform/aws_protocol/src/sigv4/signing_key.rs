@@ -9,8 +9,8 @@ use meridian_crypto::Secret;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-use crate::credentials::{SecretAccessKey, WeakSecret};
 use crate::sigv4::TERMINATOR;
+use crate::sigv4::credentials::{SecretAccessKey, WeakSecret};
 
 /// The maximum number of cached keys. There is one for each access key that was used today, Region
 /// and service. Deriving a key costs four HMACs.
@@ -53,20 +53,24 @@ fn hmac(key: &[u8], pieces: &[&[u8]]) -> Zeroizing<[u8; 32]> {
 /// The signing keys of recent callers. An entry has a weak reference to the secret from which it
 /// was derived: it is not used after the access key gets another secret, and it does not keep the
 /// old secret in memory.
-pub(crate) struct SigningKeyCache(Mutex<LruCache<Box<str>, Entry>>);
+pub struct SigningKeyCache(Mutex<LruCache<Box<str>, Entry>>);
 
 struct Entry {
     secret: WeakSecret,
     key: SigningKey,
 }
 
-impl SigningKeyCache {
-    pub(crate) fn new() -> Self {
+impl Default for SigningKeyCache {
+    fn default() -> Self {
         Self::with_capacity(CACHED_KEYS_MAX)
     }
+}
 
+impl SigningKeyCache {
     /// Creates a cache for `keys` keys, and allocates its memory.
-    pub(crate) fn with_capacity(keys: NonZeroUsize) -> Self {
+    /// Returns a cache for at most this many keys.
+    #[must_use]
+    pub fn with_capacity(keys: NonZeroUsize) -> Self {
         Self(Mutex::new(LruCache::new(keys)))
     }
 
@@ -110,7 +114,7 @@ mod tests {
     fn a_changed_secret_finds_nothing() {
         let old = SecretAccessKey::from("old");
         let new = SecretAccessKey::from("new");
-        let cache = SigningKeyCache::new();
+        let cache = SigningKeyCache::default();
         cache.put("a/d/r/s/t", &old, SigningKey::derive(&old, "d", "r", "s"));
         assert!(cache.get("a/d/r/s/t", &SecretAccessKey::from("old")).is_some());
         assert!(cache.get("a/d/r/s/t", &new).is_none());

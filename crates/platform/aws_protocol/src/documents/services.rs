@@ -1,6 +1,6 @@
 //! The names that each service has in requests, responses and policies.
 
-use meridian_identity::MonitoringService;
+use crate::sigv4::MonitoringService;
 
 const JSON_1_1: &str = "application/x-amz-json-1.1";
 

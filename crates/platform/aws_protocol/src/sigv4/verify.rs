@@ -4,8 +4,6 @@
 //! the signature last. A caller without a secret can only find out which access keys exist, as with
 //! AWS.
 
-use std::num::NonZeroUsize;
-use std::sync::Arc;
 use std::time::Duration;
 
 use http::header::{AUTHORIZATION, DATE, HOST};
@@ -14,18 +12,15 @@ use http::{HeaderMap, HeaderName};
 use meridian_model::{Region, Timestamp};
 use subtle::ConstantTimeEq;
 
-use crate::caller::Caller;
-use crate::credentials::{
-    ACCESS_KEY_ID_LENGTH_MAX, AccessKey, ClaimedCredentials, ClientCredentials, CredentialStore,
-};
-use crate::service_calls;
 use crate::sigv4::authorization::{Authorization, Credential};
 use crate::sigv4::canonical::{self, hex_sha256, must_be_signed};
 use crate::sigv4::date::SignatureDate;
 use crate::sigv4::error::ScopeFault;
 use crate::sigv4::presigned::Presigned;
 use crate::sigv4::signing_key::{SigningKey, SigningKeyCache};
-use crate::sigv4::{ALGORITHM, Service, SignatureError, TERMINATOR};
+use crate::sigv4::{
+    ALGORITHM, ClientCredentials, SecretAccessKey, Service, SignatureError, TERMINATOR,
+};
 
 /// The maximum deviation of the clock of a caller, in either direction, as in AWS KMS.
 pub const SKEW_MAX: Duration = Duration::from_mins(5);
@@ -53,120 +48,115 @@ pub struct Accepted<'a> {
     pub other_regions: &'a str,
 }
 
-/// The result of a successful verification.
-#[derive(Clone, Debug)]
-pub struct Verified {
-    /// The signer, or the principal on behalf of which a service signed.
-    pub caller: Arc<Caller>,
-    /// The Region that the request is for.
-    pub region: Region,
-    /// The service that the request is for.
-    pub service: Service,
-    /// The time of the signature, by the clock of the caller.
-    pub signed_at: Timestamp,
+/// The signature of a request, in its header or in its query string.
+pub struct Signature<'a> {
+    parts: &'a Parts,
+    presigned: Option<Presigned>,
 }
 
-/// Verifies signatures against the access keys of a store. Shared by all connections.
-pub struct Verifier<S> {
-    store: S,
-    keys: SigningKeyCache,
-}
-
-impl<S: CredentialStore> Verifier<S> {
-    /// Creates a verifier for the access keys in `store`.
-    pub fn new(store: S) -> Self {
-        Self { store, keys: SigningKeyCache::new() }
-    }
-
-    /// Creates a verifier for a single request. It allocates no memory for further signing keys.
-    pub(super) fn for_one_request(store: S) -> Self {
-        Self { store, keys: SigningKeyCache::with_capacity(NonZeroUsize::MIN) }
-    }
-
-    /// Verifies that the owner of an access key signed exactly this request, within [`SKEW_MAX`] of
-    /// `now`.
+impl<'a> Signature<'a> {
+    /// Finds the signature of a request.
     ///
-    /// `body` is the whole body as received.
+    /// # Errors
+    /// If the query string has a malformed one.
+    pub fn of(parts: &'a Parts) -> Result<Self, SignatureError> {
+        Ok(Self { parts, presigned: Presigned::read(parts)? })
+    }
+
+    /// Checks everything that needs no secret: the form, the age, the signed headers and the scope.
     ///
     /// # Errors
     /// [`SignatureError`]. The request must not be executed then.
-    pub fn verify(
+    pub fn claim(
         &self,
-        parts: &Parts,
-        body: &[u8],
         now: Timestamp,
         accepted: Accepted<'_>,
-    ) -> Result<Verified, SignatureError> {
-        let presigned = Presigned::read(parts)?;
-        let (authorization, date) = match &presigned {
+    ) -> Result<Claim<'_>, SignatureError> {
+        let parts = self.parts;
+        let (authorization, date) = match &self.presigned {
             Some(presigned) => read_query_signature(presigned, parts, now)?,
             None => read_header_signature(parts, now)?,
         };
         check_signed_headers(parts, authorization.signed_headers)?;
         let credential = Credential::parse(authorization.credential)?;
         let (region, service) = check_scope(credential, &date, accepted)?;
-        let session_token = match &presigned {
+        let session_token = match &self.presigned {
             Some(presigned) => presigned.session_token(),
             None => text(single_header(&parts.headers, &AMZ_SECURITY_TOKEN)?)?,
         };
-        let claimed = ClaimedCredentials {
+        Ok(Claim {
             access_key_id: credential.access_key_id,
             session_token,
-            region: &region,
-        };
-        let signer = if let Some(caller) = self.store.danger_unverified_caller(claimed) {
-            caller
-        } else {
-            let access_key = self.access_key(claimed)?;
-            let body_hash = hex_sha256(body);
-            check_body_hash(&parts.headers, &body_hash)?;
-            let request_hash =
-                canonical::request_hash(parts, authorization.signed_headers, &body_hash)?;
-            self.check_signature(authorization, credential, date, &request_hash, &access_key)?;
-            access_key.caller
-        };
-        let caller = service_calls::resolve_caller(&self.store, signer, &parts.headers, &region)?;
-        Ok(Verified { caller, region, service, signed_at: date.timestamp() })
+            region,
+            service,
+            signed_at: date.timestamp(),
+            parts,
+            authorization,
+            credential,
+            date,
+        })
     }
+}
 
-    /// Looks up the access key that the request claims to use.
-    fn access_key(&self, claimed: ClaimedCredentials<'_>) -> Result<AccessKey, SignatureError> {
-        if claimed.access_key_id.len() > ACCESS_KEY_ID_LENGTH_MAX {
-            return Err(SignatureError::UnrecognizedClient);
-        }
-        Ok(self.store.lookup(claimed)?)
-    }
+/// The statements of a well-formed signature. None is true before [`Claim::verify`] succeeds.
+pub struct Claim<'a> {
+    /// The access key that is said to have signed.
+    pub access_key_id: &'a str,
+    /// The session token, if the request has one.
+    pub session_token: Option<&'a str>,
+    /// The Region that the request is for.
+    pub region: Region,
+    /// The service that the request is for.
+    pub service: Service,
+    /// The time of the signature, by the clock of the caller.
+    pub signed_at: Timestamp,
+    parts: &'a Parts,
+    authorization: Authorization<'a>,
+    credential: Credential<'a>,
+    date: SignatureDate,
+}
 
-    fn check_signature(
+impl Claim<'_> {
+    /// Verifies that the holder of `secret` signed exactly this request, with this whole body.
+    ///
+    /// # Errors
+    /// [`SignatureError`]. The request must not be executed then.
+    pub fn verify(
         &self,
-        authorization: Authorization<'_>,
-        credential: Credential<'_>,
-        date: SignatureDate,
-        request_hash: &[u8; 64],
-        access_key: &AccessKey,
+        body: &[u8],
+        secret: &SecretAccessKey,
+        keys: &SigningKeyCache,
     ) -> Result<(), SignatureError> {
+        let Self { parts, authorization, credential, date, .. } = *self;
+        let body_hash = hex_sha256(body);
+        check_body_hash(&parts.headers, &body_hash)?;
+        let request_hash =
+            canonical::request_hash(parts, authorization.signed_headers, &body_hash)?;
         let mut given = [0; 32];
         hex::decode_to_slice(authorization.signature, &mut given)
             .map_err(|_| SignatureError::Mismatch)?;
-        let cached = self.keys.get(authorization.credential, &access_key.secret);
+        let cached = keys.get(authorization.credential, secret);
         let is_new = cached.is_none();
         let key = cached.unwrap_or_else(|| {
-            SigningKey::derive(
-                &access_key.secret,
-                credential.date,
-                credential.region,
-                credential.service,
-            )
+            SigningKey::derive(secret, credential.date, credential.region, credential.service)
         });
-        let expected = signature(&key, date, credential.scope, request_hash);
+        let expected = signature(&key, date, credential.scope, &request_hash);
         if !bool::from(expected.ct_eq(&given)) {
             return Err(SignatureError::Mismatch);
         }
         if is_new {
-            self.keys.put(authorization.credential, &access_key.secret, key);
+            keys.put(authorization.credential, secret, key);
         }
         Ok(())
     }
+}
+
+/// Checks that `at` is within [`SKEW_MAX`] of `now`, like the time of a signature.
+///
+/// # Errors
+/// The error for a signature of this age.
+pub fn check_recent(at: Timestamp, now: Timestamp) -> Result<(), SignatureError> {
+    check_age(SignatureDate::from_timestamp(at), SKEW_MAX, now)
 }
 
 /// Verifies the `Authorization` header of a request to another `service`, such as an XKS proxy,
@@ -315,7 +305,7 @@ fn signature_date(
 }
 
 /// Checks that the signature is not older than `validity` and at most [`SKEW_MAX`] in the future.
-pub(super) fn check_age(
+fn check_age(
     date: SignatureDate,
     validity: Duration,
     now: Timestamp,

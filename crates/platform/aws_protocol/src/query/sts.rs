@@ -12,6 +12,9 @@ use crate::query::error::QueryError;
 use crate::query::form::{Form, Reader, Tag, TagKeys};
 use crate::query::{ActionRow, read};
 
+/// Maximum length of a web identity token in characters (AWS STS API Reference).
+pub const TOKEN_LEN_MAX: usize = 20_000;
+
 /// The version of the API.
 const VERSION: &str = "2011-06-15";
 

@@ -1,0 +1,89 @@
+//! Finds the caller of a signed request.
+
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+
+use http::request::Parts;
+use meridian_aws_protocol::sigv4::{Accepted, Service, Signature, SignatureError, SigningKeyCache};
+use meridian_model::{Region, Timestamp};
+
+use crate::caller::Caller;
+use crate::credentials::{
+    ACCESS_KEY_ID_LENGTH_MAX, AccessKey, ClaimedCredentials, CredentialStore,
+};
+use crate::service_calls;
+
+/// The result of a successful verification.
+#[derive(Clone, Debug)]
+pub struct Verified {
+    /// The signer, or the principal on behalf of which a service signed.
+    pub caller: Arc<Caller>,
+    /// The Region that the request is for.
+    pub region: Region,
+    /// The service that the request is for.
+    pub service: Service,
+    /// The time of the signature, by the clock of the caller.
+    pub signed_at: Timestamp,
+}
+
+/// Verifies signatures against the access keys of a store. Shared by all connections.
+pub struct Verifier<S> {
+    store: S,
+    keys: SigningKeyCache,
+}
+
+impl<S: CredentialStore> Verifier<S> {
+    /// Creates a verifier for the access keys in `store`.
+    pub fn new(store: S) -> Self {
+        Self { store, keys: SigningKeyCache::default() }
+    }
+
+    /// Creates a verifier for a single request. It allocates no memory for further signing keys.
+    pub(crate) fn for_one_request(store: S) -> Self {
+        Self { store, keys: SigningKeyCache::with_capacity(NonZeroUsize::MIN) }
+    }
+
+    /// Verifies that the owner of an access key recently signed exactly this request. `body` is the
+    /// whole body as received.
+    ///
+    /// # Errors
+    /// [`SignatureError`]. The request must not be executed then.
+    pub fn verify(
+        &self,
+        parts: &Parts,
+        body: &[u8],
+        now: Timestamp,
+        accepted: Accepted<'_>,
+    ) -> Result<Verified, SignatureError> {
+        let signature = Signature::of(parts)?;
+        let claim = signature.claim(now, accepted)?;
+        let claimed = ClaimedCredentials {
+            access_key_id: claim.access_key_id,
+            session_token: claim.session_token,
+            region: &claim.region,
+        };
+        let signer = if let Some(caller) = self.store.danger_unverified_caller(claimed) {
+            caller
+        } else {
+            let access_key = self.access_key(claimed)?;
+            claim.verify(body, &access_key.secret, &self.keys)?;
+            access_key.caller
+        };
+        let caller =
+            service_calls::resolve_caller(&self.store, signer, &parts.headers, &claim.region)?;
+        Ok(Verified {
+            caller,
+            region: claim.region,
+            service: claim.service,
+            signed_at: claim.signed_at,
+        })
+    }
+
+    /// Looks up the access key that the request claims to use.
+    fn access_key(&self, claimed: ClaimedCredentials<'_>) -> Result<AccessKey, SignatureError> {
+        if claimed.access_key_id.len() > ACCESS_KEY_ID_LENGTH_MAX {
+            return Err(SignatureError::UnrecognizedClient);
+        }
+        Ok(self.store.lookup(claimed)?)
+    }
+}
