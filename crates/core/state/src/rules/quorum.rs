@@ -6,10 +6,8 @@ use std::sync::Arc;
 use meridian_model::{ErrorCode, ServiceError, Timestamp};
 
 use crate::draft::{CommandResult, Draft, Outcome};
+use crate::records::class::OpClass;
 use crate::records::command::Op;
-use crate::records::groups::GroupChange;
-use crate::records::key_stores::KeyStoreChange;
-use crate::records::plans::{Consent, OwnerChange, PlanChange};
 use crate::records::quorum::{Action, ActionRequest, QuorumChange};
 use crate::records::rows::{Change, Row, RowId};
 use crate::tables::region_state::RegionState;
@@ -32,73 +30,15 @@ pub(crate) fn check(draft: &mut Draft<'_>, op: &Op) -> Result<(), ServiceError> 
 
 /// Returns the action that operators must approve before `op` is applied.
 fn action_of(state: &RegionState, op: &Op) -> Option<Action> {
-    match op {
-        Op::Promote(_) | Op::MoveIdentityHome { .. } => Some(Action::Promote),
-        Op::RemoveRegion { region } => Some(Action::RemoveRegion(region.clone())),
-        Op::ScheduleKeyDeletion { key_id, .. } => {
-            state.is_protected(*key_id).then_some(Action::DeleteKey(*key_id))
+    match op.class() {
+        OpClass::NeedsApproval(action) => Some(action),
+        OpClass::NeedsApprovalIfProtected(key_id, action) => {
+            state.is_protected(key_id).then_some(action)
         }
-        Op::Quorum(QuorumChange::Unprotect(key_id)) => Some(Action::UnprotectKey(*key_id)),
-        Op::Quorum(QuorumChange::SetSize(size)) => Some(Action::SetQuorum(*size)),
-        Op::ResetKeyPolicy(key_id) => Some(Action::ResetPolicy(*key_id)),
-        Op::PutUncheckedKeyPolicy { key_id, .. } => {
-            state.is_protected(*key_id).then_some(Action::BypassLockout(*key_id))
-        }
-        Op::SetRecoveryRecipient(new) => Some(Action::SetRecoveryKey(new.fingerprint.clone())),
-        Op::KeyStore(command) => matches!(command.change, KeyStoreChange::SetPassword(_))
-            .then_some(Action::SetPin(command.id)),
-        Op::Groups(change) => matches!(**change, GroupChange::Resume(_)).then_some(Action::Resume),
-        Op::Plan(change) => matches!(
-            **change,
-            PlanChange::Owner(OwnerChange::Enable(_) | OwnerChange::Disable(_, Consent::Forced))
-        )
-        .then_some(Action::ChangePlan),
-        Op::Quorum(
-            QuorumChange::Approve { .. }
-            | QuorumChange::Protect(_)
-            | QuorumChange::Withdraw(_)
-            | QuorumChange::SetAuthorities(_),
-        )
-        | Op::CreateKey(_)
-        | Op::UpdateKeyDescription { .. }
-        | Op::EnableKey(_)
-        | Op::DisableKey(_)
-        | Op::CancelKeyDeletion(_)
-        | Op::CreateAlias(_)
-        | Op::UpdateAlias(_)
-        | Op::DeleteAlias { .. }
-        | Op::TagResource { .. }
-        | Op::UntagResource { .. }
-        | Op::PutKeyPolicy { .. }
-        | Op::AddDomainKey(_)
-        | Op::Tick
-        | Op::ReserveReplica(_)
-        | Op::ApplyMessage { .. }
-        | Op::AcknowledgeOutbox { .. }
-        | Op::EnableKeyRotation { .. }
-        | Op::DisableKeyRotation(_)
-        | Op::RotateKey(_)
-        | Op::UpdatePrimaryRegion(_)
-        | Op::CreateGrant(_)
-        | Op::EndGrant { .. }
-        | Op::RecordUsage(_)
-        | Op::ImportMaterial(_)
-        | Op::DeleteImportedMaterial { .. }
-        | Op::Identity(_)
-        | Op::TrimOutbox { .. }
-        | Op::SendDigests { .. }
-        | Op::SetClock { .. }
-        | Op::RaiseFormat(_)
-        | Op::KeepSignedPromotions(_)
-        | Op::RequireSignedPromotions(_)
-        | Op::Monitoring(_)
-        | Op::CreateManagedKey(_)
-        | Op::EndSessions
-        | Op::HandOverIdentityHome { .. }
-        | Op::AcknowledgeMissingChanges { .. }
-        | Op::AdoptRecoveryRecipient(_)
-        | Op::RecordBackup(_)
-        | Op::AdmitRegion { .. } => None,
+        OpClass::Local
+        | OpClass::SharedProperty(_)
+        | OpClass::ImportedMaterial(..)
+        | OpClass::Identities => None,
     }
 }
 

@@ -14,6 +14,7 @@ use meridian_model::{ErrorCode, KeyState, Region, ServiceError};
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::quotas::MISSING_CHANGES;
+use crate::records::class::OpClass;
 use crate::records::command::Op;
 use crate::records::groups::GroupId;
 use crate::records::links::LinkCursor;
@@ -123,58 +124,7 @@ pub(crate) fn adopt_recipient(draft: &mut Draft<'_>, new: &RecoveryRecipient) ->
 
 /// Refuses a change of shared properties that may be outdated here.
 pub(crate) fn check(draft: &Draft<'_>, op: &Op) -> Result<(), ServiceError> {
-    let key_id = match op {
-        Op::ReserveReplica(reserve) => reserve.key_id,
-        Op::UpdatePrimaryRegion(update) => update.key_id,
-        Op::RotateKey(rotate) => rotate.key_id,
-        Op::EnableKeyRotation { key_id, .. } | Op::DisableKeyRotation(key_id) => *key_id,
-        Op::CreateKey(_)
-        | Op::UpdateKeyDescription { .. }
-        | Op::EnableKey(_)
-        | Op::DisableKey(_)
-        | Op::ScheduleKeyDeletion { .. }
-        | Op::CancelKeyDeletion(_)
-        | Op::CreateAlias(_)
-        | Op::UpdateAlias(_)
-        | Op::DeleteAlias { .. }
-        | Op::TagResource { .. }
-        | Op::UntagResource { .. }
-        | Op::PutKeyPolicy { .. }
-        | Op::AddDomainKey(_)
-        | Op::Tick
-        | Op::ApplyMessage { .. }
-        | Op::AcknowledgeOutbox { .. }
-        | Op::CreateGrant(_)
-        | Op::EndGrant { .. }
-        | Op::RecordUsage(_)
-        | Op::ImportMaterial(_)
-        | Op::DeleteImportedMaterial { .. }
-        | Op::Identity(_)
-        | Op::Promote(_)
-        | Op::TrimOutbox { .. }
-        | Op::SendDigests { .. }
-        | Op::RemoveRegion { .. }
-        | Op::MoveIdentityHome { .. }
-        | Op::SetClock { .. }
-        | Op::RaiseFormat(_)
-        | Op::KeepSignedPromotions(_)
-        | Op::RequireSignedPromotions(_)
-        | Op::CreateManagedKey(_)
-        | Op::KeyStore(_)
-        | Op::RecordBackup(_)
-        | Op::AdmitRegion { .. }
-        | Op::Quorum(_)
-        | Op::Groups(_)
-        | Op::EndSessions
-        | Op::HandOverIdentityHome { .. }
-        | Op::AcknowledgeMissingChanges { .. }
-        | Op::ResetKeyPolicy(_)
-        | Op::PutUncheckedKeyPolicy { .. }
-        | Op::SetRecoveryRecipient(_)
-        | Op::AdoptRecoveryRecipient(_)
-        | Op::Monitoring(_)
-        | Op::Plan(_) => return Ok(()),
-    };
+    let OpClass::SharedProperty(key_id) = op.class() else { return Ok(()) };
     if !draft.state.may_be_outdated(key_id) {
         return Ok(());
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use meridian_model::{KeyId, KeyMaterialId, KeyState, Region};
 
+use crate::records::class::OpClass;
 use crate::records::command::Op;
 use crate::records::keys::{KeyRecord, MultiRegion};
 use crate::records::plans::{Case, Mandates, OwnPlan, Phase, PlanId, Watch, WatchPhase};
@@ -261,60 +262,15 @@ impl RegionState {
     /// Returns the role whose shared state the request of a client or an operator changes.
     #[must_use]
     pub fn shared_role(&self, op: &Op) -> Option<Role> {
-        match op {
-            Op::ReserveReplica(reserve) => Some(Role::Primary(reserve.key_id)),
-            Op::UpdatePrimaryRegion(update) => Some(Role::Primary(update.key_id)),
-            Op::RotateKey(rotate) => Some(Role::Primary(rotate.key_id)),
-            Op::EnableKeyRotation { key_id, .. } | Op::DisableKeyRotation(key_id) => {
-                Some(Role::Primary(*key_id))
+        match op.class() {
+            OpClass::SharedProperty(key_id) => Some(Role::Primary(key_id)),
+            OpClass::ImportedMaterial(key_id, material_id) => {
+                self.role_of_version(key_id, material_id)
             }
-            Op::ImportMaterial(import) => self.role_of_version(import.key_id, import.material.id),
-            Op::DeleteImportedMaterial { key_id, material_id } => {
-                self.role_of_version(*key_id, (*material_id)?)
+            OpClass::Identities => Some(Role::IdentityHome),
+            OpClass::Local | OpClass::NeedsApproval(_) | OpClass::NeedsApprovalIfProtected(..) => {
+                None
             }
-            Op::Identity(_) | Op::HandOverIdentityHome { .. } => Some(Role::IdentityHome),
-            Op::CreateKey(_)
-            | Op::UpdateKeyDescription { .. }
-            | Op::EnableKey(_)
-            | Op::DisableKey(_)
-            | Op::ScheduleKeyDeletion { .. }
-            | Op::CancelKeyDeletion(_)
-            | Op::CreateAlias(_)
-            | Op::UpdateAlias(_)
-            | Op::DeleteAlias { .. }
-            | Op::TagResource { .. }
-            | Op::UntagResource { .. }
-            | Op::PutKeyPolicy { .. }
-            | Op::AddDomainKey(_)
-            | Op::Tick
-            | Op::ApplyMessage { .. }
-            | Op::AcknowledgeOutbox { .. }
-            | Op::CreateGrant(_)
-            | Op::EndGrant { .. }
-            | Op::RecordUsage(_)
-            | Op::Promote(_)
-            | Op::TrimOutbox { .. }
-            | Op::SendDigests { .. }
-            | Op::RemoveRegion { .. }
-            | Op::MoveIdentityHome { .. }
-            | Op::SetClock { .. }
-            | Op::RaiseFormat(_)
-            | Op::KeepSignedPromotions(_)
-            | Op::RequireSignedPromotions(_)
-            | Op::CreateManagedKey(_)
-            | Op::KeyStore(_)
-            | Op::RecordBackup(_)
-            | Op::AdmitRegion { .. }
-            | Op::Quorum(_)
-            | Op::Groups(_)
-            | Op::EndSessions
-            | Op::AcknowledgeMissingChanges { .. }
-            | Op::ResetKeyPolicy(_)
-            | Op::PutUncheckedKeyPolicy { .. }
-            | Op::SetRecoveryRecipient(_)
-            | Op::AdoptRecoveryRecipient(_)
-            | Op::Monitoring(_)
-            | Op::Plan(_) => None,
         }
     }
 

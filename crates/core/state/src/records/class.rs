@@ -1,0 +1,124 @@
+//! The class of each command, which decides the checks that come before its rule.
+
+use meridian_model::{KeyId, KeyMaterialId};
+
+use crate::records::command::Op;
+use crate::records::groups::GroupChange;
+use crate::records::key_stores::KeyStoreChange;
+use crate::records::plans::{Consent, OwnerChange, PlanChange};
+use crate::records::quorum::{Action, QuorumChange};
+
+/// Who, besides this Region, has a say in a command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum OpClass {
+    /// No one.
+    Local,
+    /// It changes a property that the keys of a multi-Region set share.
+    SharedProperty(KeyId),
+    /// It adds or deletes imported key material, of which only the pending version is shared.
+    ImportedMaterial(KeyId, KeyMaterialId),
+    /// It changes the identities, which all Regions share.
+    Identities,
+    /// A quorum of operators must approve it.
+    NeedsApproval(Action),
+    /// A quorum of operators must approve it if the key is protected.
+    NeedsApprovalIfProtected(KeyId, Action),
+}
+
+impl Op {
+    /// Returns the class of this command. The match has no catch-all, so that the author of a new
+    /// command must choose one.
+    #[allow(clippy::too_many_lines)] // one table
+    pub(crate) fn class(&self) -> OpClass {
+        use OpClass::{
+            Identities, ImportedMaterial, Local, NeedsApproval, NeedsApprovalIfProtected,
+            SharedProperty,
+        };
+
+        match self {
+            Self::ReserveReplica(reserve) => SharedProperty(reserve.key_id),
+            Self::UpdatePrimaryRegion(update) => SharedProperty(update.key_id),
+            Self::RotateKey(rotate) => SharedProperty(rotate.key_id),
+            Self::EnableKeyRotation { key_id, .. } | Self::DisableKeyRotation(key_id) => {
+                SharedProperty(*key_id)
+            }
+            Self::ImportMaterial(import) => ImportedMaterial(import.key_id, import.material.id),
+            Self::DeleteImportedMaterial { key_id, material_id } => {
+                material_id.map_or(Local, |id| ImportedMaterial(*key_id, id))
+            }
+            Self::Identity(_) | Self::HandOverIdentityHome { .. } => Identities,
+
+            Self::ScheduleKeyDeletion { key_id, .. } => {
+                NeedsApprovalIfProtected(*key_id, Action::DeleteKey(*key_id))
+            }
+            Self::PutUncheckedKeyPolicy { key_id, .. } => {
+                NeedsApprovalIfProtected(*key_id, Action::BypassLockout(*key_id))
+            }
+            Self::Promote(_) | Self::MoveIdentityHome { .. } => NeedsApproval(Action::Promote),
+            Self::RemoveRegion { region } => NeedsApproval(Action::RemoveRegion(region.clone())),
+            Self::ResetKeyPolicy(key_id) => NeedsApproval(Action::ResetPolicy(*key_id)),
+            Self::SetRecoveryRecipient(new) => {
+                NeedsApproval(Action::SetRecoveryKey(new.fingerprint.clone()))
+            }
+            Self::Quorum(QuorumChange::Unprotect(key_id)) => {
+                NeedsApproval(Action::UnprotectKey(*key_id))
+            }
+            Self::Quorum(QuorumChange::SetSize(size)) => NeedsApproval(Action::SetQuorum(*size)),
+            Self::KeyStore(command) if matches!(command.change, KeyStoreChange::SetPassword(_)) => {
+                NeedsApproval(Action::SetPin(command.id))
+            }
+            Self::Groups(change) if matches!(**change, GroupChange::Resume(_)) => {
+                NeedsApproval(Action::Resume)
+            }
+            Self::Plan(change) if enables_or_forces(change) => NeedsApproval(Action::ChangePlan),
+
+            Self::Quorum(
+                QuorumChange::Approve { .. }
+                | QuorumChange::Protect(_)
+                | QuorumChange::Withdraw(_)
+                | QuorumChange::SetAuthorities(_),
+            )
+            | Self::KeyStore(_)
+            | Self::Groups(_)
+            | Self::Plan(_)
+            | Self::CreateKey(_)
+            | Self::UpdateKeyDescription { .. }
+            | Self::EnableKey(_)
+            | Self::DisableKey(_)
+            | Self::CancelKeyDeletion(_)
+            | Self::CreateAlias(_)
+            | Self::UpdateAlias(_)
+            | Self::DeleteAlias { .. }
+            | Self::TagResource { .. }
+            | Self::UntagResource { .. }
+            | Self::PutKeyPolicy { .. }
+            | Self::AddDomainKey(_)
+            | Self::Tick
+            | Self::ApplyMessage { .. }
+            | Self::AcknowledgeOutbox { .. }
+            | Self::CreateGrant(_)
+            | Self::EndGrant { .. }
+            | Self::RecordUsage(_)
+            | Self::TrimOutbox { .. }
+            | Self::SendDigests { .. }
+            | Self::SetClock { .. }
+            | Self::RaiseFormat(_)
+            | Self::KeepSignedPromotions(_)
+            | Self::RequireSignedPromotions(_)
+            | Self::Monitoring(_)
+            | Self::CreateManagedKey(_)
+            | Self::EndSessions
+            | Self::AcknowledgeMissingChanges { .. }
+            | Self::AdoptRecoveryRecipient(_)
+            | Self::RecordBackup(_)
+            | Self::AdmitRegion { .. } => Local,
+        }
+    }
+}
+
+const fn enables_or_forces(change: &PlanChange) -> bool {
+    matches!(
+        change,
+        PlanChange::Owner(OwnerChange::Enable(_) | OwnerChange::Disable(_, Consent::Forced))
+    )
+}
