@@ -9,7 +9,7 @@ use clap::ValueEnum;
 use meridian_fuzz_support::Seed;
 use meridian_reports::checks::{self, Check};
 use meridian_reports::report::{Findings, Report, StepKind, StepRun};
-use meridian_reports::tally::millis;
+use meridian_system::time_text::millis;
 use tokio::time::sleep;
 
 use crate::binaries::Binary;

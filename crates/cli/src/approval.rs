@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use meridian_api_types::admin::calls;
 use meridian_model::Clock;
-use meridian_replication::SignedAction;
+use meridian_pki::SignedAction;
 use meridian_state::records::quorum::{Action, VALIDITY_MAX};
 use meridian_system::SystemClock;
 use meridian_system::private_files::write_new;

@@ -6,8 +6,8 @@ use anyhow::{Context, Result, bail};
 use clap::Args;
 use meridian_admin::{AdminClient, NodeAddress, OperatorKey, SOCKET_FILE_NAME, tls};
 use meridian_api_types::admin::Call;
-use meridian_consensus::tls::CertifiedPem;
 use meridian_model::Region;
+use meridian_pki::tls::CertifiedPem;
 use serde_json::json;
 
 use crate::output::Output;

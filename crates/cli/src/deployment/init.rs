@@ -6,10 +6,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use clap::Args;
-use meridian_consensus::NodeName;
 use meridian_deployment::failover::{FailoverInit, WITNESS_FILE, parse_after};
 use meridian_deployment::{ClusterInit, Initialized, api_authority};
-use meridian_model::{AccountId, Region};
+use meridian_model::{AccountId, NodeName, Region};
 use meridian_node::seal;
 use meridian_state::records::plans::Terms;
 use serde::Serialize;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use meridian_admin::{AdminClient, NodeAddress};
 use meridian_api_types::admin::calls;
-use meridian_consensus::{NodeId, NodeName};
+use meridian_model::{NodeId, NodeName};
 use meridian_node::config::NodeConfig;
 use meridian_node::maintenance::Maintenance;
 use meridian_recovery::{NewGroup, OtherCopy, Preview, Started, Trails};

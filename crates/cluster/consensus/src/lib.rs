@@ -22,7 +22,6 @@
 
 mod clock;
 mod group;
-mod names;
 mod timing;
 mod transport;
 
@@ -38,7 +37,7 @@ pub use clock::region_clock::RegionClock;
 pub use group::barrier::Unavailable;
 pub use group::discovery::{PeerData, probe};
 pub use group::forward::{Effects, ForwardError, ForwardHandler};
-pub use group::membership::{Joining, MembershipError};
+pub use group::membership::MembershipError;
 pub use group::raft_service::RaftService;
 pub use group::reports::{NodeFacts, NodeReport, SlotFacts};
 pub use group::survey::Surveyed;
@@ -46,13 +45,7 @@ pub use group::{
     COMMAND_MAX, Committed, Group, GroupConfig, GroupStatus, Leadership, MemberStatus,
     ProposeError, StartError, TransferError,
 };
-pub use names::{
-    NodeId, NodeName, default_witness, operator_dns_name, operator_of_dns_name, parse_party,
-    region_dns_name,
-};
 pub use timing::Timing;
-pub use transport::faults::{FaultGate, MessageDropped, NoFaults};
 pub use transport::group_name::OtherGroup;
 pub use transport::listener::{PeerListener, PeerServer};
 pub use transport::peers::{Connection, Transport, connect};
-pub use transport::tls;

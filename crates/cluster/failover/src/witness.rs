@@ -7,7 +7,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_consensus::Group;
 use meridian_model::{Region, ServiceError};
-use meridian_replication::{AskHandler, CannotAnswer, Notary};
+use meridian_pki::Notary;
+use meridian_replication::{AskHandler, CannotAnswer};
 use meridian_state::records::plans::{
     Case, Decision, Plan, PlanChange, PlanId, Verdict, WitnessChange,
 };

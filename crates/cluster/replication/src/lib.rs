@@ -30,7 +30,6 @@ pub mod local;
 mod receive;
 pub mod replicator;
 mod send;
-mod signatures;
 pub mod wire;
 
 pub use envelope::transport_keys;
@@ -52,7 +51,3 @@ pub use replicator::{PeersChanged, Replicator, ReplicatorConfig};
 pub use send::ask::AskError;
 pub use send::greeting::Greeting;
 pub use send::set_lag::KeyLag;
-pub use signatures::authority::{Authority, Certificates, RegionIdentity, ReloadError};
-pub use signatures::plans::Notary;
-pub use signatures::signed_action::{ActionError, SignedAction};
-pub use signatures::signed_promotions::{OperatorKey, OperatorKeyError, SignedPromotionError};

@@ -7,6 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_model::{KeyId, Region};
+use meridian_pki::{
+    Authority, Certificates, Notary, RegionIdentity, ReloadError, SignedPromotionError,
+    signed_promotions,
+};
 use meridian_state::records::signed_promotions::SignedPromotion;
 use tokio::sync::watch;
 
@@ -20,9 +24,6 @@ use crate::send::ask::{self, AskError};
 use crate::send::greeting::{self, Greeting};
 use crate::send::sender;
 use crate::send::set_lag::{self, KeyLag};
-use crate::signatures::authority::{Authority, Certificates, RegionIdentity, ReloadError};
-use crate::signatures::plans::Notary;
-use crate::signatures::signed_promotions::{self, SignedPromotionError};
 use crate::wire;
 
 /// The links of a node. Clones share the same links.

@@ -3,7 +3,7 @@
 // generated; the fields are documented in the .proto file
 #![allow(missing_docs, clippy::pedantic, unreachable_pub)]
 
-use meridian_consensus::NodeId;
+use meridian_model::NodeId;
 
 tonic::include_proto!("meridian.link.v1");
 

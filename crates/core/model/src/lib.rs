@@ -12,8 +12,10 @@ pub mod enums;
 pub mod error;
 pub mod ids;
 pub mod key_stores;
+pub mod nodes;
 pub mod operation;
 mod refusals;
+mod route;
 pub mod shapes;
 pub mod time;
 mod wire;
@@ -28,6 +30,8 @@ pub use ids::{
     AccountId, AliasName, GrantId, KeyArn, KeyId, KeyMaterialId, ParseIdError, Partition, Region,
 };
 pub use key_stores::KeyStoreId;
+pub use nodes::{NodeId, NodeName};
 pub use operation::Operation;
+pub use route::Route;
 pub use shapes::*;
 pub use time::Timestamp;

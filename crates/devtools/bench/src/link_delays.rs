@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use meridian_consensus::{NodeId, NodeName};
 use meridian_faults::Fault;
 use meridian_faults::api::FaultList;
-use meridian_model::Region;
+use meridian_model::{NodeId, NodeName, Region};
 
 /// Returns the mean time of a message from one Region to another, with the faults that delay the
 /// whole Regions.

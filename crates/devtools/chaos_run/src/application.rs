@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use meridian_reports::report::{ApplicationRun, seconds};
-use meridian_reports::tally::millis;
+use meridian_system::time_text::millis;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 

@@ -1,10 +1,10 @@
 //! The limits of a scenario, and their checks.
 
+use meridian_faults::traffic::Work;
 use meridian_reports::checks::Check;
 use meridian_reports::report::{Loss, Rto, counted, seconds, work_name};
-use meridian_reports::tally::{Work, millis};
 use meridian_reports::timeline::Source;
-use meridian_system::time_text::DurationArgument;
+use meridian_system::time_text::{DurationArgument, millis};
 use serde::Deserialize;
 
 /// `[limits]`

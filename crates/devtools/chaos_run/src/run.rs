@@ -10,11 +10,10 @@ use meridian_dev::{DevArguments, SharedService, inherited_upstream};
 use meridian_model::Region;
 use meridian_reports::checks::{self, Check};
 use meridian_reports::report::{Findings, Report};
-use meridian_reports::tally::millis;
 use meridian_reports::timeline::Source;
+use meridian_system::time_text::millis;
 use tokio_util::sync::CancellationToken;
 
-use crate::Show;
 use crate::application::Application;
 use crate::built_in::{automatic_text, scenario_text};
 use crate::cluster::{Access, LOCAL_NODES, LocalCluster};
@@ -22,7 +21,7 @@ use crate::probes::{Log, Probes};
 use crate::programs::{self, Group};
 use crate::scenario::{Action, Scenario, Shape, WITNESS};
 use crate::steps::{self, Steps};
-use crate::verdict;
+use crate::{Show, verdict};
 
 /// Time for which the steps wait for the first request of the application.
 const APPLICATION_START: Duration = Duration::from_secs(30);

@@ -9,8 +9,8 @@ use meridian_faults::{Fault, FaultClient, FaultError};
 use meridian_reports::checks::Check;
 use meridian_reports::history::Span;
 use meridian_reports::report::{Loss, Promotion, StepKind, StepRun, counted};
-use meridian_reports::tally::millis;
 use meridian_system::error_text::with_causes;
+use meridian_system::time_text::millis;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 

@@ -2,7 +2,7 @@
 
 use meridian_reports::history::Span;
 use meridian_reports::report::{StepKind, StepRun, seconds};
-use meridian_reports::tally::millis;
+use meridian_system::time_text::millis;
 
 /// A takeover follows a silence of at least 5 s. Without a pause, two Regions are taking turns.
 const PAUSE_MIN_MS: u64 = 2_000;

@@ -7,9 +7,9 @@ use meridian_faults::Target;
 use meridian_reports::application::{Analysis, LAST_MOMENTS_MS, OperationRto};
 use meridian_reports::checks::Check;
 use meridian_reports::report::{ApplicationRun, Findings, StepKind, StepRun, seconds};
-use meridian_reports::tally::{Tally, millis};
+use meridian_reports::tally::Tally;
 use meridian_reports::timeline::Source;
-use meridian_system::time_text::DurationArgument;
+use meridian_system::time_text::{DurationArgument, millis};
 
 use crate::scenario::{Action, Scenario, Step};
 

@@ -4,13 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_admin::{AdminClient, NodeAddress};
-use meridian_consensus::NodeName;
 use meridian_console::{Access, Console, Operator, WithConsole};
 use meridian_faults::Faults;
 use meridian_gateway::{Control, Gateway, Regions, Settings};
 use meridian_identity::credentials::DevCredentials;
 use meridian_identity::{CredentialStore, FallbackStore, Verifier};
-use meridian_model::Region;
+use meridian_model::{NodeName, Region};
 use meridian_node::console::RegionSessions;
 use meridian_node::endpoint::{IdentityCredentials, RegionEndpoint};
 use meridian_server::{AllowedPages, Api, Endpoint, Limits, SharedVerifier};

@@ -13,20 +13,20 @@ use anyhow::{Context, Result, bail, ensure};
 use futures::StreamExt;
 use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
-use meridian_consensus::tls::{CertifiedPem, ClusterCa, PeerTls};
-use meridian_consensus::{FaultGate, NodeId, NodeName, PeerListener, Timing};
+use meridian_consensus::{PeerListener, Timing};
 use meridian_deployment::RegionFiles;
 use meridian_deployment::certificates::{cluster_id, load_or_make_ca};
-use meridian_model::{Clock, Region};
+use meridian_model::{Clock, NodeId, NodeName, Region};
 use meridian_node::config::AuditSection;
 use meridian_node::endpoint::RegionEndpoint;
 use meridian_node::node::{Node, NodeSetup, node_registry, stop_key_workers};
 use meridian_node::witness::{WitnessNode, WitnessSetup};
-use meridian_replication::{
-    Authority, LinkMetrics, LinkTiming, Notary, PeerAddress, RegionIdentity,
-};
+use meridian_pki::tls::{CertifiedPem, ClusterCa, PeerTls};
+use meridian_pki::{Authority, Notary, RegionIdentity};
+use meridian_replication::{LinkMetrics, LinkTiming, PeerAddress};
 use meridian_service::{KeyWorkers, KeyWorkersConfig, ServiceConfig};
 use meridian_storage::vault::FileSeal;
+use meridian_system::fault_gate::FaultGate;
 use meridian_system::metrics::{Metrics, Reader};
 use meridian_system::private_files::{private_folder, read_or_make, read_text, replace};
 

@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use meridian_consensus::NodeName;
 use meridian_faults::api::{Failover, ListedFault};
-use meridian_gateway::{Condition, Node, Request, Undelivered, fail_over};
+use meridian_faults::fail_over;
+use meridian_gateway::{Condition, Node, Request, Undelivered};
+use meridian_model::NodeName;
 use meridian_node::endpoint::{RegionEndpoint, readiness};
 use meridian_server::answer::Answer;
 use meridian_server::body::BodySource;

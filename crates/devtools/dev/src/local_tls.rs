@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use meridian_consensus::tls::ClusterCa;
 use meridian_deployment::certificates::{AUTHORITY_LEFT_MIN, expiries, load_or_make_pem};
 use meridian_model::{Clock, Timestamp};
+use meridian_pki::tls::ClusterCa;
 use meridian_system::SystemClock;
 use meridian_system::private_files::private_folder;
 use rustls::ServerConfig;

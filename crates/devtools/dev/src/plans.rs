@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
-use meridian_consensus::default_witness;
+use meridian_model::nodes::default_witness;
 use meridian_model::{ErrorCode, Region};
 use meridian_service::Services;
 use meridian_state::records::plans::Terms;

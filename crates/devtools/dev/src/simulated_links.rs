@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use fastrand::Rng;
-use meridian_consensus::{FaultGate, MessageDropped, NodeName};
 use meridian_faults::Faults;
 use meridian_faults::links::{LinkConditions, MessageDelay, sleep_exactly};
-use meridian_model::Region;
+use meridian_model::{NodeName, Region};
+use meridian_system::fault_gate::{FaultGate, MessageDropped};
 
 /// Counters for the messages between Regions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -157,7 +157,7 @@ fn draws_of(seed: u64, from: &Region, to: &Region) -> Rng {
 
 #[cfg(test)]
 mod tests {
-    use meridian_consensus::NodeId;
+    use meridian_model::NodeId;
 
     use super::*;
 

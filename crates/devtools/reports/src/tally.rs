@@ -3,23 +3,8 @@
 use std::iter::Sum;
 use std::time::Duration;
 
+use meridian_system::time_text::millis;
 use serde::{Deserialize, Serialize};
-
-/// Kinds of requests that fail for different reasons.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Work {
-    /// Encrypt, Decrypt, Sign and so on.
-    Cryptography,
-    /// Other requests that change nothing.
-    Reads,
-    /// Changes in one Region.
-    Changes,
-    /// Changes that only the primary of a multi-Region key accepts.
-    SharedChanges,
-    /// Requests to IAM.
-    Iam,
-}
 
 /// The result of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,10 +87,4 @@ impl<'a> Sum<&'a Self> for Tally {
         tallies.for_each(|tally| total.merge(*tally));
         total
     }
-}
-
-/// Returns whole milliseconds.
-#[must_use]
-pub fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }

@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use meridian_faults::traffic::{Burst, RequestKind, Work};
+use meridian_system::time_text::millis;
 use serde::Serialize;
 
-use crate::application::requests::{Burst, RequestKind, Requests};
-use crate::tally::{Tally, Work, millis};
+use crate::application::requests;
+use crate::application::requests::Requests;
+use crate::tally::Tally;
 
 /// The length of a slot.
 pub(crate) const SLOT_MS: u64 = 250;
@@ -82,7 +85,7 @@ impl Timeline {
                 Source::Application,
                 kind.work,
                 Some(&kind.region),
-                burst.tally(&kind.reply),
+                requests::tally(&burst, &kind.reply),
             );
             self.application.add(kind, burst);
         }
@@ -165,9 +168,8 @@ pub(crate) fn longest_gap(slots: &Slots, end_ms: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use crate::tally::Outcome;
-
     use super::*;
+    use crate::tally::Outcome;
 
     /// Parses requests such as `+100` (a success at 100 ms) and `-900/400` (a failure after 400
     /// ms).

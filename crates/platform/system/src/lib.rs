@@ -4,11 +4,13 @@
 //! `private_files` has files and folders that only their owner can read, and `temporary_folder`
 //! such a folder that is removed again. `text_file` reads the files that people write, and
 //! `error_text` formats errors for them. `dns` resolves host names and connects to them.
-//! `metrics` is the Prometheus registry of the process.
+//! `metrics` is the Prometheus registry of the process, and tests disturb the network through a
+//! `fault_gate`.
 
 mod clock;
 pub mod dns;
 pub mod error_text;
+pub mod fault_gate;
 pub mod metrics;
 pub mod private_files;
 mod temporary_folder;

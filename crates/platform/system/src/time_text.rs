@@ -11,6 +11,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// The longest duration that [`parse_duration`] accepts: 100 years.
 pub const DURATION_MAX: Duration = Duration::from_hours(100 * 365 * 24);
 
+/// Returns whole milliseconds.
+#[must_use]
+pub fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
 /// Formats a date: `2028-12-17`.
 #[must_use]
 pub fn date(at: Timestamp) -> String {

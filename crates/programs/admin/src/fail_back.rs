@@ -8,7 +8,7 @@ use std::time::Duration;
 use meridian_api_types::admin::calls::{FailBack, HandOverIdentityHome};
 use meridian_api_types::admin::{PromotedPage, RegionStatus, TakenOver};
 use meridian_model::Region;
-use meridian_replication::SignedAction;
+use meridian_pki::SignedAction;
 use meridian_state::records::quorum::Action;
 use meridian_state::records::signed_promotions::Role;
 use serde::Serialize;

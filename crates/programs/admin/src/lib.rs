@@ -42,7 +42,7 @@ pub use members::{
     plan_member_change,
 };
 pub use meridian_api_types::admin::Passphrase;
-pub use meridian_replication::{OperatorKey, SignedAction};
+pub use meridian_pki::{OperatorKey, SignedAction};
 pub use meridian_state::records::quorum::is_counted;
 pub use promotion::{
     Promotion, PromotionError, PromotionEvent, PromotionOutcome, Signer, SigningError,

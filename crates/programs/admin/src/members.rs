@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use meridian_api_types::admin::RegionStatus;
 use meridian_api_types::admin::calls::{AddNode, GetStatus, RemoveNode};
-use meridian_consensus::Joining;
 use meridian_model::Region;
+use meridian_model::nodes::Joining;
 use serde::Serialize;
 use tokio::time::Instant;
 

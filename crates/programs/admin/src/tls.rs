@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use meridian_consensus::tls::CertifiedPem;
+use meridian_pki::tls::CertifiedPem;
 use rustls::crypto::CryptoProvider;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -95,7 +95,7 @@ pub fn client_config(
 /// Returns the name of the operator in a verified certificate chain, or `None` if it is not the
 /// certificate of an operator.
 pub(crate) fn operator_of(chain: Option<&[CertificateDer<'_>]>) -> Option<String> {
-    meridian_consensus::tls::operator_of(chain?.first()?)
+    meridian_pki::tls::operator_of(chain?.first()?)
 }
 
 fn provider() -> Arc<CryptoProvider> {

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use meridian_consensus::NodeName;
+use meridian_model::NodeName;
 
 /// Returns whether `address` is a host name or IP address with a port above 0.
 #[must_use]

@@ -5,8 +5,8 @@
 
 use std::path::{Path, PathBuf};
 
-use meridian_consensus::NodeName;
-use meridian_consensus::tls::{CertifiedPem, ClusterCa};
+use meridian_model::NodeName;
+use meridian_pki::tls::{CertifiedPem, ClusterCa};
 use meridian_system::private_files::{private_folder, read_text, replace};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};

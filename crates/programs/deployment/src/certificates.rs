@@ -3,10 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use meridian_consensus::NodeName;
-use meridian_consensus::tls::{CertifiedPem, ClusterCa};
-use meridian_model::Timestamp;
 use meridian_model::time::days;
+use meridian_model::{NodeName, Timestamp};
+use meridian_pki::tls::{CertifiedPem, ClusterCa};
 use meridian_system::private_files::{read_text, replace, write_new};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;

@@ -10,10 +10,9 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use meridian_consensus::tls::ClusterCa;
-use meridian_consensus::{NodeId, NodeName};
 use meridian_crypto::{SecretBytes, random};
-use meridian_model::{AccountId, Region};
+use meridian_model::{AccountId, NodeId, NodeName, Region};
+use meridian_pki::tls::ClusterCa;
 use meridian_system::private_files::{
     FileError, private_folder, read_or_make, read_text, replace, write_new,
 };
@@ -22,12 +21,11 @@ use crate::addresses::{expand, is_host_and_port};
 use crate::api_authority::{self, ApiAuthority};
 use crate::certificates::{cluster_id, issue_node, load_or_make_ca, load_or_make_pem};
 use crate::error::{DeploymentError, Result};
-use crate::existing;
 use crate::failover::{FailoverInit, FailoverLayout};
 use crate::folder::NodeFolder;
-use crate::gateway_files;
 use crate::recovery_key::load_or_make_recovery_key;
 use crate::region_files::RegionFiles;
+use crate::{existing, gateway_files};
 
 /// Arguments of `meridian deployment init`.
 #[derive(Debug)]

@@ -3,10 +3,9 @@
 use std::io;
 use std::path::PathBuf;
 
-use meridian_consensus::NodeName;
-use meridian_consensus::tls::TlsError;
 use meridian_crypto::RandomError;
-use meridian_model::Region;
+use meridian_model::{NodeName, Region};
+use meridian_pki::tls::TlsError;
 use meridian_seals::SealError;
 use meridian_storage::vault::VaultError;
 use meridian_system::private_files::FileError;

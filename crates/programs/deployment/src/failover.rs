@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use figment::Figment;
 use figment::providers::{Format, Toml};
-use meridian_consensus::tls::ClusterCa;
-use meridian_consensus::{NodeId, NodeName, default_witness};
-use meridian_model::Region;
+use meridian_model::nodes::default_witness;
+use meridian_model::{NodeId, NodeName, Region};
+use meridian_pki::tls::ClusterCa;
 use meridian_state::records::plans::{AFTER_SECONDS, InvalidTerms, Terms};
 use meridian_system::private_files::{private_folder, replace, write_new};
 use meridian_system::time_text::DurationArgument;

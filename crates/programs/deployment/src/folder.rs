@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use figment::Figment;
 use figment::providers::{Format, Toml};
-use meridian_consensus::tls::{CertifiedPem, ClusterCa};
-use meridian_consensus::{NodeId, NodeName, operator_dns_name, operator_of_dns_name};
-use meridian_model::Region;
+use meridian_model::nodes::{operator_dns_name, operator_of_dns_name};
+use meridian_model::{NodeId, NodeName, Region};
+use meridian_pki::tls::{CertifiedPem, ClusterCa};
 use meridian_seals::Cluster;
 use meridian_system::private_files::{FileError, private_folder, read_text, write_new};
 use serde::Deserialize;

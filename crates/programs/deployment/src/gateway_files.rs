@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use meridian_consensus::tls::CertifiedPem;
+use meridian_pki::tls::CertifiedPem;
 use meridian_system::private_files::{private_folder, read_bytes, read_text, replace};
 use rustls::pki_types::ServerName;
 

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 
-use meridian_consensus::{NodeId, NodeName};
-use meridian_model::Region;
+use meridian_model::{NodeId, NodeName, Region};
 use meridian_system::private_files::{
     FileError, private_folder, read_bytes, read_text, replace_keeping_old,
 };

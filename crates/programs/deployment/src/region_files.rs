@@ -3,10 +3,10 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use meridian_consensus::tls::{CertifiedPem, ClusterCa};
 use meridian_crypto::passphrase::is_sealed_by_passphrase;
 use meridian_crypto::{RootKey, SecretBytes};
 use meridian_model::Region;
+use meridian_pki::tls::{CertifiedPem, ClusterCa};
 use meridian_storage::vault::FileSeal;
 use meridian_system::private_files::{private_folder, read_bytes, replace, write_new};
 

@@ -10,10 +10,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use meridian_consensus::tls::{CertifiedPem, ClusterCa};
 use meridian_crypto::RootKey;
 use meridian_crypto::sealed_region_key::is_sealed_region_key;
 use meridian_model::{Region, Timestamp};
+use meridian_pki::tls::{CertifiedPem, ClusterCa};
 use meridian_seals::SealFile;
 use meridian_system::private_files::{FileError, read_bytes, read_text, replace_keeping_old};
 

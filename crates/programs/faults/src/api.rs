@@ -3,10 +3,10 @@
 use std::fmt;
 
 use meridian_model::Region;
-use meridian_reports::application::requests::{Burst, RequestKind};
 use serde::{Deserialize, Serialize};
 
 use crate::fault::Fault;
+use crate::traffic::{Burst, RequestKind};
 
 /// Lists, adds and clears faults at a gateway; gives a node the faults of a gateway.
 pub const FAULTS: &str = "/faults";

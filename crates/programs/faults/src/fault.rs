@@ -6,8 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use meridian_aws_protocol::query;
 use meridian_aws_protocol::sigv4::Service;
-use meridian_consensus::NodeName;
-use meridian_model::{ErrorCode, Operation, Region};
+use meridian_model::{ErrorCode, NodeName, Operation, Region};
 use meridian_system::time_text::DurationArgument;
 use serde::{Deserialize, Serialize};
 
@@ -309,7 +308,7 @@ impl fmt::Display for Fault {
 #[cfg(test)]
 pub(crate) mod tests {
     use clap::Parser;
-    use meridian_consensus::NodeId;
+    use meridian_model::NodeId;
 
     use super::*;
 

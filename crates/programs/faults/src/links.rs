@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use fastrand::Rng;
-use meridian_consensus::MessageDropped;
+use meridian_system::fault_gate::MessageDropped;
 
 use crate::percent::Percent;
 

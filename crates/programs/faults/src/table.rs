@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use fastrand::Rng;
-use meridian_consensus::{FaultGate, MessageDropped, NodeName};
+use meridian_model::NodeName;
+use meridian_system::fault_gate::{FaultGate, MessageDropped};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 

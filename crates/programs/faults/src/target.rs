@@ -3,8 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-use meridian_consensus::{NodeId, NodeName, parse_party};
-use meridian_model::Region;
+use meridian_model::nodes::parse_party;
+use meridian_model::{NodeId, NodeName, Region};
 use meridian_system::time_text::from_text;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -2,13 +2,12 @@
 
 use http::request::Parts;
 use meridian_aws_protocol::documents::Protocol;
-use meridian_aws_protocol::query::{Form, known_action};
+use meridian_aws_protocol::query::{Effect, Form, iam_effect, known_action};
 use meridian_aws_protocol::sigv4::{Service, claimed_scope, requested_operation};
-use meridian_model::{Operation, Region};
+use meridian_faults::traffic::Work;
+use meridian_model::{Operation, Region, Route};
 use meridian_monitoring::topics::CERTIFICATE_PATH;
-use meridian_reports::tally::Work;
 use meridian_server::{is_call, is_query};
-use meridian_service::Route;
 
 /// The Regions that can serve a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,15 +79,13 @@ impl Call {
     }
 
     fn to_iam(action: Option<&'static str>) -> Self {
-        let is_read =
-            |action: &str| ["Get", "List", "Simulate"].iter().any(|it| action.starts_with(it));
-        let is_repeatable = action.is_none_or(is_read);
-        let works_anywhere = is_repeatable || action == Some("DeleteAccessKey");
-        Self {
-            destination: if works_anywhere { Destination::HomeFirst } else { Destination::Home },
-            operation: action.map(|action| (action, Work::Iam)),
-            is_repeatable,
-        }
+        // A node refuses an unknown action without any effect.
+        let (destination, is_repeatable) = match action.and_then(iam_effect) {
+            None | Some(Effect::Read) => (Destination::HomeFirst, true),
+            Some(Effect::Revocation) => (Destination::HomeFirst, false),
+            Some(Effect::Change) => (Destination::Home, false),
+        };
+        Self { destination, operation: action.map(|action| (action, Work::Iam)), is_repeatable }
     }
 }
 

@@ -7,31 +7,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use http::header::{HOST, ORIGIN};
 use http::request::Parts;
-use http::{HeaderMap, Method, StatusCode};
+use http::{Method, StatusCode};
 use meridian_faults::api::{self, Failover, FaultList, ListedFault, Message};
+use meridian_faults::serving::{
+    ACTIVE_MAX, LEASE, Refusal, conflict, decode, invalid, json, refuse_other_origins,
+};
 use meridian_faults::{Fault, Faults, Nodes, Target};
 use meridian_model::Region;
-use meridian_reports::tally::millis;
-use meridian_server::answer::{Answer, document, message};
-use meridian_server::is_local;
-use serde::Serialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use meridian_server::answer::{Answer, message};
+use meridian_system::time_text::millis;
 
 use crate::delivery::halting;
 use crate::node::{Node, RegionNodes, Regions};
 use crate::recorder::Recorder;
 use crate::unserved::UnservedCounts;
 
-/// Maximum number of active faults.
-pub(crate) const ACTIVE_MAX: usize = 100;
-/// Time for which a node keeps a fault that is not renewed.
-pub(crate) const LEASE: Duration = Duration::from_secs(5);
 const SHARING_INTERVAL: Duration = Duration::from_millis(250);
-
-/// The status and the message of a refusal.
-pub(crate) type Refusal = (StatusCode, String);
 
 /// The faults of a cluster for tests.
 pub struct Control<N> {
@@ -190,57 +182,3 @@ impl<N: Node> Control<N> {
 }
 
 const USAGE: &str = "use GET, POST or DELETE /faults, or DELETE /faults/ID";
-
-/// Refuses the requests of web pages, except those that this port serves on this machine. A page
-/// elsewhere could have its own host name point here.
-pub(crate) fn refuse_other_origins(headers: &HeaderMap) -> Result<(), Refusal> {
-    let Some(origin) = headers.get(ORIGIN) else { return Ok(()) };
-    let authority = origin.to_str().ok().and_then(|it| it.split_once("://")).map(|(_, it)| it);
-    let is_same = headers.get(HOST).zip(authority).is_some_and(|(host, it)| host == it);
-    if is_same && is_local(origin) {
-        return Ok(());
-    }
-    Err((StatusCode::FORBIDDEN, "faults are refused from web pages of other origins".to_owned()))
-}
-
-pub(crate) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
-    serde_json::from_slice::<IgnoredAny>(body)
-        .map_err(|error| invalid(format!("the body is not JSON: {error}")))?;
-    // Its errors name the member.
-    serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_slice(body))
-        .map_err(invalid)
-}
-
-pub(crate) fn json(value: &impl Serialize) -> Answer {
-    let body = serde_json::to_vec(value).expect("responses have only texts, numbers and lists");
-    document(StatusCode::OK, "application/json", body)
-}
-
-pub(crate) fn invalid(mistake: impl std::fmt::Display) -> Refusal {
-    (StatusCode::BAD_REQUEST, mistake.to_string())
-}
-
-pub(crate) fn conflict(reason: String) -> Refusal {
-    (StatusCode::CONFLICT, reason)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_programs_and_own_pages_are_served() {
-        for (origin, host, expected) in [
-            (None, "gateway:7600", true),
-            (Some("http://127.0.0.1:7600"), "127.0.0.1:7600", true),
-            (Some("http://127.0.0.1:3000"), "127.0.0.1:7600", false),
-            (Some("https://example.com"), "127.0.0.1:7600", false),
-            (Some("http://example.com:7600"), "example.com:7600", false),
-            (Some("null"), "127.0.0.1:7600", false),
-        ] {
-            let mut headers = HeaderMap::from_iter([(HOST, host.parse().unwrap())]);
-            headers.extend(origin.map(|origin| (ORIGIN, origin.parse().unwrap())));
-            assert_eq!(refuse_other_origins(&headers).is_ok(), expected, "{origin:?}");
-        }
-    }
-}

@@ -9,7 +9,7 @@ use http::request::Parts;
 use http_body_util::BodyExt as _;
 use meridian_faults::ActiveFault;
 use meridian_faults::api::PROBE_AGENT;
-use meridian_reports::application::requests::Reply;
+use meridian_faults::traffic::Reply;
 use meridian_server::answer::{Answer, error_for, refuse_faults};
 use meridian_server::body::{self, BodyMemory, BodySource};
 use meridian_server::health::{self, Readiness};

@@ -2,7 +2,7 @@
 //!
 //! `call` finds out where a request belongs, and `delivery` sends it to a [`Node`] there. Nodes are
 //! other processes (`remote`), or those of a local cluster. In clusters for tests, [`Control`]
-//! serves the API of faults, `injection` applies them to requests, and [`FaultyNode`] to a node.
+//! serves the API of faults, and `injection` applies them to requests.
 //! `recorder` keeps an `observation` of each request during a failover test, and [`Upstream`]
 //! passes requests for other AWS services on to an emulator.
 //!
@@ -12,8 +12,6 @@
 mod call;
 mod control;
 mod delivery;
-mod failover;
-mod faulty_node;
 mod handler;
 mod injection;
 mod node;
@@ -25,8 +23,6 @@ mod unserved;
 mod upstream;
 
 pub use control::Control;
-pub use failover::fail_over;
-pub use faulty_node::FaultyNode;
 pub use handler::{Gateway, Settings};
 pub use node::{Condition, Node, Regions, Request, Undelivered};
 pub use process::{GatewayArguments, run};

@@ -5,9 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use http::request::Parts;
-use meridian_consensus::NodeName;
 use meridian_faults::api::{Failover, ListedFault};
-use meridian_model::Region;
+use meridian_model::{NodeName, Region};
 use meridian_server::answer::Answer;
 use meridian_server::health::Readiness;
 use meridian_server::{Connection, NodeReadiness};

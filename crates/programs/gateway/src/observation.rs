@@ -12,8 +12,8 @@ use bytes::Bytes;
 use http::StatusCode;
 use meridian_client::HttpResponse;
 use meridian_crypto::store_ciphertext::key_of;
+use meridian_faults::traffic::{KeyUse, Reply};
 use meridian_model::{ErrorCode, Region, ServiceError};
-use meridian_reports::application::requests::{KeyUse, Reply};
 use serde::Deserialize;
 use zeroize::Zeroizing;
 

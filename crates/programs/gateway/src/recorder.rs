@@ -7,9 +7,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use meridian_faults::api::Traffic;
+use meridian_faults::traffic::{BURST_MS, Burst, KINDS_MAX, Reply, RequestKind, Work};
 use meridian_model::Region;
-use meridian_reports::application::requests::{BURST_MS, Burst, KINDS_MAX, Reply, RequestKind};
-use meridian_reports::tally::Work;
 
 use crate::observation::Fields;
 

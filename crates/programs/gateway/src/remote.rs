@@ -12,15 +12,14 @@ use http::{HeaderValue, Method, Uri};
 use meridian_client::{
     ANSWER_BYTES_MAX, Endpoint, HttpResponse, LastingConnection, OutgoingRequest, Pool,
 };
-use meridian_consensus::NodeName;
 use meridian_faults::api::{Failover, ListedFault};
 use meridian_faults::{FaultClient, FaultError, Nodes, Target};
-use meridian_model::Region;
-use meridian_reports::tally::millis;
+use meridian_model::{NodeName, Region};
 use meridian_server::answer::{Answer, relayed};
 use meridian_server::health::Readiness;
 use meridian_server::{CLIENT_HEADER, NodeReadiness};
 use meridian_system::error_text::with_causes;
+use meridian_system::time_text::millis;
 use tokio::time::timeout;
 
 use crate::node::{Condition, Node, Request, Undelivered};

@@ -9,9 +9,9 @@ use meridian_api_types::admin::{
     AdminRequest, CertificateStatus, NodeStatus, Operator, Refusal, Request, Response,
 };
 use meridian_backup::Parts;
-use meridian_consensus::{Group, NodeId};
+use meridian_consensus::Group;
 use meridian_identity::VpcEndpoint;
-use meridian_model::{ErrorCode, Region, ServiceError};
+use meridian_model::{ErrorCode, NodeId, Region, ServiceError};
 use meridian_replication::Replicator;
 use meridian_seals::{Share, Unlock};
 use meridian_service::Services;

@@ -6,12 +6,11 @@ use std::sync::{Arc, PoisonError, RwLock};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use meridian_aws_protocol::query::{ActionOutput, Form, QueryError};
-use meridian_consensus::NodeName;
 use meridian_identity::{
     AccessKey, CallContext, Caller, ClaimedCredentials, CredentialFault, CredentialStore,
     VpcEndpoint,
 };
-use meridian_model::{ErrorCode, Operation, Region, Request, ServiceError};
+use meridian_model::{ErrorCode, NodeName, Operation, Region, Request, ServiceError};
 use meridian_server::{Endpoint, FailoverReadiness, NodeReadiness};
 use meridian_service::Services;
 

@@ -7,20 +7,18 @@ use std::sync::Arc;
 use anyhow::{Context, Result, ensure};
 use futures::future::OptionFuture;
 use meridian_audit::Trail;
-use meridian_consensus::tls::{CertifiedPem, PeerTls};
-use meridian_consensus::{
-    FaultGate, Group, GroupConfig, NodeFacts, NodeId, NodeName, PeerListener, PeerServer, Timing,
-};
+use meridian_consensus::{Group, GroupConfig, NodeFacts, PeerListener, PeerServer, Timing};
 use meridian_crypto::RootKey;
-use meridian_model::{Clock, Partition, Region};
-use meridian_replication::{
-    Authority, LinkMetrics, LinkTiming, PeerAddress, RegionIdentity, Replicator, ReplicatorConfig,
-};
+use meridian_model::{Clock, NodeId, NodeName, Partition, Region};
+use meridian_pki::tls::{CertifiedPem, PeerTls};
+use meridian_pki::{Authority, RegionIdentity};
+use meridian_replication::{LinkMetrics, LinkTiming, PeerAddress, Replicator, ReplicatorConfig};
 use meridian_service::{
     Forwarding, KeyRing, KeyWorkers, LocalFiles, Monitor, Questions, ServiceConfig, Services,
 };
 use meridian_state::records::identities::ClusterRegions;
 use meridian_storage::{NodeStorage, Owner, StorageHandle};
+use meridian_system::fault_gate::FaultGate;
 use meridian_system::metrics::{Metrics, Reader};
 use prometheus_client::registry::Registry;
 use tokio::task::JoinHandle;

@@ -4,10 +4,10 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use meridian_consensus::tls::{CertifiedPem, verify_region_certificate};
 use meridian_crypto::sealed_region_key::is_sealed_region_key;
 use meridian_crypto::{RegionSigner, SecretBytes, UnsealError};
 use meridian_model::Region;
+use meridian_pki::tls::{CertifiedPem, verify_region_certificate};
 
 use crate::config::TlsSection;
 

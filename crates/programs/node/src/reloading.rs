@@ -8,10 +8,10 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use meridian_admin::tls::OperatorTls;
-use meridian_consensus::NodeId;
 use meridian_key_stores::Backends;
-use meridian_model::Region;
-use meridian_replication::{Certificates, PeersChanged};
+use meridian_model::{NodeId, Region};
+use meridian_pki::Certificates;
+use meridian_replication::PeersChanged;
 use meridian_state::records::identities::ClusterRegions;
 use tokio::signal::unix::Signal;
 use tokio::sync::{mpsc, oneshot};

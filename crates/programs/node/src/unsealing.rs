@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use meridian_admin::Passphrase;
-use meridian_replication::RegionIdentity;
+use meridian_pki::RegionIdentity;
 use meridian_seals::{SealFile, Share, Unlock};
 
 use crate::admin_handlers::NodeAdministrator;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use meridian_backup::{Header, Stored};
-use meridian_consensus::{NodeId, PeerData};
+use meridian_consensus::PeerData;
 use meridian_crypto::RootKey;
-use meridian_model::{KeyId, Partition, Region};
+use meridian_model::{KeyId, NodeId, Partition, Region};
 use meridian_state::RegionState;
 
 /// The other nodes that respond, with their data.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use meridian_consensus::{NodeId, NodeName, probe};
-use meridian_model::Clock;
+use meridian_consensus::probe;
+use meridian_model::{Clock, NodeId, NodeName};
 use meridian_node::config::NodeConfig;
 use meridian_node::seal;
 use meridian_storage::{DataDir, StoppedNode, StorageError, Survivor};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use meridian_audit::{JsonText, Trail, TrailConfig};
 use meridian_model::{Clock, Region};
 use meridian_node::config::NodeConfig;
-use meridian_replication::SignedAction;
+use meridian_pki::SignedAction;
 use meridian_service::{Operator, OperatorEvent};
 use meridian_state::records::quorum::{Action, is_counted};
 use meridian_system::{SystemClock, text_file};

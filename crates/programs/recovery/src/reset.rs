@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use meridian_consensus::NodeId;
+use meridian_model::NodeId;
 use meridian_node::config::NodeConfig;
 use meridian_storage::{DivergenceMark, StorageError, Survivor};
 

@@ -8,11 +8,9 @@
 use std::fmt::Write as _;
 
 use meridian_aws_protocol::sigv4::MonitoringService;
-use meridian_model::Operation;
+use meridian_model::{Operation, Route};
 use meridian_monitoring::Work;
 use meridian_monitoring::operations::OPERATIONS;
-
-use crate::route::Route;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/api-coverage.md");
 

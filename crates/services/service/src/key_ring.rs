@@ -368,7 +368,9 @@ pub(crate) fn log_internal<E: std::error::Error + 'static>(
 mod tests {
     use std::collections::BTreeMap;
 
-    use meridian_model::{KeySpec, KeyState, KeyUsageType, Operation, OriginType, Partition};
+    use meridian_model::{
+        KeySpec, KeyState, KeyUsageType, Operation, OriginType, Partition, Route,
+    };
     use meridian_policy::{
         Inquiry, NoContext, PolicySet, Principal, PrincipalKind, RequestContext, action,
     };
@@ -376,7 +378,6 @@ mod tests {
     use meridian_state::{Command, Op, apply};
 
     use super::*;
-    use crate::route::Route;
 
     const USAGES: [(KeySpec, KeyUsageType); 3] = [
         (KeySpec::Hmac256, KeyUsageType::GenerateVerifyMac),

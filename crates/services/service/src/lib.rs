@@ -45,7 +45,6 @@ mod pages;
 mod peers;
 mod pending_usage;
 mod refusal_rates;
-mod route;
 mod scheduler;
 mod services;
 
@@ -67,7 +66,6 @@ pub use meridian_api_types::admin::{Operator, Simulation};
 pub use monitoring::{Monitoring, Questions};
 pub use node::{FirstAdministrator, NodeContext, OnStale, Readiness, ServiceConfig};
 pub use peers::Forwarding;
-pub use route::Route;
 pub use scheduler::Scheduler;
 pub use scheduler::plans::record_plan_event;
 pub use services::{LocalFiles, Services};

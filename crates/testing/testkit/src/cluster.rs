@@ -5,15 +5,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use meridian_consensus::{FaultGate, Group, NodeName, Timing};
+use meridian_consensus::{Group, Timing};
 use meridian_dev::local_cluster::{LocalCluster, LocalClusterConfig};
 use meridian_identity::{DevCredentials, FallbackStore};
 use meridian_model::clock::VirtualClock;
-use meridian_model::{Clock, Region, Timestamp};
+use meridian_model::{Clock, NodeName, Region, Timestamp};
 use meridian_node::node::{Node, register_links};
 use meridian_replication::LinkTiming;
 use meridian_service::{KeyWorkersConfig, OnStale, ServiceConfig};
 use meridian_system::SystemClock;
+use meridian_system::fault_gate::FaultGate;
 use meridian_system::metrics::Metrics;
 use tempfile::TempDir;
 use tracing_subscriber::EnvFilter;

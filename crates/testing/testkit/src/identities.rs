@@ -5,10 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_consensus::NodeName;
 use meridian_identity::{Caller, CallerKind, CallerSource, Session};
 use meridian_model::{
-    AccountId, Clock, EntityKind, EntityName, EntityPath, Partition, Region, UniqueId,
+    AccountId, Clock, EntityKind, EntityName, EntityPath, NodeName, Partition, Region, UniqueId,
 };
 use meridian_state::records::identity_changes::{Entity, IdentityChange, NewRole, NewUser};
 use meridian_state::{Command, Op, RegionState};

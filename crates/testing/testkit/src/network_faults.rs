@@ -11,7 +11,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use meridian_consensus::{FaultGate, MessageDropped, NodeName};
+use meridian_model::NodeName;
+use meridian_system::fault_gate::{FaultGate, MessageDropped};
 use tokio::sync::watch;
 
 use crate::Seed;

@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use meridian_consensus::{NodeId, NodeName};
-use meridian_model::Region;
+use meridian_model::{NodeId, NodeName, Region};
 
 /// A part of a cluster that a test names.
 #[derive(Clone, Debug, PartialEq, Eq)]

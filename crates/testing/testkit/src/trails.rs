@@ -1,6 +1,6 @@
 //! The records in the audit trails of a cluster.
 
-use meridian_consensus::NodeName;
+use meridian_model::NodeName;
 use serde_json::Value;
 
 use crate::cluster::Cluster;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join_all, select_all};
-use meridian_consensus::{Leadership, NodeName};
-use meridian_model::{ErrorCode, Region, ServiceError};
+use meridian_consensus::Leadership;
+use meridian_model::{ErrorCode, NodeName, Region, ServiceError};
 use meridian_state::RegionState;
 use tokio::time::{Instant, timeout, timeout_at};
 

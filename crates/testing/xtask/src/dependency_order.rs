@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::command;
 
 /// The order of the crates. Each crate may use the ones before it.
-const ORDER: [&str; 45] = [
+const ORDER: [&str; 46] = [
     "meridian-fuzz-support",
     "meridian-ledger",
     "meridian-protocol-model",
@@ -24,6 +24,7 @@ const ORDER: [&str; 45] = [
     "meridian-state",
     "meridian-system",
     "meridian-aws-protocol",
+    "meridian-pki",
     "meridian-storage",
     "meridian-consensus",
     "meridian-replication",
@@ -46,8 +47,8 @@ const ORDER: [&str; 45] = [
     "meridian-server",
     "meridian-xks-proxy",
     "meridian-admin",
-    "meridian-reports",
     "meridian-faults",
+    "meridian-reports",
     "meridian-console",
     "meridian-gateway",
     "meridian-node",

@@ -60,17 +60,10 @@ const CRATES: [(&str, Layers<'static>); 7] = [
             &["error", "raft_types", "read_ahead"],
         ],
     ),
-    ("cluster/consensus", &[&["group"], &["clock", "transport"], &["names", "proto", "timing"]]),
+    ("cluster/consensus", &[&["group"], &["clock", "transport"], &["proto", "timing"]]),
     (
         "cluster/replication",
-        &[
-            &["replicator"],
-            &["send"],
-            &["receive"],
-            &["link"],
-            &["envelope", "local", "signatures"],
-            &["wire"],
-        ],
+        &[&["replicator"], &["send"], &["receive"], &["link"], &["envelope", "local"], &["wire"]],
     ),
     (
         "services/service",
@@ -89,7 +82,7 @@ const CRATES: [(&str, Layers<'static>); 7] = [
             &["authorization"],
             &["credentials", "pending_usage", "refusal_rates"],
             &["key_workers", "key_ring"],
-            &["audit_context", "route", "issuer_keys", "pages"],
+            &["audit_context", "issuer_keys", "pages"],
         ],
     ),
 ];

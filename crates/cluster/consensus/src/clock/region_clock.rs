@@ -16,9 +16,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use meridian_model::{Clock, Timestamp};
-
-use crate::names::NodeId;
+use meridian_model::{Clock, NodeId, Timestamp};
 
 /// A time that is ahead by at most this many milliseconds is not corrected, because synchronized
 /// clocks differ by less. A time that is behind is corrected at once.

@@ -8,12 +8,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use meridian_model::NodeId;
 use meridian_storage::CatchUpReason;
 use meridian_storage::raft_types::LogId;
 use openraft::async_runtime::WatchReceiver;
 
 use crate::group::core::{Core, Engine};
-use crate::names::NodeId;
 use crate::proto;
 use crate::transport::wire;
 

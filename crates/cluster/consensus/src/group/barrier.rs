@@ -12,6 +12,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use meridian_model::NodeId;
 use meridian_storage::raft_types::Vote;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
@@ -23,7 +24,6 @@ use crate::group::Leadership;
 use crate::group::core::Core;
 use crate::group::elections::newest_vote;
 use crate::group::shared_requests::SharedRequests;
-use crate::names::NodeId;
 use crate::proto::{Confirmation, Done};
 use crate::transport::peers::CallError;
 use crate::transport::wire;

@@ -11,12 +11,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_model::NodeId;
 use meridian_storage::raft_types::{LogId, Member, TypeConfig};
 use openraft::error::{Fatal, RaftError};
 
 use crate::group::core::{Core, Engine};
 use crate::group::rejoin::found_group;
-use crate::names::NodeId;
 use crate::proto::FormRequest;
 use crate::transport::peers::CallError;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use meridian_model::Timestamp;
+use meridian_model::{NodeId, NodeName, Timestamp};
 use meridian_state::RegionState;
 use meridian_storage::raft_types::TypeConfig;
 use meridian_storage::{SpaceLevel, StateMachine, StorageHandle};
@@ -24,7 +24,6 @@ use crate::group::heartbeats::Responses;
 use crate::group::leader_watch::LeaderWatch;
 use crate::group::rejoin::Rejoining;
 use crate::group::reports::{NodeReport, Reports, loss_text};
-use crate::names::{NodeId, NodeName};
 use crate::proto::{self, Standing};
 use crate::timing::Timing;
 use crate::transport::peers::{CallError, Peer, Peers};

@@ -9,10 +9,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
-use meridian_model::Timestamp;
+use meridian_model::{NodeId, NodeName, Timestamp};
+use meridian_pki::tls::PeerTls;
 use meridian_state::RegionState;
 use meridian_storage::raft_types::{LeaderId, LogId, Member, TypeConfig};
 use meridian_storage::{CatchUpReason, Generations};
+use meridian_system::fault_gate::NoFaults;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use tokio::sync::Notify;
@@ -20,12 +22,9 @@ use tokio::time::timeout;
 
 use crate::group::core::{Core, Engine};
 use crate::group::reports::NodeReport;
-use crate::names::{NodeId, NodeName};
 use crate::proto::{Address, DescribeReply};
-use crate::transport::faults::NoFaults;
 use crate::transport::group_name::{GroupName, OtherGroup, OwnGroup, relation};
 use crate::transport::peers::Peers;
-use crate::transport::tls::PeerTls;
 use crate::transport::wire;
 
 /// Minimum time between two searches.

@@ -13,6 +13,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use meridian_model::NodeId;
 use meridian_state::RegionState;
 use meridian_state::records::groups::Tenure;
 use meridian_storage::StateChecksum;
@@ -23,7 +24,6 @@ use openraft::errors::Fatal;
 use crate::group::bootstrap::last_entry;
 use crate::group::core::{Core, Engine};
 use crate::group::elections::adopt_vote;
-use crate::names::NodeId;
 
 /// The leader from which this node has last differed since it started.
 #[derive(Debug, Default)]

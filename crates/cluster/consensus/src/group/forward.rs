@@ -2,8 +2,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-
-use crate::names::{NodeId, NodeName};
+use meridian_model::{NodeId, NodeName};
 
 /// Version of the forwarded requests. A leader that does not know the version refuses all of them
 /// without handling any.

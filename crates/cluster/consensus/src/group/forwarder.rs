@@ -10,6 +10,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use meridian_model::NodeId;
 use meridian_storage::raft_types::{LeaderId, LogId};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
@@ -19,7 +20,6 @@ use crate::group::Leadership;
 use crate::group::core::Core;
 use crate::group::forward::{Effects, FORWARD_VERSION, ForwardError};
 use crate::group::leader_watch::LeaderContact;
-use crate::names::NodeId;
 use crate::proto::{ForwardReply, ForwardRequest};
 use crate::transport::peers::{CallError, Peer};
 

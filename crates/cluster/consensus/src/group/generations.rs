@@ -13,6 +13,7 @@
 use std::io;
 use std::time::Duration;
 
+use meridian_model::NodeId;
 use meridian_storage::raft_types::LeaderId;
 use meridian_storage::{CatchUpReason, Generation, Generations};
 use openraft::async_runtime::WatchReceiver;
@@ -21,7 +22,6 @@ use tokio::time::sleep;
 use crate::group::Group;
 use crate::group::core::{Core, Engine};
 use crate::group::elections::adopt_vote;
-use crate::names::NodeId;
 
 /// Interval at which a node raises its generation. A younger image of its disk can go unnoticed.
 const RENEWAL: Duration = Duration::from_secs(10);

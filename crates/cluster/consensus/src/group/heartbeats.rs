@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use meridian_model::NodeId;
 use meridian_storage::raft_types::TypeConfig;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::group::core::{Core, Engine};
-use crate::names::NodeId;
 use crate::timing::Timing;
 
 /// The longest stall of a disk that causes no election, in multiples of `election_max`.

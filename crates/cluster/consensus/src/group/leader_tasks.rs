@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_model::Clock as _;
+use meridian_model::{Clock as _, NodeId};
 use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_state::records::groups::{GroupChange, LINEAGE_FORMAT};
 use meridian_state::rules::clock::{CLOCK_FORMAT, correction};
@@ -17,7 +17,6 @@ use meridian_storage::raft_types::Proposal;
 use tokio::time::{sleep, timeout};
 
 use crate::group::{Group, ProposeError};
-use crate::names::NodeId;
 
 /// Interval between two runs of the tasks.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use meridian_model::NodeId;
+use meridian_model::nodes::Joining;
 use meridian_storage::raft_types::Member;
 use openraft::ChangeMembers;
 use openraft::errors::{ClientWriteError, RaftError};
-use serde::{Deserialize, Serialize};
 use tokio::sync::MutexGuard;
 
 use crate::group::reports::NodeReport;
 use crate::group::{Group, MemberStatus};
-use crate::names::NodeId;
 use crate::proto::DescribeReply;
 use crate::transport::peers::CallError;
 
@@ -32,18 +32,6 @@ pub enum MembershipError {
     /// The group has stopped on this node.
     #[error("the group has stopped on this node")]
     Stopped,
-}
-
-/// Progress of a node that is being added.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Joining {
-    /// The node does not respond, for this reason.
-    Unreachable(String),
-    /// It is a member, and copies the data.
-    CatchingUp,
-    /// It votes.
-    Voter,
 }
 
 /// With more members, changes are slow and no safer.

@@ -36,10 +36,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use meridian_model::Clock;
+use meridian_model::{Clock, NodeId, NodeName};
 use meridian_state::{Command, Outcome, RegionState};
 use meridian_storage::raft_types::{LeaderId, Proposal, TypeConfig};
 use meridian_storage::{NodeStorage, StateReader, StorageError, StorageHandle};
+use meridian_system::fault_gate::FaultGate;
 use openraft::Raft;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal, ForwardReason};
@@ -69,10 +70,8 @@ use crate::group::network::Network;
 use crate::group::raft_service::RaftService;
 use crate::group::rejoin::Rejoining;
 use crate::group::reports::{NodeFacts, Reports};
-use crate::names::{NodeId, NodeName};
 use crate::proto::raft_server::RaftServer;
 use crate::timing::Timing;
-use crate::transport::faults::FaultGate;
 use crate::transport::group_name::OwnGroup;
 use crate::transport::peers::{Peers, Transport};
 
@@ -95,7 +94,7 @@ pub struct GroupConfig {
     pub clock: Arc<dyn Clock>,
     /// The initial facts that the node reports about itself; see [`Group::change_facts`].
     pub facts: NodeFacts,
-    /// Drops or delays messages between nodes in tests; otherwise [`crate::NoFaults`].
+    /// Drops or delays messages between nodes in tests; otherwise [`meridian_system::fault_gate::NoFaults`].
     pub faults: Arc<dyn FaultGate>,
 }
 

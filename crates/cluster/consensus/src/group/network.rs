@@ -4,7 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_model::Clock as _;
+use meridian_model::{Clock as _, NodeId};
 use meridian_storage::raft_types::{LeaderId, Member, TypeConfig, Vote};
 use meridian_storage::{SnapshotFile, StorageHandle};
 use openraft::RPCTypes;
@@ -22,7 +22,6 @@ use tonic::Code;
 
 use crate::group::core::Core;
 use crate::group::{heartbeats, snapshots};
-use crate::names::NodeId;
 use crate::proto;
 use crate::transport::peers::{CallError, Peer};
 use crate::transport::wire;

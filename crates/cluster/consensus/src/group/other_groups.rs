@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_model::Clock as _;
+use meridian_model::nodes::Joining;
+use meridian_model::{Clock as _, NodeId};
 use meridian_state::Command;
 use meridian_state::records::groups::{GroupChange, GroupId};
 
 use crate::group::Group;
 use crate::group::core::Core;
-use crate::group::membership::Joining;
-use crate::names::NodeId;
 use crate::transport::group_name::OtherGroup;
 
 /// Pause between two steps of the nodes that join.

@@ -4,10 +4,10 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use meridian_model::NodeId;
 
 use crate::group::Group;
 use crate::group::forward::ForwardHandler;
-use crate::names::NodeId;
 use crate::proto::Question;
 
 impl Group {

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::{BoxStream, FuturesUnordered};
-use meridian_model::{Clock as _, Timestamp};
+use meridian_model::{Clock as _, NodeName, Timestamp};
+use meridian_pki::tls::PeerIdentity;
 use meridian_state::RegionState;
 use meridian_storage::raft_types::{LogId, TypeConfig, Vote};
 use meridian_storage::{Generations, SnapshotFile, snapshot_meta};
@@ -26,12 +27,10 @@ use crate::group::divergence::Evidence;
 use crate::group::forward::{FORWARD_VERSION, ForwardHandler, in_term};
 use crate::group::leader_watch::LeaderMessage;
 use crate::group::{bootstrap, elections, rejoin};
-use crate::names::NodeName;
 use crate::proto;
 use crate::proto::raft_server::{Raft, RaftServer};
 use crate::proto::snapshot_part::Part;
 use crate::transport::group_name::GroupName;
-use crate::transport::tls::PeerIdentity;
 use crate::transport::{peers, wire};
 
 /// Maximum length of a received snapshot, in bytes.

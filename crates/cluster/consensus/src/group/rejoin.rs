@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_model::NodeId;
 use meridian_storage::raft_types::{LeaderId, LogId, TypeConfig};
 use meridian_storage::{CatchUpReason, Generations};
 use openraft::errors::Fatal;
@@ -29,7 +30,6 @@ use crate::group::bootstrap::last_entry;
 use crate::group::core::{Core, Engine};
 use crate::group::discovery::Description;
 use crate::group::elections::adopt_vote;
-use crate::names::NodeId;
 use crate::proto::Confirmation;
 use crate::transport::group_name::GroupName;
 

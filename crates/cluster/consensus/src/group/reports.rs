@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
-use meridian_model::Timestamp;
+use meridian_model::{NodeId, Timestamp};
 use meridian_storage::{CatchUpReason, StateChecksum};
 use tokio::time::Instant;
 
-use crate::names::NodeId;
 use crate::proto;
 use crate::transport::wire;
 

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use meridian_model::NodeId;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 
 use crate::group::core::{Core, Engine};
 use crate::group::{Leadership, elections, heartbeats};
-use crate::names::NodeId;
 
 /// Runs until the engine has ended.
 pub(crate) async fn run(core: Arc<Core>, engine: Engine, sender: watch::Sender<Leadership>) {

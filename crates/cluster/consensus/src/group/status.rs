@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use meridian_model::{NodeId, NodeName};
 use openraft::async_runtime::WatchReceiver;
 
 use super::{Group, Leadership};
 use crate::group::reports::NodeReport;
-use crate::names::{NodeId, NodeName};
 
 /// The status of the group on one node, for operators.
 #[derive(Clone, Debug, PartialEq, Eq)]

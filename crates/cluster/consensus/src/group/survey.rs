@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
+use meridian_model::NodeId;
 
 use crate::group::reports::NodeReport;
 use crate::group::{Group, bootstrap};
-use crate::names::NodeId;
 use crate::transport::peers::CallError;
 
 /// The response of one node to [`Group::survey`].

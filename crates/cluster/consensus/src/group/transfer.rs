@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use meridian_model::NodeId;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::Instant;
 
 use super::Group;
-use crate::names::NodeId;
 
 /// A reason why leadership was not transferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use meridian_model::Timestamp;
+use meridian_model::{NodeId, Timestamp};
 use meridian_state::RegionState;
 use meridian_state::records::groups::{GroupId, LINEAGE_FORMAT};
 use meridian_state::records::recovery::Incarnation;
@@ -20,7 +20,6 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
-use crate::names::NodeId;
 use crate::proto;
 use crate::transport::wire;
 

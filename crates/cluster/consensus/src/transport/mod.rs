@@ -1,9 +1,7 @@
 //! Connections between nodes: TLS, the listener, calls of peers with their messages, and injected
 //! faults.
 
-pub(crate) mod faults;
 pub(crate) mod group_name;
 pub(crate) mod listener;
 pub(crate) mod peers;
-pub mod tls;
 pub(crate) mod wire;

@@ -11,6 +11,9 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use hyper_util::rt::TokioIo;
+use meridian_model::{NodeId, NodeName};
+use meridian_pki::tls::PeerTls;
+use meridian_system::fault_gate::FaultGate;
 use rustls::pki_types::ServerName;
 use tokio::time::Instant;
 use tonic::Status;
@@ -21,12 +24,9 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use tower::util::BoxCloneSyncService;
 use tower::{BoxError, ServiceExt as _};
 
-use crate::names::{NodeId, NodeName};
 use crate::proto::raft_client::RaftClient;
 use crate::proto::{DescribeReply, DescribeRequest, Done, Echo};
-use crate::transport::faults::FaultGate;
 use crate::transport::group_name::OwnGroup;
-use crate::transport::tls::PeerTls;
 use crate::transport::wire;
 
 /// Maximum length of a message of the peer protocol, in bytes. Much longer than a batch of entries

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_consensus::NodeId;
+use meridian_model::NodeId;
 use meridian_storage::{DivergenceMark, Generation};
 
 use crate::disk::Disk;

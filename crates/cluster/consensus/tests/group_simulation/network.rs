@@ -9,8 +9,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use http_body_util::{BodyExt as _, Full};
-use meridian_consensus::tls::PeerIdentity;
-use meridian_consensus::{Connection, Group, NodeName, Transport};
+use meridian_consensus::{Connection, Group, Transport};
+use meridian_model::NodeName;
+use meridian_pki::tls::PeerIdentity;
 use tokio::sync::oneshot;
 use tonic::Status;
 use tonic::body::Body;

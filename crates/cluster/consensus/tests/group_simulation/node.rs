@@ -3,11 +3,11 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use meridian_consensus::{
-    Group, GroupConfig, Joining, NoFaults, NodeFacts, NodeId, NodeName, Timing,
-};
-use meridian_model::{Clock, Timestamp};
+use meridian_consensus::{Group, GroupConfig, NodeFacts, Timing};
+use meridian_model::nodes::Joining;
+use meridian_model::{Clock, NodeId, NodeName, Timestamp};
 use meridian_storage::{NodeStorage, Owner, StorageError};
+use meridian_system::fault_gate::NoFaults;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 

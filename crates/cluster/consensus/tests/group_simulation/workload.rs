@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use meridian_consensus::{
-    Effects, ForwardError, ForwardHandler, Group, NodeName, ProposeError, Unavailable,
-};
+use meridian_consensus::{Effects, ForwardError, ForwardHandler, Group, ProposeError, Unavailable};
 use meridian_crypto::{DomainKeyId, SealedMaterial};
 use meridian_ledger::{ABSENT, Change, Outcome, Read, Span};
-use meridian_model::{Clock as _, KeyId, KeyMaterialId, KeySpec, KeyUsageType, OriginType};
+use meridian_model::{
+    Clock as _, KeyId, KeyMaterialId, KeySpec, KeyUsageType, NodeName, OriginType,
+};
 use meridian_state::records::command::{CreateKey, NewMaterial};
 use meridian_state::{Command, Op, RegionState};
 use tokio::time::{Instant, sleep};

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use meridian_consensus::{Group, NodeId};
-use meridian_model::{Clock as _, Timestamp};
+use meridian_consensus::Group;
+use meridian_model::{Clock as _, NodeId, Timestamp};
 use meridian_state::{Command, Op};
 use tokio::time::Instant;
 

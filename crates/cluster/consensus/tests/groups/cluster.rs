@@ -7,17 +7,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use meridian_consensus::tls::{ClusterCa, PeerTls};
 use meridian_consensus::{
-    FaultGate, Group, GroupConfig, MessageDropped, NodeFacts, NodeId, NodeName, PeerListener,
-    PeerServer, ProposeError, Timing,
+    Group, GroupConfig, NodeFacts, PeerListener, PeerServer, ProposeError, Timing,
 };
 use meridian_model::{
-    AccountId, Clock, KeyId, KeySpec, KeyUsageType, OriginType, Partition, Region, Timestamp,
+    AccountId, Clock, KeyId, KeySpec, KeyUsageType, NodeId, NodeName, OriginType, Partition,
+    Region, Timestamp,
 };
+use meridian_pki::tls::{ClusterCa, PeerTls};
 use meridian_state::records::command::{COMMAND_FORMAT, CreateKey};
 use meridian_state::{Command, Op, RegionState};
 use meridian_storage::{LogStore, NodeStorage};
+use meridian_system::fault_gate::{FaultGate, MessageDropped};
 use tempfile::TempDir;
 use tokio::time::Instant;
 use tonic::service::Routes;

@@ -4,7 +4,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use meridian_consensus::{Group, NodeId};
+use meridian_consensus::Group;
+use meridian_model::NodeId;
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, create_key, deadline, has_key};

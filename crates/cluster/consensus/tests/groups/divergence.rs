@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_consensus::{Group, MembershipError, NodeId, Unavailable};
-use meridian_model::{AccountId, PolicyArn};
+use meridian_consensus::{Group, MembershipError, Unavailable};
+use meridian_model::{AccountId, NodeId, PolicyArn};
 use meridian_state::records::identity_changes::{IdentityChange, NewPolicy, NewUser};
 use meridian_state::{Command, Op};
 use tokio::time::Instant;

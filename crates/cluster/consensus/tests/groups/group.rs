@@ -8,9 +8,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_consensus::{
-    Effects, ForwardError, ForwardHandler, Group, NodeId, NodeName, ProposeError, Timing,
-    Unavailable,
+    Effects, ForwardError, ForwardHandler, Group, ProposeError, Timing, Unavailable,
 };
+use meridian_model::{NodeId, NodeName};
 use meridian_state::records::rows::Row;
 use meridian_storage::NodeLog as _;
 use tokio::time::Instant;
@@ -332,7 +332,7 @@ async fn members_are_added_and_removed() {
     let address = cluster.start_new_node(fourth).await;
     let until = deadline();
     while cluster.group(leader).add_member(fourth, address.clone()).await
-        != Ok(meridian_consensus::Joining::Voter)
+        != Ok(meridian_model::nodes::Joining::Voter)
     {
         assert!(Instant::now() < until, "the new member does not vote");
         cluster.group(leader).read_barrier(until).await.unwrap();

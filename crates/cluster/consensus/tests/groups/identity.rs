@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
-use meridian_consensus::tls::{CertifiedPem, ClusterCa, PeerTls};
-use meridian_consensus::{NodeId, NodeName, connect};
+use meridian_consensus::connect;
+use meridian_model::{NodeId, NodeName};
+use meridian_pki::tls::{CertifiedPem, ClusterCa, PeerTls};
 use meridian_state::records::groups::LINEAGE_FORMAT;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;

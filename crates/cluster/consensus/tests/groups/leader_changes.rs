@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use meridian_consensus::{
-    Effects, ForwardError, ForwardHandler, Group, NodeId, NodeName, ProposeError, Timing,
-};
+use meridian_consensus::{Effects, ForwardError, ForwardHandler, Group, ProposeError, Timing};
+use meridian_model::{NodeId, NodeName};
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use meridian_consensus::{Group, NodeId, Timing};
+use meridian_consensus::{Group, Timing};
+use meridian_model::NodeId;
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, create_key, create_key_with, deadline, has_key, rows};

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_consensus::FaultGate;
-use meridian_consensus::tls::PeerTls;
 use meridian_model::{Clock, Region};
+use meridian_pki::tls::PeerTls;
+use meridian_pki::{Authority, RegionIdentity};
+use meridian_system::fault_gate::FaultGate;
 
 use crate::envelope::transport_keys::TransportKeyLimits;
 use crate::link::dialer::PeerAddress;
 use crate::link::metrics::LinkMetrics;
-use crate::signatures::authority::{Authority, RegionIdentity};
 
 /// Configuration of the links of a node.
 pub struct ReplicatorConfig {

@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
-use meridian_consensus::tls::PeerTls;
-use meridian_consensus::{FaultGate, NodeId, NodeName};
-use meridian_model::{Clock, Region};
+use meridian_model::{Clock, NodeId, NodeName, Region};
+use meridian_pki::tls::PeerTls;
+use meridian_pki::{Authority, Notary, RegionIdentity};
+use meridian_system::fault_gate::FaultGate;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -19,8 +20,6 @@ use crate::link::log::LinkLog;
 use crate::link::metrics::{DirectionMetrics, LinkLabels, LinkMetrics};
 use crate::link::status::LinkStatusWatch;
 use crate::local::{AskHandler, LocalRegion, MaterialResealer};
-use crate::signatures::authority::{Authority, RegionIdentity};
-use crate::signatures::plans::Notary;
 use crate::wire::Reason;
 
 pub(crate) struct LinkContext {

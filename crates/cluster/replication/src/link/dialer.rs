@@ -5,9 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use meridian_consensus::tls::PeerTls;
-use meridian_consensus::{NodeId, NodeName};
-use meridian_model::Region;
+use meridian_model::{NodeId, NodeName, Region};
+use meridian_pki::tls::PeerTls;
 use meridian_state::records::groups::PeerMember;
 use tonic::transport::Channel;
 

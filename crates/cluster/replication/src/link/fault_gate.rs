@@ -7,7 +7,8 @@
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
-use meridian_consensus::{FaultGate, MessageDropped, NodeName};
+use meridian_model::NodeName;
+use meridian_system::fault_gate::{FaultGate, MessageDropped};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -45,7 +46,7 @@ mod tests {
     use std::time::Duration;
 
     use async_trait::async_trait;
-    use meridian_consensus::NodeId;
+    use meridian_model::NodeId;
     use tokio::time::Instant;
 
     use super::*;

@@ -7,8 +7,7 @@ use std::fmt;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use meridian_consensus::NodeId;
-use meridian_model::{Region, Timestamp};
+use meridian_model::{NodeId, Region, Timestamp};
 use meridian_state::{LinkCursor, RegionState};
 use tokio::sync::watch;
 

@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use meridian_consensus::{Leadership, NodeId};
+use meridian_consensus::Leadership;
 use meridian_crypto::{MaterialBinding, SealedMaterial, SealedSecret, SecretBytes};
-use meridian_model::Region;
+use meridian_model::{NodeId, Region};
 use meridian_state::records::groups::GroupId;
 use meridian_state::records::identity_messages::SecretReference;
 use meridian_state::{Command, Outcome, RegionState};

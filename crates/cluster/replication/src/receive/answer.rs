@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use meridian_consensus::NodeName;
+use meridian_model::NodeName;
 use tonic::Status;
 
 use crate::link::context::{Link, LinkContext};

@@ -6,9 +6,10 @@
 use std::sync::Arc;
 
 use futures::StreamExt;
-use meridian_consensus::NodeName;
-use meridian_consensus::tls::PeerIdentity;
 use meridian_crypto::random::RandomError;
+use meridian_model::NodeName;
+use meridian_pki::Authority;
+use meridian_pki::tls::PeerIdentity;
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -19,7 +20,6 @@ use crate::link::introductions::Introduced;
 use crate::link::status::{LinkProblem, VersionRange};
 use crate::receive::answer;
 use crate::receive::session::{Frames, ReceiverSession, SessionEnd, SessionKeys};
-use crate::signatures::authority::Authority;
 use crate::wire::link_frame::Body;
 use crate::wire::{self, LinkFrame, Reason, SESSION_ID_LEN};
 

@@ -12,13 +12,12 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use futures::stream::BoxStream;
-use futures::stream::FuturesOrdered;
+use futures::stream::{BoxStream, FuturesOrdered};
 use futures::{FutureExt, StreamExt};
-use meridian_consensus::NodeId;
 use meridian_crypto::transport::possession;
 use meridian_crypto::{RegionVerifier, SealedMaterial, SealedSecret};
-use meridian_model::Timestamp;
+use meridian_model::{NodeId, Timestamp};
+use meridian_pki::{RegionIdentity, signed_promotions};
 use meridian_state::records::identity_messages::{IdentityMessage, SecretReference};
 use meridian_state::records::messages::{Delivered, MaterialReference, Message};
 use meridian_state::records::plans::PlanMessage;
@@ -33,8 +32,6 @@ use crate::envelope::{self, Route};
 use crate::link::context::{Link, LinkContext};
 use crate::link::introductions::Introduced;
 use crate::local::{ProposeError, ResealError};
-use crate::signatures::authority::RegionIdentity;
-use crate::signatures::signed_promotions;
 use crate::wire::link_frame::Body;
 use crate::wire::{self, LinkFrame, Reason};
 

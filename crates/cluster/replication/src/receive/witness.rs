@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use meridian_consensus::Group;
-use meridian_consensus::tls::PeerIdentity;
+use meridian_pki::tls::PeerIdentity;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::local::AskHandler;

@@ -6,8 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use meridian_consensus::NodeId;
-use meridian_model::Region;
+use meridian_model::{NodeId, Region};
 use tokio::time::{Instant, timeout};
 
 use crate::link::backoff::Backoff;

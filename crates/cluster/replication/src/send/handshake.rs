@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use meridian_crypto::RegionVerifier;
+use meridian_pki::Authority;
 use meridian_state::RegionState;
 
 use crate::envelope::Route;
@@ -11,7 +12,6 @@ use crate::link::context::{Link, LinkContext};
 use crate::link::introductions::Introduced;
 use crate::link::status::{LinkProblem, VersionRange};
 use crate::send::session::SessionEnd;
-use crate::signatures::authority::Authority;
 use crate::wire::link_frame::Body;
 use crate::wire::{self, Reason, decode_leader};
 

@@ -8,19 +8,18 @@
 //! Always true: rows are sent in order, starting after the last message that the other Region has
 //! applied. There are no gaps, except before the first page of a resync.
 
-use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::StreamExt;
-use meridian_consensus::NodeId;
 use meridian_crypto::RegionVerifier;
 use meridian_crypto::random::random_bytes;
 use meridian_crypto::transport::possession;
-use meridian_model::{KeyId, Timestamp};
+use meridian_model::{KeyId, NodeId, Timestamp};
+use meridian_pki::RegionIdentity;
 use meridian_state::records::groups::Introduction;
 use meridian_state::records::identity_messages::{IdentityMessage, SecretReference};
 use meridian_state::records::messages::Message;
@@ -42,7 +41,6 @@ use crate::send::handshake::{
     check_cursor, check_group, check_last_applied, check_welcome, refusal, welcome_in,
 };
 use crate::send::set_lag::{self, key_of};
-use crate::signatures::authority::RegionIdentity;
 use crate::wire::link_frame::Body;
 use crate::wire::{self, LinkFrame, Reason, SESSION_ID_LEN, decode_leader};
 

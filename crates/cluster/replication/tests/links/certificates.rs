@@ -1,11 +1,11 @@
 //! Replacement of certificates and keys while links run: sessions are not interrupted, and the old
 //! certificates are not needed afterwards.
 
-use meridian_consensus::NodeName;
-use meridian_consensus::tls::{CertifiedPem, ClusterCa};
+use meridian_model::NodeName;
+use meridian_pki::tls::{CertifiedPem, ClusterCa};
+use meridian_pki::{Certificates, ReloadError};
 use meridian_replication::wire::LinkFrame;
 use meridian_replication::wire::link_frame::Body;
-use meridian_replication::{Certificates, ReloadError};
 use prost::Message as _;
 
 use crate::delivery::{replicate, until_connected};

@@ -1,8 +1,7 @@
 //! Handshakes of sessions: accepted and refused nodes, and errors in the Hello.
 
-use meridian_consensus::tls::ClusterCa;
-use meridian_consensus::{NodeId, NodeName};
-use meridian_model::Region;
+use meridian_model::{NodeId, NodeName, Region};
+use meridian_pki::tls::ClusterCa;
 use meridian_replication::wire::link_frame::Body;
 use meridian_replication::wire::{Ack, Heartbeat, Hello, LinkFrame, Reason};
 use tonic::Code;

@@ -3,10 +3,11 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use meridian_consensus::tls::{CertifiedPem, ClusterCa};
-use meridian_consensus::{NodeId, NodeName, connect};
+use meridian_consensus::connect;
 use meridian_crypto::labels::SignatureDomain;
 use meridian_crypto::{RegionSigner, SecretBytes, TransportBinding, TransportPublicKey};
+use meridian_model::{NodeId, NodeName};
+use meridian_pki::tls::{CertifiedPem, ClusterCa};
 use meridian_replication::wire::link_frame::Body;
 use meridian_replication::wire::{
     self, Envelope, Hello, LinkFrame, Reason, SealedMaterial, TransportKey,

@@ -5,12 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meridian_consensus::tls::{ClusterCa, PeerTls};
-use meridian_consensus::{
-    Group, GroupConfig, NodeFacts, NodeId, NodeName, PeerListener, PeerServer, Timing,
-};
+use meridian_consensus::{Group, GroupConfig, NodeFacts, PeerListener, PeerServer, Timing};
 use meridian_crypto::SecretBytes;
-use meridian_model::{Clock as _, KeyId, KeyState, Partition, Region};
+use meridian_model::{Clock as _, KeyId, KeyState, NodeId, NodeName, Partition, Region};
+use meridian_pki::tls::{ClusterCa, PeerTls};
 use meridian_replication::{PeerAddress, Replicator};
 use meridian_state::{Command, Op, Outcome};
 use meridian_storage::NodeStorage;
@@ -91,7 +89,7 @@ impl RealCluster {
                     transport: Arc::new(tls.clone()),
                     clock: Arc::new(SystemClock),
                     facts: NodeFacts::default(),
-                    faults: Arc::new(meridian_consensus::NoFaults),
+                    faults: Arc::new(meridian_system::fault_gate::NoFaults),
                 };
                 let group = Group::start(config, storage).await.expect("started");
                 let local = Arc::new(group.clone());

@@ -8,28 +8,27 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use meridian_consensus::tls::{ClusterCa, PeerTls};
-use meridian_consensus::{
-    FaultGate, Leadership, MessageDropped, NodeId, NodeName, PeerListener, PeerServer,
-};
+use meridian_consensus::{Leadership, PeerListener, PeerServer};
 use meridian_crypto::{
     DomainKey, KeyMaterial, MaterialBinding, SealedMaterial, SealedSecret, SecretBinding,
     SecretBytes, random,
 };
 use meridian_model::{
-    AccountId, Clock, KeyId, KeySpec, KeyState, KeyUsageType, OriginType, Partition, Region,
-    Timestamp,
+    AccountId, Clock, KeyId, KeySpec, KeyState, KeyUsageType, NodeId, NodeName, OriginType,
+    Partition, Region, Timestamp,
 };
+use meridian_pki::tls::{ClusterCa, PeerTls};
+use meridian_pki::{Authority, RegionIdentity};
 use meridian_replication::{
-    AskHandler, Authority, CannotAnswer, LinkMetrics, LinkTiming, LocalRegion, MaterialResealer,
-    NotCurrent, PeerAddress, ProposeError, RegionIdentity, Replicator, ReplicatorConfig,
-    ResealError,
+    AskHandler, CannotAnswer, LinkMetrics, LinkTiming, LocalRegion, MaterialResealer, NotCurrent,
+    PeerAddress, ProposeError, Replicator, ReplicatorConfig, ResealError,
 };
 use meridian_state::records::command::{CreateKey, NewMaterial, ReserveReplica};
 use meridian_state::records::groups::GroupId;
 use meridian_state::records::identities::SessionKeyRecord;
 use meridian_state::records::identity_messages::SecretReference;
 use meridian_state::{Command, Op, Outcome, RegionState, apply};
+use meridian_system::fault_gate::{FaultGate, MessageDropped};
 use tokio::sync::watch;
 use tonic::service::Routes;
 

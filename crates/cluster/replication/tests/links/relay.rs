@@ -8,9 +8,9 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 
 use futures::{Stream, StreamExt};
-use meridian_consensus::tls::{ClusterCa, PeerTls};
-use meridian_consensus::{NodeId, NodeName, PeerListener, PeerServer, connect};
-use meridian_model::Region;
+use meridian_consensus::{PeerListener, PeerServer, connect};
+use meridian_model::{NodeId, NodeName, Region};
+use meridian_pki::tls::{ClusterCa, PeerTls};
 use meridian_replication::PeerAddress;
 use meridian_replication::wire::link_frame::Body;
 use meridian_replication::wire::{self, AskReply, AskRequest, Envelope, LinkFrame};

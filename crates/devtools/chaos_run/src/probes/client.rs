@@ -10,8 +10,9 @@ use meridian_client::{
     Transport, TransportError,
 };
 use meridian_faults::api::PROBE_AGENT;
+use meridian_faults::traffic::Work;
 use meridian_model::{Clock, KmsRequest, Region};
-use meridian_reports::tally::{Outcome, Tally, Work};
+use meridian_reports::tally::{Outcome, Tally};
 use meridian_reports::timeline::Source;
 use meridian_system::SystemClock;
 use meridian_system::error_text::with_causes;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use meridian_faults::api::Traffic;
-use meridian_reports::tally::millis;
 use meridian_server::health::Readiness;
+use meridian_system::time_text::millis;
 use tokio_util::sync::CancellationToken;
 
 use super::log::Log;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use meridian_client::AccessKey;
+use meridian_faults::traffic::Work;
 use meridian_model::{ListKeysRequest, Region};
-use meridian_reports::tally::Work;
 use serde_json::Value;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use meridian_reports::history::History;
 use meridian_reports::report::seconds;
-use meridian_reports::tally::millis;
 use meridian_reports::timeline::Timeline;
+use meridian_system::time_text::millis;
 use tokio::time::Instant;
 
 use crate::Show;

@@ -13,8 +13,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use futures::future::{join_all, try_join_all};
+use meridian_faults::traffic::Work;
 use meridian_model::{Clock, Region};
-use meridian_reports::tally::Work;
+use meridian_reports::checks::Check;
+use meridian_reports::report::Loss;
 use meridian_system::SystemClock;
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -25,8 +27,6 @@ use self::keys::Keys;
 pub(crate) use self::log::Log;
 use self::shared::{KEYS_PER_WRITER, Writer};
 use crate::cluster::{Access, READY_LIMIT};
-use meridian_reports::checks::Check;
-use meridian_reports::report::Loss;
 
 const CLEAN_UP_LIMIT: Duration = Duration::from_secs(10);
 /// Additional time for each message that is decrypted at the end.

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use meridian_faults::traffic::Work;
 use meridian_model::{
     DecryptRequest, DisableKeyRequest, EncryptRequest, UpdateKeyDescriptionRequest,
 };
 use meridian_reports::checks::MAX_STALENESS;
 use meridian_reports::history::{Access, Action, Message, Span};
-use meridian_reports::tally::Work;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 

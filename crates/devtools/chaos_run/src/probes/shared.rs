@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
+use meridian_faults::traffic::Work;
 use meridian_model::{
     EnableKeyRotationRequest, GetKeyRotationStatusRequest, RotateKeyOnDemandRequest,
 };
 use meridian_reports::history::Span;
-use meridian_reports::tally::Work;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 

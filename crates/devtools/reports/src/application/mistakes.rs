@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use meridian_faults::traffic::{Reply, RequestKind, Work};
 use serde::Serialize;
 
 use super::operation::{Operation, Outage};
-use super::requests::{Reply, RequestKind, Seen};
+use super::requests::Seen;
 use crate::report::seconds;
-use crate::tally::Work;
 
 const STS_OPERATIONS: [&str; 5] = [
     "AssumeRole",

@@ -14,6 +14,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use meridian_faults::traffic::Work;
 use serde::Serialize;
 
 use self::habits::PAUSE_MARGIN_MS;
@@ -22,7 +23,7 @@ pub use self::operation::Times;
 use self::operation::{Operation, Outage};
 use self::requests::{Requests, Seen};
 use crate::report::seconds;
-use crate::tally::{Tally, Work};
+use crate::tally::Tally;
 
 /// Time before the end of a run in which an operation need not recover.
 pub const LAST_MOMENTS_MS: u64 = 2_000;

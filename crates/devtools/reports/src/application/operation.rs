@@ -5,9 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use meridian_faults::traffic::{Reply, RequestKind, Work};
+
 use super::habits::Habits;
-use super::requests::{Reply, RequestKind, Seen};
-use crate::tally::{Tally, Work};
+use super::requests::Seen;
+use crate::application::requests::tally;
+use crate::tally::Tally;
 
 /// Errors that follow each other within this time belong to one series.
 pub(super) const SERIES_GAP_MS: u64 = 2_000;
@@ -77,7 +80,7 @@ impl<'a> Operation<'a> {
 
     pub(super) fn total(&self) -> Tally {
         let mut total = Tally::default();
-        self.requests.iter().for_each(|it| total.merge(it.burst.tally(&it.kind.reply)));
+        self.requests.iter().for_each(|it| total.merge(tally(it.burst, &it.kind.reply)));
         total
     }
 

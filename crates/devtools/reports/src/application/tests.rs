@@ -1,6 +1,8 @@
 //! Runs of 20 s whose first step is at 4 s.
 
-use super::requests::{Burst, KINDS_MAX, KeyUse, Reply, RequestKind, Requests};
+use meridian_faults::traffic::{Burst, KINDS_MAX, KeyUse, Reply, RequestKind};
+
+use super::requests::Requests;
 use super::*;
 
 const TIMES: Times = Times { first_step_ms: 4_000, end_ms: 20_000 };

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use meridian_faults::traffic::Work;
+use meridian_system::time_text::millis;
 use serde::Serialize;
 
 use super::steps::{Promotion, StepRun};
 use super::{counted, seconds};
-use crate::tally::{Work, millis};
 
 /// The time between two changes of a probe.
 pub const CHANGE_INTERVAL: Duration = Duration::from_millis(250);

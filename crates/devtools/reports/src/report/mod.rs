@@ -10,9 +10,10 @@ mod text;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::render::junit;
 use anyhow::{Context, Result};
+use meridian_faults::traffic::Work;
 use meridian_model::Clock;
+use meridian_system::time_text::millis;
 use meridian_system::{SystemClock, time_text};
 use serde::Serialize;
 
@@ -21,7 +22,8 @@ pub use self::steps::{Promotion, StepKind, StepRun};
 use crate::application::{Analysis, Mistake, OperationRto, Times};
 use crate::checks::{self, Check};
 use crate::history::History;
-use crate::tally::{Tally, Work, millis};
+use crate::render::junit;
+use crate::tally::Tally;
 use crate::timeline::{Source, Timeline, longest_gap, total};
 
 /// The name of the page in the folder of a report.

@@ -1,13 +1,13 @@
 //! The HTML page of a run. One part is about the user's application, and one about the cluster.
 
-use crate::render::{Cell, Page, Tone, badge, card, part, stat, table};
 use maud::{Markup, html};
+use meridian_faults::traffic::Work;
 
 use super::plots::{self, NOTICEABLE_MS};
 use super::{ApplicationRun, Report, Rto, StepKind, StepRun, counted, seconds, work_name};
 use crate::application::{Mistake, OperationRto};
 use crate::checks::Check;
-use crate::tally::Work;
+use crate::render::{Cell, Page, Tone, badge, card, part, stat, table};
 
 pub(super) fn render(report: &Report) -> String {
     let findings = &report.findings;

@@ -2,13 +2,14 @@
 
 use std::ops::Range;
 
-use crate::render::chart::{Axis, Bar, Chart, Line, highest, lanes};
-use crate::render::{Tone, card};
 use maud::{Markup, html};
+use meridian_system::time_text::millis;
 
 use super::{Findings, Loss, StepKind, work_name};
 use crate::application::OperationRto;
-use crate::tally::{Tally, millis};
+use crate::render::chart::{Axis, Bar, Chart, Line, highest, lanes};
+use crate::render::{Tone, card};
+use crate::tally::Tally;
 use crate::timeline::{SLOT_MS, Source, Tenure, note_owner};
 
 /// Outages from this length on are highlighted.

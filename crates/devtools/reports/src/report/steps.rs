@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
+use meridian_system::time_text::millis;
 use serde::Serialize;
-
-use crate::tally::millis;
 
 /// The kinds of steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

@@ -428,8 +428,7 @@ impl IamCall {
     /// Returns whether the action changes nothing.
     #[must_use]
     pub fn is_read_only(&self) -> bool {
-        ["Get", "List", "Generate", "Simulate"].iter().any(|prefix| self.action.starts_with(prefix))
-            || matches!(self.request, IamRequest::LoginProfile { .. })
+        super::iam_effect(self.action) == Some(super::Effect::Read)
     }
 }
 
@@ -451,7 +450,9 @@ mod tests {
     fn the_table_is_in_order_and_disjoint_from_what_is_absent() {
         assert!(ACTIONS.is_sorted_by(|one, other| one.0 < other.0));
         assert!(
-            UNSUPPORTED_ACTIONS.iter().all(|absent| ACTIONS.iter().all(|(name, _)| name != absent))
+            UNSUPPORTED_ACTIONS
+                .iter()
+                .all(|absent| ACTIONS.iter().all(|(name, ..)| name != absent))
         );
     }
 
@@ -511,7 +512,7 @@ mod tests {
     #[test]
     fn only_lists_and_actions_on_the_account_or_caller_need_no_parameters() {
         let without: Vec<&str> =
-            ACTIONS.iter().map(|(name, _)| *name).filter(|name| call(name).is_ok()).collect();
+            ACTIONS.iter().map(|(name, ..)| *name).filter(|name| call(name).is_ok()).collect();
         assert_eq!(
             without,
             [

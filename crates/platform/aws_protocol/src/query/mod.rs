@@ -24,6 +24,17 @@ pub use sts::{StsCall, StsRequest};
 
 use crate::sigv4::Service;
 
+/// What an action does to the identities.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// It stores nothing, so every Region serves it, and it is safe to retry.
+    Read,
+    /// Only the home Region of identities makes the change.
+    Change,
+    /// A change that takes access away, and that every Region makes.
+    Revocation,
+}
+
 /// A valid request to IAM or STS.
 #[derive(Debug, PartialEq)]
 pub enum QueryCall {
@@ -69,11 +80,18 @@ pub fn known_action(service: Service, form: &Form) -> Option<&'static str> {
     }
 }
 
+/// Returns the effect of an action of IAM; `None` if it is not supported.
+#[must_use]
+pub fn iam_effect(action: &str) -> Option<Effect> {
+    let found = iam::ACTIONS.binary_search_by_key(&action, |(name, ..)| name);
+    found.ok().map(|at| iam::ACTIONS[at].1)
+}
+
 /// Returns all actions of `service`, and whether each is supported.
 #[must_use]
 pub fn actions(service: Service) -> BTreeMap<&'static str, bool> {
     fn all<T>(rows: &[ActionRow<T>], absent: &[&'static str]) -> BTreeMap<&'static str, bool> {
-        let supported = rows.iter().map(|(name, _)| (*name, true));
+        let supported = rows.iter().map(|(name, ..)| (*name, true));
         supported.chain(absent.iter().map(|name| (*name, false))).collect()
     }
     match service {
@@ -85,7 +103,7 @@ pub fn actions(service: Service) -> BTreeMap<&'static str, bool> {
 }
 
 fn find_action<T>(rows: &[ActionRow<T>], action: &str) -> Option<&'static str> {
-    rows.binary_search_by_key(&action, |(name, _)| name).ok().map(|at| rows[at].0)
+    rows.binary_search_by_key(&action, |(name, ..)| name).ok().map(|at| rows[at].0)
 }
 
 /// The XML namespace of the responses of `service`.
@@ -98,8 +116,8 @@ pub(crate) const fn namespace(service: Service) -> &'static str {
     }
 }
 
-/// One action of a table: its name, and the function that reads its parameters.
-type ActionRow<T> = (&'static str, fn(&mut form::Reader<'_>) -> T);
+/// One action of a table: its name, its effect, and the function that reads its parameters.
+type ActionRow<T> = (&'static str, Effect, fn(&mut form::Reader<'_>) -> T);
 
 /// Reads the parameters of the action that `form` requests. `rows` are the supported actions,
 /// sorted by name; `absent` are those that only AWS supports.
@@ -111,10 +129,10 @@ fn read<T>(
     is_plain: bool,
 ) -> Result<(&'static str, T), QueryError> {
     let found = rows
-        .binary_search_by_key(&form.action(), |(name, _)| name)
+        .binary_search_by_key(&form.action(), |(name, ..)| name)
         .ok()
         .filter(|_| form.version() == version);
-    let Some((action, parse)) = found.map(|at| rows[at]) else {
+    let Some((action, _, parse)) = found.map(|at| rows[at]) else {
         return Err(unknown_action(form, version, absent));
     };
     let mut reader = form::Reader::new(form, is_plain);

@@ -2,6 +2,7 @@
 //!
 //! Source: the public STS API reference, version 2011-06-15.
 
+use crate::query::Effect::Read;
 use crate::query::answer::SecretText;
 use crate::query::constraints::{
     ACCESS_KEY_ID, ARN, EXTERNAL_ID, FEDERATED_NAME, PROVIDER_ID, SERIAL_NUMBER, SESSION_NAME,
@@ -105,7 +106,7 @@ pub const ASSUME_ROLE_WITH_WEB_IDENTITY: &str = "AssumeRoleWithWebIdentity";
 
 /// All supported actions, sorted by name.
 pub(super) const ACTIONS: &[ActionRow<StsRequest>] = &[
-    ("AssumeRole", |r| {
+    ("AssumeRole", Read, |r| {
         StsRequest::AssumeRole(AssumeRole {
             role_arn: r.required("RoleArn", &ARN),
             session_name: r.required("RoleSessionName", &SESSION_NAME),
@@ -119,7 +120,7 @@ pub(super) const ACTIONS: &[ActionRow<StsRequest>] = &[
             has_provided_contexts: r.has_items("ProvidedContexts"),
         })
     }),
-    (ASSUME_ROLE_WITH_WEB_IDENTITY, |r| {
+    (ASSUME_ROLE_WITH_WEB_IDENTITY, Read, |r| {
         StsRequest::AssumeRoleWithWebIdentity(AssumeRoleWithWebIdentity {
             role_arn: r.required("RoleArn", &ARN),
             session_name: r.required("RoleSessionName", &SESSION_NAME),
@@ -129,11 +130,11 @@ pub(super) const ACTIONS: &[ActionRow<StsRequest>] = &[
             has_provider_id: r.optional("ProviderId", &PROVIDER_ID).is_some(),
         })
     }),
-    ("GetAccessKeyInfo", |r| StsRequest::GetAccessKeyInfo {
+    ("GetAccessKeyInfo", Read, |r| StsRequest::GetAccessKeyInfo {
         access_key_id: r.required("AccessKeyId", &ACCESS_KEY_ID),
     }),
-    ("GetCallerIdentity", |_| StsRequest::GetCallerIdentity),
-    ("GetFederationToken", |r| {
+    ("GetCallerIdentity", Read, |_| StsRequest::GetCallerIdentity),
+    ("GetFederationToken", Read, |r| {
         StsRequest::GetFederationToken(GetFederationToken {
             name: r.required("Name", &FEDERATED_NAME),
             policies: session_policies(r),
@@ -141,7 +142,7 @@ pub(super) const ACTIONS: &[ActionRow<StsRequest>] = &[
             tags: r.tags(TagKeys::IgnoreCase),
         })
     }),
-    ("GetSessionToken", |r| StsRequest::GetSessionToken {
+    ("GetSessionToken", Read, |r| StsRequest::GetSessionToken {
         seconds: r.number("DurationSeconds", 900, 129_600),
         shows_mfa: shows_mfa(r),
     }),
@@ -190,7 +191,9 @@ mod tests {
     fn the_table_is_in_order_and_disjoint_from_what_is_absent() {
         assert!(ACTIONS.is_sorted_by(|one, other| one.0 < other.0));
         assert!(
-            UNSUPPORTED_ACTIONS.iter().all(|absent| ACTIONS.iter().all(|(name, _)| name != absent))
+            UNSUPPORTED_ACTIONS
+                .iter()
+                .all(|absent| ACTIONS.iter().all(|(name, ..)| name != absent))
         );
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use meridian_audit::TrailConfig;
 use meridian_backup::BucketSection;
-use meridian_consensus::NodeName;
+use meridian_model::NodeName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
-use meridian_consensus::NodeId;
-use meridian_consensus::tls::PeerTls;
 use meridian_deployment::certificates::cluster_id;
+use meridian_model::NodeId;
+use meridian_pki::tls::PeerTls;
 
 use super::NodeConfig;
 use crate::node::{certified, read};

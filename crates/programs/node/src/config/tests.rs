@@ -1,6 +1,6 @@
 //! Tests of loading the configuration.
 
-use meridian_consensus::{NodeId, NodeName};
+use meridian_model::{NodeId, NodeName};
 
 use super::*;
 

@@ -4,10 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow};
-use meridian_consensus::{FaultGate, NoFaults};
-use meridian_faults::Faults;
-use meridian_gateway::FaultyNode;
+use meridian_faults::{Faults, FaultyNode};
 use meridian_service::{KeyWorkers, KeyWorkersConfig};
+use meridian_system::fault_gate::{FaultGate, NoFaults};
 use meridian_system::metrics::Metrics;
 use rustls::ServerConfig;
 use tokio::signal::unix::{Signal, SignalKind, signal};

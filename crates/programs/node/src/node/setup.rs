@@ -6,14 +6,16 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use meridian_aws_protocol::sigv4::ClientCredentials;
-use meridian_consensus::tls::{CertifiedPem, PeerTls};
-use meridian_consensus::{FaultGate, NodeId, NodeName, PeerListener, Timing};
+use meridian_consensus::{PeerListener, Timing};
 use meridian_identity::{CredentialStore, StaticCredentials};
 use meridian_key_stores::Backends;
+use meridian_model::{NodeId, NodeName};
+use meridian_pki::tls::{CertifiedPem, PeerTls};
 use meridian_replication::{LinkTiming, PeerAddress};
 use meridian_server::Limits;
 use meridian_service::{KeyWorkers, ServiceConfig};
 use meridian_system::SystemClock;
+use meridian_system::fault_gate::FaultGate;
 use meridian_system::metrics::Metrics;
 use meridian_system::private_files::read_secret;
 

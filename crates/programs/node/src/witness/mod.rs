@@ -11,18 +11,18 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use meridian_audit::Trail;
-use meridian_consensus::tls::PeerTls;
-use meridian_consensus::{
-    Group, GroupConfig, NoFaults, NodeFacts, NodeId, PeerListener, PeerServer, Timing,
-};
+use meridian_consensus::{Group, GroupConfig, NodeFacts, PeerListener, PeerServer, Timing};
 use meridian_failover::{DedicatedWitness, Witness};
-use meridian_model::{Clock, Partition};
-use meridian_replication::{Notary, WitnessServer};
+use meridian_model::{Clock, NodeId, Partition};
+use meridian_pki::Notary;
+use meridian_pki::tls::PeerTls;
+use meridian_replication::WitnessServer;
 use meridian_service::record_plan_event;
 use meridian_state::records::messages::Message;
 use meridian_state::records::plans::PlanMessage;
 use meridian_state::{Command, Op};
 use meridian_system::SystemClock;
+use meridian_system::fault_gate::NoFaults;
 pub use process::run;
 use tokio_util::task::AbortOnDropHandle;
 

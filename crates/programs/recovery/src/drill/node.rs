@@ -9,16 +9,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meridian_consensus::tls::{ClusterCa, PeerTls};
-use meridian_consensus::{NoFaults, NodeId, NodeName, PeerListener, Timing};
+use meridian_consensus::{PeerListener, Timing};
 use meridian_crypto::RootKey;
 use meridian_identity::{CallContext, Caller, CallerSource};
-use meridian_model::{AccountId, ErrorCode, Operation, Partition, Region, Request, ServiceError};
+use meridian_model::{
+    AccountId, ErrorCode, NodeId, NodeName, Operation, Partition, Region, Request, ServiceError,
+};
 use meridian_node::config::AuditSection;
 use meridian_node::node::{Node, NodeSetup, register_links, stop_key_workers};
+use meridian_pki::tls::{ClusterCa, PeerTls};
 use meridian_replication::LinkTiming;
 use meridian_service::{KeyWorkers, KeyWorkersConfig, ServiceConfig};
 use meridian_system::SystemClock;
+use meridian_system::fault_gate::NoFaults;
 use meridian_system::metrics::Metrics;
 use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 
 use meridian_model::Region;
-use meridian_replication::SignedAction;
+use meridian_pki::SignedAction;
 use meridian_state::records::plans::Terms;
 use meridian_state::records::signed_promotions::OperatorSignature;
 use serde::{Deserialize, Serialize};

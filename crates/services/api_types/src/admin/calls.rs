@@ -2,10 +2,10 @@
 //! `String` is a sentence for the operator. A backup is not a call, because its response is not
 //! JSON.
 
-use meridian_consensus::Joining;
 use meridian_identity::VpcEndpoint;
 use meridian_model::Region;
-use meridian_replication::SignedAction;
+use meridian_model::nodes::Joining;
+use meridian_pki::SignedAction;
 use meridian_state::records::plans::Terms;
 use meridian_state::records::signed_promotions::OperatorSignature;
 use serde::de::DeserializeOwned;

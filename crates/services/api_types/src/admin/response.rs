@@ -1,7 +1,7 @@
 //! Responses as a node creates them.
 
-use meridian_consensus::Joining;
 use meridian_identity::VpcEndpoint;
+use meridian_model::nodes::Joining;
 use meridian_model::{Region, ServiceError};
 use serde::{Deserialize, Serialize};
 

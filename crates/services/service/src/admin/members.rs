@@ -1,8 +1,8 @@
 //! Requests to add and remove nodes.
 
 use meridian_api_types::admin::Response;
-use meridian_consensus::{MembershipError, NodeId};
-use meridian_model::{ErrorCode, ServiceError};
+use meridian_consensus::MembershipError;
+use meridian_model::{ErrorCode, NodeId, ServiceError};
 use meridian_state::records::groups::GroupChange;
 use meridian_state::records::recovery::RECOVERY_FORMAT;
 

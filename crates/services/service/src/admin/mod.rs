@@ -32,8 +32,8 @@ use std::sync::{Arc, Mutex};
 
 use meridian_api_types::admin::{Administration, Leader, Operator, Response};
 use meridian_audit::{JsonText, UserIdentity};
-use meridian_consensus::{NodeId, NodeName, TransferError};
-use meridian_model::{ErrorCode, Region, ServiceError};
+use meridian_consensus::TransferError;
+use meridian_model::{ErrorCode, NodeId, NodeName, Region, ServiceError};
 use meridian_state::Op;
 use meridian_state::records::quorum::QuorumChange;
 pub use monitor::Monitor;

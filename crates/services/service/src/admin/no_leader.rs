@@ -4,7 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_consensus::{NodeId, NodeReport, Surveyed};
+use meridian_consensus::{NodeReport, Surveyed};
+use meridian_model::NodeId;
 
 use crate::admin::node_list;
 

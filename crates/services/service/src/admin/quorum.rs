@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_api_types::admin::{ActionStatus, LISTED_MAX, Listed, QuorumStatus, Response};
 use meridian_model::{ErrorCode, KeyId, Region, ServiceError, Timestamp};
-use meridian_replication::SignedAction;
+use meridian_pki::SignedAction;
 use meridian_state::records::quorum::{Action, ActionRequest, QuorumChange, UnknownAction};
 use meridian_state::{Op, RegionState};
 use sha2::{Digest, Sha256};

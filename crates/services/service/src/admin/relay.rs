@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use meridian_api_types::admin::{Administration, Operator, PromotedKeys, Response};
 use meridian_model::{ErrorCode, KeyId, Region, ServiceError};
-use meridian_replication::SignedAction;
+use meridian_pki::SignedAction;
 use meridian_state::records::quorum::Action;
 use serde::{Deserialize, Serialize};
 

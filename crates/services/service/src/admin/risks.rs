@@ -7,8 +7,8 @@ mod findings;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use meridian_consensus::{MemberStatus, NodeFacts, NodeId, SlotFacts};
-use meridian_model::Region;
+use meridian_consensus::{MemberStatus, NodeFacts, SlotFacts};
+use meridian_model::{NodeId, Region};
 
 pub(super) use self::findings::Findings;
 use crate::admin::node_list;

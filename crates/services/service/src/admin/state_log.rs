@@ -326,7 +326,7 @@ mod tests {
     async fn a_leader_reports_a_node_that_does_not_answer_and_its_return() {
         let mut log = log();
         let member = |last_contact: Option<Duration>| MemberStatus {
-            node: meridian_consensus::NodeId(2),
+            node: meridian_model::NodeId(2),
             address: String::new(),
             is_voter: true,
             matched_index: None,

@@ -8,9 +8,7 @@ use meridian_aws_protocol::query::sts::ASSUME_ROLE_WITH_WEB_IDENTITY;
 use meridian_aws_protocol::query::{QueryCall, QueryCode, QueryError, StsRequest};
 use meridian_aws_protocol::sigv4::SignatureError;
 use meridian_identity::{Caller, CallerKind};
-use meridian_model::{ErrorCode, Operation, ServiceError};
-
-use crate::route::Route;
+use meridian_model::{ErrorCode, Operation, Route, ServiceError};
 
 /// Refuses operations of the KMS API that services do not need.
 pub(crate) fn check_operation(caller: &Caller, operation: Operation) -> Result<(), ServiceError> {

@@ -5,8 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 
-use meridian_consensus::NodeId;
-use meridian_model::AccountId;
+use meridian_model::{AccountId, NodeId};
 use meridian_monitoring::events::ApiCallRules;
 use meridian_monitoring::metrics::{MetricStore, RequestCounts};
 use meridian_monitoring::quotas::{Limiter, Shares};

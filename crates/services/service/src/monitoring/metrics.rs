@@ -3,8 +3,7 @@
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use meridian_consensus::NodeId;
-use meridian_model::{AccountId, ErrorCode, KeyArn, KeyState, Request};
+use meridian_model::{AccountId, ErrorCode, KeyArn, KeyState, NodeId, Request, Route};
 use meridian_monitoring::metrics::series::{KMS, MERIDIAN, OF_CLUSTER};
 use meridian_monitoring::metrics::{self, Cell, Exchange, KeyEvent, Sample, Series, minute_of};
 use meridian_monitoring::quotas::{Quota, Rate};
@@ -14,7 +13,6 @@ use meridian_state::quotas::ResourceQuota;
 use crate::monitoring::Monitoring;
 use crate::monitoring::local_state::lock;
 use crate::monitoring::questions::Question;
-use crate::route::Route;
 
 /// Time for which a request waits for the newest values of another node.
 pub(super) const FOR_A_REQUEST: Duration = Duration::from_millis(500);

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use meridian_consensus::{ForwardHandler, NodeName};
-use meridian_model::ServiceError;
+use meridian_consensus::ForwardHandler;
+use meridian_model::{NodeName, ServiceError};
 
 use crate::audit::identity;
 use crate::audit_context::AuditContext;

@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use meridian_consensus::{NodeId, RegionClock};
-use meridian_model::{Clock, Timestamp};
+use meridian_consensus::RegionClock;
+use meridian_model::{Clock, NodeId, Timestamp};
 use meridian_state::rules::clock::correction;
 use meridian_state::{Op, RegionState};
 

@@ -5,11 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use meridian_consensus::NodeName;
 use meridian_model::shapes::{
     ListResourceTagsRequest, Tag, TagResourceRequest, UpdateKeyDescriptionRequest,
 };
-use meridian_model::{KeyId, ServiceError};
+use meridian_model::{KeyId, NodeName, ServiceError};
 use meridian_state::RegionState;
 use meridian_state::records::rows::Row;
 use meridian_testkit::waiting::retry;

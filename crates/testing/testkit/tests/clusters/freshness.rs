@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
-use meridian_consensus::NodeName;
 use meridian_model::shapes::{DisableKeyRequest, EnableKeyRequest, GenerateMacRequest};
-use meridian_model::{Blob, ErrorCode, MacAlgorithmSpec, Region, SecretBlob, ServiceError};
+use meridian_model::{
+    Blob, ErrorCode, MacAlgorithmSpec, NodeName, Region, SecretBlob, ServiceError,
+};
 use meridian_service::OnStale;
 use meridian_testkit::waiting::{assert_refused, retry};
 use meridian_testkit::{Client, Cluster, WAIT_MAX};

@@ -6,10 +6,9 @@ use std::sync::Arc;
 
 use meridian_aws_protocol::query::{ActionOutput, Form, Members, QueryCode, QueryError, Value};
 use meridian_aws_protocol::sigv4::Service;
-use meridian_consensus::NodeName;
 use meridian_identity::{CallContext, Caller, CallerSource, ClaimedCredentials, CredentialStore};
 use meridian_model::shapes::{CreateKeyRequest, GenerateDataKeyRequest};
-use meridian_model::{AccountId, DataKeySpec, Operation, Partition, Region, Response};
+use meridian_model::{AccountId, DataKeySpec, NodeName, Operation, Partition, Region, Response};
 use meridian_testkit::Cluster;
 use meridian_testkit::signing::{signed_call, signed_form};
 use serde_json::Value as Json;

@@ -1,10 +1,9 @@
 //! Private endpoints: the effect of their policies, and conditions on them in key policies. Also
 //! the simulation of policies.
 
-use meridian_consensus::NodeName;
 use meridian_identity::VpcEndpoint;
 use meridian_model::shapes::{CreateKeyRequest, PutKeyPolicyRequest};
-use meridian_model::{ErrorCode, ServiceError};
+use meridian_model::{ErrorCode, NodeName, ServiceError};
 use meridian_service::{Simulation, simulate};
 use meridian_testkit::{Client, Cluster, account};
 

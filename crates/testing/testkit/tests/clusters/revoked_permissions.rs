@@ -4,12 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_consensus::NodeName;
 use meridian_identity::Caller;
 use meridian_model::shapes::{
     CreateGrantRequest, DisableKeyRequest, PutKeyPolicyRequest, RevokeGrantRequest,
 };
-use meridian_model::{ErrorCode, GrantOperation, Region, ServiceError};
+use meridian_model::{ErrorCode, GrantOperation, NodeName, Region, ServiceError};
 use meridian_testkit::identities::Identity;
 use meridian_testkit::waiting::retry;
 use meridian_testkit::{Client, Cluster, account};

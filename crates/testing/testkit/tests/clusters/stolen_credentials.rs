@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use meridian_consensus::NodeName;
 use meridian_identity::{Caller, CallerSource, SignedRequest};
 use meridian_model::shapes::{CreateAliasRequest, UpdatePrimaryRegionRequest};
-use meridian_model::{KeyId, KeyState, Partition, Request, ServiceError};
+use meridian_model::{KeyId, KeyState, NodeName, Partition, Request, ServiceError};
 use meridian_state::RegionState;
 use meridian_testkit::signing::signed_call;
 use meridian_testkit::{Cluster, account, node, region};

@@ -7,6 +7,7 @@ use super::{
     NewRole, NewUser, OidcProviderUpdate, Page, PolicyFilter, PolicyUsage, TagTarget,
 };
 use crate::query::ActionRow;
+use crate::query::Effect::{Change, Read, Revocation};
 use crate::query::constraints::{
     ACCESS_KEY_ID, ACCOUNT_ALIAS, ARN, CLIENT_ID, DESCRIPTION, DOCUMENT, MARKER, NAME_64, NAME_128,
     PATH, PATH_PREFIX, POLICY_DESCRIPTION, POLICY_PATH, PROVIDER_URL, TAG_KEY, TAGS_MAX, TASK_ID,
@@ -17,32 +18,32 @@ use crate::query::iam::simulation;
 
 /// All supported actions, sorted by name.
 pub(in crate::query) const ACTIONS: &[ActionRow<IamRequest>] = &[
-    ("AddClientIDToOpenIDConnectProvider", |r| {
+    ("AddClientIDToOpenIDConnectProvider", Change, |r| {
         update_provider(r, |r| OidcProviderUpdate::AddClientId(r.required("ClientID", &CLIENT_ID)))
     }),
-    ("AddRoleToInstanceProfile", |r| IamRequest::AddRoleToInstanceProfile {
+    ("AddRoleToInstanceProfile", Change, |r| IamRequest::AddRoleToInstanceProfile {
         profile: profile(r),
         role: read_entity(r, Role).name,
     }),
-    ("AddUserToGroup", |r| IamRequest::AddUserToGroup {
+    ("AddUserToGroup", Change, |r| IamRequest::AddUserToGroup {
         group: read_entity(r, Group).name,
         user: read_entity(r, User).name,
     }),
-    ("AttachGroupPolicy", |r| attach(r, Group)),
-    ("AttachRolePolicy", |r| attach(r, Role)),
-    ("AttachUserPolicy", |r| attach(r, User)),
-    ("CreateAccessKey", |r| IamRequest::CreateAccessKey { user: user(r) }),
-    ("CreateAccountAlias", |r| IamRequest::CreateAccountAlias { alias: alias(r) }),
-    ("CreateGroup", |r| IamRequest::CreateGroup {
+    ("AttachGroupPolicy", Change, |r| attach(r, Group)),
+    ("AttachRolePolicy", Change, |r| attach(r, Role)),
+    ("AttachUserPolicy", Change, |r| attach(r, User)),
+    ("CreateAccessKey", Change, |r| IamRequest::CreateAccessKey { user: user(r) }),
+    ("CreateAccountAlias", Change, |r| IamRequest::CreateAccountAlias { alias: alias(r) }),
+    ("CreateGroup", Change, |r| IamRequest::CreateGroup {
         path: path(r),
         name: r.required("GroupName", &NAME_128),
     }),
-    ("CreateInstanceProfile", |r| IamRequest::CreateInstanceProfile {
+    ("CreateInstanceProfile", Change, |r| IamRequest::CreateInstanceProfile {
         path: path(r),
         name: profile(r),
         tags: r.tags(TagKeys::CaseSensitive),
     }),
-    ("CreateOpenIDConnectProvider", |r| {
+    ("CreateOpenIDConnectProvider", Change, |r| {
         IamRequest::CreateOidcProvider(NewOidcProvider {
             client_ids: r.texts("ClientIDList", PARAMETERS_MAX, &CLIENT_ID),
             thumbprints: thumbprints(r),
@@ -50,7 +51,7 @@ pub(in crate::query) const ACTIONS: &[ActionRow<IamRequest>] = &[
             tags: r.tags(TagKeys::CaseSensitive),
         })
     }),
-    ("CreatePolicy", |r| {
+    ("CreatePolicy", Change, |r| {
         IamRequest::CreatePolicy(NewPolicy {
             path: r.optional("Path", &POLICY_PATH),
             name: r.required("PolicyName", &NAME_128),
@@ -59,12 +60,12 @@ pub(in crate::query) const ACTIONS: &[ActionRow<IamRequest>] = &[
             tags: r.tags(TagKeys::CaseSensitive),
         })
     }),
-    ("CreatePolicyVersion", |r| IamRequest::CreatePolicyVersion {
+    ("CreatePolicyVersion", Change, |r| IamRequest::CreatePolicyVersion {
         arn: policy_arn(r),
         document: document(r),
         is_default: r.flag("SetAsDefault"),
     }),
-    ("CreateRole", |r| {
+    ("CreateRole", Change, |r| {
         IamRequest::CreateRole(NewRole {
             path: path(r),
             name: r.required("RoleName", &NAME_64),
@@ -75,12 +76,12 @@ pub(in crate::query) const ACTIONS: &[ActionRow<IamRequest>] = &[
             tags: r.tags(TagKeys::IgnoreCase),
         })
     }),
-    ("CreateServiceLinkedRole", |r| IamRequest::CreateServiceLinkedRole {
+    ("CreateServiceLinkedRole", Change, |r| IamRequest::CreateServiceLinkedRole {
         service: r.required("AWSServiceName", &NAME_128),
         description: r.optional("Description", &DESCRIPTION),
         suffix: r.optional("CustomSuffix", &NAME_64),
     }),
-    ("CreateUser", |r| {
+    ("CreateUser", Change, |r| {
         IamRequest::CreateUser(NewUser {
             path: path(r),
             name: r.required("UserName", &NAME_64),
@@ -88,104 +89,117 @@ pub(in crate::query) const ACTIONS: &[ActionRow<IamRequest>] = &[
             tags: r.tags(TagKeys::IgnoreCase),
         })
     }),
-    ("DeleteAccessKey", |r| IamRequest::DeleteAccessKey { user: user(r), id: access_key_id(r) }),
-    ("DeleteAccountAlias", |r| IamRequest::DeleteAccountAlias { alias: alias(r) }),
-    ("DeleteGroup", |r| IamRequest::Delete(read_entity(r, Group))),
-    ("DeleteGroupPolicy", |r| delete_inline(r, Group)),
-    ("DeleteInstanceProfile", |r| IamRequest::DeleteInstanceProfile { name: profile(r) }),
-    ("DeleteLoginProfile", |r| IamRequest::LoginProfile { user: user(r) }),
-    ("DeleteOpenIDConnectProvider", |r| IamRequest::DeleteOidcProvider { arn: provider_arn(r) }),
-    ("DeletePolicy", |r| IamRequest::DeletePolicy { arn: policy_arn(r) }),
-    ("DeletePolicyVersion", |r| IamRequest::DeletePolicyVersion {
+    ("DeleteAccessKey", Revocation, |r| IamRequest::DeleteAccessKey {
+        user: user(r),
+        id: access_key_id(r),
+    }),
+    ("DeleteAccountAlias", Change, |r| IamRequest::DeleteAccountAlias { alias: alias(r) }),
+    ("DeleteGroup", Change, |r| IamRequest::Delete(read_entity(r, Group))),
+    ("DeleteGroupPolicy", Change, |r| delete_inline(r, Group)),
+    ("DeleteInstanceProfile", Change, |r| IamRequest::DeleteInstanceProfile { name: profile(r) }),
+    ("DeleteLoginProfile", Read, |r| IamRequest::LoginProfile { user: user(r) }),
+    ("DeleteOpenIDConnectProvider", Change, |r| IamRequest::DeleteOidcProvider {
+        arn: provider_arn(r),
+    }),
+    ("DeletePolicy", Change, |r| IamRequest::DeletePolicy { arn: policy_arn(r) }),
+    ("DeletePolicyVersion", Change, |r| IamRequest::DeletePolicyVersion {
         arn: policy_arn(r),
         version: version(r),
     }),
-    ("DeleteRole", |r| IamRequest::Delete(read_entity(r, Role))),
-    ("DeleteRolePermissionsBoundary", |r| IamRequest::DeleteBoundary {
+    ("DeleteRole", Change, |r| IamRequest::Delete(read_entity(r, Role))),
+    ("DeleteRolePermissionsBoundary", Change, |r| IamRequest::DeleteBoundary {
         entity: read_entity(r, Role),
     }),
-    ("DeleteRolePolicy", |r| delete_inline(r, Role)),
-    ("DeleteServiceLinkedRole", |r| IamRequest::DeleteServiceLinkedRole {
+    ("DeleteRolePolicy", Change, |r| delete_inline(r, Role)),
+    ("DeleteServiceLinkedRole", Change, |r| IamRequest::DeleteServiceLinkedRole {
         name: read_entity(r, Role).name,
     }),
-    ("DeleteUser", |r| IamRequest::Delete(read_entity(r, User))),
-    ("DeleteUserPermissionsBoundary", |r| IamRequest::DeleteBoundary {
+    ("DeleteUser", Change, |r| IamRequest::Delete(read_entity(r, User))),
+    ("DeleteUserPermissionsBoundary", Change, |r| IamRequest::DeleteBoundary {
         entity: read_entity(r, User),
     }),
-    ("DeleteUserPolicy", |r| delete_inline(r, User)),
-    ("DetachGroupPolicy", |r| detach(r, Group)),
-    ("DetachRolePolicy", |r| detach(r, Role)),
-    ("DetachUserPolicy", |r| detach(r, User)),
-    ("GenerateCredentialReport", |_| IamRequest::GenerateCredentialReport),
-    ("GetAccessKeyLastUsed", |r| IamRequest::GetAccessKeyLastUsed { id: access_key_id(r) }),
-    ("GetAccountAuthorizationDetails", |r| IamRequest::GetAccountAuthorizationDetails {
+    ("DeleteUserPolicy", Change, |r| delete_inline(r, User)),
+    ("DetachGroupPolicy", Change, |r| detach(r, Group)),
+    ("DetachRolePolicy", Change, |r| detach(r, Role)),
+    ("DetachUserPolicy", Change, |r| detach(r, User)),
+    ("GenerateCredentialReport", Read, |_| IamRequest::GenerateCredentialReport),
+    ("GetAccessKeyLastUsed", Read, |r| IamRequest::GetAccessKeyLastUsed { id: access_key_id(r) }),
+    ("GetAccountAuthorizationDetails", Read, |r| IamRequest::GetAccountAuthorizationDetails {
         filter: detail_filter(r),
         page: page(r),
     }),
-    ("GetAccountPasswordPolicy", |_| IamRequest::GetAccountPasswordPolicy),
-    ("GetAccountSummary", |_| IamRequest::GetAccountSummary),
-    ("GetCredentialReport", |_| IamRequest::GetCredentialReport),
-    ("GetGroup", |r| IamRequest::GetGroup { name: read_entity(r, Group).name, page: page(r) }),
-    ("GetGroupPolicy", |r| get_inline(r, Group)),
-    ("GetInstanceProfile", |r| IamRequest::GetInstanceProfile { name: profile(r) }),
-    ("GetLoginProfile", |r| IamRequest::LoginProfile { user: user(r) }),
-    ("GetOpenIDConnectProvider", |r| IamRequest::GetOidcProvider { arn: provider_arn(r) }),
-    ("GetPolicy", |r| IamRequest::GetPolicy { arn: policy_arn(r) }),
-    ("GetPolicyVersion", |r| IamRequest::GetPolicyVersion {
+    ("GetAccountPasswordPolicy", Read, |_| IamRequest::GetAccountPasswordPolicy),
+    ("GetAccountSummary", Read, |_| IamRequest::GetAccountSummary),
+    ("GetCredentialReport", Read, |_| IamRequest::GetCredentialReport),
+    ("GetGroup", Read, |r| IamRequest::GetGroup {
+        name: read_entity(r, Group).name,
+        page: page(r),
+    }),
+    ("GetGroupPolicy", Read, |r| get_inline(r, Group)),
+    ("GetInstanceProfile", Read, |r| IamRequest::GetInstanceProfile { name: profile(r) }),
+    ("GetLoginProfile", Read, |r| IamRequest::LoginProfile { user: user(r) }),
+    ("GetOpenIDConnectProvider", Read, |r| IamRequest::GetOidcProvider { arn: provider_arn(r) }),
+    ("GetPolicy", Read, |r| IamRequest::GetPolicy { arn: policy_arn(r) }),
+    ("GetPolicyVersion", Read, |r| IamRequest::GetPolicyVersion {
         arn: policy_arn(r),
         version: version(r),
     }),
-    ("GetRole", |r| IamRequest::Get { kind: Role, name: Some(read_entity(r, Role).name) }),
-    ("GetRolePolicy", |r| get_inline(r, Role)),
-    ("GetServiceLinkedRoleDeletionStatus", |r| IamRequest::GetServiceLinkedRoleDeletionStatus {
-        task: r.required("DeletionTaskId", &TASK_ID),
+    ("GetRole", Read, |r| IamRequest::Get { kind: Role, name: Some(read_entity(r, Role).name) }),
+    ("GetRolePolicy", Read, |r| get_inline(r, Role)),
+    ("GetServiceLinkedRoleDeletionStatus", Read, |r| {
+        IamRequest::GetServiceLinkedRoleDeletionStatus {
+            task: r.required("DeletionTaskId", &TASK_ID),
+        }
     }),
-    ("GetUser", |r| IamRequest::Get { kind: User, name: user(r) }),
-    ("GetUserPolicy", |r| get_inline(r, User)),
-    ("ListAccessKeys", |r| IamRequest::ListAccessKeys { user: user(r), page: page(r) }),
-    ("ListAccountAliases", |r| IamRequest::ListAccountAliases { page: page(r) }),
-    ("ListAttachedGroupPolicies", |r| list_attached(r, Group)),
-    ("ListAttachedRolePolicies", |r| list_attached(r, Role)),
-    ("ListAttachedUserPolicies", |r| list_attached(r, User)),
-    ("ListEntitiesForPolicy", |r| IamRequest::ListEntitiesForPolicy {
+    ("GetUser", Read, |r| IamRequest::Get { kind: User, name: user(r) }),
+    ("GetUserPolicy", Read, |r| get_inline(r, User)),
+    ("ListAccessKeys", Read, |r| IamRequest::ListAccessKeys { user: user(r), page: page(r) }),
+    ("ListAccountAliases", Read, |r| IamRequest::ListAccountAliases { page: page(r) }),
+    ("ListAttachedGroupPolicies", Read, |r| list_attached(r, Group)),
+    ("ListAttachedRolePolicies", Read, |r| list_attached(r, Role)),
+    ("ListAttachedUserPolicies", Read, |r| list_attached(r, User)),
+    ("ListEntitiesForPolicy", Read, |r| IamRequest::ListEntitiesForPolicy {
         arn: policy_arn(r),
         filter: entity_filter(r),
         page: page(r),
     }),
-    ("ListGroupPolicies", |r| list_inline(r, Group)),
-    ("ListGroups", |r| list(r, Group)),
-    ("ListGroupsForUser", |r| IamRequest::ListGroupsForUser {
+    ("ListGroupPolicies", Read, |r| list_inline(r, Group)),
+    ("ListGroups", Read, |r| list(r, Group)),
+    ("ListGroupsForUser", Read, |r| IamRequest::ListGroupsForUser {
         user: read_entity(r, User).name,
         page: page(r),
     }),
-    ("ListInstanceProfileTags", |r| IamRequest::ListTags {
+    ("ListInstanceProfileTags", Read, |r| IamRequest::ListTags {
         target: tagged_profile(r),
         page: page(r),
     }),
-    ("ListInstanceProfiles", |r| IamRequest::ListInstanceProfiles {
+    ("ListInstanceProfiles", Read, |r| IamRequest::ListInstanceProfiles {
         path_prefix: r.optional("PathPrefix", &PATH_PREFIX),
         page: page(r),
     }),
-    ("ListInstanceProfilesForRole", |r| IamRequest::ListInstanceProfilesForRole {
+    ("ListInstanceProfilesForRole", Read, |r| IamRequest::ListInstanceProfilesForRole {
         role: read_entity(r, Role).name,
         page: page(r),
     }),
-    ("ListMFADevices", |r| list_nothing_of_user(r, "MFADevices")),
-    ("ListOpenIDConnectProviderTags", |r| IamRequest::ListTags {
+    ("ListMFADevices", Read, |r| list_nothing_of_user(r, "MFADevices")),
+    ("ListOpenIDConnectProviderTags", Read, |r| IamRequest::ListTags {
         target: tagged_provider(r),
         page: page(r),
     }),
-    ("ListOpenIDConnectProviders", |_| IamRequest::ListOidcProviders),
-    ("ListPolicies", |r| IamRequest::ListPolicies { filter: policy_filter(r), page: page(r) }),
-    ("ListPolicyTags", |r| IamRequest::ListTags { target: tagged_policy(r), page: page(r) }),
-    ("ListPolicyVersions", |r| IamRequest::ListPolicyVersions {
+    ("ListOpenIDConnectProviders", Read, |_| IamRequest::ListOidcProviders),
+    ("ListPolicies", Read, |r| IamRequest::ListPolicies {
+        filter: policy_filter(r),
+        page: page(r),
+    }),
+    ("ListPolicyTags", Read, |r| IamRequest::ListTags { target: tagged_policy(r), page: page(r) }),
+    ("ListPolicyVersions", Read, |r| IamRequest::ListPolicyVersions {
         arn: policy_arn(r),
         page: page(r),
     }),
-    ("ListRolePolicies", |r| list_inline(r, Role)),
-    ("ListRoleTags", |r| IamRequest::ListTags { target: tagged(r, Role), page: page(r) }),
-    ("ListRoles", |r| list(r, Role)),
-    ("ListSAMLProviders", |_| {
+    ("ListRolePolicies", Read, |r| list_inline(r, Role)),
+    ("ListRoleTags", Read, |r| IamRequest::ListTags { target: tagged(r, Role), page: page(r) }),
+    ("ListRoles", Read, |r| list(r, Role)),
+    ("ListSAMLProviders", Read, |_| {
         IamRequest::ListNothing(EmptyList {
             member: "SAMLProviderList",
             owner: ListOwner::Account,
@@ -193,90 +207,90 @@ pub(in crate::query) const ACTIONS: &[ActionRow<IamRequest>] = &[
             has_pages: false,
         })
     }),
-    ("ListSSHPublicKeys", |r| list_nothing_of_user(r, "SSHPublicKeys")),
-    ("ListServerCertificates", |r| {
+    ("ListSSHPublicKeys", Read, |r| list_nothing_of_user(r, "SSHPublicKeys")),
+    ("ListServerCertificates", Read, |r| {
         r.optional("PathPrefix", &PATH_PREFIX);
         list_nothing(r, "ServerCertificateMetadataList", ListOwner::Account)
     }),
-    ("ListServiceSpecificCredentials", |r| {
+    ("ListServiceSpecificCredentials", Read, |r| {
         let member = "ServiceSpecificCredentials";
         if r.flag("AllUsers") {
             return list_nothing(r, member, ListOwner::Account);
         }
         list_nothing_of_user(r, member)
     }),
-    ("ListSigningCertificates", |r| list_nothing_of_user(r, "Certificates")),
-    ("ListUserPolicies", |r| list_inline(r, User)),
-    ("ListUserTags", |r| IamRequest::ListTags { target: tagged(r, User), page: page(r) }),
-    ("ListUsers", |r| list(r, User)),
-    ("ListVirtualMFADevices", |r| {
+    ("ListSigningCertificates", Read, |r| list_nothing_of_user(r, "Certificates")),
+    ("ListUserPolicies", Read, |r| list_inline(r, User)),
+    ("ListUserTags", Read, |r| IamRequest::ListTags { target: tagged(r, User), page: page(r) }),
+    ("ListUsers", Read, |r| list(r, User)),
+    ("ListVirtualMFADevices", Read, |r| {
         r.choice("AssignmentStatus", &["Assigned", "Unassigned", "Any"]);
         list_nothing(r, "VirtualMFADevices", ListOwner::Account)
     }),
-    ("PutGroupPolicy", |r| put_inline(r, Group)),
-    ("PutRolePermissionsBoundary", |r| put_boundary(r, Role)),
-    ("PutRolePolicy", |r| put_inline(r, Role)),
-    ("PutUserPermissionsBoundary", |r| put_boundary(r, User)),
-    ("PutUserPolicy", |r| put_inline(r, User)),
-    ("RemoveClientIDFromOpenIDConnectProvider", |r| {
+    ("PutGroupPolicy", Change, |r| put_inline(r, Group)),
+    ("PutRolePermissionsBoundary", Change, |r| put_boundary(r, Role)),
+    ("PutRolePolicy", Change, |r| put_inline(r, Role)),
+    ("PutUserPermissionsBoundary", Change, |r| put_boundary(r, User)),
+    ("PutUserPolicy", Change, |r| put_inline(r, User)),
+    ("RemoveClientIDFromOpenIDConnectProvider", Change, |r| {
         update_provider(r, |r| {
             OidcProviderUpdate::RemoveClientId(r.required("ClientID", &CLIENT_ID))
         })
     }),
-    ("RemoveRoleFromInstanceProfile", |r| IamRequest::RemoveRoleFromInstanceProfile {
+    ("RemoveRoleFromInstanceProfile", Change, |r| IamRequest::RemoveRoleFromInstanceProfile {
         profile: profile(r),
         role: read_entity(r, Role).name,
     }),
-    ("RemoveUserFromGroup", |r| IamRequest::RemoveUserFromGroup {
+    ("RemoveUserFromGroup", Change, |r| IamRequest::RemoveUserFromGroup {
         group: read_entity(r, Group).name,
         user: read_entity(r, User).name,
     }),
-    ("SetDefaultPolicyVersion", |r| IamRequest::SetDefaultPolicyVersion {
+    ("SetDefaultPolicyVersion", Change, |r| IamRequest::SetDefaultPolicyVersion {
         arn: policy_arn(r),
         version: version(r),
     }),
-    ("SimulateCustomPolicy", |r| simulation::read(r, false)),
-    ("SimulatePrincipalPolicy", |r| simulation::read(r, true)),
-    ("TagInstanceProfile", |r| tag(r, tagged_profile)),
-    ("TagOpenIDConnectProvider", |r| tag(r, tagged_provider)),
-    ("TagPolicy", |r| tag(r, tagged_policy)),
-    ("TagRole", |r| tag(r, |r| tagged(r, Role))),
-    ("TagUser", |r| tag(r, |r| tagged(r, User))),
-    ("UntagInstanceProfile", |r| untag(r, tagged_profile)),
-    ("UntagOpenIDConnectProvider", |r| untag(r, tagged_provider)),
-    ("UntagPolicy", |r| untag(r, tagged_policy)),
-    ("UntagRole", |r| untag(r, |r| tagged(r, Role))),
-    ("UntagUser", |r| untag(r, |r| tagged(r, User))),
-    ("UpdateAccessKey", |r| IamRequest::UpdateAccessKey {
+    ("SimulateCustomPolicy", Read, |r| simulation::read(r, false)),
+    ("SimulatePrincipalPolicy", Read, |r| simulation::read(r, true)),
+    ("TagInstanceProfile", Change, |r| tag(r, tagged_profile)),
+    ("TagOpenIDConnectProvider", Change, |r| tag(r, tagged_provider)),
+    ("TagPolicy", Change, |r| tag(r, tagged_policy)),
+    ("TagRole", Change, |r| tag(r, |r| tagged(r, Role))),
+    ("TagUser", Change, |r| tag(r, |r| tagged(r, User))),
+    ("UntagInstanceProfile", Change, |r| untag(r, tagged_profile)),
+    ("UntagOpenIDConnectProvider", Change, |r| untag(r, tagged_provider)),
+    ("UntagPolicy", Change, |r| untag(r, tagged_policy)),
+    ("UntagRole", Change, |r| untag(r, |r| tagged(r, Role))),
+    ("UntagUser", Change, |r| untag(r, |r| tagged(r, User))),
+    ("UpdateAccessKey", Change, |r| IamRequest::UpdateAccessKey {
         user: user(r),
         id: access_key_id(r),
         is_active: r.required_choice("Status", &["Active", "Inactive"]) == "Active",
     }),
-    ("UpdateAssumeRolePolicy", |r| IamRequest::UpdateAssumeRolePolicy {
+    ("UpdateAssumeRolePolicy", Change, |r| IamRequest::UpdateAssumeRolePolicy {
         name: read_entity(r, Role).name,
         document: document(r),
     }),
-    ("UpdateGroup", |r| IamRequest::Rename {
+    ("UpdateGroup", Change, |r| IamRequest::Rename {
         entity: read_entity(r, Group),
         path: r.optional("NewPath", &PATH),
         name: r.optional("NewGroupName", &NAME_128),
     }),
-    ("UpdateOpenIDConnectProviderThumbprint", |r| {
+    ("UpdateOpenIDConnectProviderThumbprint", Change, |r| {
         update_provider(r, |r| {
             r.require_list("ThumbprintList");
             OidcProviderUpdate::Thumbprints(thumbprints(r))
         })
     }),
-    ("UpdateRole", |r| IamRequest::UpdateRole {
+    ("UpdateRole", Change, |r| IamRequest::UpdateRole {
         name: read_entity(r, Role).name,
         description: r.optional("Description", &DESCRIPTION),
         session_seconds_max: session_seconds_max(r),
     }),
-    ("UpdateRoleDescription", |r| IamRequest::UpdateRoleDescription {
+    ("UpdateRoleDescription", Change, |r| IamRequest::UpdateRoleDescription {
         name: read_entity(r, Role).name,
         description: r.required("Description", &DESCRIPTION),
     }),
-    ("UpdateUser", |r| IamRequest::Rename {
+    ("UpdateUser", Change, |r| IamRequest::Rename {
         entity: read_entity(r, User),
         path: r.optional("NewPath", &PATH),
         name: r.optional("NewUserName", &NAME_64),

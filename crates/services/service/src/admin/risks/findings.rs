@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use meridian_consensus::{NodeId, OtherGroup};
-use meridian_model::Region;
+use meridian_consensus::OtherGroup;
+use meridian_model::{NodeId, Region};
 use meridian_state::records::groups::GroupId;
 use meridian_state::records::promotion::{Dispute, DisputeKind};
 

@@ -4,7 +4,7 @@
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use meridian_identity::CallContext;
-use meridian_model::{CreateKeyRequest, KeyId, Request, Response, ServiceError};
+use meridian_model::{CreateKeyRequest, KeyId, Request, Response, Route, ServiceError, route};
 use meridian_state::CommandResult;
 
 use crate::audit_context::AuditContext;
@@ -14,8 +14,8 @@ use crate::changes::commit::Rejected;
 use crate::changes::forwarding::ChangeRequest;
 use crate::changes::plan::{CommittedChange, LeaderReply, Plan, ResponseElements};
 use crate::kms::Kms;
+use crate::kms::dispatch::unsupported;
 use crate::kms::operations::{aliases, grants, import, key_stores, keys, policies, rotation, tags};
-use crate::route::{Route, route, unsupported};
 
 impl Kms {
     /// Makes a change of keys through the leader, and returns the body of its response.

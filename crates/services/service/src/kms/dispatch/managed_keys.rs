@@ -4,15 +4,15 @@
 use std::sync::Arc;
 
 use meridian_identity::CallContext;
-use meridian_model::{Request, ServiceError};
+use meridian_model::{Request, Route, ServiceError};
 use meridian_state::{Command, Op, RegionState, apply};
 
 use crate::authorization::access::Access;
 use crate::changes::commit::Rejected;
 use crate::kms::Kms;
+use crate::kms::dispatch::unsupported;
 use crate::kms::operations::keys::{self, expect_key};
 use crate::kms::operations::managed_keys::{ManagedAlias, names_managed_key};
-use crate::route::{Route, unsupported};
 
 /// Returns whether a request can change the Region: changes do, and requests that identify their
 /// key by the alias of an AWS managed key. The leader needs such a request as it was signed.

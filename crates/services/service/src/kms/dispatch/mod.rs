@@ -10,7 +10,7 @@ use std::time::Instant;
 use meridian_audit::{JsonText, response_elements};
 use meridian_crypto::AttestedRecipient;
 use meridian_identity::CallContext;
-use meridian_model::{ErrorCode, Operation, Request, Response, ServiceError};
+use meridian_model::{ErrorCode, Operation, Request, Response, Route, ServiceError, route};
 use meridian_state::RegionState;
 use tokio::task::JoinHandle;
 
@@ -26,7 +26,6 @@ use crate::kms::operations::{
     cryptography, data_key_pairs, grants, key_stores, macs, recipients, shared_secrets, signatures,
 };
 use crate::node::read_deadline;
-use crate::route::{Route, route, unsupported};
 
 /// The response of an operation in JSON, and its elements for the audit record.
 struct Executed {
@@ -299,4 +298,9 @@ fn may_be_outdated(refusal: &ServiceError) -> bool {
             | ErrorCode::CustomKeyStoreNotFound
             | ErrorCode::CustomKeyStoreInvalidState
     )
+}
+
+/// Returns the error for a request that has reached the dispatch table of another route.
+fn unsupported(request: &Request) -> ServiceError {
+    ServiceError::operation_not_supported(request.operation().name())
 }

@@ -2,14 +2,14 @@
 //! every node.
 
 use meridian_identity::CallContext;
-use meridian_model::{Request, Response, ServiceError};
+use meridian_model::{Request, Response, ServiceError, route};
 
 use crate::audit_context::AuditContext;
 use crate::authorization::access::Access;
 use crate::authorization::grant_tokens::NamedGrants;
 use crate::kms::Kms;
+use crate::kms::dispatch::unsupported;
 use crate::kms::operations::{aliases, grants, key_stores, keys, policies, rotation, tags};
-use crate::route::{route, unsupported};
 
 impl Kms {
     /// Executes a read after this node has applied every command that was committed when the read

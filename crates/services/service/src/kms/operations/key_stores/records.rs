@@ -2,12 +2,10 @@
 //! Guide, "Examples of AWS KMS log entries").
 
 use meridian_audit::JsonText;
-use meridian_model::{AccountId, KeyArn, KeyId, Operation, Request};
+use meridian_model::{AccountId, KeyArn, KeyId, Operation, Request, Route};
 use meridian_state::RegionState;
 use meridian_state::records::key_stores::{BackingKey, DeletedHsmKey};
 use serde_json::{Value, json};
-
-use crate::route::Route;
 
 /// Returns the data about the key store that a request names.
 pub(crate) fn of_store(

@@ -1,17 +1,18 @@
 //! Identities of Regions: their signature keys, certified by the certificate authority of the
 //! cluster.
 
-use meridian_consensus::tls::{CertifiedPem, TlsError, verify_region_certificate};
 use meridian_crypto::{RegionKeyError, RegionSigner, RegionVerifier};
 use meridian_model::Region;
+
+use crate::tls::{CertifiedPem, TlsError, verify_region_certificate};
 
 /// The signature key of this Region, and the certificate that binds it to the Region's name.
 #[derive(Clone, Debug)]
 pub struct RegionIdentity {
     /// Signs transport keys and envelopes.
-    pub(crate) signer: std::sync::Arc<RegionSigner>,
+    pub signer: std::sync::Arc<RegionSigner>,
     /// PEM.
-    pub(crate) certificate: bytes::Bytes,
+    pub certificate: bytes::Bytes,
 }
 
 impl RegionIdentity {
@@ -40,10 +41,7 @@ pub struct Certificates {
 impl Certificates {
     /// Returns the Region's identity after checking that the certificate is valid for `region` and
     /// matches the private key.
-    pub(crate) fn identity_of(
-        &self,
-        region: &Region,
-    ) -> Result<Option<RegionIdentity>, ReloadError> {
+    pub fn identity_of(&self, region: &Region) -> Result<Option<RegionIdentity>, ReloadError> {
         let Some(CertifiedPem { cert_pem, key_pem }) = &self.region else { return Ok(None) };
         let certified = verify_region_certificate(&self.authority_pem, cert_pem, region);
         let certified = certified.map_err(ReloadError::Region)?;
@@ -78,7 +76,7 @@ pub struct Authority(pub String);
 impl Authority {
     /// Returns the verifier for signatures of `region` if `certificate` belongs to that Region and
     /// is valid now.
-    pub(crate) fn verifier_of(
+    pub fn verifier_of(
         &self,
         region: &Region,
         certificate: &[u8],
@@ -92,11 +90,14 @@ impl Authority {
 
 /// Reason why a certificate is not accepted for a Region.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum CertificateError {
+pub enum CertificateError {
+    /// It cannot be parsed.
     #[error("not a certificate")]
     Malformed,
+    /// The CA has not issued it for this Region, or it has expired.
     #[error("the certificate does not belong to the Region")]
     Refused(#[source] TlsError),
+    /// Its public key is not usable.
     #[error("the certified key is not a P-256 key")]
     Key(#[source] RegionKeyError),
 }

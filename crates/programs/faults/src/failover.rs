@@ -6,8 +6,9 @@ use anyhow::{Result, bail, ensure};
 use meridian_admin::{AdminClient, Cluster, FailingBack, NodeAddress, Promotion};
 use meridian_api_types::admin::PromotedKeys;
 use meridian_api_types::admin::calls::{GetKeySetStatus, GetStatus};
-use meridian_faults::api::Failover;
 use meridian_model::{KeyState, Region};
+
+use crate::api::Failover;
 
 /// Executes the command like an operator who signs nothing. Returns a sentence about the result.
 ///

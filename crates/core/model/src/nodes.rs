@@ -3,12 +3,13 @@
 use std::fmt;
 use std::str::FromStr;
 
-use meridian_model::Region;
 use serde::{Deserialize, Serialize};
+
+use crate::Region;
 
 /// Domain of all names in the certificates of a cluster. ICANN reserved `.internal` for private use
 /// (2024), so no public authority issues certificates for it.
-pub(crate) const DOMAIN: &str = "meridian.internal";
+const DOMAIN: &str = "meridian.internal";
 
 /// The number of a node, unique within its Region.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -88,6 +89,18 @@ pub fn operator_of_dns_name(name: &str) -> Option<&str> {
     let operator = name.strip_suffix(DOMAIN)?.strip_suffix(".operator.")?;
     let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     ((1..=63).contains(&operator.len()) && operator.bytes().all(is_plain)).then_some(operator)
+}
+
+/// Progress of a node that is being added.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Joining {
+    /// The node does not respond, for this reason.
+    Unreachable(String),
+    /// It is a member, and copies the data.
+    CatchingUp,
+    /// It votes.
+    Voter,
 }
 
 #[cfg(test)]

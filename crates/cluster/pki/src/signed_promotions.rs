@@ -3,15 +3,13 @@
 //!
 //! The signing key belongs to an operator's certificate and is not stored on any node.
 
-use meridian_consensus::tls::{
-    CertifiedPem, TlsError, certificate_der, verify_operator_certificate,
-};
 use meridian_crypto::labels::SignatureDomain;
 use meridian_crypto::{RegionKeyError, RegionSignatureError, RegionSigner, RegionVerifier};
 use meridian_model::{Region, Timestamp};
 use meridian_state::records::signed_promotions::{OperatorSignature, Role, SignedPromotion};
 
-use crate::signatures::authority::Authority;
+use crate::authority::Authority;
+use crate::tls::{CertifiedPem, TlsError, certificate_der, verify_operator_certificate};
 
 /// The key with which an operator signs promotions and approvals.
 #[derive(Debug)]
@@ -84,7 +82,7 @@ impl OperatorKey {
 }
 
 /// Verifies the signature and the certificate of a signed promotion.
-pub(crate) fn check(
+pub fn check(
     authority: &Authority,
     cluster_id: &str,
     promotion: &SignedPromotion,
@@ -94,7 +92,7 @@ pub(crate) fn check(
     verify_operator(authority, SignatureDomain::SIGNED_PROMOTION, &text, signed)
 }
 
-pub(super) fn verify_operator(
+pub(crate) fn verify_operator(
     authority: &Authority,
     domain: SignatureDomain,
     text: &[u8],
@@ -108,10 +106,10 @@ pub(super) fn verify_operator(
 
 #[cfg(test)]
 mod tests {
-    use meridian_consensus::tls::ClusterCa;
     use meridian_model::KeyId;
 
     use super::*;
+    use crate::tls::ClusterCa;
 
     const CLUSTER: &str = "cluster";
 
@@ -167,10 +165,8 @@ mod tests {
         let other = ClusterCa::generate().unwrap();
         let authority = Authority(ca.pem().cert_pem.clone());
         let region: Region = "eu-west-1".parse().unwrap();
-        let node = meridian_consensus::NodeName {
-            region: region.clone(),
-            node: meridian_consensus::NodeId(1),
-        };
+        let node =
+            meridian_model::NodeName { region: region.clone(), node: meridian_model::NodeId(1) };
         let others = [
             ca.issue_node(&node, &[], &[]).unwrap(),
             ca.issue_region(&region).unwrap(),

@@ -1,12 +1,13 @@
-//! Routes of the operations: the node that runs each of them.
+//! The route of each operation: which node runs it, and whether it changes anything.
 
-use meridian_model::{Operation, Request, ServiceError};
+use crate::Operation;
 
 /// Pattern for all operations of a route. `route!(Read: Operation)` matches an [`Operation`],
 /// `route!(Read: Request(_))` a [`Request`].
 ///
 /// The dispatch tables use it instead of `_`, so that a new operation does not compile before it
 /// has a route and a handler.
+#[macro_export]
 macro_rules! route {
     (Cryptography: $type:ident $(($any:tt))?) => {
         $type::Encrypt $(($any))?
@@ -71,7 +72,6 @@ macro_rules! route {
             | $type::UpdateCustomKeyStore $(($any))?
     };
 }
-pub(crate) use route;
 
 /// The node that runs an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,9 +94,4 @@ impl Route {
             route!(Change: Operation) => Self::Change,
         }
     }
-}
-
-/// Returns the error for a request that has reached the dispatch table of another route.
-pub(crate) fn unsupported(request: &Request) -> ServiceError {
-    ServiceError::operation_not_supported(request.operation().name())
 }

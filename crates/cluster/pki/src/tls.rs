@@ -12,7 +12,8 @@ use std::net::IpAddr;
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 use std::time::{Duration, SystemTime};
 
-use meridian_model::{Region, Timestamp};
+use meridian_model::nodes::{operator_dns_name, operator_of_dns_name, region_dns_name};
+use meridian_model::{NodeName, Region, Timestamp};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
@@ -25,8 +26,6 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
-
-use crate::names::{NodeName, operator_dns_name, operator_of_dns_name, region_dns_name};
 
 /// Validity of the authority's own certificate.
 const AUTHORITY_VALIDITY: Duration = Duration::from_hours(20 * 365 * 24);
@@ -303,12 +302,12 @@ impl PeerTls {
     }
 
     /// Returns the acceptor for the next incoming connection.
-    pub(crate) fn acceptor(&self) -> TlsAcceptor {
+    pub fn acceptor(&self) -> TlsAcceptor {
         TlsAcceptor::from(self.loaded().server)
     }
 
     /// Returns the connector for the next outgoing connection.
-    pub(crate) fn connector(&self) -> TlsConnector {
+    pub fn connector(&self) -> TlsConnector {
         TlsConnector::from(self.loaded().client)
     }
 
@@ -348,7 +347,7 @@ fn load(authority_pem: &str, own: &CertifiedPem) -> Result<(NodeName, Loaded), T
 }
 
 /// Returns the node in the certificate of a peer, which must be verified already.
-pub(crate) fn name_in(chain: Option<&[CertificateDer<'_>]>) -> io::Result<NodeName> {
+pub fn name_in(chain: Option<&[CertificateDer<'_>]>) -> io::Result<NodeName> {
     let leaf = chain.and_then(<[_]>::first).ok_or(TlsError::NoNode).map_err(io::Error::other)?;
     node_of(leaf).map_err(io::Error::other)
 }
@@ -469,8 +468,9 @@ fn certificates(what: &'static str, pem: &str) -> Result<Vec<CertificateDer<'sta
 
 #[cfg(test)]
 mod tests {
+    use meridian_model::NodeId;
+
     use super::*;
-    use crate::names::NodeId;
 
     fn region(name: &str) -> Region {
         name.parse().unwrap()

@@ -1,8 +1,7 @@
 //! An interface through which tests drop and delay messages between nodes.
 
 use async_trait::async_trait;
-
-use crate::names::NodeName;
+use meridian_model::NodeName;
 
 /// The error of a dropped message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

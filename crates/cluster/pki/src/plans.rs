@@ -7,8 +7,8 @@ use meridian_state::records::plans::{Decision, Mandate, SignedDecision, Terms};
 use meridian_state::records::signed_promotions::OperatorSignature;
 use serde::Serialize;
 
-use crate::signatures::authority::{Authority, RegionIdentity};
-use crate::signatures::signed_promotions::{OperatorKey, SignedPromotionError, verify_operator};
+use crate::authority::{Authority, RegionIdentity};
+use crate::signed_promotions::{OperatorKey, SignedPromotionError, verify_operator};
 
 /// Signs and verifies for one cluster.
 #[derive(Clone, Debug)]
@@ -74,18 +74,20 @@ impl Notary {
         })
     }
 
-    pub(crate) fn accepts(&self, Mandate { operator, signed }: &Mandate) -> bool {
+    /// Returns whether an operator of this cluster has signed the mandate.
+    #[must_use]
+    pub fn accepts(&self, Mandate { operator, signed }: &Mandate) -> bool {
         self.is_genuine(signed) && self.check_plan(&signed.decision.terms, operator).is_ok()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use meridian_consensus::tls::ClusterCa;
     use meridian_model::Region;
     use meridian_state::records::plans::Verdict;
 
     use super::*;
+    use crate::tls::ClusterCa;
 
     fn notary(ca: &ClusterCa, name: &Region) -> Notary {
         let own = ca.issue_region(name).unwrap();

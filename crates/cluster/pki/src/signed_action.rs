@@ -1,13 +1,13 @@
 //! Approvals of irreversible actions, as operators send them to a Region or pass them on in files.
 
-use meridian_consensus::tls::{operator_of, verify_operator_certificate};
 use meridian_crypto::labels::SignatureDomain;
 use meridian_crypto::{RegionSignatureError, RegionVerifier};
 use meridian_model::{Region, Timestamp};
 use meridian_state::records::quorum::{Action, VALIDITY_MAX};
 use serde::{Deserialize, Serialize};
 
-use crate::signatures::signed_promotions::OperatorKey;
+use crate::signed_promotions::OperatorKey;
+use crate::tls::{operator_of, verify_operator_certificate};
 
 /// The clock of an operator may be ahead by this time.
 const CLOCK_AHEAD_MAX: std::time::Duration = std::time::Duration::from_mins(5);

@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use http::request::Parts;
 use http::{Method, StatusCode};
-use meridian_consensus::NodeName;
-use meridian_faults::api::{self, ListedFault, Message};
-use meridian_faults::{FaultKind, Faults};
+use meridian_model::NodeName;
 use meridian_server::answer::{Answer, message};
 use meridian_server::body::{self, BodyMemory, BodySource};
 use meridian_server::{Api, Connection, Handler, Limits, is_about_faults};
 use meridian_system::metrics::Metrics;
 
-use crate::control::{
+use crate::api::{self, ListedFault, Message};
+use crate::failover::fail_over;
+use crate::serving::{
     ACTIVE_MAX, LEASE, Refusal, conflict, decode, invalid, json, refuse_other_origins,
 };
-use crate::failover::fail_over;
+use crate::{FaultKind, Faults};
 
 /// Serves the API of a node, unless a fault stops or freezes it.
 pub struct FaultyNode {
