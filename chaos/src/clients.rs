@@ -3,7 +3,7 @@
 //! Each client uses one node, so that an isolated node still gets requests.
 
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -17,6 +17,7 @@ use meridian_reports::checks::{INITIAL, MAX_STALENESS};
 use meridian_reports::history::{Access, Action, History, Message, Span};
 use meridian_reports::tally::{Outcome, Tally};
 use meridian_reports::timeline::{Source, Timeline};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -177,7 +178,7 @@ impl Clients {
         for place in cluster.nodes(region) {
             self.read_everything(&cluster.client(place), place, &mut history).await?;
         }
-        let mut timeline = self.timeline.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut timeline = self.timeline.lock();
         Ok((history, std::mem::take(&mut timeline)))
     }
 
@@ -386,7 +387,7 @@ impl Worker {
         };
         self.history.count(outcome);
         let tally = Tally::of(outcome, now, now.saturating_sub(asked));
-        let mut timeline = self.timeline.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut timeline = self.timeline.lock();
         timeline.count(Source::Probes, work, Some(self.region), tally);
         answer.ok()
     }

@@ -1,13 +1,14 @@
 //! The clients of the robustness test. Each uses one node, and records every call in the ledger.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
 use futures::future::try_join_all;
 use meridian_fuzz_support::Seed;
 use meridian_ledger::{Change, Ledger, Outcome, Read, Span};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -104,7 +105,7 @@ impl Record {
     }
 
     fn calls(&self) -> MutexGuard<'_, Calls> {
-        self.calls.lock().unwrap_or_else(PoisonError::into_inner)
+        self.calls.lock()
     }
 
     fn begin_change(&self, subject: String, value: &str, from: Duration) -> PendingChange<'_> {

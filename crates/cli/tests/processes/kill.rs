@@ -1,12 +1,13 @@
 //! `kill -9` while clients write: all acknowledged writes exist afterwards.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use parking_lot::Mutex;
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -76,12 +77,12 @@ impl Record {
     }
 
     fn key(&self, id: &str, ciphertext: &str) {
-        self.keys.lock().expect("no panics").push((id.to_owned(), ciphertext.to_owned()));
+        self.keys.lock().push((id.to_owned(), ciphertext.to_owned()));
         self.count.fetch_add(1, Ordering::SeqCst);
     }
 
     fn alias(&self, alias: &str, key: &str) {
-        self.aliases.lock().expect("no panics").push((alias.to_owned(), key.to_owned()));
+        self.aliases.lock().push((alias.to_owned(), key.to_owned()));
         self.count.fetch_add(1, Ordering::SeqCst);
     }
 
@@ -89,7 +90,7 @@ impl Record {
     fn assert_recorded(&self, records: &str) {
         let created: Vec<_> =
             records.lines().filter(|line| line.contains("\"CreateKey\"")).collect();
-        for (id, _) in self.keys.lock().expect("no panics").iter() {
+        for (id, _) in self.keys.lock().iter() {
             assert!(
                 created.iter().any(|record| record.contains(id)),
                 "no record of the creation of {id}"
@@ -98,14 +99,14 @@ impl Record {
     }
 
     fn assert_kept(&self, client: &Client) {
-        for (id, ciphertext) in self.keys.lock().expect("no panics").iter() {
+        for (id, ciphertext) in self.keys.lock().iter() {
             if ciphertext.is_empty() {
                 client.call("DescribeKey", &json!({"KeyId": id}));
             } else {
                 assert_eq!(&client.decrypt(ciphertext), id);
             }
         }
-        for (alias, key) in self.aliases.lock().expect("no panics").iter() {
+        for (alias, key) in self.aliases.lock().iter() {
             let described = client.call("DescribeKey", &json!({"KeyId": alias}));
             assert_eq!(described["KeyMetadata"]["KeyId"], key.as_str(), "{alias}");
         }

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Condvar, Mutex};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// Time limit for events, long enough for the busiest machine; only failing tests reach it.
@@ -251,18 +252,18 @@ struct Lines {
 
 impl Lines {
     fn push(&self, line: String) {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).0.push(line);
+        self.state.lock().0.push(line);
         self.changed.notify_all();
     }
 
     fn close(&self) {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).1 = true;
+        self.state.lock().1 = true;
         self.changed.notify_all();
     }
 
     /// Waits until `deadline` for a line that contains `text`; returns whether there is one.
     fn wait(&self, text: &str, deadline: Instant) -> bool {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         loop {
             if state.0.iter().any(|line| line.contains(text)) {
                 return true;
@@ -271,13 +272,12 @@ impl Lines {
             if state.1 || left.is_zero() {
                 return false;
             }
-            state =
-                self.changed.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
+            self.changed.wait_for(&mut state, left);
         }
     }
 
     fn text(&self) -> String {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).0.join("\n")
+        self.state.lock().0.join("\n")
     }
 }
 

@@ -4,10 +4,10 @@
 //! like the loss of another Region.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use meridian_model::Region;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// Interval at which time is counted.
@@ -33,7 +33,7 @@ struct Heartbeat {
 
 impl Hearing {
     fn lock(&self) -> MutexGuard<'_, Heard> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Counts from zero, for the leader of `term`.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,6 +9,7 @@ use meridian_consensus::Group;
 use meridian_model::{ErrorCode, Region, ServiceError};
 use meridian_replication::{AskError, Replicator};
 use meridian_state::records::plans::{Decision, OwnPlan, SignedDecision, Terms};
+use parking_lot::{Mutex, MutexGuard};
 use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, RwLock};
 use tokio::time::Instant;
@@ -64,7 +64,7 @@ impl Failover {
     pub async fn run(&self) {
         let as_party = while_leader(&self.group, |term| async move {
             self.hearing.begin(term);
-            *lock(&self.outlook) = Outlook::new(0, Instant::now());
+            *self.outlook.lock() = Outlook::new(0, Instant::now());
             self.witnesses().clear();
             while !self.has_plans() {
                 tokio::time::sleep(HEARTBEAT).await;
@@ -84,7 +84,7 @@ impl Failover {
     /// Tries to begin the plan of the configuration, and keeps the reason of a refusal.
     pub async fn enable_first(&self, terms: &Terms) {
         let Err(error) = self.enable(terms.clone(), None).await else { return };
-        if lock(&self.first_refusal).replace(error.message.clone()).as_ref() != Some(&error.message)
+        if self.first_refusal.lock().replace(error.message.clone()).as_ref() != Some(&error.message)
         {
             tracing::info!(%error, "the plan of [failover] has not begun yet");
         }
@@ -93,7 +93,7 @@ impl Failover {
     /// Returns the reason why the plan of the configuration has not begun.
     #[must_use]
     pub fn delay_of_first_plan(&self) -> Option<String> {
-        lock(&self.first_refusal).clone().filter(|_| self.group.state().own_plan().is_none())
+        self.first_refusal.lock().clone().filter(|_| self.group.state().own_plan().is_none())
     }
 
     fn has_plans(&self) -> bool {
@@ -159,7 +159,7 @@ impl Failover {
     }
 
     pub(crate) fn outlook(&self, own: &OwnPlan) -> MutexGuard<'_, Outlook> {
-        let mut outlook = lock(&self.outlook);
+        let mut outlook = self.outlook.lock();
         if outlook.serial != own.plan.serial {
             *outlook = Outlook::new(own.plan.serial, Instant::now());
         }
@@ -167,10 +167,6 @@ impl Failover {
     }
 
     pub(crate) fn witnesses(&self) -> MutexGuard<'_, BTreeMap<Region, Contact<bool>>> {
-        lock(&self.witnesses)
+        self.witnesses.lock()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

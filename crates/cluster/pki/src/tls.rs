@@ -9,11 +9,12 @@
 
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Arc, PoisonError, RwLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
 use meridian_model::nodes::{operator_dns_name, operator_of_dns_name, region_dns_name};
 use meridian_model::{NodeName, Region, Timestamp};
+use parking_lot::RwLock;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
@@ -291,7 +292,7 @@ impl PeerTls {
             return Err(TlsError::NotCertified { expected: self.name.to_string() });
         }
         certified_leaf(authority_pem, &own.cert_pem, &name.dns_name(), &name.to_string())?;
-        *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = loaded;
+        *self.loaded.write() = loaded;
         Ok(())
     }
 
@@ -312,7 +313,7 @@ impl PeerTls {
     }
 
     fn loaded(&self) -> Loaded {
-        self.loaded.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.loaded.read().clone()
     }
 }
 

@@ -7,12 +7,13 @@
 //! does not start.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::{Partition, Region};
 use meridian_state::RegionState;
 use meridian_state::records::groups::GroupId;
+use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 
@@ -243,7 +244,7 @@ impl StorageHandle {
         change: impl FnOnce() -> std::io::Result<()> + Send + 'static,
     ) -> std::io::Result<()> {
         let dir = Arc::clone(&self.dir);
-        let locked = move || match &*dir.lock().unwrap_or_else(PoisonError::into_inner) {
+        let locked = move || match &*dir.lock() {
             Some(_) => change(),
             None => Err(std::io::Error::other("the storage is closed")),
         };
@@ -327,7 +328,7 @@ impl StorageHandle {
             Ok(())
         };
         let _ = self.run_blocking(close).await;
-        self.dir.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.dir.lock().take();
     }
 }
 

@@ -9,10 +9,11 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use parking_lot::Mutex;
 use rustix::process::{
     Pid, Signal, WaitId, WaitIdOptions, getpgrp, getpid, kill_current_process_group,
     kill_process_group, waitid,
@@ -70,7 +71,7 @@ struct Tail {
 
 impl Output {
     fn add(&self, bytes: &[u8]) {
-        let mut tail = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tail = self.0.lock();
         tail.bytes.extend(bytes);
         let surplus = tail.bytes.len().saturating_sub(OUTPUT_BYTES_MAX);
         tail.bytes.drain(..surplus);
@@ -86,7 +87,7 @@ impl Output {
     }
 
     pub(crate) fn text(&self) -> String {
-        let mut tail = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tail = self.0.lock();
         let text = meridian_reports::render::printable(&String::from_utf8_lossy(
             tail.bytes.make_contiguous(),
         ));

@@ -2,7 +2,7 @@
 //! everything else. It stops when dropped.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_client::{Endpoint, LastingConnection, Signer};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, JoinSet};
@@ -49,7 +50,7 @@ impl TestServer {
 
     /// Returns the bodies of all requests for `operation`.
     pub(crate) fn received(&self, operation: &str) -> Vec<Value> {
-        let received = lock(&self.received);
+        let received = self.received.lock();
         let bodies = received.iter().filter(|(name, _)| name == operation);
         bodies.map(|(_, body)| body.clone()).collect()
     }
@@ -59,10 +60,6 @@ impl Drop for TestServer {
     fn drop(&mut self) {
         self.task.abort();
     }
-}
-
-fn lock(received: &Received) -> MutexGuard<'_, Vec<(String, Value)>> {
-    received.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 async fn accept(listener: TcpListener, received: Received) {
@@ -88,7 +85,7 @@ async fn respond(
     let bytes = request.into_body().collect().await.map_err(std::io::Error::other)?.to_bytes();
     let body: Value = serde_json::from_slice(&bytes).unwrap_or_default();
     let number = {
-        let mut received = lock(received);
+        let mut received = received.lock();
         received.push((operation.clone(), body.clone()));
         received.len()
     };

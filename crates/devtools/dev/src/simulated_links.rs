@@ -5,7 +5,7 @@
 //! depend on the seed only.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -14,6 +14,7 @@ use meridian_faults::Faults;
 use meridian_faults::links::{LinkConditions, MessageDelay, sleep_exactly};
 use meridian_model::{NodeName, Region};
 use meridian_system::fault_gate::{FaultGate, MessageDropped};
+use parking_lot::{Mutex, MutexGuard};
 
 /// Counters for the messages between Regions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -75,7 +76,7 @@ impl SimulatedLinks {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn draw(&self, from: &Region, to: &Region) -> Result<MessageDelay, MessageDropped> {

@@ -5,12 +5,12 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::Response;
+use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
 
 use crate::connection::{Connection, HttpResponse, OutgoingRequest, TransportError};
@@ -112,16 +112,16 @@ impl Pool {
 
     /// Closes the idle connections, because the server may have lost them.
     pub fn close_idle(&self) {
-        lock(&self.idle).clear();
+        self.idle.lock().clear();
     }
 
     /// Returns the certificate that each server has shown last.
     pub fn certificates(&self) -> Vec<CertificateDer<'static>> {
-        lock(&self.certificates).iter().flatten().cloned().collect()
+        self.certificates.lock().iter().flatten().cloned().collect()
     }
 
     fn take(&self) -> Option<Kept> {
-        let mut idle = lock(&self.idle);
+        let mut idle = self.idle.lock();
         let own = idle.get_mut(&thread::current().id())?;
         std::iter::from_fn(|| own.pop()).find(Kept::is_usable)
     }
@@ -132,7 +132,7 @@ impl Pool {
         request: OutgoingRequest,
     ) -> Result<Response<Bytes>, TransportError> {
         let response = kept.connection.exchange_whole(request).await?;
-        let mut idle = lock(&self.idle);
+        let mut idle = self.idle.lock();
         let own = idle.entry(thread::current().id()).or_default();
         // Another server may work, so the next request must not be bound to one that fails.
         let prefers_other = response.status().is_server_error() && self.endpoints.len() > 1;
@@ -143,7 +143,7 @@ impl Pool {
     }
 
     async fn open_any(&self, server: &mut Option<usize>) -> Result<Kept, TransportError> {
-        lock(&self.idle).values_mut().for_each(|kept| kept.retain(Kept::is_usable));
+        self.idle.lock().values_mut().for_each(|kept| kept.retain(Kept::is_usable));
         let mut untried = self.endpoints.len();
         loop {
             let next =
@@ -159,12 +159,8 @@ impl Pool {
     async fn open(&self, server: usize) -> Result<Kept, TransportError> {
         let connected = self.endpoints[server].connect_with_certificate().await;
         let (stream, certificate) = connected.map_err(TransportError::Connect)?;
-        lock(&self.certificates)[server] = certificate;
+        self.certificates.lock()[server] = certificate;
         let connection = Connection::over(stream, self.response_bytes_max).await?;
         Ok(Kept { connection, server, opened_at: Instant::now() })
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -5,10 +5,11 @@
 //! API, and, only for operators, key IDs.
 
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::Region;
+use parking_lot::Mutex;
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
 use prometheus_client::encoding::{EncodeLabelSet, LabelSetEncoder};
 use prometheus_client::metrics::counter::Counter;
@@ -86,14 +87,12 @@ impl Metrics {
 
     /// Registers metrics of other crates. Their names get the prefix `meridian_`.
     pub fn register(&self, add: impl FnOnce(&mut Registry)) {
-        add(&mut self.registry.lock().expect("registering and encoding do not panic"));
+        add(&mut self.registry.lock());
     }
 
     /// Like [`Metrics::register`], for metrics that only `reader` receives.
     pub fn register_for(&self, reader: Reader, add: impl FnOnce(&mut Registry)) {
-        add(&mut self.reader_registries[reader as usize]
-            .lock()
-            .expect("registering and encoding do not panic"));
+        add(&mut self.reader_registries[reader as usize].lock());
     }
 
     /// The metrics for `reader` as text of the content type [`CONTENT_TYPE`].
@@ -101,7 +100,7 @@ impl Metrics {
     pub fn encode(&self, reader: Reader) -> String {
         let mut text = String::with_capacity(16 << 10);
         for registry in [&*self.registry, &self.reader_registries[reader as usize]] {
-            let registry = registry.lock().expect("registering and encoding do not panic");
+            let registry = registry.lock();
             encode_registry(&mut text, &registry).expect("writing to memory does not fail");
         }
         encode_eof(&mut text).expect("writing to memory does not fail");

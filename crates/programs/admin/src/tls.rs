@@ -4,9 +4,10 @@
 //! A node certificate cannot be used as an operator certificate, or the other way round: their
 //! names have different forms, and an operator certificate is valid for TLS clients only.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use meridian_pki::tls::CertifiedPem;
+use parking_lot::RwLock;
 use rustls::crypto::CryptoProvider;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -42,11 +43,11 @@ impl OperatorTls {
 
     /// Uses `config` for all new connections.
     pub fn set(&self, config: Arc<ServerConfig>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = config;
+        *self.0.write() = config;
     }
 
     pub(crate) fn acceptor(&self) -> TlsAcceptor {
-        TlsAcceptor::from(Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner)))
+        TlsAcceptor::from(Arc::clone(&self.0.read()))
     }
 }
 

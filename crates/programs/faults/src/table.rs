@@ -1,14 +1,15 @@
 //! The faults of one process, and their effect on the messages between nodes.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use fastrand::Rng;
 use meridian_model::NodeName;
 use meridian_system::fault_gate::{FaultGate, MessageDropped};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -40,7 +41,7 @@ impl ActiveFault {
 
     /// Decides whether a selected request is in the affected share, and counts it then.
     pub fn hits_request(&self) -> bool {
-        let is_hit = self.fault.share.is_none_or(|share| share.occurs(&mut lock(&self.draws)));
+        let is_hit = self.fault.share.is_none_or(|share| share.occurs(&mut self.draws.lock()));
         self.hits.fetch_add(is_hit.into(), Ordering::Relaxed);
         is_hit
     }
@@ -61,7 +62,7 @@ impl ActiveFault {
     }
 
     fn listed(&self) -> ListedFault {
-        let other_hits = lock(&self.other_hits).values().fold(0, |sum, it| it.saturating_add(sum));
+        let other_hits = self.other_hits.lock().values().fold(0, |sum, it| it.saturating_add(sum));
         let remaining_ms = self.remaining().as_nanos().div_ceil(1_000_000);
         ListedFault {
             id: self.id.clone(),
@@ -80,7 +81,7 @@ impl ActiveFault {
                 Err(MessageDropped)
             }
             FaultKind::Delay => {
-                let delay = self.fault.link().draw(&mut lock(&self.draws))?;
+                let delay = self.fault.link().draw(&mut self.draws.lock())?;
                 tokio::select! {
                     () = sleep_exactly(delay.time) => Ok(()),
                     () = self.ended() => Ok(()),
@@ -105,7 +106,7 @@ impl Faults {
     /// Begins a fault that lasts for `time`. For a known `id`, only the time changes.
     pub fn put(&self, id: &str, fault: Fault, time: Duration) -> ListedFault {
         let ends_at = Instant::now() + time;
-        let mut known = lock(&self.known);
+        let mut known = self.known.lock();
         self.may_be_active.store(true, Ordering::Relaxed);
         if let Some(renewed) = known.iter().find(|it| it.id == id) {
             renewed.ends_at.send_replace(ends_at);
@@ -131,7 +132,7 @@ impl Faults {
 
     /// Ends one fault, or all. Returns whether the fault is known.
     pub fn clear(&self, id: Option<&str>) -> bool {
-        let known = lock(&self.known);
+        let known = self.known.lock();
         let mut is_known = id.is_none();
         for fault in known.iter().filter(|it| id.is_none_or(|id| it.id == id)) {
             fault.ends_at.send_modify(|ends_at| *ends_at = Instant::now().min(*ends_at));
@@ -145,7 +146,7 @@ impl Faults {
         if !self.may_be_active.load(Ordering::Relaxed) {
             return Vec::new();
         }
-        let known = lock(&self.known);
+        let known = self.known.lock();
         let active: Vec<_> = known.iter().filter(|it| !it.remaining().is_zero()).cloned().collect();
         self.may_be_active.store(!active.is_empty(), Ordering::Relaxed);
         active
@@ -153,16 +154,16 @@ impl Faults {
 
     /// Returns the faults that are active, or have ended less than `time` ago.
     pub fn list(&self, time: Duration) -> Vec<ListedFault> {
-        let known = lock(&self.known);
+        let known = self.known.lock();
         let is_recent = |it: &&Arc<ActiveFault>| it.ends_at.borrow().elapsed() < time;
         known.iter().filter(is_recent).map(|it| it.listed()).collect()
     }
 
     /// Records the hits that another process has counted so far.
     pub fn note_hits(&self, process: &str, reported: &[ListedFault]) {
-        for known in lock(&self.known).iter() {
+        for known in self.known.lock().iter() {
             if let Some(reported) = reported.iter().find(|it| it.id == known.id) {
-                let mut hits = lock(&known.other_hits);
+                let mut hits = known.other_hits.lock();
                 let hits = hits.entry(process.to_owned()).or_default();
                 *hits = reported.hits.max(*hits); // a restart makes it count from zero
             }
@@ -178,10 +179,6 @@ impl FaultGate for Faults {
         }
         Ok(())
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

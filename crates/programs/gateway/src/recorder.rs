@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::RandomState;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use meridian_faults::api::Traffic;
 use meridian_faults::traffic::{BURST_MS, Burst, KINDS_MAX, Reply, RequestKind, Work};
 use meridian_model::Region;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::observation::Fields;
 
@@ -121,7 +121,7 @@ impl Recorder {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

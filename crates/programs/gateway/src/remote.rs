@@ -2,7 +2,6 @@
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -20,6 +19,7 @@ use meridian_server::health::Readiness;
 use meridian_server::{CLIENT_HEADER, NodeReadiness};
 use meridian_system::error_text::with_causes;
 use meridian_system::time_text::millis;
+use parking_lot::RwLock;
 use tokio::time::timeout;
 
 use crate::node::{Condition, Node, Request, Undelivered};
@@ -83,7 +83,7 @@ impl RemoteNode {
         // The node refuses this header unless it trusts the gateway.
         request.headers_mut().insert(CLIENT_HEADER, HeaderValue::from_static("0.0.0.0 http"));
         let response = connection.exchange(request).await;
-        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.write();
         let problem = match response {
             Ok(response) => {
                 self.note_response();
@@ -117,7 +117,7 @@ impl RemoteNode {
     }
 
     fn with_report<T>(&self, read: impl FnOnce(&(NodeName, NodeReadiness)) -> T) -> Option<T> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner).report.as_ref().map(read)
+        self.state.read().report.as_ref().map(read)
     }
 }
 
@@ -127,7 +127,7 @@ impl Node for RemoteNode {
     }
 
     fn condition(&self) -> Condition {
-        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.read();
         match &state.report {
             None => Condition::Unusable,
             Some(_) if state.problem.is_some() || self.silent_for() > SILENCE => Condition::Silent,

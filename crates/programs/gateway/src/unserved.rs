@@ -1,13 +1,13 @@
 //! Counts the KMS requests that no node has answered, for the console of a test cluster.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use http::request::Parts;
 use meridian_faults::api::Unserved;
 use meridian_model::{Clock, Region, ServiceError};
 use meridian_server::answer::{Answer, error_for};
 use meridian_system::SystemClock;
+use parking_lot::{Mutex, MutexGuard};
 
 /// The number of counts that are kept; the oldest ones are dropped.
 const COUNTS_MAX: usize = 20_000;
@@ -47,7 +47,7 @@ impl UnservedCounts {
     }
 
     fn counts(&self) -> MutexGuard<'_, BTreeMap<(u64, Region), u64>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

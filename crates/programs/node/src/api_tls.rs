@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::path::Path;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use anyhow::Result;
+use parking_lot::RwLock;
 use rustls::ServerConfig;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
@@ -35,11 +36,11 @@ impl ApiCertificate {
 
     /// Uses the certificate of `other` for all new connections.
     pub(crate) fn set(&self, other: &Self) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = other.shown();
+        *self.0.write() = other.shown();
     }
 
     fn shown(&self) -> Arc<dyn ResolvesServerCert> {
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.read())
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -14,6 +14,7 @@ use meridian_model::time::days;
 use meridian_model::{Clock, Timestamp};
 use meridian_system::SystemClock;
 use meridian_system::time_text::date;
+use parking_lot::RwLock;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
@@ -91,13 +92,13 @@ impl CertificateWatch {
 
     /// Replaces the files, and reports those that expire soon.
     pub(crate) fn set(&self, files: Vec<CertificateFile>) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = files;
+        *self.0.write() = files;
         self.log(SystemClock.now());
     }
 
     /// The certificates.
     pub(crate) fn files(&self) -> Vec<CertificateFile> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.read().clone()
     }
 
     /// Returns the earliest expiry date.

@@ -1,7 +1,7 @@
 //! Endpoint of a Region for the server: one node, or several of them in turn.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -13,6 +13,7 @@ use meridian_identity::{
 use meridian_model::{ErrorCode, NodeName, Operation, Region, Request, ServiceError};
 use meridian_server::{Endpoint, FailoverReadiness, NodeReadiness};
 use meridian_service::Services;
+use parking_lot::RwLock;
 
 /// The nodes of one Region that run in this process. Each request goes to the next one.
 #[derive(Debug)]
@@ -70,7 +71,7 @@ impl RegionEndpoint {
     }
 
     fn change(&self, change: impl FnOnce(&mut Vec<(NodeName, Arc<Services>)>)) {
-        let mut nodes = self.nodes.known.write().unwrap_or_else(PoisonError::into_inner);
+        let mut nodes = self.nodes.known.write();
         let mut changed = Vec::clone(&nodes);
         change(&mut changed);
         *nodes = Arc::new(changed);
@@ -79,7 +80,7 @@ impl RegionEndpoint {
     /// Returns the nodes that run.
     #[must_use]
     pub fn nodes(&self) -> Arc<Vec<(NodeName, Arc<Services>)>> {
-        Arc::clone(&self.nodes.known.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.nodes.known.read())
     }
 
     /// Returns the service of the next node.

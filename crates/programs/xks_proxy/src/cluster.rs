@@ -1,7 +1,7 @@
 //! Requests of the proxy to its cluster, and the optional cache of derived keys.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use http::HeaderValue;
@@ -16,6 +16,7 @@ use meridian_model::{
     Clock, DescribeKeyRequest, GenerateMacRequest, GenerateRandomRequest, KeyId, KeyMetadata,
     KmsRequest, MacAlgorithmSpec,
 };
+use parking_lot::Mutex;
 
 use crate::refusal;
 
@@ -104,7 +105,7 @@ impl Cluster {
         metadata: Option<Metadata>,
     ) -> Result<Arc<DerivedKey>, ErrorResponse> {
         let slot = (subject.key_id, metadata);
-        let cached = self.keys.lock().unwrap_or_else(PoisonError::into_inner).peek(&slot).cloned();
+        let cached = self.keys.lock().peek(&slot).cloned();
         if let Some(key) = cached.filter(|key| self.is_current(key)) {
             return Ok(key);
         }
@@ -112,7 +113,7 @@ impl Cluster {
         let key = Arc::new(Box::pin(self.request_key(subject, metadata)).await?);
         if self.is_current(&key) {
             self.forget_expired();
-            self.keys.lock().unwrap_or_else(PoisonError::into_inner).put(slot, Arc::clone(&key));
+            self.keys.lock().put(slot, Arc::clone(&key));
         }
         Ok(key)
     }
@@ -122,7 +123,7 @@ impl Cluster {
     }
 
     fn forget_expired(&self) {
-        let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = self.keys.lock();
         while keys.peek_lru().is_some_and(|(_, key)| !self.is_current(key)) {
             keys.pop_lru();
         }

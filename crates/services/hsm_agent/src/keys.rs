@@ -4,18 +4,17 @@
 //! generated as a session object, and leaves the token only wrapped with their public keys.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
 
 use cryptoki::mechanism::rsa::{PkcsMgfType, PkcsOaepParams, PkcsOaepSource};
 use cryptoki::mechanism::{Mechanism, MechanismType};
 use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHandle};
 use cryptoki::session::Session;
+use parking_lot::Mutex;
 
 use crate::gcm::{self, Gcm};
 use crate::protocol::{
     Blocks, Fault, IV_LEN, Output, Reply, TAG_LEN, Text, WrappedKey, WrappingKey,
 };
-use crate::token::lock;
 
 const EXPONENT: [u8; 3] = [1, 0, 1];
 
@@ -38,7 +37,7 @@ impl Keys {
         &self,
         session: &Session,
     ) -> Result<(WrappingKey, ObjectHandle), Fault> {
-        let mut pair = lock(&self.wrapping_pair);
+        let mut pair = self.wrapping_pair.lock();
         match &*pair {
             Some(pair) => Ok(pair.clone()),
             None => Ok(pair.insert(generate_wrapping_pair(session)?).clone()),
@@ -90,7 +89,7 @@ impl Keys {
     }
 
     pub(crate) fn destroy(&self, session: &Session, label: &str) -> Result<(), Fault> {
-        lock(&self.handles).remove(label);
+        self.handles.lock().remove(label);
         Ok(search(session, label)?.into_iter().try_for_each(|key| session.destroy_object(key))?)
     }
 
@@ -134,7 +133,7 @@ impl Keys {
     }
 
     fn cached(&self, label: &str) -> Option<ObjectHandle> {
-        lock(&self.handles).get(label).copied()
+        self.handles.lock().get(label).copied()
     }
 
     fn find(&self, session: &Session, label: &str) -> Result<ObjectHandle, Fault> {
@@ -143,7 +142,7 @@ impl Keys {
             [key] => key,
             _ => return Err(Fault::Refused(format!("several keys have the label {label}"))),
         };
-        let mut handles = lock(&self.handles);
+        let mut handles = self.handles.lock();
         if handles.len() >= HANDLES_MAX {
             handles.clear();
         }

@@ -3,14 +3,15 @@
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::sync::{Mutex, Once, OnceLock};
+use std::sync::{Once, OnceLock};
 use std::thread;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
 use crate::protocol::{self, Call};
-use crate::token::{Token, lock};
+use crate::token::Token;
 
 /// Time for running calls and the logout after the node has closed the socket.
 const EXIT_TIME_MAX: Duration = Duration::from_secs(2);
@@ -25,7 +26,7 @@ pub(crate) fn serve(socket: &UnixStream, module: &Path, label: &str, sessions: u
             let token = token.get_or_init(|| Token::open(module, label));
             let reply = token.as_ref().map_err(Clone::clone).and_then(|token| token.execute(call));
             let frame = Zeroizing::new(protocol::encode(number, &reply));
-            if lock(&writer).write_all(&frame).is_err() {
+            if writer.lock().write_all(&frame).is_err() {
                 break;
             }
         }
@@ -44,7 +45,7 @@ pub(crate) fn serve(socket: &UnixStream, module: &Path, label: &str, sessions: u
 
 /// Reads without a buffer, in which passwords would stay.
 fn read(reader: &Mutex<&UnixStream>) -> Option<(u64, Call)> {
-    let mut socket = lock(reader);
+    let mut socket = reader.lock();
     let mut head = [0; 4];
     socket.read_exact(&mut head).ok()?;
     let mut body = Zeroizing::new(vec![0; protocol::body_len(head)?]);

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use cryptoki::context::{CInitializeArgs, CInitializeFlags, Function, Pkcs11};
 use cryptoki::error::{Error, RvError};
@@ -10,6 +9,7 @@ use cryptoki::mechanism::MechanismType;
 use cryptoki::session::{Session, SessionState, UserType};
 use cryptoki::slot::Slot;
 use cryptoki::types::AuthPin;
+use parking_lot::Mutex;
 
 use crate::keys::Keys;
 use crate::protocol::{Call, Fault, Output, Password, Reply, USE_LAST_TRY};
@@ -59,14 +59,14 @@ impl Token {
     }
 
     pub(crate) fn execute(&self, call: Call) -> Reply {
-        let idle = lock(&self.idle).pop();
+        let idle = self.idle.lock().pop();
         let session = idle.map_or_else(|| self.module.open_rw_session(self.slot), Ok)?;
         let reply = match self.execute_in(&session, call) {
             // Modules report a lost token in many ways, also as an empty result of a search.
             Err(fault @ (Fault::Refused(_) | Fault::NoKey)) => self.check(&session).and(Err(fault)),
             reply => reply,
         };
-        lock(&self.idle).push(session);
+        self.idle.lock().push(session);
         reply
     }
 
@@ -167,8 +167,4 @@ impl From<Error> for Fault {
             _ => Self::Refused(cause),
         }
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -22,8 +22,6 @@ mod metrics;
 mod registry;
 pub mod xks;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 pub use backends::Backends;
 pub use measurements::Measurement;
 use meridian_crypto::{SealedSecret, SecretBytes};
@@ -32,8 +30,3 @@ pub use registry::{Client, KeyStores, OpenStore};
 
 /// Opens the sealed secrets of one key store.
 pub type Unseal<'a> = &'a (dyn Fn(&SealedSecret) -> Result<SecretBytes, ServiceError> + Sync);
-
-/// No value of this crate is invalid after a panic.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

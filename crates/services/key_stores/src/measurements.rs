@@ -6,7 +6,6 @@ use std::time::Duration;
 use meridian_model::{AccountId, Timestamp};
 use meridian_state::records::key_stores::Backend;
 
-use crate::lock;
 use crate::metrics::{Observed, SECONDS_PER_DAY};
 use crate::registry::Client;
 
@@ -60,7 +59,7 @@ impl Observed {
 
     /// Returns the values for the requests since the last call.
     pub(crate) fn take_measurements(&self) -> Vec<Measurement> {
-        let events = std::mem::take(&mut *lock(&self.metrics.recent));
+        let events = std::mem::take(&mut *self.metrics.recent.lock());
         let is_external = matches!(self.record.backend, Backend::Xks(_));
         let mut all = Vec::new();
         for (operation, event) in events.into_iter().filter(|_| is_external) {

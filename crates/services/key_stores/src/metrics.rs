@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use meridian_model::{Operation, ServiceError, Timestamp};
 use meridian_state::records::key_stores::{Backend, KeyStoreRecord};
+use parking_lot::Mutex;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::gauge::ConstGauge;
@@ -16,7 +17,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use crate::measurements::{Event, RECENT_MAX};
 use crate::xks::api::Api;
 use crate::xks::fault::Fault;
-use crate::{Client, OpenStore, lock};
+use crate::{Client, OpenStore};
 
 pub(crate) const SECONDS_PER_DAY: f64 = 86_400.0;
 
@@ -43,7 +44,7 @@ struct Calls {
 
 impl StoreMetrics {
     fn note(&self, operation: &'static str, event: Event) {
-        let mut recent = lock(&self.recent);
+        let mut recent = self.recent.lock();
         if recent.len() < RECENT_MAX {
             recent.push((operation, event));
         }
@@ -51,7 +52,7 @@ impl StoreMetrics {
 
     /// Counts a throttled request, and returns its error.
     pub(crate) fn throttle(&self, operation: Operation) -> ServiceError {
-        *lock(&self.throttled).entry(operation.name()).or_default() += 1;
+        *self.throttled.lock().entry(operation.name()).or_default() += 1;
         self.note(operation.name(), Event::Throttled);
         ServiceError::too_many_operations()
     }
@@ -65,7 +66,7 @@ impl StoreMetrics {
     ) {
         let outcome = fault.map_or(("N/A", "None"), Fault::labels);
         self.note(call.0, Event::Call(call.1.name(), outcome, took));
-        let mut calls = lock(&self.calls);
+        let mut calls = self.calls.lock();
         let new = || Calls { latency: Histogram::new(BUCKETS), outcomes: BTreeMap::new() };
         let calls = calls.entry(call).or_insert_with(new);
         *calls.outcomes.entry(outcome).or_default() += 1;
@@ -140,14 +141,14 @@ impl Samples {
                 XKS_THROTTLE
             }
         };
-        for (operation, count) in lock(&store.metrics.throttled).iter() {
+        for (operation, count) in store.metrics.throttled.lock().iter() {
             self.add(
                 throttle,
                 &[("kms_operation", operation), KEY_SPEC],
                 ConstCounter::new(*count),
             );
         }
-        for ((operation, api), calls) in lock(&store.metrics.calls).iter() {
+        for ((operation, api), calls) in store.metrics.calls.lock().iter() {
             let call = [("kms_operation", *operation), ("xks_operation", api.name()), KEY_SPEC];
             self.add(LATENCY, &call, calls.latency.clone());
             for ((kind, exception), count) in &calls.outcomes {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Instant;
 
 use meridian_aws_protocol::sigv4::ClientCredentials;
@@ -13,6 +13,7 @@ use meridian_model::{
 };
 use meridian_state::RegionState;
 use meridian_state::records::key_stores::{Backend, KeyStoreRecord, XksBackend};
+use parking_lot::Mutex;
 use prometheus_client::encoding::DescriptorEncoder;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -23,7 +24,7 @@ use crate::measurements::Measurement;
 use crate::metrics::{self, Observed, StoreMetrics};
 use crate::xks::client::{Signing, XksClient};
 use crate::xks::fault::Fault;
-use crate::{Backends, Unseal, lock};
+use crate::{Backends, Unseal};
 
 /// The key stores of one node.
 pub struct KeyStores {
@@ -64,7 +65,7 @@ impl OpenStore {
     /// # Errors
     /// `ThrottlingException` if the quota is used up.
     pub fn admit(&self, operation: Operation) -> Result<&dyn BackingKeys, ServiceError> {
-        if !lock(&self.budget).admit(Instant::now()) {
+        if !self.budget.lock().admit(Instant::now()) {
             return Err(self.metrics.throttle(operation));
         }
         Ok(match &self.client {
@@ -92,14 +93,14 @@ impl KeyStores {
     /// Replaces the configuration. Running requests end with the former one. Agents of unchanged
     /// clusters keep running.
     pub fn reload(&self, backends: Backends) {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         open.retain(|_, store| match &store.client {
             Client::Hsm(HsmClient { cluster, .. }) => {
                 backends.cluster(store.account, &cluster.section.id).as_ref() == Ok(cluster)
             }
             Client::Xks(_) => false,
         });
-        *lock(&self.backends) = Arc::new(backends);
+        *self.backends.lock() = Arc::new(backends);
     }
 
     /// Returns an HSM cluster of `account`.
@@ -107,12 +108,12 @@ impl KeyStores {
     /// # Errors
     /// `CloudHsmClusterNotFoundException`.
     pub fn cluster(&self, account: AccountId, id: &str) -> Result<Arc<Cluster>, ServiceError> {
-        lock(&self.backends).cluster(account, id)
+        self.backends.lock().cluster(account, id)
     }
 
     /// Sets the tokens that seal the root key of this node.
     pub fn set_seal_tokens(&self, tokens: Vec<TokenPlace>) {
-        *lock(&self.seal_tokens) = tokens;
+        *self.seal_tokens.lock() = tokens;
     }
 
     /// Checks that no token of `cluster` seals the root key. Wrong passwords of a key store, or a
@@ -121,7 +122,7 @@ impl KeyStores {
     /// # Errors
     /// `CloudHsmClusterInvalidConfigurationException`.
     pub fn require_own_tokens(&self, cluster: &Cluster) -> Result<(), ServiceError> {
-        if !lock(&self.seal_tokens).iter().any(|token| cluster.has_token(token)) {
+        if !self.seal_tokens.lock().iter().any(|token| cluster.has_token(token)) {
             return Ok(());
         }
         let message = format!(
@@ -142,7 +143,7 @@ impl KeyStores {
         backend: &XksBackend,
         unseal: Unseal<'_>,
     ) -> Result<XksClient, Fault> {
-        let backends = Arc::clone(&lock(&self.backends));
+        let backends = Arc::clone(&self.backends.lock());
         let proxy = backends.proxy(account, backend)?;
         let secret = unseal(&backend.credential.secret).map_err(|_| Fault::Local)?;
         let secret = String::from_utf8_lossy(secret.expose());
@@ -163,7 +164,7 @@ impl KeyStores {
         record: &KeyStoreRecord,
         unseal: Unseal<'_>,
     ) -> Result<Arc<OpenStore>, ServiceError> {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         if let Some(store) = open.get(&record.id).filter(|store| store.revision >= record.revision)
         {
             return Ok(Arc::clone(store));
@@ -204,10 +205,10 @@ impl KeyStores {
 
     /// Closes the key stores that are not connected in `state`.
     pub fn close_unused(&self, state: &RegionState) {
-        lock(&self.open).retain(|id, open| {
+        self.open.lock().retain(|id, open| {
             state.key_store(open.account, *id).is_some_and(|store| store.is_connected())
         });
-        lock(&self.metrics).retain(|(account, id), _| state.key_store(*account, *id).is_some());
+        self.metrics.lock().retain(|(account, id), _| state.key_store(*account, *id).is_some());
     }
 
     /// Writes the metrics of all key stores in `state`. `now` is the time of the Region.
@@ -237,12 +238,12 @@ impl KeyStores {
         let observe = |record: &Arc<KeyStoreRecord>| Observed {
             record: Arc::clone(record),
             metrics: self.metrics_of(record.account, record.id),
-            open: lock(&self.open).get(&record.id).cloned(),
+            open: self.open.lock().get(&record.id).cloned(),
         };
         state.key_stores().map(observe).collect()
     }
 
     fn metrics_of(&self, account: AccountId, id: KeyStoreId) -> Arc<StoreMetrics> {
-        Arc::clone(lock(&self.metrics).entry((account, id)).or_default())
+        Arc::clone(self.metrics.lock().entry((account, id)).or_default())
     }
 }

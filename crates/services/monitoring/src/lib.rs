@@ -29,7 +29,3 @@ pub use scope::{Host, Scope, Settings, Step, TagFacts};
 
 /// The result of an operation, or of a part of one.
 type Result<T> = std::result::Result<T, meridian_model::ServiceError>;
-
-fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-}

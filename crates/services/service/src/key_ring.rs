@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 
 use lru::LruCache;
 use meridian_crypto::{
@@ -19,6 +19,7 @@ use meridian_policy::action::UsesMaterial;
 use meridian_state::records::command::NewMaterial;
 use meridian_state::rules::key_states::Requirement;
 use meridian_state::{KeyRecord, RegionState};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
 /// Maximum number of cached symmetric keys. Each takes a few hundred bytes of locked memory.
 const CACHED_MATERIALS: NonZeroUsize = NonZeroUsize::new(20_000).expect("not zero");
@@ -288,8 +289,7 @@ impl KeyRing {
         state: &RegionState,
         id: DomainKeyId,
     ) -> Result<Arc<DomainKey>, ServiceError> {
-        let cached =
-            self.domain_keys.read().unwrap_or_else(PoisonError::into_inner).get(&id).cloned();
+        let cached = self.domain_keys.read().get(&id).cloned();
         if let Some(domain_key) = cached {
             return Ok(domain_key);
         }
@@ -299,7 +299,7 @@ impl KeyRing {
             .unwrap(wrapped, &self.region)
             .map(Arc::new)
             .map_err(log_internal("opening a domain key"))?;
-        let mut domain_keys = self.domain_keys.write().unwrap_or_else(PoisonError::into_inner);
+        let mut domain_keys = self.domain_keys.write();
         domain_keys.insert(id, Arc::clone(&domain_key));
         Ok(domain_key)
     }
@@ -341,7 +341,7 @@ impl<T> Cache<T> {
 
     fn lock(&self) -> MutexGuard<'_, LruCache<(KeyId, KeyMaterialId), Arc<T>>> {
         // A panic while the lock was held can at worst have left a wrong order of use.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

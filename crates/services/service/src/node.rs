@@ -3,7 +3,7 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use meridian_audit::Trail;
@@ -20,6 +20,7 @@ use meridian_replication::Replicator;
 use meridian_state::RegionState;
 use meridian_state::records::identities::ClusterRegions;
 use meridian_state::records::plans::Terms;
+use parking_lot::RwLock;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -397,13 +398,13 @@ impl NodeContext {
     /// Returns the Regions of the cluster from the configuration.
     #[must_use]
     pub fn cluster_regions(&self) -> ClusterRegions {
-        self.0.cluster_regions.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.cluster_regions.read().clone()
     }
 
     /// Sets the Regions of the cluster after a reload of the configuration. The leader proposes
     /// them.
     pub fn set_cluster_regions(&self, regions: ClusterRegions) {
-        *self.0.cluster_regions.write().unwrap_or_else(PoisonError::into_inner) = regions;
+        *self.0.cluster_regions.write() = regions;
     }
 
     /// Returns whether this node leads its Region. False for one that returns from an outage and

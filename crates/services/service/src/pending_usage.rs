@@ -3,10 +3,10 @@
 //! The memory is bounded: it contains only the last use of each key, for a limited number of keys.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use meridian_model::KeyId;
 use meridian_state::UsageRecord;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// Maximum number of uses in one command. Each takes about 80 bytes, so the command is far below
@@ -75,7 +75,7 @@ impl PendingUsage {
     fn all(&self) -> Vec<UsageRecord> {
         let mut all = Vec::new();
         for shard in &self.shards {
-            all.extend(shard.lock().unwrap_or_else(PoisonError::into_inner).values());
+            all.extend(shard.lock().values());
         }
         all
     }
@@ -93,7 +93,7 @@ impl PendingUsage {
     fn shard(&self, key_id: KeyId) -> MutexGuard<'_, HashMap<KeyId, UsageRecord>> {
         let at = usize::from(key_id.to_bytes()[16]) % SHARDS; // key IDs are random
         // Every change of a shard is a single step, so the data of a poisoned lock is valid.
-        self.shards[at].lock().unwrap_or_else(PoisonError::into_inner)
+        self.shards[at].lock()
     }
 }
 
@@ -161,8 +161,7 @@ mod tests {
         for number in 0..u32::try_from(SHARDS * KEYS_PER_SHARD + 1_000).expect("fits in 32 bits") {
             pending.record(UsageRecord { key_id: key_of(number), ..used(1, 1) });
         }
-        let kept: usize =
-            pending.shards.iter().map(|shard| shard.lock().expect("not poisoned").len()).sum();
+        let kept: usize = pending.shards.iter().map(|shard| shard.lock().len()).sum();
         assert_eq!(kept, SHARDS * KEYS_PER_SHARD);
         let mut batches = 0;
         let send = |batch: Vec<UsageRecord>| {

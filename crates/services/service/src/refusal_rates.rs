@@ -6,12 +6,12 @@
 //! errors do not count, because programs repeat the request after them.
 
 use std::num::NonZeroUsize;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use lru::LruCache;
 use meridian_identity::{Caller, CallerKind};
 use meridian_model::{ErrorCode, KeyArn, ServiceError};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Refusals on one node, by principal.
@@ -74,7 +74,7 @@ impl RefusalRates {
 
     /// Counts a refusal of `principal`. Returns whether to record it.
     fn admit(&self, principal: &str, now: Duration) -> bool {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         let refused = known.get_or_insert_mut_ref(principal, Refused::default);
         let busy_until = refused.busy_until.max(now) + INTERVAL;
         if busy_until.saturating_sub(now) <= INTERVAL * BURST {

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
 
 const PROGRESS_PERIOD: Duration = Duration::from_secs(5);
 
@@ -136,7 +137,7 @@ impl<F: SeedFailure> Seeds<F> {
     }
 
     fn failures(&self) -> MutexGuard<'_, BTreeMap<u64, Option<F>>> {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
+        self.failures.lock()
     }
 }
 

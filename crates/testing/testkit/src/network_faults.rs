@@ -7,12 +7,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use meridian_model::NodeName;
 use meridian_system::fault_gate::{FaultGate, MessageDropped};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use crate::Seed;
@@ -145,7 +145,7 @@ impl NetworkFaults {
     }
 
     fn jitter(&self) -> MutexGuard<'_, BTreeMap<(NodeName, NodeName), Seed>> {
-        self.jitter.lock().unwrap_or_else(PoisonError::into_inner)
+        self.jitter.lock()
     }
 
     /// Waits while messages from `from` to `to` are held, then returns an error if they are cut.

@@ -2,7 +2,7 @@
 //! the leader that decides on a change verifies its signature again.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
@@ -14,6 +14,7 @@ use meridian_identity::{
 };
 use meridian_model::{Clock, Region, Request};
 use meridian_system::SystemClock;
+use parking_lot::Mutex;
 
 /// Callers that have signed a request in this process, by the ID of the access key that they got
 /// for it.
@@ -60,7 +61,7 @@ fn signed(
 }
 
 fn access_key_of(caller: &Arc<Caller>) -> String {
-    let mut signers = SIGNERS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut signers = SIGNERS.lock();
     let known = signers.iter().find(|(_, known)| *known == caller).map(|(id, _)| id.clone());
     known.unwrap_or_else(|| {
         let id = format!("SIGNER{}", signers.len());
@@ -75,7 +76,7 @@ pub(crate) struct Signers;
 
 impl CredentialStore for Signers {
     fn lookup(&self, claimed: ClaimedCredentials<'_>) -> Result<AccessKey, CredentialFault> {
-        let signers = SIGNERS.lock().unwrap_or_else(PoisonError::into_inner);
+        let signers = SIGNERS.lock();
         let caller = signers.get(claimed.access_key_id).ok_or(CredentialFault::Unrecognized)?;
         Ok(AccessKey { secret: SECRET.into(), caller: Arc::clone(caller) })
     }

@@ -12,11 +12,12 @@
 //! reached, and back only to a time that the clocks of a majority have not passed.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use meridian_model::{Clock, NodeId, Timestamp};
+use parking_lot::Mutex;
 
 /// A time that is ahead by at most this many milliseconds is not corrected, because synchronized
 /// clocks differ by less. A time that is behind is corrected at once.
@@ -101,7 +102,7 @@ impl RegionClock {
     /// Sets the time of the Region to that of the leader, which read its clock after the uptime
     /// `read_after`.
     pub fn follow_leader(&self, leader: Timestamp, read_after: Duration) {
-        let mut followed_at = lock(&self.0.followed_at);
+        let mut followed_at = self.0.followed_at.lock();
         // A message that may be older than the last correction could undo it.
         let is_newer = read_after.as_millis() >= *followed_at;
         if is_newer && self.correct(self.offsets_of(leader, read_after)) {
@@ -114,7 +115,7 @@ impl RegionClock {
     /// machine was suspended.
     pub fn add_reading(&self, node: NodeId, sent_at: Duration, time: Timestamp) {
         let reading = Reading { offsets: self.offsets_of(time, sent_at), at: sent_at };
-        let mut readings = lock(&self.0.readings);
+        let mut readings = self.0.readings.lock();
         if readings.get(&node).is_none_or(|known| known.at <= sent_at) {
             readings.insert(node, reading);
         }
@@ -125,7 +126,7 @@ impl RegionClock {
     pub fn follow_majority(&self, others: &[NodeId]) {
         let now = self.0.own.uptime();
         let mut offsets = vec![self.offsets_of(self.own_time(), now)];
-        let readings = lock(&self.0.readings);
+        let readings = self.0.readings.lock();
         let known = others.iter().filter_map(|node| readings.get(node));
         offsets.extend(
             known
@@ -142,7 +143,7 @@ impl RegionClock {
     /// Returns the difference between the clock of `node` and the time of the Region, in
     /// milliseconds. Negative if the clock is behind.
     pub(crate) fn ahead_ms(&self, node: NodeId) -> Option<i64> {
-        let reading = *lock(&self.0.readings).get(&node)?;
+        let reading = *self.0.readings.lock().get(&node)?;
         Some(reading.offsets.earliest.saturating_sub(self.offset_of(self.now())))
     }
 
@@ -212,10 +213,6 @@ fn majority(clocks: &[Offsets], voters: usize) -> Option<(Offsets, Offsets)> {
     latest.sort_unstable();
     let ranked = |rank: usize| Offsets { earliest: earliest[rank], latest: latest[rank] };
     Some((ranked(reached), ranked(quorum - 1)))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn offset_at(time: Timestamp, uptime: Duration) -> i64 {

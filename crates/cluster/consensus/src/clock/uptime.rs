@@ -7,9 +7,9 @@
 //! In a virtual machine that its host pauses, possibly none of the clocks advances. This cannot be
 //! detected from inside.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 
@@ -54,7 +54,7 @@ impl Suspensions {
     }
 
     fn age_at(&self, moment: Instant, total: Duration) -> Duration {
-        let mut noticed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut noticed = self.0.lock();
         let missed = total.saturating_sub(noticed.total);
         if missed > SUSPENSION_MIN {
             let before = noticed.newest.map_or(Duration::ZERO, |(_, length)| length);

@@ -6,12 +6,12 @@
 //! rejoin like one that knows of its loss (see [`super::rejoin`]).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use meridian_model::NodeId;
 use meridian_storage::CatchUpReason;
 use meridian_storage::raft_types::LogId;
 use openraft::async_runtime::WatchReceiver;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::group::core::{Core, Engine};
 use crate::proto;
@@ -48,7 +48,7 @@ impl AcknowledgedEntries {
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -42,7 +42,7 @@ pub(crate) struct Core {
     pub(crate) timing: Timing,
     pub(crate) peers: Peers,
     /// Answers the questions of other members.
-    pub(crate) questions: std::sync::RwLock<Option<std::sync::Arc<dyn ForwardHandler>>>,
+    pub(crate) questions: parking_lot::RwLock<Option<std::sync::Arc<dyn ForwardHandler>>>,
     pub(crate) freshness: Freshness,
     pub(crate) clock: RegionClock,
     pub(crate) reports: Reports,

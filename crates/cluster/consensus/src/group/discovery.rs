@@ -5,7 +5,7 @@
 //! the known ones for their members.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -17,6 +17,7 @@ use meridian_storage::{CatchUpReason, Generations};
 use meridian_system::fault_gate::NoFaults;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -134,7 +135,7 @@ impl Core {
     }
 
     fn reported(&self) -> MutexGuard<'_, (Option<LogId>, BTreeMap<NodeId, String>)> {
-        self.discovery.reported.lock().unwrap_or_else(PoisonError::into_inner)
+        self.discovery.reported.lock()
     }
 
     /// Returns what this node says about its data.

@@ -11,7 +11,7 @@
 //! Always true: no entry that a node knows to be committed is overwritten, and a node that differs
 //! keeps its data until an operator moves it aside.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use meridian_model::NodeId;
 use meridian_state::RegionState;
@@ -20,6 +20,7 @@ use meridian_storage::StateChecksum;
 use meridian_storage::raft_types::{LeaderId, LogId, TypeConfig};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
+use parking_lot::Mutex;
 
 use crate::group::bootstrap::last_entry;
 use crate::group::core::{Core, Engine};
@@ -206,8 +207,8 @@ impl Core {
         }
     }
 
-    fn last_differed(&self) -> std::sync::MutexGuard<'_, Option<LeaderId>> {
-        self.divergence.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn last_differed(&self) -> parking_lot::MutexGuard<'_, Option<LeaderId>> {
+        self.divergence.0.lock()
     }
 }
 

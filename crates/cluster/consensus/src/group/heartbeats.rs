@@ -6,13 +6,14 @@
 //! the same reason, the leader stops counting itself if its own disk hangs.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::NodeId;
 use meridian_storage::raft_types::TypeConfig;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::group::core::{Core, Engine};
@@ -76,7 +77,7 @@ impl Responses {
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -6,10 +6,11 @@
 //!
 //! Only the speed of elections depends on these times, no read or write.
 
-use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::Weak;
 use std::time::Duration;
 
 use meridian_storage::raft_types::LeaderId;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::timing::Timing;
@@ -88,7 +89,7 @@ impl LeaderWatch {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<LeaderContact>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

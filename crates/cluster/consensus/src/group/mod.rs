@@ -30,7 +30,7 @@ mod transfer;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, OnceLock, RwLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -47,6 +47,7 @@ use openraft::errors::{ClientWriteError, Fatal, ForwardReason};
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use openraft::storage::RaftLogStorage;
+use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -487,7 +488,7 @@ impl Group {
     /// Sets the handler for requests that other nodes forward while this one leads. Replaces the
     /// former handler.
     pub fn set_forward_handler(&self, handler: Arc<dyn ForwardHandler>) {
-        *self.0.forward.write().unwrap_or_else(std::sync::PoisonError::into_inner) = Some(handler);
+        *self.0.forward.write() = Some(handler);
     }
 
     /// Sends a request to the handler of the leader. If this node leads, calls its own handler.
@@ -498,7 +499,7 @@ impl Group {
         let leadership = *self.0.leadership.borrow();
         let leader = leadership.leader.ok_or(ForwardError::NoLeader)?;
         if leadership.is_leader {
-            let handler = self.0.forward.read().ok().and_then(|handler| handler.clone());
+            let handler = self.0.forward.read().clone();
             return Ok(handler
                 .ok_or(ForwardError::NotLeader(leader))?
                 .handle(&self.0.core.name, body)

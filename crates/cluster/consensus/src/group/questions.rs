@@ -1,6 +1,6 @@
 //! Questions to any member, about data that are not in the log.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use crate::proto::Question;
 impl Group {
     /// Sets the handler that answers the questions of other members.
     pub fn set_question_handler(&self, handler: Arc<dyn ForwardHandler>) {
-        *self.core().questions.write().unwrap_or_else(PoisonError::into_inner) = Some(handler);
+        *self.core().questions.write() = Some(handler);
     }
 
     /// Returns the other members of the group.

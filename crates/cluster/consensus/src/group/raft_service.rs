@@ -5,7 +5,7 @@
 //! [`super::divergence`]). A snapshot is completely verified before the engine receives it.
 
 use std::io;
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -18,6 +18,7 @@ use meridian_storage::{Generations, SnapshotFile, snapshot_meta};
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{AppendEntriesResponse, VoteRequest, VoteResponse};
 use openraft::storage::Snapshot;
+use parking_lot::RwLock;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -272,7 +273,7 @@ impl Raft for RaftService {
 
     async fn ask(&self, request: Request<proto::Question>) -> Reply<proto::Answer> {
         let from = self.authenticate_member(&request)?;
-        let handler = self.core.questions.read().ok().and_then(|handler| handler.clone());
+        let handler = self.core.questions.read().clone();
         let handler = handler.ok_or_else(|| Status::unavailable("the node is starting"))?;
         let body = handler.handle(&from, request.into_inner().body).await;
         Ok(wire::response(proto::Answer { body }))
@@ -389,7 +390,7 @@ impl Raft for RaftService {
 
     async fn forward(&self, request: Request<proto::ForwardRequest>) -> Reply<Self::ForwardStream> {
         let from = self.authenticate_member(&request)?;
-        let handler = self.forward.read().ok().and_then(|handler| handler.clone());
+        let handler = self.forward.read().clone();
         let term = request.get_ref().term;
         let leads = self.engine()?.metrics().borrow_watched().state.is_leader();
         let Some(handler) = handler.filter(|_| leads) else {

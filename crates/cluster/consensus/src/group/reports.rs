@@ -1,11 +1,12 @@
 //! Reports that the nodes of a group send to their leader with every response.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::{NodeId, Timestamp};
 use meridian_storage::{CatchUpReason, StateChecksum};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::time::Instant;
 
 use crate::proto;
@@ -170,11 +171,11 @@ impl Reports {
     }
 
     pub(crate) fn facts(&self) -> NodeFacts {
-        self.own.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.own.read().clone()
     }
 
     pub(crate) fn change_facts(&self, change: impl FnOnce(&mut NodeFacts)) {
-        change(&mut self.own.write().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.own.write());
     }
 
     /// Stores the report in a response of `node`.
@@ -204,6 +205,6 @@ impl Reports {
     }
 
     fn others(&self) -> MutexGuard<'_, BTreeMap<NodeId, Contact>> {
-        self.others.lock().unwrap_or_else(PoisonError::into_inner)
+        self.others.lock()
     }
 }

@@ -6,8 +6,8 @@
 //! meeting. Only a later restore of the same deployment makes a group stop.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use meridian_model::{NodeId, Timestamp};
@@ -15,6 +15,7 @@ use meridian_state::RegionState;
 use meridian_state::records::groups::{GroupId, LINEAGE_FORMAT};
 use meridian_state::records::recovery::Incarnation;
 use meridian_storage::StorageHandle;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::service::Interceptor;
@@ -210,7 +211,7 @@ impl MetGroups {
     }
 
     fn lock(&self) -> MutexGuard<'_, Met> {
-        self.met.lock().unwrap_or_else(PoisonError::into_inner)
+        self.met.lock()
     }
 }
 
@@ -234,7 +235,7 @@ impl OwnGroup {
         } else {
             GroupName::of(&storage.reader().state()).or(only(storage.recorded_deployment()))
         };
-        stored.or(self.joined.lock().unwrap_or_else(PoisonError::into_inner).clone())
+        stored.or(self.joined.lock().clone())
     }
 
     /// Returns whether all members have run version 0.4.0 or later. A node with an earlier version
@@ -246,7 +247,7 @@ impl OwnGroup {
 
     /// Refuses all other groups from now on, although the data of `group` has not arrived yet.
     pub(crate) fn join(&self, group: GroupName) {
-        *self.joined.lock().unwrap_or_else(PoisonError::into_inner) = group;
+        *self.joined.lock() = group;
     }
 
     /// Stores the group of the leader that has sent `headers`, before any of its entries. Otherwise

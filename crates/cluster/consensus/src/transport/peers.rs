@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -14,6 +14,7 @@ use hyper_util::rt::TokioIo;
 use meridian_model::{NodeId, NodeName};
 use meridian_pki::tls::PeerTls;
 use meridian_system::fault_gate::FaultGate;
+use parking_lot::{Mutex, MutexGuard};
 use rustls::pki_types::ServerName;
 use tokio::time::Instant;
 use tonic::Status;
@@ -152,12 +153,12 @@ impl Peer {
 
     /// Returns the newest reading of the peer's clock, and the time of its arrival.
     pub(crate) fn echo(&self) -> Option<(Echo, Instant)> {
-        *self.echo.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.echo.lock()
     }
 
     /// Stores a reading, unless a newer one of the same process run is known.
     pub(crate) fn store_echo(&self, reading: Option<Echo>) {
-        let mut echo = self.echo.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut echo = self.echo.lock();
         let is_older = |known: Echo, new: Echo| known.run == new.run && known.micros > new.micros;
         let is_newest = |new: &Echo| !echo.is_some_and(|(known, _)| is_older(known, *new));
         if let Some(new) = reading.filter(is_newest) {
@@ -200,7 +201,7 @@ impl Peers {
 
     /// Returns the addresses from the configuration.
     pub(crate) fn configured(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {
-        self.configured.lock().unwrap_or_else(PoisonError::into_inner)
+        self.configured.lock()
     }
 
     /// Asks a peer of any version about its log.
@@ -231,7 +232,7 @@ impl Peers {
         node: NodeId,
         stored_address: Option<&str>,
     ) -> Result<Arc<Peer>, CallError> {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         let configured = self.configured();
         let address = configured
             .get(&node)

@@ -7,7 +7,7 @@ use meridian_storage::{DivergenceMark, Generation};
 
 use crate::disk::Disk;
 use crate::node::Hindrance;
-use crate::shared::{MemberChange, lock};
+use crate::shared::MemberChange;
 use crate::world::{Failure, Origin, Passed, RECOVERY, World};
 
 const STEPS: u32 = 24;
@@ -182,7 +182,7 @@ impl Run<'_> {
         for _ in 0..=self.world.shared.below(self.size) {
             self.world.cut(self.pick(&nodes).unwrap(), self.pick(&nodes).unwrap());
         }
-        lock(&self.world.shared.mail).loss_percent = self.pick(&[0, 0, 5, 20]).unwrap();
+        self.world.shared.mail.lock().loss_percent = self.pick(&[0, 0, 5, 20]).unwrap();
     }
 
     fn hinder(&mut self, node: u64) {
@@ -254,7 +254,7 @@ impl Run<'_> {
     }
 
     fn note_loss(&mut self, node: u64) {
-        let history = lock(&self.world.shared.history);
+        let history = self.world.shared.history.lock();
         self.lost.insert(node, history.last_key_value().map_or(0, |(index, _)| *index));
     }
 
@@ -304,7 +304,7 @@ impl Run<'_> {
             None => MemberChange::Remove(node),
         });
         self.world.note(&format!("the operator begins: {:?}", self.change));
-        *lock(&self.world.shared.member_change) = self.change;
+        *self.world.shared.member_change.lock() = self.change;
     }
 
     /// Requires acknowledged changes if a majority of the voters is intact and connected.
@@ -319,7 +319,7 @@ impl Run<'_> {
                 connected.push(node);
             }
         }
-        let is_lossless = lock(&world.shared.mail).loss_percent == 0;
+        let is_lossless = world.shared.mail.lock().loss_percent == 0;
         if connected.len() * 2 > self.members.len() && self.change.is_none() && is_lossless {
             self.world.shared.count("progress is required during faults");
             self.world.note(&format!("nodes {connected:?} must accept changes"));
@@ -329,7 +329,7 @@ impl Run<'_> {
 
     /// Notes finished changes of the members, and nodes that have their data back.
     fn observe(&mut self) {
-        if lock(&self.world.shared.member_change).is_none() {
+        if self.world.shared.member_change.lock().is_none() {
             match self.change.take() {
                 Some(MemberChange::Add(node)) => {
                     self.world.shared.count("a member is added");
@@ -387,7 +387,7 @@ impl Run<'_> {
         self.world.nodes().into_iter().for_each(|node| self.return_own_disk(node));
         self.end_faults();
         self.reset_refused_newcomer();
-        let is_done = |world: &World| lock(&world.shared.member_change).is_none();
+        let is_done = |world: &World| world.shared.member_change.lock().is_none();
         self.world.require("the change of the members ends", RECOVERY, is_done);
         self.observe();
     }

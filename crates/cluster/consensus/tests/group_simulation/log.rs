@@ -7,15 +7,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use meridian_storage::raft_types::{Entry, LogId, TypeConfig, Vote, without_gap};
 use meridian_storage::{NodeLog, encode_entry};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use crate::node::Machine;
-use crate::shared::lock;
 
 /// The content of a log.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -73,7 +73,7 @@ struct Inner {
 
 impl SimulatedLog {
     pub(crate) fn open(machine: Arc<Machine>) -> Self {
-        let written = Mutex::new(lock(&machine.disk).log.clone());
+        let written = Mutex::new(machine.disk.lock().log.clone());
         Self(Arc::new(Inner {
             machine,
             written,
@@ -86,7 +86,7 @@ impl SimulatedLog {
     pub(crate) async fn run(self) {
         loop {
             self.0.sync_wanted.notified().await;
-            let count = lock(&self.0.unsynced).len();
+            let count = self.0.unsynced.lock().len();
             tokio::time::sleep(self.0.machine.shared.millis_below(15)).await;
             self.0.machine.wait_for_disk().await;
             self.sync(count);
@@ -96,7 +96,7 @@ impl SimulatedLog {
     /// Keeps a random part of the unsynced writes, as a power failure does.
     pub(crate) fn crash(&self) {
         let shared = &self.0.machine.shared;
-        let mut unsynced = lock(&self.0.unsynced);
+        let mut unsynced = self.0.unsynced.lock();
         unsynced.retain(|item| matches!(item, Unsynced::Write(_)));
         let kept = usize::try_from(shared.below(unsynced.len() as u64 + 1)).unwrap();
         if unsynced.drain(kept..).any(|lost| matches!(lost, Unsynced::Write(Write::Entry(_)))) {
@@ -107,11 +107,11 @@ impl SimulatedLog {
     }
 
     fn sync(&self, count_max: usize) {
-        let mut unsynced = lock(&self.0.unsynced);
+        let mut unsynced = self.0.unsynced.lock();
         let count = count_max.min(unsynced.len());
         for item in unsynced.drain(..count) {
             match item {
-                Unsynced::Write(write) => lock(&self.0.machine.disk).log.write(write),
+                Unsynced::Write(write) => self.0.machine.disk.lock().log.write(write),
                 Unsynced::Engine(callback) => callback.io_completed(Ok(())),
                 Unsynced::Caller(caller) => drop(caller.send(())),
             }
@@ -119,12 +119,12 @@ impl SimulatedLog {
     }
 
     fn write(&self, write: Write) {
-        lock(&self.0.written).write(write.clone());
-        lock(&self.0.unsynced).push_back(Unsynced::Write(write));
+        self.0.written.lock().write(write.clone());
+        self.0.unsynced.lock().push_back(Unsynced::Write(write));
     }
 
     fn request_sync(&self, listener: Unsynced) {
-        lock(&self.0.unsynced).push_back(listener);
+        self.0.unsynced.lock().push_back(listener);
         self.0.sync_wanted.notify_one();
     }
 
@@ -144,7 +144,7 @@ impl Debug for SimulatedLog {
 
 impl NodeLog for SimulatedLog {
     fn span(&self) -> io::Result<LogState<TypeConfig>> {
-        let records = lock(&self.0.written);
+        let records = self.0.written.lock();
         Ok(LogState { last_purged_log_id: records.purged, last_log_id: records.last() })
     }
 
@@ -153,7 +153,7 @@ impl NodeLog for SimulatedLog {
     }
 
     fn is_pristine(&self) -> io::Result<bool> {
-        Ok(*lock(&self.0.written) == Records::default())
+        Ok(*self.0.written.lock() == Records::default())
     }
 
     fn begin_sync(&self) {
@@ -170,7 +170,7 @@ impl RaftLogReader<TypeConfig> for SimulatedLog {
     where
         R: RangeBounds<u64> + Clone + Debug + Send,
     {
-        Ok(lock(&self.0.written).entries.range(range).map(|(_, entry)| entry.clone()).collect())
+        Ok(self.0.written.lock().entries.range(range).map(|(_, entry)| entry.clone()).collect())
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
@@ -178,7 +178,7 @@ impl RaftLogReader<TypeConfig> for SimulatedLog {
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(lock(&self.0.written).vote)
+        Ok(self.0.written.lock().vote)
     }
 }
 
@@ -198,7 +198,7 @@ impl RaftLogStorage<TypeConfig> for SimulatedLog {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        let records = lock(&self.0.written);
+        let records = self.0.written.lock();
         let is_new = committed > records.committed && committed <= records.last();
         let Some(committed) = committed.filter(|_| is_new) else { return Ok(()) };
         let first = records.committed.map_or(0, |id| id.index + 1).min(committed.index);
@@ -211,7 +211,7 @@ impl RaftLogStorage<TypeConfig> for SimulatedLog {
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        Ok(lock(&self.0.written).committed)
+        Ok(self.0.written.lock().committed)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>

@@ -20,7 +20,6 @@ use tower::{BoxError, ServiceExt as _};
 use turmoil::net::UdpSocket;
 
 use crate::node::{Machine, host};
-use crate::shared::lock;
 
 const PORT: u16 = 7700;
 /// The time after which the pings of a real connection have shown that it is dead.
@@ -99,10 +98,10 @@ impl Interface {
             let (_, sender) = self.port().socket.recv_from(&mut number).await.unwrap();
             self.machine.wait_until_resumed().await;
             let number = u64::from_be_bytes(number);
-            let message = lock(&self.machine.shared.mail).messages.remove(&number).unwrap();
+            let message = self.machine.shared.mail.lock().messages.remove(&number).unwrap();
             match message {
                 Message::Response(call, response) => {
-                    let waiting = lock(&self.machine.shared.mail).calls.remove(&call);
+                    let waiting = self.machine.shared.mail.lock().calls.remove(&call);
                     if let Some((_, caller)) = waiting {
                         drop(caller.send(response));
                     }
@@ -132,8 +131,8 @@ impl Interface {
         head.extensions.insert(identity);
         let body = Body::new(Full::new(body.collect().await?.to_bytes()));
         let (caller, response) = oneshot::channel();
-        let call = lock(&self.machine.shared.mail).next_number();
-        lock(&self.machine.shared.mail).calls.insert(call, (to, caller));
+        let call = self.machine.shared.mail.lock().next_number();
+        self.machine.shared.mail.lock().calls.insert(call, (to, caller));
         let request = Message::Request(call, Request::from_parts(head, body));
         self.send(turmoil::lookup(host(to)), request).await;
         let response = tokio::time::timeout(SILENCE_MAX, response).await.ok().and_then(Result::ok);
@@ -144,7 +143,7 @@ impl Interface {
         self.machine.wait_until_resumed().await;
         let shared = &self.machine.shared;
         let (number, loss_percent) = {
-            let mut mail = lock(&shared.mail);
+            let mut mail = shared.mail.lock();
             if mail.earlier_version == Some(self.machine.node) {
                 message.remove_generations();
             }

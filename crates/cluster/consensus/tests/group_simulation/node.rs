@@ -1,6 +1,6 @@
 //! A simulated machine, and the process that runs a node on it.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_consensus::{Group, GroupConfig, NodeFacts, Timing};
@@ -8,13 +8,14 @@ use meridian_model::nodes::Joining;
 use meridian_model::{Clock, NodeId, NodeName, Timestamp};
 use meridian_storage::{NodeStorage, Owner, StorageError};
 use meridian_system::fault_gate::NoFaults;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use crate::disk::Disk;
 use crate::log::SimulatedLog;
 use crate::network::Interface;
-use crate::shared::{MemberChange, Shared, TICK, lock};
+use crate::shared::{MemberChange, Shared, TICK};
 use crate::workload;
 
 /// The default of `election_timeout_ms_max`.
@@ -63,17 +64,17 @@ pub(crate) struct Process {
 
 impl Machine {
     pub(crate) fn process(&self) -> Option<Arc<Process>> {
-        lock(&self.process).clone()
+        self.process.lock().clone()
     }
 
     pub(crate) async fn wait_until_resumed(&self) {
-        while *lock(&self.hindrance) == Hindrance::Paused {
+        while *self.hindrance.lock() == Hindrance::Paused {
             sleep(TICK * 4).await;
         }
     }
 
     pub(crate) async fn wait_for_disk(&self) {
-        while *lock(&self.hindrance) != Hindrance::None {
+        while *self.hindrance.lock() != Hindrance::None {
             sleep(TICK * 4).await;
         }
     }
@@ -83,7 +84,7 @@ impl Machine {
         let name = NodeName { region: "us-east-1".parse()?, node: NodeId(self.node) };
         let log = SimulatedLog::open(Arc::clone(&self));
         tokio::spawn(log.clone().run());
-        let path = lock(&self.disk).path().to_owned();
+        let path = self.disk.lock().path().to_owned();
         let deployment = Some(self.settings.deployment.into());
         let owner = Owner { deployment, region: name.region.clone(), node: Some(self.node) };
         let storage = match NodeStorage::open_simulated(&path, &owner, log.clone()) {
@@ -93,7 +94,7 @@ impl Machine {
         let (interface, _port) = Interface::bind(name, Arc::clone(&self)).await;
         let group = Group::start_with_log(self.config(interface.clone()), storage).await?;
         let process = Arc::new(Process { group: group.clone(), log, stop: Notify::new() });
-        *lock(&self.process) = Some(Arc::clone(&process));
+        *self.process.lock() = Some(Arc::clone(&process));
         // The engine's disabled timer wakes once, at a time that no seed controls, and that would
         // change the order of later tasks. So this host skips the period in which it can expire.
         sleep(TICK).await;
@@ -105,13 +106,13 @@ impl Machine {
             () = process.stop.notified() => group.shutdown().await,
             reason = group.stopped() => return Err(format!("the node stopped: {reason:?}").into()),
         }
-        *lock(&self.process) = None;
+        *self.process.lock() = None;
         // The driver ends the host, which also ends its remaining tasks.
         std::future::pending().await
     }
 
     fn config(&self, interface: Interface) -> GroupConfig {
-        let members = (1..=*lock(&self.settings.members)).map(|node| (NodeId(node), host(node)));
+        let members = (1..=*self.settings.members.lock()).map(|node| (NodeId(node), host(node)));
         let clock = MachineClock { epoch: self.settings.epoch, shared: Arc::clone(&self.shared) };
         GroupConfig {
             members: members.collect(),
@@ -133,7 +134,7 @@ impl Machine {
 async fn change_members(shared: Arc<Shared>, group: Group) {
     loop {
         sleep(Duration::from_millis(200)).await;
-        let wanted = *lock(&shared.member_change);
+        let wanted = *shared.member_change.lock();
         let Some(change) = wanted.filter(|_| group.is_established_leader()) else { continue };
         let attempt = async {
             match change {
@@ -148,7 +149,7 @@ async fn change_members(shared: Arc<Shared>, group: Group) {
             }
         };
         if tokio::time::timeout(Duration::from_secs(3), attempt).await == Ok(true) {
-            lock(&shared.member_change).take_if(|wanted| *wanted == change);
+            shared.member_change.lock().take_if(|wanted| *wanted == change);
         }
     }
 }

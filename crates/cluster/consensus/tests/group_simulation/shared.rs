@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use meridian_fuzz_support::{Reached, Seed};
 use meridian_ledger::Ledger;
+use parking_lot::Mutex;
 
 use crate::network::Mail;
 use crate::workload::Keys;
@@ -67,7 +67,7 @@ impl Shared {
     }
 
     pub(crate) fn below(&self, bound: u64) -> u64 {
-        lock(&self.random).below(bound)
+        self.random.lock().below(bound)
     }
 
     pub(crate) fn millis_below(&self, bound: u64) -> Duration {
@@ -75,26 +75,21 @@ impl Shared {
     }
 
     pub(crate) fn pick<T: Copy>(&self, choices: &[T]) -> Option<T> {
-        (!choices.is_empty()).then(|| *lock(&self.random).pick(choices))
+        (!choices.is_empty()).then(|| *self.random.lock().pick(choices))
     }
 
     pub(crate) fn count(&self, event: &'static str) {
-        *lock(&self.reached).entry(event).or_default() += 1;
+        *self.reached.lock().entry(event).or_default() += 1;
     }
 
     pub(crate) fn violate(&self, text: &str) {
-        lock(&self.violations).push(format!("at {:.3?}, {text}", self.now()));
+        self.violations.lock().push(format!("at {:.3?}, {text}", self.now()));
     }
 
     /// Checks that all nodes commit the same entry at each index.
     pub(crate) fn note_committed(&self, node: u64, index: u64, entry: &Bytes) {
-        if *lock(&self.history).entry(index).or_insert_with(|| entry.clone()) != *entry {
+        if *self.history.lock().entry(index).or_insert_with(|| entry.clone()) != *entry {
             self.violate(&format!("node {node} committed a second entry at index {index}"));
         }
     }
-}
-
-/// Ignores poisoning, so that dropping a simulation that has panicked does not panic again.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

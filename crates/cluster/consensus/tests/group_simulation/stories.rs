@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::disk::Disk;
 use crate::faults::ForeignDisks;
 use crate::node::Hindrance;
-use crate::shared::{MemberChange, TICK, lock};
+use crate::shared::{MemberChange, TICK};
 use crate::world::{Origin, RECOVERY, World};
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=5;
@@ -141,11 +141,11 @@ fn a_machine_that_is_reverted_to_before_its_upgrade_counts_toward_no_quorum() {
         let (mut world, images) = formed_with_images(seed);
         let Takeover { leader, follower, .. } = depose_leader(&mut world);
         world.crash(follower);
-        lock(&world.shared.mail).earlier_version = Some(follower);
+        world.shared.mail.lock().earlier_version = Some(follower);
         roll_back_unnoticed(&mut world, &images, follower, leader);
         world.run_for(Duration::from_secs(10));
         world.swap_disk(follower, Disk::empty(), "an empty disk");
-        lock(&world.shared.mail).earlier_version = None;
+        world.shared.mail.lock().earlier_version = None;
         world.start(leader);
         world.start(follower);
         world.finish(&ALL).unwrap();
@@ -168,7 +168,7 @@ fn during_an_upgrade_only_an_unsealed_node_follows_an_earlier_version() {
         world.require_progress();
         let leader = world.leader().unwrap();
         let follower = world.group(if leader == 1 { 2 } else { 1 }).unwrap();
-        lock(&world.shared.mail).earlier_version = Some(leader);
+        world.shared.mail.lock().earlier_version = Some(leader);
         world.require_changes(10);
 
         follower.change_facts(|facts| facts.is_sealed = true);
@@ -306,7 +306,7 @@ fn a_second_history_is_noticed_even_if_it_repeats_a_term() {
         rest(&mut world, 1);
         let only_copy = world.group(follower).unwrap().state();
         roll_back_unnoticed(&mut world, &images, leader, follower);
-        *lock(&world.shared.member_change) = Some(MemberChange::Transfer(leader));
+        *world.shared.member_change.lock() = Some(MemberChange::Transfer(leader));
         world.require("the node leads again", RECOVERY, |now| now.leader() == Some(leader));
         assert_eq!(term(&world), first_term, "seed {seed}");
         if !is_ahead {
@@ -362,16 +362,16 @@ fn grown_from_one_node(seed: u64) -> (World, Disk) {
     let mut world = World::formed(seed, 1, Origin::Production);
     world.start(2);
     if seed > 3 {
-        *lock(&world.shared.member_change) = Some(MemberChange::Add(2));
+        *world.shared.member_change.lock() = Some(MemberChange::Add(2));
         let has_learner = |now: &World| !now.group(1).unwrap().other_members().is_empty();
         world.require("node 2 is a learner", RECOVERY, has_learner);
-        *lock(&world.shared.member_change) = None;
+        *world.shared.member_change.lock() = None;
     }
     world.stop(1);
     let disk = world.with_disk(1, if seed == 2 { Disk::copy } else { Disk::image });
     world.start(1);
-    *lock(&world.shared.member_change) = Some(MemberChange::Add(2));
-    world.require("node 2 votes", RECOVERY, |now| lock(&now.shared.member_change).is_none());
+    *world.shared.member_change.lock() = Some(MemberChange::Add(2));
+    world.require("node 2 votes", RECOVERY, |now| now.shared.member_change.lock().is_none());
     world.require_changes(10);
     rest(&mut world, 1);
     (world, disk)

@@ -19,7 +19,7 @@ use meridian_state::{Command, Op, RegionState};
 use tokio::time::{Instant, sleep};
 
 use crate::node::{Machine, Process, host};
-use crate::shared::{Shared, TICK, lock};
+use crate::shared::{Shared, TICK};
 
 /// The first key of the groups that foreign disks come from.
 pub(crate) const FOREIGN_KEY: u64 = 1_000_000;
@@ -58,17 +58,17 @@ pub(crate) async fn run(machine: Arc<Machine>, process: Arc<Process>) {
         if !machine.shared.is_idle.load(Ordering::Relaxed) {
             tokio::spawn(call(Arc::clone(&machine.shared), process.group.clone()));
         }
-        if lock(&machine.shared.final_readers).contains(&machine.node) {
-            let keys = lock(&machine.shared.keys).all();
+        if machine.shared.final_readers.lock().contains(&machine.node) {
+            let keys = machine.shared.keys.lock().all();
             if read_current(&machine.shared, &process.group, &keys).await.is_ok() {
-                lock(&machine.shared.final_readers).remove(&machine.node);
+                machine.shared.final_readers.lock().remove(&machine.node);
             }
         }
     }
 }
 
 async fn call(shared: Arc<Shared>, group: Group) {
-    let recent = lock(&shared.keys).recent();
+    let recent = shared.keys.lock().recent();
     match (shared.below(8), shared.pick(&recent)) {
         (0 | 1, _) | (_, None) => create_key(&shared, &group).await,
         (2, Some(key)) => {
@@ -94,7 +94,7 @@ async fn call(shared: Arc<Shared>, group: Group) {
 
 async fn create_key(shared: &Arc<Shared>, group: &Group) {
     let key = {
-        let mut keys = lock(&shared.keys);
+        let mut keys = shared.keys.lock();
         keys.numbers.end += 1;
         keys.numbers.end - 1
     };
@@ -113,7 +113,7 @@ async fn create_key(shared: &Arc<Shared>, group: &Group) {
     });
     let outcome = change(shared, group, state_of(key), "Enabled".to_owned(), op).await;
     if outcome == Outcome::Acknowledged {
-        lock(&shared.keys).created.push(key);
+        shared.keys.lock().created.push(key);
     }
 }
 
@@ -126,7 +126,7 @@ struct PendingChange<'a> {
 
 impl Drop for PendingChange<'_> {
     fn drop(&mut self) {
-        lock(&self.shared.ledger).add_change(&self.subject, self.change.clone());
+        self.shared.ledger.lock().add_change(&self.subject, self.change.clone());
     }
 }
 
@@ -182,7 +182,7 @@ fn read(shared: &Shared, group: &Group, keys: &[u64], from: Duration, staleness:
     let state = group.state();
     let span = Span { from, to: shared.now() };
     let node = host(group.name().node.0);
-    let mut ledger = lock(&shared.ledger);
+    let mut ledger = shared.ledger.lock();
     for key in keys.iter().copied().chain([FOREIGN_KEY]) {
         for (subject, value) in values(&state, key) {
             ledger.add_read(&subject, Read { value, span, node: node.clone(), staleness });

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,12 +11,13 @@ use meridian_consensus::{Group, MemberStatus};
 use meridian_fuzz_support::{Reached, Seed, SeedFailure};
 use meridian_ledger::Outcome;
 use meridian_model::Timestamp;
+use parking_lot::Mutex;
 use tracing_subscriber::EnvFilter;
 use turmoil::Sim;
 
 use crate::disk::Disk;
 use crate::node::{Hindrance, Machine, Settings, host};
-use crate::shared::{Shared, TICK, lock};
+use crate::shared::{Shared, TICK};
 use crate::workload::FOREIGN_KEY;
 
 /// The time within which a group without faults must have repaired itself.
@@ -131,11 +132,11 @@ impl World {
     }
 
     pub(crate) fn has_failed(&self) -> bool {
-        !lock(&self.shared.violations).is_empty()
+        !self.shared.violations.lock().is_empty()
     }
 
     pub(crate) fn has_missed_a_deadline(&self) -> bool {
-        lock(&self.shared.violations).iter().any(|violation| violation.contains("not within"))
+        self.shared.violations.lock().iter().any(|violation| violation.contains("not within"))
     }
 
     fn step(&mut self) {
@@ -164,7 +165,7 @@ impl World {
     }
 
     pub(crate) fn acknowledged(&self) -> usize {
-        lock(&self.shared.ledger).changes(Outcome::Acknowledged)
+        self.shared.ledger.lock().changes(Outcome::Acknowledged)
     }
 
     /// Runs until `count` more changes are acknowledged.
@@ -217,7 +218,7 @@ impl World {
     }
 
     pub(crate) fn crash(&mut self, node: u64) {
-        let process = lock(&self.machines[&node].process).take();
+        let process = self.machines[&node].process.lock().take();
         self.sim.crash(host(node));
         self.hinder(node, Hindrance::None);
         if let Some(process) = process {
@@ -225,7 +226,7 @@ impl World {
             process.log.crash();
             // Otherwise the whole machine has failed, and callers wait for their timeout.
             if self.shared.below(2) == 0 {
-                lock(&self.shared.mail).reset_connections_to(node);
+                self.shared.mail.lock().reset_connections_to(node);
             }
         }
     }
@@ -240,29 +241,29 @@ impl World {
     }
 
     pub(crate) fn hinder(&mut self, node: u64, hindrance: Hindrance) {
-        if std::mem::replace(&mut *lock(&self.machines[&node].hindrance), hindrance) != hindrance {
+        if std::mem::replace(&mut *self.machines[&node].hindrance.lock(), hindrance) != hindrance {
             self.note(&format!("node {node} is hindered by: {hindrance:?}"));
         }
     }
 
     pub(crate) fn is_hindered(&self, node: u64) -> bool {
-        *lock(&self.machines[&node].hindrance) != Hindrance::None
+        *self.machines[&node].hindrance.lock() != Hindrance::None
     }
 
     /// Lists all machines in the configuration of `node`, as `member add` requires.
     pub(crate) fn configure_all_members(&self, node: u64) {
-        *lock(&self.machines[&node].settings.members) = self.machines.len() as u64;
+        *self.machines[&node].settings.members.lock() = self.machines.len() as u64;
     }
 
     pub(crate) fn with_disk<T>(&self, node: u64, look: impl FnOnce(&Disk) -> T) -> T {
-        look(&lock(&self.machines[&node].disk))
+        look(&self.machines[&node].disk.lock())
     }
 
     /// Crashes a node and replaces its disk. Returns the former one.
     pub(crate) fn swap_disk(&mut self, node: u64, disk: Disk, description: &str) -> Disk {
         self.crash(node);
         self.note(&format!("node {node} gets {description}"));
-        std::mem::replace(&mut *lock(&self.machines[&node].disk), disk)
+        std::mem::replace(&mut *self.machines[&node].disk.lock(), disk)
     }
 
     /// Drops the messages from one node to another.
@@ -286,7 +287,7 @@ impl World {
 
     pub(crate) fn heal(&mut self) {
         self.note("the network is healed");
-        lock(&self.shared.mail).loss_percent = 0;
+        self.shared.mail.lock().loss_percent = 0;
         for (from, to) in std::mem::take(&mut self.cuts) {
             self.sim.repair_oneway(host(from), host(to));
         }
@@ -312,8 +313,8 @@ impl World {
             self.set_idle(true);
             self.require("all members have one state", RECOVERY, |world| world.agree(members));
             // Equal states may all lack the newest committed entries, so clients do the reading.
-            lock(&self.shared.final_readers).extend(members);
-            let have_read = |world: &Self| lock(&world.shared.final_readers).is_empty();
+            self.shared.final_readers.lock().extend(members);
+            let have_read = |world: &Self| world.shared.final_readers.lock().is_empty();
             self.require("all members return every key", RECOVERY, have_read);
         }
         self.judge()
@@ -323,12 +324,12 @@ impl World {
     pub(crate) fn judge(mut self) -> Result<Passed, Failure> {
         let steps = self.steps.clone();
         self.nodes().into_iter().for_each(|node| self.crash(node));
-        let ledger = std::mem::take(&mut *lock(&self.shared.ledger));
+        let ledger = std::mem::take(&mut *self.shared.ledger.lock());
         let mut violations: Vec<_> = ledger.violations().iter().map(ToString::to_string).collect();
-        violations.append(&mut lock(&self.shared.violations));
+        violations.append(&mut self.shared.violations.lock());
         if violations.is_empty() {
-            let history = lock(&self.shared.history).clone();
-            Ok(Passed { reached: lock(&self.shared.reached).clone(), history })
+            let history = self.shared.history.lock().clone();
+            Ok(Passed { reached: self.shared.reached.lock().clone(), history })
         } else {
             Err(Failure { seed: self.seed, violations, steps })
         }
@@ -339,7 +340,7 @@ impl Drop for World {
     /// Breaks the cycles of references, so that the directories are removed.
     fn drop(&mut self) {
         for machine in self.machines.values() {
-            lock(&machine.process).take();
+            machine.process.lock().take();
         }
     }
 }

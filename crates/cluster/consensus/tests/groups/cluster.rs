@@ -2,8 +2,8 @@
 //! clocks are simulated.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -19,6 +19,7 @@ use meridian_state::records::command::{COMMAND_FORMAT, CreateKey};
 use meridian_state::{Command, Op, RegionState};
 use meridian_storage::{LogStore, NodeStorage};
 use meridian_system::fault_gate::{FaultGate, MessageDropped};
+use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::time::Instant;
 use tonic::service::Routes;
@@ -83,22 +84,22 @@ pub(crate) struct NetworkFaults {
 impl NetworkFaults {
     /// Separates `nodes` from all others. An empty list ends the separation.
     pub(crate) fn isolate(&self, nodes: impl IntoIterator<Item = NodeId>) {
-        *self.isolated.lock().unwrap() = nodes.into_iter().collect();
+        *self.isolated.lock() = nodes.into_iter().collect();
     }
 
     /// Drops all messages to `node`, but not those from it.
     pub(crate) fn drop_messages_to(&self, node: Option<NodeId>) {
-        *self.deaf.lock().unwrap() = node;
+        *self.deaf.lock() = node;
     }
 }
 
 #[async_trait]
 impl FaultGate for NetworkFaults {
     async fn pass(&self, from: &NodeName, to: &NodeName) -> Result<(), MessageDropped> {
-        if *self.deaf.lock().unwrap() == Some(to.node) {
+        if *self.deaf.lock() == Some(to.node) {
             return Err(MessageDropped);
         }
-        let isolated = self.isolated.lock().unwrap();
+        let isolated = self.isolated.lock();
         if isolated.contains(&from.node) == isolated.contains(&to.node) {
             Ok(())
         } else {

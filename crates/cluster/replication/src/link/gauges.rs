@@ -2,8 +2,9 @@
 //! while a link is down.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeLabelSet};
 use prometheus_client::metrics::MetricType;
@@ -38,13 +39,13 @@ impl fmt::Debug for ExportedNodes {
 impl ExportedNodes {
     /// Exports the gauges of the links of `site` as long as it exists.
     pub(crate) fn add<N: ReadLinks + 'static>(&self, site: &Arc<N>) {
-        let mut sites = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sites = self.0.lock();
         sites.retain(|site| site.strong_count() > 0);
         sites.push(Arc::<N>::downgrade(site));
     }
 
     fn readings(&self) -> Vec<Reading> {
-        let sites = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let sites = self.0.lock().clone();
         sites.iter().filter_map(Weak::upgrade).flat_map(|site| site.readings()).collect()
     }
 }

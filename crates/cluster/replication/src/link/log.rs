@@ -1,9 +1,9 @@
 //! Log messages about links: one when a link goes down or comes up again, not one for each attempt.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use meridian_model::Region;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::link::status::LinkProblem;
@@ -127,7 +127,7 @@ impl LinkLog {
     }
 
     fn lock(&self) -> MutexGuard<'_, Logged> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -267,8 +267,8 @@ async fn a_replica_is_usable_within_three_round_trips_and_four_commits() {
     let west = cluster.region(WEST);
     let one_way = Duration::from_millis(40);
     let commit = Duration::from_millis(5);
-    *cluster.gate.one_way.lock().expect("not poisoned") = one_way;
-    *west.log.commit_takes.lock().expect("not poisoned") = commit;
+    *cluster.gate.one_way.lock() = one_way;
+    *west.log.commit_takes.lock() = commit;
     until_connected(east, WEST, true).await;
     let mut status = east.replicator().watch_outgoing(&region(WEST)).expect("linked");
     let measured = status.wait_for(|status| status.round_trip.is_some_and(|trip| trip >= one_way));

@@ -236,7 +236,7 @@ async fn a_replica_is_usable_soon_after_its_request() {
     let (first, material) = east.create_and_reserve(WEST).await;
     west.until_enabled(first, &material).await;
     for one_way in [0, 50].map(Duration::from_millis) {
-        *cluster.gate.one_way.lock().expect("not poisoned") = one_way;
+        *cluster.gate.one_way.lock() = one_way;
         let mut at_leader = Vec::new();
         let mut everywhere = Vec::new();
         for _ in 0..20 {
@@ -260,7 +260,7 @@ async fn a_replica_is_usable_soon_after_its_request() {
         );
         assert!(median < one_way * 6 + Duration::from_secs(1), "{at_leader:?}");
     }
-    *cluster.gate.one_way.lock().expect("not poisoned") = Duration::ZERO;
+    *cluster.gate.one_way.lock() = Duration::ZERO;
     let keys: Vec<_> = (0..200).map(|_| east.keeper.new_key()).collect();
     let start = Instant::now();
     let made = keys.iter().map(|(create, _)| async {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -29,6 +29,7 @@ use meridian_state::records::identities::SessionKeyRecord;
 use meridian_state::records::identity_messages::SecretReference;
 use meridian_state::{Command, Op, Outcome, RegionState, apply};
 use meridian_system::fault_gate::{FaultGate, MessageDropped};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::service::Routes;
 
@@ -81,7 +82,7 @@ impl RegionLog {
     }
 
     pub(crate) fn state(&self) -> Arc<RegionState> {
-        Arc::clone(&self.state.lock().expect("not poisoned"))
+        Arc::clone(&self.state.lock())
     }
 
     pub(crate) fn commit(&self, op: Op) -> Outcome {
@@ -90,7 +91,7 @@ impl RegionLog {
 
     fn apply(&self, command: &Command) -> Outcome {
         let command = Command::decode(&command.encode()).expect("encoded by this build");
-        let mut state = self.state.lock().expect("not poisoned");
+        let mut state = self.state.lock();
         let mut next = RegionState::clone(&state);
         let applied = apply(&mut next, &command);
         *state = Arc::new(next);
@@ -101,7 +102,7 @@ impl RegionLog {
 
     /// Replaces the state, as a restored backup does.
     pub(crate) fn restore(&self, state: Arc<RegionState>) {
-        *self.state.lock().expect("not poisoned") = state;
+        *self.state.lock() = state;
         self.applied.send_modify(|index| *index += 1);
     }
 
@@ -135,11 +136,11 @@ impl LocalRegion for NodeView {
     }
 
     fn note_group(&self, group: GroupId) {
-        self.log.met.lock().expect("not poisoned").replace(group);
+        self.log.met.lock().replace(group);
     }
 
     fn is_superseded(&self) -> bool {
-        self.log.state().successor(*self.log.met.lock().expect("not poisoned")).is_some()
+        self.log.state().successor(*self.log.met.lock()).is_some()
     }
     fn state(&self) -> Arc<RegionState> {
         self.log.state()
@@ -155,7 +156,7 @@ impl LocalRegion for NodeView {
 
     async fn propose(&self, command: Command) -> Result<Outcome, ProposeError> {
         let _order = self.log.order.lock().await;
-        let takes = *self.log.commit_takes.lock().expect("not poisoned");
+        let takes = *self.log.commit_takes.lock();
         if !takes.is_zero() {
             tokio::time::sleep(takes).await;
         }
@@ -329,27 +330,23 @@ pub(crate) struct Gate {
 impl Gate {
     pub(crate) fn cut_both_ways(&self, a: &str, b: &str) {
         let both = [(region(a), region(b)), (region(b), region(a))];
-        self.cut.lock().expect("not poisoned").extend(both);
+        self.cut.lock().extend(both);
     }
 
     pub(crate) fn heal(&self) {
-        self.cut.lock().expect("not poisoned").clear();
+        self.cut.lock().clear();
     }
 }
 
 #[async_trait]
 impl FaultGate for Gate {
     async fn pass(&self, from: &NodeName, to: &NodeName) -> Result<(), MessageDropped> {
-        let one_way = *self.one_way.lock().expect("not poisoned");
+        let one_way = *self.one_way.lock();
         if !one_way.is_zero() {
             tokio::time::sleep(one_way).await;
         }
         let is_cut = |ends: &(Region, Region)| ends.0 == from.region && ends.1 == to.region;
-        if self.cut.lock().expect("not poisoned").iter().any(is_cut) {
-            Err(MessageDropped)
-        } else {
-            Ok(())
-        }
+        if self.cut.lock().iter().any(is_cut) { Err(MessageDropped) } else { Ok(()) }
     }
 }
 

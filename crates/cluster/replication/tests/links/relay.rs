@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use futures::{Stream, StreamExt};
 use meridian_consensus::{PeerListener, PeerServer, connect};
@@ -14,6 +14,7 @@ use meridian_pki::tls::{ClusterCa, PeerTls};
 use meridian_replication::PeerAddress;
 use meridian_replication::wire::link_frame::Body;
 use meridian_replication::wire::{self, AskReply, AskRequest, Envelope, LinkFrame};
+use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::watch;
 use tonic::service::Routes;
@@ -81,16 +82,16 @@ impl Relay {
     }
 
     pub(crate) fn tamper(&self, tamper: impl FnMut(Envelope) -> Vec<Envelope> + Send + 'static) {
-        *self.shared.tamper.lock().expect("not poisoned") = Box::new(tamper);
+        *self.shared.tamper.lock() = Box::new(tamper);
     }
 
     pub(crate) fn tamper_answers(&self, tamper: impl FnMut(&mut LinkFrame) + Send + 'static) {
-        *self.shared.tamper_answers.lock().expect("not poisoned") = Box::new(tamper);
+        *self.shared.tamper_answers.lock() = Box::new(tamper);
     }
 
     /// Returns all frames of both directions so far.
     pub(crate) fn seen(&self) -> Vec<Vec<u8>> {
-        self.shared.seen.lock().expect("not poisoned").clone()
+        self.shared.seen.lock().clone()
     }
 
     /// Returns a watch on the envelopes so far, as their sender created them.
@@ -115,16 +116,16 @@ impl Relay {
 
 impl Shared {
     fn outgoing(&self, frame: LinkFrame) -> Vec<LinkFrame> {
-        self.seen.lock().expect("not poisoned").push(frame.encode_to_vec());
+        self.seen.lock().push(frame.encode_to_vec());
         let Some(Body::Envelope(envelope)) = frame.body else { return vec![frame] };
         self.envelopes.send_modify(|envelopes| envelopes.push(envelope.clone()));
-        let passed = self.tamper.lock().expect("not poisoned")(envelope);
+        let passed = self.tamper.lock()(envelope);
         passed.into_iter().map(LinkFrame::new).collect()
     }
 
     fn incoming(&self, frame: &mut LinkFrame) {
-        self.tamper_answers.lock().expect("not poisoned")(frame);
-        self.seen.lock().expect("not poisoned").push(frame.encode_to_vec());
+        self.tamper_answers.lock()(frame);
+        self.seen.lock().push(frame.encode_to_vec());
         if let Some(Body::Refused(refused)) = &frame.body {
             self.refusals.send_modify(|refusals| refusals.push(refused.clone()));
         }

@@ -5,7 +5,8 @@
 //! across restarts.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError, RwLock};
+
+use parking_lot::{Mutex, RwLock};
 
 use crate::StorageError;
 use crate::folder::data_dir::{private_file, sync_folder};
@@ -80,7 +81,7 @@ impl CatchUp {
     /// Returns the reason why the node must not vote yet, or `None` if it may vote.
     #[must_use]
     pub fn reason(&self) -> Option<CatchUpReason> {
-        *self.reason.read().unwrap_or_else(PoisonError::into_inner)
+        *self.reason.read()
     }
 
     /// Prevents the node from voting until it has caught up, even after a restart. Does not replace
@@ -94,8 +95,8 @@ impl CatchUp {
     }
 
     fn replace(&self, reason: CatchUpReason) -> Result<(), StorageError> {
-        let marker = self.marker.lock().unwrap_or_else(PoisonError::into_inner);
-        *self.reason.write().unwrap_or_else(PoisonError::into_inner) = Some(reason);
+        let marker = self.marker.lock();
+        *self.reason.write() = Some(reason);
         let write = || {
             let mut file = private_file().create(true).truncate(true).open(&*marker)?;
             std::io::Write::write_all(&mut file, reason.text().as_bytes())?;
@@ -112,14 +113,14 @@ impl CatchUp {
     /// [`StorageError::Io`] if the marker file cannot be removed. The node then still must not
     /// vote.
     pub fn finish(&self) -> Result<(), StorageError> {
-        let marker = self.marker.lock().unwrap_or_else(PoisonError::into_inner);
+        let marker = self.marker.lock();
         if !self.must_catch_up() {
             return Ok(());
         }
         std::fs::remove_file(&*marker)
             .and_then(|()| sync_folder(folder_of(&marker)))
             .map_err(|source| StorageError::io("remove", &marker, source))?;
-        *self.reason.write().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.reason.write() = None;
         Ok(())
     }
 }

@@ -6,11 +6,12 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, TrySendError, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::StorageError;
@@ -249,8 +250,8 @@ impl Disk {
 }
 
 impl Inner {
-    fn reserve(&self) -> std::sync::MutexGuard<'_, Reserve> {
-        self.reserve.lock().unwrap_or_else(PoisonError::into_inner)
+    fn reserve(&self) -> parking_lot::MutexGuard<'_, Reserve> {
+        self.reserve.lock()
     }
 
     fn check_running(&self) -> io::Result<()> {

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError, RwLock};
 
+use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 
 use crate::StorageError;
@@ -73,19 +73,19 @@ impl GenerationFile {
 
     /// Returns the generations that are durable.
     pub(crate) fn stored(&self) -> Generations {
-        self.stored.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.stored.read().clone()
     }
 
     /// Adds the generations that are newer than the stored ones. Blocks the thread for two syncs.
     pub(crate) fn raise(&self, newer: &Generations) -> io::Result<()> {
-        let folder = self.folder.lock().unwrap_or_else(PoisonError::into_inner);
+        let folder = self.folder.lock();
         let stored = self.stored();
         let merged: Generations = stored.iter().chain(newer.iter()).collect();
         if merged == stored {
             return Ok(());
         }
         log_companion::write(&folder, NAME, &merged)?;
-        *self.stored.write().unwrap_or_else(PoisonError::into_inner) = merged;
+        *self.stored.write() = merged;
         Ok(())
     }
 }

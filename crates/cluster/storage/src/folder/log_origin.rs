@@ -5,9 +5,10 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
 use meridian_state::records::groups::GroupId;
+use parking_lot::Mutex;
 
 use crate::StorageError;
 use crate::folder::log_companion;
@@ -34,7 +35,7 @@ impl LogOrigin {
 
     /// Stores the group, unless one is stored already. Blocks the thread for two syncs.
     pub(crate) fn store(&self, group: GroupId) -> io::Result<()> {
-        let folder = self.folder.lock().unwrap_or_else(PoisonError::into_inner);
+        let folder = self.folder.lock();
         if self.stored().is_none() {
             log_companion::write(&folder, NAME, &group)?;
             self.group.get_or_init(|| group);

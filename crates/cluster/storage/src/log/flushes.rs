@@ -12,10 +12,11 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use openraft::storage::IOFlushed;
+use parking_lot::{Mutex, MutexGuard};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use tokio::sync::oneshot;
 
@@ -193,7 +194,7 @@ impl Flushes {
     fn failed(&self) -> MutexGuard<'_, FailedFlushes> {
         // The value is valid even after a panic, because no critical section leaves it half
         // changed.
-        self.failed.lock().unwrap_or_else(PoisonError::into_inner)
+        self.failed.lock()
     }
 }
 

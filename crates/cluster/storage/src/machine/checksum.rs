@@ -7,9 +7,10 @@
 //! another thread: after a state was loaded, and from time to time to find damaged memory.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use meridian_state::RegionState;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::folder::disk::Disk;
 
@@ -115,7 +116,7 @@ impl Checksums {
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 }
 

@@ -12,8 +12,8 @@ pub(crate) mod checksum;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
 use futures::{Stream, StreamExt};
 use meridian_model::{Partition, Region};
@@ -21,6 +21,7 @@ use meridian_state::records::groups::Tenure;
 use meridian_state::{Applied, Command, RegionState, RowChange};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
+use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use crate::codec::Position;
@@ -58,7 +59,7 @@ impl StateReader {
     /// Returns the newest applied state. Holds a lock only while it copies one pointer.
     #[must_use]
     pub fn state(&self) -> Arc<RegionState> {
-        Arc::clone(&self.0.state.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.state.read())
     }
 
     /// Returns a receiver for the index of the last entry contained in [`StateReader::state`].
@@ -82,7 +83,7 @@ impl StateReader {
 
     fn publish(&self, state: &RegionState, index: u64) {
         let state = Arc::new(state.clone());
-        *self.0.state.write().unwrap_or_else(PoisonError::into_inner) = state;
+        *self.0.state.write() = state;
         self.0.applied.send_replace(index);
     }
 }

@@ -7,10 +7,11 @@
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use meridian_state::RegionState;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::StorageError;
 use crate::codec::Position;
@@ -179,7 +180,7 @@ impl Snapshots {
     fn lock(&self) -> MutexGuard<'_, Option<SnapshotFile>> {
         // The value is valid even after a panic, because no critical section leaves it half
         // changed.
-        self.0.current.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.current.lock()
     }
 }
 

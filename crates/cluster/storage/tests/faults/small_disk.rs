@@ -3,8 +3,8 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::{FallocateFlags, fallocate};
 use tempfile::TempDir;
 
@@ -22,7 +22,7 @@ impl SmallDisk {
     /// Mounts the file system. Prints a message and returns `None` if the system does not permit
     /// this.
     pub(crate) fn mount(mebibytes: u32) -> Option<Self> {
-        let alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+        let alone = ALONE.lock();
         let folder = tempfile::tempdir().expect("a temporary folder");
         let options = format!("size={mebibytes}m,mode=0700");
         let mut mount = Command::new("mount");

@@ -18,8 +18,8 @@ use std::marker::PhantomData;
 use std::ops::Deref;
 use std::ptr::NonNull;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mlock, mmap_anonymous, munmap};
 use zeroize::Zeroize;
 
@@ -156,7 +156,7 @@ impl Arena {
         let Some(class) = size_class(len) else { return self.map(len) };
         // No operation on a free list can panic halfway, so the list of a poisoned mutex is
         // consistent.
-        let mut free = self.free[class].lock().unwrap_or_else(PoisonError::into_inner);
+        let mut free = self.free[class].lock();
         if let Some(slot) = free.pop() {
             return slot;
         }
@@ -177,7 +177,7 @@ impl Arena {
         unsafe { std::slice::from_raw_parts_mut(slot.start.as_ptr(), whole) }.zeroize();
         match class {
             Some(class) => {
-                self.free[class].lock().unwrap_or_else(PoisonError::into_inner).push(slot);
+                self.free[class].lock().push(slot);
             }
             None => self.unmap(slot, len),
         }

@@ -2,7 +2,7 @@
 //! response to its last one.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -10,6 +10,7 @@ use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_client::Endpoint;
 use meridian_identity::credentials::DEV_ACCESS_KEY;
 use meridian_model::{Region, Request, Response};
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 use crate::client::{KmsClient, failure_name};
@@ -78,7 +79,7 @@ impl BatchResult {
 
 async fn serve_queue(mut client: KmsClient, queue: Queue) -> BatchResult {
     let mut answers = BatchResult::default();
-    let next = || queue.lock().unwrap_or_else(PoisonError::into_inner).next();
+    let next = || queue.lock().next();
     while let Some((number, request)) = next() {
         let started = Instant::now();
         match client.call(request).await {

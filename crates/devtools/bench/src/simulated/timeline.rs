@@ -4,13 +4,14 @@
 //! messages. While a Region is down, its lag grows with time.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use meridian_consensus::Group;
 use meridian_model::{Clock, KeyId, Region, ReplicateKeyRequest, Timestamp};
 use meridian_state::RegionState;
+use parking_lot::RwLock;
 use serde::Serialize;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -184,11 +185,11 @@ impl Recorder {
     }
 
     fn forget(&self, region: &Region) {
-        self.watched.write().unwrap_or_else(PoisonError::into_inner).remove(region);
+        self.watched.write().remove(region);
     }
 
     fn watch(&self, region: &Region, groups: Vec<Group>) {
-        self.watched.write().unwrap_or_else(PoisonError::into_inner).insert(region.clone(), groups);
+        self.watched.write().insert(region.clone(), groups);
     }
 
     async fn finish(self) -> Result<(Vec<Sample>, Vec<Event>)> {
@@ -212,7 +213,7 @@ async fn sample(
         if stop.is_cancelled() {
             return samples; // no sample after the last change
         }
-        let watched = watched.read().unwrap_or_else(PoisonError::into_inner);
+        let watched = watched.read();
         let state = |region: &Region| newest(watched.get(region)?.iter());
         // Read the positions of the other Regions first: changes committed after that count as
         // waiting.

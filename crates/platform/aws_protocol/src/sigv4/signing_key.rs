@@ -1,11 +1,12 @@
 //! Signing keys, each for one access key, day, Region and service, and a bounded cache of them.
 
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use hmac::{Hmac, KeyInit, Mac};
 use lru::LruCache;
 use meridian_crypto::Secret;
+use parking_lot::{Mutex, MutexGuard};
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
@@ -90,7 +91,7 @@ impl SigningKeyCache {
 
     fn entries(&self) -> MutexGuard<'_, LruCache<Box<str>, Entry>> {
         // Every state of the cache is valid, even after a panic.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -3,11 +3,12 @@
 //! Always true: at most one request for a session is under way, and it goes on if its caller gives
 //! up. No caller waits for it while the old session is usable.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::Timestamp;
 use meridian_system::error_text::with_causes;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::OwnedMutexGuard;
 
 use super::CredentialsError;
@@ -109,7 +110,7 @@ impl Cache {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Kept>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.kept.lock()
     }
 }
 

@@ -2,10 +2,10 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::num::NonZeroUsize;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use lru::LruCache;
+use parking_lot::{Mutex, MutexGuard};
 
 /// An address gets one more attempt after this time.
 const INTERVAL: Duration = Duration::from_secs(6);
@@ -43,7 +43,7 @@ impl Attempts {
     }
 
     fn lock(&self) -> MutexGuard<'_, LruCache<IpAddr, Instant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,7 +1,5 @@
 //! The decision who gets in, and with which credentials.
 
-use std::sync::PoisonError;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::StatusCode;
@@ -100,7 +98,7 @@ impl Shared {
     }
 
     fn as_operator(&self, browser: &Browser, visit: Visit, code: &str, name: &str) -> Entry {
-        let mut link = self.link.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut link = self.link.lock();
         let has = |value: &str| browser.cookie(name).is_some_and(|cookie| is_same(&cookie, value));
         let message = match &*link {
             OperatorLink::Unused if visit.query("code").is_some_and(|it| is_same(it, code)) => {

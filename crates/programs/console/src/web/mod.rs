@@ -12,7 +12,7 @@ mod sign_in;
 mod submitted;
 mod switch;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 pub use host::{WithConsole, is_console, region_of};
 use http::request::Parts;
@@ -21,6 +21,7 @@ use meridian_model::Region;
 use meridian_server::answer::{Answer, error_for, method_not_allowed};
 use meridian_server::body::{self, BodyError, BodyMemory, BodySource};
 use meridian_server::{Connection, Limits};
+use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 

@@ -1,9 +1,9 @@
 //! The forms that have acted, so that a double click or a reload does not repeat them.
 
 use std::num::NonZeroUsize;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use lru::LruCache;
+use parking_lot::{Mutex, MutexGuard};
 use sha2::{Digest as _, Sha256};
 
 use crate::visit::Values;
@@ -32,7 +32,7 @@ impl SubmittedForms {
     }
 
     fn lock(&self) -> MutexGuard<'_, LruCache<[u8; 32], ()>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

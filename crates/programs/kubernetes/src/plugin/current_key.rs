@@ -3,9 +3,10 @@
 //! A server can have an older version than another one: for a moment after a rotation, or after a
 //! restore. It is used only if no other server gives a result.
 
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
 use anyhow::anyhow;
+use parking_lot::{Mutex, MutexGuard};
 use tonic::{Code, Status};
 
 use super::failover::Servers;
@@ -97,6 +98,6 @@ impl CurrentKey {
     }
 
     fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+        self.history.lock()
     }
 }

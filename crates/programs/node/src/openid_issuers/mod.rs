@@ -11,13 +11,14 @@ mod source;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use async_trait::async_trait;
 use meridian_identity::web_identity::{InvalidKeySet, KeySet, TokenError};
 use meridian_service::IssuerKeys;
+use parking_lot::RwLock;
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
@@ -114,7 +115,7 @@ impl Issuer {
 
     /// Returns the last keys, unless they are too old.
     fn current(&self) -> Option<Arc<KeySet>> {
-        let cached = self.cached.read().unwrap_or_else(PoisonError::into_inner);
+        let cached = self.cached.read();
         let usable = cached.as_ref().filter(|cached| cached.read_at.elapsed() <= self.keep_time);
         usable.map(|cached| Arc::clone(&cached.keys))
     }
@@ -167,6 +168,6 @@ impl Issuer {
 
     fn store(&self, keys: KeySet) {
         let read = CachedKeys { keys: Arc::new(keys), read_at: Instant::now() };
-        *self.cached.write().unwrap_or_else(PoisonError::into_inner) = Some(read);
+        *self.cached.write() = Some(read);
     }
 }

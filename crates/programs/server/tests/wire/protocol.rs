@@ -126,7 +126,7 @@ async fn requests_without_a_valid_signature_are_refused() {
     assert_eq!(server.send(&to_bytes(&unknown)).await.refusal().1, "UnrecognizedClientException");
     unknown.headers_mut().insert("authorization", "AWS4-HMAC-SHA256 nonsense".parse().unwrap());
     assert_eq!(server.send(&to_bytes(&unknown)).await.refusal().1, "IncompleteSignatureException");
-    assert!(server.test_endpoints[0].refused.lock().unwrap().is_empty());
+    assert!(server.test_endpoints[0].refused.lock().is_empty());
 }
 
 #[tokio::test]
@@ -146,7 +146,7 @@ async fn undecodable_requests_are_recorded_and_refused() {
         (Operation::DescribeKey, ErrorCode::Serialization),
         (Operation::DescribeKey, ErrorCode::Validation),
     ];
-    assert_eq!(*server.test_endpoints[0].refused.lock().unwrap(), expected);
+    assert_eq!(*server.test_endpoints[0].refused.lock(), expected);
 
     let unrecordable = TestRequest { headers: vec![("user-agent", "unrecordable")], ..ask };
     assert_eq!(server.send(&unrecordable.to_bytes()).await.refusal().1, "KMSInternalException");

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures::future::BoxFuture;
@@ -14,6 +14,7 @@ use meridian_identity::{CallContext, Caller, DevCredentials, Verifier, WebIdenti
 use meridian_model::{Clock, ErrorCode, Operation, Region, Request, ServiceError, Timestamp};
 use meridian_server::{AllowedPages, Api, Endpoint, Limits, Listener, NodeReadiness};
 use meridian_system::metrics::Metrics;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
@@ -144,7 +145,7 @@ impl Endpoint for TestEndpoint {
         error: &'a ServiceError,
     ) -> BoxFuture<'a, Result<(), ServiceError>> {
         Box::pin(async move {
-            self.refused.lock().unwrap().push((operation, error.code));
+            self.refused.lock().push((operation, error.code));
             let is_recordable = context.user_agent.as_deref() != Some("unrecordable");
             is_recordable.then_some(()).ok_or_else(ServiceError::internal)
         })

@@ -1,9 +1,10 @@
 //! The credentials that an emulator of other AWS services has issued.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use lru::LruCache;
 use meridian_model::entities::id_prefix;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::ClaimedCredentials;
 use crate::caller::{Caller, CallerKind, CallerSource};
@@ -66,7 +67,7 @@ impl EmulatorKeys {
     }
 
     fn keys(&self) -> MutexGuard<'_, LruCache<String, EmulatedOwner>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

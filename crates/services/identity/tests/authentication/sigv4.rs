@@ -1,7 +1,7 @@
 //! Verification of signed requests: unchanged ones are accepted, others are refused with the error
 //! codes of AWS.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use http::request::Parts;
 use http::{HeaderValue, Request};
@@ -17,6 +17,7 @@ use meridian_model::ErrorCode::{
     IncompleteSignature, InvalidSignature, MissingAuthenticationToken, UnrecognizedClient,
 };
 use meridian_model::{ErrorCode, Partition, Region, ServiceError, Timestamp};
+use parking_lot::Mutex;
 use proptest::prelude::*;
 
 const MISMATCH: &str = "The request signature we calculated does not match the signature you \
@@ -429,7 +430,7 @@ impl CredentialStore for Shared {
     fn lookup(&self, claimed: ClaimedCredentials<'_>) -> Result<AccessKey, CredentialFault> {
         let account = "111122223333".parse().expect("valid");
         let caller = Arc::new(Caller::root(Partition::Aws, account, claimed.access_key_id));
-        Ok(AccessKey { secret: (*self.0.0.lock().expect("not poisoned")).into(), caller })
+        Ok(AccessKey { secret: (*self.0.0.lock()).into(), caller })
     }
 
     fn principal_for_service(
@@ -452,7 +453,7 @@ fn a_changed_secret_takes_effect_at_once() {
     let here = [region()];
     let accepted = accepted(&here, &[Service::Kms]);
     verifier.verify(&signed(), BODY, NOW, accepted).expect("genuine");
-    *rotating.0.lock().expect("not poisoned") = "changed";
+    *rotating.0.lock() = "changed";
     let refused = verifier.verify(&signed(), BODY, NOW, accepted);
     assert_eq!(refused.err(), Some(SignatureError::Mismatch));
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::num::NonZeroU32;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use http::header::{CONTENT_TYPE, HOST};
@@ -14,9 +14,9 @@ use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_client::{HttpResponse, OutgoingRequest, Pool, TransportError};
 use meridian_model::key_stores::{BackingKeyUse, BackingKeys, Encrypted, Pending, RequestMetadata};
 use meridian_model::{Clock, KeyStoreId, Operation, Region, ServiceError, Timestamp};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use crate::lock;
 use crate::metrics::{SECONDS_PER_DAY, StoreMetrics};
 use crate::xks::api::{self, Api, Base64, ErrorResponse, Exception, Health, ProxyRequest};
 use crate::xks::breaker::Breaker;
@@ -130,7 +130,7 @@ impl XksClient {
         };
         let call = Call::new(Api::GetHealthStatus, None, operation, metadata);
         let managers = self.call(&call, responses::health).await;
-        *lock(&self.managers) = managers.clone().unwrap_or_default();
+        *self.managers.lock() = managers.clone().unwrap_or_default();
         let is_serving = managers?.iter().any(|health| *health != Health::Unavailable);
         if is_serving { Ok(()) } else { Err(Fault::Unhealthy) }
     }
@@ -168,7 +168,7 @@ impl XksClient {
 
     /// Returns the number of key managers in each state; nothing if that is not known.
     pub(crate) fn manager_states(&self) -> Vec<(&'static str, i64)> {
-        let managers = lock(&self.managers);
+        let managers = self.managers.lock();
         if managers.is_empty() {
             return Vec::new();
         }
@@ -196,7 +196,7 @@ impl XksClient {
         call: Call,
         read: impl FnOnce(&[u8]) -> Result<T, Fault>,
     ) -> Result<T, ServiceError> {
-        let admitted = lock(&self.breaker).admit(Instant::now());
+        let admitted = self.breaker.lock().admit(Instant::now());
         if let Err(fault) = admitted {
             self.metrics.observe((call.operation, call.api), Some(fault), None);
             return Err(fault.for_key_use());
@@ -256,11 +256,11 @@ impl XksClient {
     fn observe(&self, call: &Call, failure: Option<&Failure>, started: Instant) {
         let (now, fault) = (Instant::now(), failure.map(|(fault, _)| *fault));
         self.metrics.observe((call.operation, call.api), fault, Some(now - started));
-        if lock(&self.breaker).observe(fault, now) {
+        if self.breaker.lock().observe(fault, now) {
             tracing::info!(key_store = %self.store, "the XKS proxy responds again");
         }
         let Some((fault, detail)) = failure else { return };
-        let mut logged_at = lock(&self.logged_at);
+        let mut logged_at = self.logged_at.lock();
         if logged_at.is_none_or(|at| now - at >= LOG_INTERVAL) {
             *logged_at = Some(now);
             let request_id = &call.request.request_metadata.kms_request_id;

@@ -1,14 +1,13 @@
 //! Counts of requests. Counting takes one lock that other threads seldom want, and makes no text.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use meridian_model::{AccountId, ErrorCode, KeyArn, KeyId, Operation};
 use meridian_state::RegionState;
+use parking_lot::Mutex;
 
-use crate::lock;
 use crate::metrics::cell::Cell;
 use crate::metrics::series::{KMS, MERIDIAN, Sample, Series};
 use crate::quotas::{Rate, Rates};
@@ -66,7 +65,7 @@ impl RequestCounts {
         took: Duration,
         events: impl Iterator<Item = (AccountId, KeyEvent)>,
     ) {
-        let mut shard = lock(&self.0[SHARD.with(|shard| *shard)]);
+        let mut shard = self.0[SHARD.with(|shard| *shard)].lock();
         shard.latencies.entry(request).or_default().add_latency(took.as_secs_f64() * 1000.0);
         for (owner, event) in events {
             let mut key = (request.minute, owner, request.operation, Some(event));
@@ -82,7 +81,7 @@ impl RequestCounts {
     pub fn take(&self, state: &RegionState) -> Vec<Sample> {
         let mut samples = Vec::new();
         for shard in &self.0 {
-            let Shard { latencies, keys } = std::mem::take(&mut *lock(shard));
+            let Shard { latencies, keys } = std::mem::take(&mut *shard.lock());
             for (request, latency) in latencies {
                 add_request(&mut samples, request, &latency);
             }

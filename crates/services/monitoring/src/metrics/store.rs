@@ -8,12 +8,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
-use crate::lock;
 use crate::metrics::cell::Cell;
 use crate::metrics::files::{Files, Head, Place, Reader, Source};
 use crate::metrics::series::{
@@ -103,7 +103,7 @@ impl MetricStore {
     }
 
     fn index(&self) -> MutexGuard<'_, Index> {
-        lock(self.index.get_or_init(|| Mutex::new(Index::load(&self.files, self.node))))
+        self.index.get_or_init(|| Mutex::new(Index::load(&self.files, self.node))).lock()
     }
 
     /// Adds values that this node has counted.
@@ -197,7 +197,7 @@ impl MetricStore {
     /// Writes all reports, before the node stops.
     pub fn close(&self) {
         let Some(index) = self.index.get() else { return };
-        if let Err(error) = lock(index).store(&self.files, Duration::ZERO) {
+        if let Err(error) = index.lock().store(&self.files, Duration::ZERO) {
             tracing::warn!(%error, "the newest metrics were not written");
         }
     }

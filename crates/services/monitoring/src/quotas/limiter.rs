@@ -2,13 +2,12 @@
 //! request per second. Below one request, the window is as long as one request takes.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use meridian_model::{AccountId, KeyId, Timestamp};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::lock;
 use crate::quotas::table::Rate;
 
 /// The leader counts each request of a quota below this limit.
@@ -88,13 +87,13 @@ impl Limiter {
         limit: u64,
         now: Timestamp,
     ) -> bool {
-        lock(&self.exact).entry(Subject::Quota(account, rate)).or_default().admit(limit, now)
+        self.exact.lock().entry(Subject::Quota(account, rate)).or_default().admit(limit, now)
     }
 
     /// Counts a change of the state of a key, on the leader. Returns whether it is within the
     /// limit.
     pub fn admit_state_change(&self, key_id: KeyId, now: Timestamp) -> bool {
-        lock(&self.exact).entry(Subject::Key(key_id)).or_default().admit(STATE_CHANGES, now)
+        self.exact.lock().entry(Subject::Key(key_id)).or_default().admit(STATE_CHANGES, now)
     }
 
     /// Counts a request of this node. Returns whether it is within the node's share of `limit`,
@@ -106,7 +105,7 @@ impl Limiter {
         nodes: impl FnOnce() -> usize,
         now: Timestamp,
     ) -> bool {
-        let mut parts = lock(&self.parts);
+        let mut parts = self.parts.lock();
         let part = parts.entry((account, rate)).or_default();
         let share = part.share.filter(|_| part.limit == limit);
         // A fraction of a request would make the window longer, and begin it again.
@@ -124,8 +123,8 @@ impl Limiter {
 
     /// Returns the demand in the last `interval` for each quota in use, and forgets the others.
     pub fn take_demands(&self, interval: Duration, now: Timestamp) -> Vec<Demand> {
-        lock(&self.exact).retain(|_, window| window.ends > now);
-        let mut parts = lock(&self.parts);
+        self.exact.lock().retain(|_, window| window.ends > now);
+        let mut parts = self.parts.lock();
         parts.retain(|_, part| part.window.ends > now || now.since(part.last_request) < IDLE);
         let millis = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX).max(1);
         let demand = |((account, rate), part): (&(AccountId, Rate), &mut Part)| Demand {
@@ -139,7 +138,7 @@ impl Limiter {
 
     /// Sets the share that the leader has given for each demand.
     pub fn set_shares(&self, demands: &[Demand], shares: &[u64]) {
-        let mut parts = lock(&self.parts);
+        let mut parts = self.parts.lock();
         for (demand, share) in demands.iter().zip(shares) {
             let part = parts.get_mut(&(demand.account, demand.rate));
             if let Some(part) = part.filter(|part| part.limit == demand.limit) {

@@ -1,12 +1,11 @@
 //! The division of quotas among the nodes, on the leader.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use meridian_model::{AccountId, Timestamp};
+use parking_lot::Mutex;
 
-use crate::lock;
 use crate::quotas::limiter::Demand;
 use crate::quotas::table::Rate;
 
@@ -29,7 +28,7 @@ pub struct Shares(Mutex<BTreeMap<(AccountId, Rate), Reports>>);
 impl Shares {
     /// Notes the demands of `node`, one of `nodes`, and returns its share for each of them.
     pub fn divide(&self, node: u64, nodes: usize, demands: &[Demand], now: Timestamp) -> Vec<u64> {
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         all.retain(|_, reports| {
             reports.nodes.retain(|_, (at, _)| now.since(*at) < OUTDATED);
             !reports.nodes.is_empty()

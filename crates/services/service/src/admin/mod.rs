@@ -28,7 +28,7 @@ mod status;
 mod supersession;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use meridian_api_types::admin::{Administration, Leader, Operator, Response};
 use meridian_audit::{JsonText, UserIdentity};
@@ -38,6 +38,7 @@ use meridian_state::Op;
 use meridian_state::records::quorum::QuorumChange;
 pub use monitor::Monitor;
 pub use operator_event::OperatorEvent;
+use parking_lot::Mutex;
 pub use recovery::BackupSource;
 use tokio::time::Instant;
 

@@ -4,13 +4,14 @@
 //! background, because that takes longer.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use meridian_api_types::admin::FailoverStatus;
 use meridian_consensus::{GroupStatus, MemberStatus};
 use meridian_failover::Gaps;
 use meridian_state::RegionState;
+use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue};
 use prometheus_client::metrics::MetricType;
@@ -73,7 +74,7 @@ impl Monitor {
     }
 
     fn pending(&self) -> PendingCounts {
-        *self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.pending.lock()
     }
 
     async fn count(&self, state: Arc<RegionState>) {
@@ -81,8 +82,8 @@ impl Monitor {
             tokio::task::spawn_blocking(move || (PendingCounts::of(&state), Gaps::of(&state)))
                 .await;
         if let Ok((counted, gaps)) = counted {
-            *self.gaps.lock().unwrap_or_else(PoisonError::into_inner) = gaps;
-            *self.pending.lock().unwrap_or_else(PoisonError::into_inner) = counted;
+            *self.gaps.lock() = gaps;
+            *self.pending.lock() = counted;
         }
     }
 }
@@ -113,7 +114,7 @@ impl Collector for Monitor {
         if admin.node.is_leader() {
             encode_region(&mut encoder, &admin, self.pending())?;
             encode_risks(&mut encoder, &admin.situation(&status))?;
-            let gaps = self.gaps.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let gaps = self.gaps.lock().clone();
             if let Ok(failover) = admin.node.failover() {
                 encode_failover(&mut encoder, &failover.status(gaps))?;
             }

@@ -2,7 +2,6 @@
 //! material, so a key is only as safe as in the Region that protects it least.
 
 use std::collections::BTreeMap;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -29,7 +28,7 @@ pub(super) struct Protection {
 impl Admin {
     /// Returns the Regions with less protection, each with the difference.
     pub(super) fn weaker_regions(&self) -> BTreeMap<Region, String> {
-        let comparisons = self.comparisons.lock().unwrap_or_else(PoisonError::into_inner);
+        let comparisons = self.comparisons.lock();
         comparisons.iter().filter_map(|(region, it)| Some((region.clone(), it.clone()?))).collect()
     }
 
@@ -58,20 +57,13 @@ impl Admin {
             (
                 region.clone(),
                 found
-                    .or_else(|| {
-                        self.comparisons
-                            .lock()
-                            .unwrap_or_else(PoisonError::into_inner)
-                            .get(region)
-                            .cloned()
-                    })
+                    .or_else(|| self.comparisons.lock().get(region).cloned())
                     .unwrap_or_else(unknown),
             )
         };
         let regions: Vec<Region> = state.other_regions().cloned().collect();
         let results = join_all(regions.iter().map(compare)).await;
-        *self.comparisons.lock().unwrap_or_else(PoisonError::into_inner) =
-            results.into_iter().collect();
+        *self.comparisons.lock() = results.into_iter().collect();
     }
 
     pub(super) fn protection_of(&self, keys: &[KeyId]) -> Protection {

@@ -1,11 +1,12 @@
 //! Compiled key policies.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use meridian_model::{AccountId, Partition};
 use meridian_policy::{Policy, PolicyKind, document};
 use meridian_state::{KeyRecord, RegionState};
+use parking_lot::RwLock;
 
 /// Returns the compiled policy of a key.
 pub(crate) fn compiled(state: &RegionState, key: &KeyRecord) -> Arc<Policy> {
@@ -18,7 +19,7 @@ pub(crate) fn compiled(state: &RegionState, key: &KeyRecord) -> Arc<Policy> {
 /// Returns the compiled default policy. It depends only on the partition and the account, and most
 /// keys have it, so it is cached.
 fn compiled_default(partition: Partition, account: AccountId) -> Arc<Policy> {
-    let known = DEFAULTS.read().unwrap_or_else(PoisonError::into_inner);
+    let known = DEFAULTS.read();
     if let Some(policy) = known.get(&(partition, account)) {
         return Arc::clone(policy);
     }
@@ -27,7 +28,7 @@ fn compiled_default(partition: Partition, account: AccountId) -> Arc<Policy> {
         &document::default_policy(partition, account),
         PolicyKind::Key,
     ));
-    let mut known = DEFAULTS.write().unwrap_or_else(PoisonError::into_inner);
+    let mut known = DEFAULTS.write();
     if known.len() < DEFAULTS_MAX {
         known.insert((partition, account), Arc::clone(&policy));
     }

@@ -9,7 +9,7 @@
 
 use std::fmt;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use lru::LruCache;
 use meridian_identity::{Caller, CallerKind};
@@ -17,6 +17,7 @@ use meridian_model::{GrantId, KeyArn, KeyId};
 use meridian_policy::Action;
 use meridian_state::RegionState;
 use meridian_state::tables::identities::IdentityTable;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::authorization::caller_policies::CallerPolicies;
 
@@ -40,12 +41,12 @@ pub(crate) struct CachedCaller {
 impl CachedCaller {
     /// Returns the grant to evaluate first.
     pub(crate) fn grant(&self) -> Option<GrantId> {
-        *self.grant.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.grant.lock()
     }
 
     /// Stores the grant that is being evaluated.
     pub(crate) fn set_grant(&self, grant: GrantId) {
-        *self.grant.lock().unwrap_or_else(PoisonError::into_inner) = Some(grant);
+        *self.grant.lock() = Some(grant);
     }
 }
 
@@ -91,7 +92,7 @@ impl PolicyCache {
     /// Locks the cache. If the identities of `state` differ from the cached ones, clears it first.
     fn lock_for(&self, state: &RegionState) -> MutexGuard<'_, CacheEntries> {
         // A panic cannot leave the cache inconsistent, because each change is a single step.
-        let mut remembered = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut remembered = self.0.lock();
         if !remembered.identities.is_same(state.identities()) {
             remembered.reduced.clear();
             remembered.identities = state.identities().clone();

@@ -5,7 +5,7 @@
 
 use std::fmt;
 use std::num::NonZeroUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use lru::LruCache;
 use meridian_crypto::{SecretBinding, SessionKey, SessionKeyId};
@@ -13,6 +13,7 @@ use meridian_identity::AccessKey;
 use meridian_model::{ServiceError, Timestamp, UniqueId};
 use meridian_state::RegionState;
 use meridian_state::records::identities::{AccessKeyRecord, AccessKeyStatus, SessionKeyRecord};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::credentials::sessions::SessionHolder;
 use crate::key_ring::KeyRing;
@@ -82,7 +83,7 @@ impl CredentialCache {
 
     pub(super) fn access_keys(&self) -> MutexGuard<'_, LruCache<Box<str>, CachedAccessKey>> {
         // After a panic, the cache is still consistent.
-        self.access_keys.lock().unwrap_or_else(PoisonError::into_inner)
+        self.access_keys.lock()
     }
 
     pub(super) fn put(&self, id: &str, origin: CredentialSource, key: &AccessKey) {
@@ -98,7 +99,7 @@ impl CredentialCache {
         state: &RegionState,
         row: &Arc<SessionKeyRecord>,
     ) -> Result<Arc<SessionKey>, ServiceError> {
-        let mut keys = self.session_keys.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = self.session_keys.lock();
         if let Some((opened_from, key)) = keys.get(&row.id)
             && Arc::ptr_eq(opened_from, row)
         {

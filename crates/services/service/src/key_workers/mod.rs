@@ -18,13 +18,14 @@ pub(crate) mod rsa_key_pool;
 mod thread_pool;
 
 use std::num::NonZero;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread::{JoinHandle, available_parallelism};
 use std::time::Duration;
 use std::{fmt, io};
 
 use meridian_crypto::{KeyMaterial, process};
 use meridian_model::{KeySpec, Partition, ServiceError};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -171,7 +172,7 @@ impl KeyWorkers {
         self.rsa_key_pool.close();
         self.private_operations.stop();
         self.keys.stop();
-        let thread = self.refill_thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self.refill_thread.lock().take();
         if let Some(thread) = thread {
             let _ = thread.join(); // a panic was already reported, and only made new keys slower
         }
@@ -244,7 +245,7 @@ mod tests {
             let released = Arc::clone(&released);
             let job = Box::new(move || {
                 // Blocks until the sender is dropped.
-                let _ = released.lock().expect("not poisoned").recv();
+                let _ = released.lock().recv();
             });
             while key_workers.private_operations.submit(job.clone()).is_err() {
                 std::thread::yield_now(); // the threads have not started their jobs yet

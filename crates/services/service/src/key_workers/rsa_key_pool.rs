@@ -8,10 +8,10 @@
 //! configured.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use meridian_crypto::{KeyMaterial, MaterialError};
 use meridian_model::KeySpec;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// Specs of the keys in the pool. Keys of other specs are fast to generate.
 const SPECS: [KeySpec; 3] = [KeySpec::Rsa2048, KeySpec::Rsa3072, KeySpec::Rsa4096];
@@ -128,13 +128,13 @@ impl RsaKeyPool {
             {
                 return Some(spec);
             }
-            state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+            self.changed.wait(&mut state);
         }
     }
 
     fn lock(&self) -> MutexGuard<'_, PoolState> {
         // No code panics while it holds the lock, so the data of a poisoned lock is valid.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -6,8 +6,10 @@
 use std::collections::VecDeque;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
+
+use parking_lot::{Condvar, Mutex};
 
 /// A closure that runs on a thread of the pool.
 pub(crate) type Job = Box<dyn FnOnce() + Send>;
@@ -55,14 +57,14 @@ impl ThreadPool {
             let shared = Arc::clone(&pool.shared);
             let thread =
                 std::thread::Builder::new().name(name.to_owned()).spawn(move || shared.work())?;
-            lock(&pool.threads).push(thread);
+            pool.threads.lock().push(thread);
         }
         Ok(pool)
     }
 
     /// Adds a job to the queue.
     pub(crate) fn submit(&self, job: Job) -> Result<(), QueueFull> {
-        let mut queue = lock(&self.shared.queue);
+        let mut queue = self.shared.queue.lock();
         if queue.is_closed || queue.jobs.len() >= self.shared.capacity {
             return Err(QueueFull);
         }
@@ -75,13 +77,13 @@ impl ThreadPool {
     /// Drops waiting jobs, waits for running ones and joins the threads.
     pub(crate) fn stop(&self) {
         let waiting = {
-            let mut queue = lock(&self.shared.queue);
+            let mut queue = self.shared.queue.lock();
             queue.is_closed = true;
             std::mem::take(&mut queue.jobs)
         };
         drop(waiting); // outside of the lock, because this wakes the callers of the jobs
         self.shared.wake.notify_all();
-        for thread in std::mem::take(&mut *lock(&self.threads)) {
+        for thread in std::mem::take(&mut *self.threads.lock()) {
             // Panics of jobs are caught, so a thread cannot have panicked.
             let _ = thread.join();
         }
@@ -104,7 +106,7 @@ impl Shared {
     }
 
     fn next(&self) -> Option<Job> {
-        let mut queue = lock(&self.queue);
+        let mut queue = self.queue.lock();
         loop {
             if let Some(job) = queue.jobs.pop_front() {
                 return Some(job);
@@ -112,15 +114,9 @@ impl Shared {
             if queue.is_closed {
                 return None;
             }
-            queue = self.wake.wait(queue).unwrap_or_else(PoisonError::into_inner);
+            self.wake.wait(&mut queue);
         }
     }
-}
-
-/// Locks `mutex`. No code panics while it holds one of these locks, so the data of a poisoned lock
-/// is valid.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -176,7 +172,7 @@ mod tests {
         pool.submit(Box::new(move || done.send("waited").expect("received"))).expect("not full");
         std::thread::scope(|scope| {
             let stopping = scope.spawn(|| pool.stop());
-            while !lock(&pool.shared.queue).is_closed {
+            while !pool.shared.queue.lock().is_closed {
                 std::thread::yield_now();
             }
             release.send(()).expect("the job waits");

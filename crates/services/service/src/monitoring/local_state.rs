@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use meridian_model::{AccountId, NodeId};
 use meridian_monitoring::events::ApiCallRules;
 use meridian_monitoring::metrics::{MetricStore, RequestCounts};
 use meridian_monitoring::quotas::{Limiter, Shares};
 use meridian_monitoring::topics::Signer;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 /// Searches of the audit trail that run at the same time. Each keeps a core busy.
@@ -63,8 +64,4 @@ impl LocalState {
             positions_file: Mutex::new(positions_file),
         }
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }

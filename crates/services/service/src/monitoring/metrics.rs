@@ -11,7 +11,6 @@ use meridian_state::RegionState;
 use meridian_state::quotas::ResourceQuota;
 
 use crate::monitoring::Monitoring;
-use crate::monitoring::local_state::lock;
 use crate::monitoring::questions::Question;
 
 /// Time for which a request waits for the newest values of another node.
@@ -59,7 +58,7 @@ impl Monitoring {
     /// Moves the counts of this node to its store. Blocks.
     pub(crate) fn collect_metrics(&self) {
         let (monitoring, state) = (&self.local, self.node.state());
-        let _collecting = lock(&monitoring.collecting);
+        let _collecting = monitoring.collecting.lock();
         let mut samples = monitoring.counts.take(&state);
         samples.extend(self.of_key_stores(self.key_stores.take_measurements(&state)));
         monitoring.store.add(samples);

@@ -29,7 +29,7 @@ use crate::audit_context::AuditContext;
 use crate::authorization::service_calls::check_direct;
 use crate::changes::forwarding::ChangeRequest;
 use crate::iam::Iam;
-use crate::monitoring::local_state::{LocalState, lock};
+use crate::monitoring::local_state::LocalState;
 use crate::node::NodeContext;
 
 /// The execution of one request.
@@ -78,7 +78,7 @@ impl Monitoring {
 
     /// Returns the nodes whose monitoring settings differ from those of this leader.
     pub(crate) fn nodes_with_other_settings(&self) -> Vec<NodeId> {
-        lock(&self.local.other_settings).clone()
+        self.local.other_settings.lock().clone()
     }
 
     /// Authorizes, executes and records one authenticated request. Returns its response.

@@ -15,7 +15,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::monitoring::Monitoring;
-use crate::monitoring::local_state::lock;
 
 /// A question. New variants go to the end; a node answers an unknown one with nothing.
 #[derive(Debug, Serialize, Deserialize)]
@@ -113,7 +112,7 @@ impl Monitoring {
             (other != own).then_some(node)
         });
         let differing = join_all(differing).await.into_iter().flatten().collect();
-        *lock(&self.local.other_settings) = differing;
+        *self.local.other_settings.lock() = differing;
     }
 
     pub(super) fn node_count(&self) -> usize {

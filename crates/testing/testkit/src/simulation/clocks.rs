@@ -8,14 +8,15 @@
 //! simulation corrects them in time. A minority may stay wrong.
 
 use std::array::from_fn;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use meridian_consensus::RegionClock;
 use meridian_model::{Clock, NodeId, Timestamp};
 use meridian_state::rules::clock::correction;
 use meridian_state::{Op, RegionState};
+use parking_lot::Mutex;
 
 use super::group::NODES;
 
@@ -206,11 +207,11 @@ fn region_clock(time: &TrueTime, setting: &Arc<Mutex<Setting>>) -> RegionClock {
 }
 
 fn read(setting: &Mutex<Setting>) -> Setting {
-    *setting.lock().unwrap_or_else(PoisonError::into_inner)
+    *setting.lock()
 }
 
 fn write(setting: &Mutex<Setting>, new: Setting) {
-    *setting.lock().unwrap_or_else(PoisonError::into_inner) = new;
+    *setting.lock() = new;
 }
 
 fn before(time: Timestamp, by: Duration) -> Timestamp {

@@ -1,10 +1,11 @@
 //! The example traffic. It keeps its results by the second, which CloudWatch does not.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::{Region, Timestamp};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -55,7 +56,7 @@ pub(super) struct Traffic(Arc<Mutex<Run>>);
 
 impl Traffic {
     fn run(&self) -> MutexGuard<'_, Run> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn log(&self) -> Log {

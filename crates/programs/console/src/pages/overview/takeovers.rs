@@ -1,10 +1,11 @@
 //! The times of promotions. No status and no metric has them, so pages note them as they appear.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::{Region, Timestamp};
+use parking_lot::Mutex;
 
 use crate::pages::cluster::survey::Survey;
 
@@ -26,7 +27,7 @@ pub(crate) struct Takeovers(Arc<Mutex<Observed>>);
 impl Takeovers {
     /// Notes the roles that Regions have taken since the last survey.
     pub(crate) fn observe(&self, survey: &Survey) {
-        let mut observed = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut observed = self.0.lock();
         for status in survey.serving() {
             let taken: BTreeSet<Region> = status.recovery.taken_over.keys().cloned().collect();
             let former = observed.last.insert(status.region.clone(), (survey.now, taken.clone()));
@@ -41,7 +42,7 @@ impl Takeovers {
     }
 
     pub(super) fn marks(&self) -> Vec<(Timestamp, String)> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).marks.iter().cloned().collect()
+        self.0.lock().marks.iter().cloned().collect()
     }
 }
 

@@ -10,7 +10,7 @@ use meridian_system::private_files::{private_folder, replace};
 use crate::monitoring::Monitoring;
 use crate::monitoring::deliveries::Subscription;
 use crate::monitoring::deliveries::courier::{Courier, IDLE};
-use crate::monitoring::local_state::{RulesByTopic, lock};
+use crate::monitoring::local_state::RulesByTopic;
 
 /// Messages that are tried in turn. Later records wait until some of them have ended.
 const WINDOW: usize = 1_000;
@@ -33,7 +33,7 @@ impl Monitoring {
         let rules = state.all_definitions(Kind::Rule);
         let version =
             rules.fold((0, 0), |(count, newest), row| (count + 1, row.revision.max(newest)));
-        let mut cached = lock(&self.local.api_call_rules);
+        let mut cached = self.local.api_call_rules.lock();
         if cached.0 != version {
             *cached = (version, Arc::new(ApiCallRules::by_topic(&state)));
         }
@@ -47,7 +47,7 @@ impl Monitoring {
             rules.keys().flat_map(|(account, topic)| state.subscriptions_of(*account, topic));
         let subscriptions: Vec<Subscription> =
             rows.map(|row| (row.account, row.name.clone())).collect();
-        let mut positions = lock(&self.local.positions);
+        let mut positions = self.local.positions.lock();
         let with_position = |key: String| {
             let position = positions.get(&key).copied().unwrap_or(start);
             (key, position)
@@ -57,12 +57,12 @@ impl Monitoring {
     }
 
     pub(super) fn positions(&self) -> BTreeMap<String, u64> {
-        lock(&self.local.positions).clone()
+        self.local.positions.lock().clone()
     }
 
     /// Writes the positions. Returns false after a failure, which can cause repeated messages.
     pub(super) fn store_positions(&self) -> bool {
-        let file = &*lock(&self.local.positions_file);
+        let file = &*self.local.positions_file.lock();
         let json = serde_json::json!(self.positions()).to_string();
         let stored = file
             .parent()
@@ -77,7 +77,7 @@ impl Monitoring {
         // A node that is killed after the first attempt must find the position again.
         drop(self.node.blocking(&self, Self::store_positions).await);
         let mut courier = Courier::new(&self, &subscription, WINDOW);
-        let stored = lock(&self.local.positions).get(&key).copied();
+        let stored = self.local.positions.lock().get(&key).copied();
         // A position beyond the end belongs to a trail that was lost.
         let mut read = stored.unwrap_or(u64::MAX).min(self.node.trail().reader().newest());
         let mut has_failed = false;
@@ -102,7 +102,7 @@ impl Monitoring {
             }
             let has_sent = courier.attempt(&row).await.is_some();
             let done = courier.retries.first().map_or(read, |(sequence, _)| sequence - 1);
-            if lock(&self.local.positions).get_mut(&key).map(|it| *it = done).is_none() {
+            if self.local.positions.lock().get_mut(&key).map(|it| *it = done).is_none() {
                 return;
             }
             // Records that are read in large batches cost less.
