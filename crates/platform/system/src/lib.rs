@@ -13,9 +13,11 @@ pub mod error_text;
 pub mod fault_gate;
 pub mod metrics;
 pub mod private_files;
+mod rate_limit;
 mod temporary_folder;
 pub mod text_file;
 pub mod time_text;
 
 pub use clock::SystemClock;
+pub use rate_limit::RateLimit;
 pub use temporary_folder::{TemporaryFolder, TemporaryFolderError};

@@ -1,40 +1,32 @@
 //! The request quota of a key store: a token bucket that holds the requests of one second.
 
+use meridian_system::RateLimit;
 use std::num::NonZeroU32;
+use std::time::Duration;
 use std::time::Instant;
 
 /// The quota of AWS KMS for both kinds of key store.
 const REQUESTS_PER_SECOND: u32 = 1_800;
 
 pub(crate) struct Budget {
-    per_second: f64,
-    left: f64,
-    updated_at: Instant,
+    limit: RateLimit,
+    full_at: Instant,
 }
 
 impl Budget {
     pub(crate) fn new(per_second: Option<NonZeroU32>, now: Instant) -> Self {
-        let per_second = per_second.map_or(REQUESTS_PER_SECOND, NonZeroU32::get).into();
-        Self { per_second, left: per_second, updated_at: now }
+        let burst = per_second.map_or(REQUESTS_PER_SECOND, NonZeroU32::get);
+        Self { limit: RateLimit { interval: Duration::from_secs(1) / burst, burst }, full_at: now }
     }
 
     /// Returns whether one more request is within the quota, and counts it if so.
     pub(crate) fn admit(&mut self, now: Instant) -> bool {
-        let earned = now.duration_since(self.updated_at).as_secs_f64() * self.per_second;
-        self.left = (self.left + earned).min(self.per_second);
-        self.updated_at = now;
-        let is_admitted = self.left >= 1.0;
-        if is_admitted {
-            self.left -= 1.0;
-        }
-        is_admitted
+        self.limit.admit(&mut self.full_at, now)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]

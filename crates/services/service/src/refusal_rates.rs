@@ -5,6 +5,7 @@
 //! without permissions cannot fill the disk. Allowed requests are never limited, and internal
 //! errors do not count, because programs repeat the request after them.
 
+use meridian_system::RateLimit;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
@@ -76,9 +77,7 @@ impl RefusalRates {
     fn admit(&self, principal: &str, now: Duration) -> bool {
         let mut known = self.known.lock();
         let refused = known.get_or_insert_mut_ref(principal, Refused::default);
-        let busy_until = refused.busy_until.max(now) + INTERVAL;
-        if busy_until.saturating_sub(now) <= INTERVAL * BURST {
-            refused.busy_until = busy_until;
+        if (RateLimit { interval: INTERVAL, burst: BURST }).admit(&mut refused.busy_until, now) {
             return true;
         }
         if refused.logged_at.is_none_or(|told_at| now.saturating_sub(told_at) >= LOG_INTERVAL) {

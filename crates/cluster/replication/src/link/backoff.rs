@@ -9,12 +9,12 @@ pub(crate) struct Backoff {
     min: Duration,
     max: Duration,
     attempts: u32,
-    random: u64,
+    random: fastrand::Rng,
 }
 
 impl Backoff {
     pub(crate) fn new(min: Duration, max: Duration, seed: u64) -> Self {
-        Self { min, max, attempts: 0, random: seed }
+        Self { min, max, attempts: 0, random: fastrand::Rng::with_seed(seed) }
     }
 
     /// Restarts with the shortest pause.
@@ -27,17 +27,7 @@ impl Backoff {
         let doubled = self.min.saturating_mul(1 << self.attempts.min(20));
         self.attempts = self.attempts.saturating_add(1);
         let pause = doubled.min(self.max);
-        pause.mul_f64(1.0 - self.fraction() / 2.0)
-    }
-
-    /// Returns the next random number in 0..1 (SplitMix64; Steele, Lea and Flood, 2014).
-    #[allow(clippy::cast_precision_loss)] // 53 bits fit exactly
-    fn fraction(&mut self) -> f64 {
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.random;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((mixed ^ (mixed >> 31)) >> 11) as f64 / (1_u64 << 53) as f64
+        pause.mul_f64(1.0 - self.random.f64() / 2.0)
     }
 }
 

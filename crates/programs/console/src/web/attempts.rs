@@ -1,5 +1,6 @@
 //! The limit for failed sign-ins of one address.
 
+use meridian_system::RateLimit;
 use std::net::{IpAddr, Ipv6Addr};
 use std::num::NonZeroUsize;
 use std::time::{Duration, Instant};
@@ -27,23 +28,16 @@ impl Attempts {
     /// Counts an attempt before it is checked, so that parallel ones count too. Returns false if
     /// the address has none left.
     pub(super) fn take(&self, address: IpAddr, now: Instant) -> bool {
-        let mut addresses = self.lock();
+        let mut addresses = self.0.lock();
         let until = addresses.get_or_insert_mut(network(address), || now);
-        let next = now.max(*until) + INTERVAL;
-        let is_allowed = next <= now + INTERVAL * BURST;
-        *until = if is_allowed { next } else { *until };
-        is_allowed
+        RateLimit { interval: INTERVAL, burst: BURST }.admit(until, now)
     }
 
     /// Returns most of an attempt that has not failed. The rest limits the number of sessions.
     pub(super) fn give_back(&self, address: IpAddr) {
-        if let Some(until) = self.lock().get_mut(&network(address)) {
+        if let Some(until) = self.0.lock().get_mut(&network(address)) {
             *until = until.checked_sub(REFUND).unwrap_or(*until);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, LruCache<IpAddr, Instant>> {
-        self.0.lock()
     }
 }
 
