@@ -130,8 +130,8 @@ def test_health_finds_names(host: Host, sources: str, resolver: str) -> None:
     host.write("/etc/resolv.conf", resolver)
     local = ["kms.localhost", "KMS.LocalHost.", "IN-FILE", "both-versions", "[::ffff:127.0.0.1]"]
     in_dns = ["KMS.nodes", f"kms.nodes.{DOMAIN}"]
-    unknown = ["unknown.local", "schlüssel.test"]
-    for name in local + in_dns + unknown:
+    assert "is not valid" in host.health("schlüssel.test")
+    for name in [*local, *in_dns, "unknown.local"]:
         outcome = host.health(name)
         if name in local or (name in in_dns and resolver == DNS):
             assert outcome == "status 0", name

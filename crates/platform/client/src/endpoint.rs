@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use http::{HeaderValue, Method, Uri};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -17,6 +17,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::connection::OutgoingRequest;
 use crate::proxy::Proxy;
+use crate::url::{Url, UrlError};
 
 /// A connection in both directions.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -41,27 +42,43 @@ impl Endpoint {
     /// # Errors
     /// If the URL is not one of a server, or there are no authorities.
     pub fn parse(url: &str, ca_file: Option<&Path>) -> Result<Self> {
-        let uri: Uri = url.parse().with_context(|| format!("'{url}' is not a URL"))?;
-        let (Some(scheme), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
-            bail!("'{url}' is not an endpoint; write it like http://127.0.0.1:7600");
-        };
-        ensure!(matches!(uri.path(), "" | "/"), "the endpoint '{url}' must not have a path");
-        let host = bare_host(&uri).to_owned();
-        let (port, tls) = match scheme {
-            "http" => (80, None),
-            "https" => {
-                let name = ServerName::try_from(host.clone())
-                    .with_context(|| format!("the host of '{url}'"))?;
-                (443, Some((connector(ca_file)?, name)))
+        let parsed = Url::parse(url).map_err(|error| match (error, url.split_once("://")) {
+            (UrlError::Malformed, _) => anyhow!("'{url}' is not a URL"),
+            (UrlError::Scheme, Some((other, _))) => {
+                anyhow!("the endpoint '{url}' must begin with http:// or https://, not {other}://")
             }
-            other => {
-                bail!("the endpoint '{url}' must begin with http:// or https://, not {other}://")
+            (UrlError::Scheme | UrlError::Host | UrlError::Port, _) => {
+                anyhow!("'{url}' is not an endpoint; write it like http://127.0.0.1:7600")
             }
+        })?;
+        ensure!(parsed.path.path() == "/", "the endpoint '{url}' must not have a path");
+        Self::of(&parsed, ca_file)
+    }
+
+    /// Returns the server of a URL, like [`Self::parse`], but ignores the path.
+    ///
+    /// # Errors
+    /// If the host is not valid, or there are no authorities.
+    pub fn of(url: &Url, ca_file: Option<&Path>) -> Result<Self> {
+        let tls = url.is_tls().then(|| tls_config(ca_file)).transpose()?;
+        Self::with_tls(url, tls)
+    }
+
+    /// Returns the server of a URL, with these TLS settings whatever its scheme is.
+    ///
+    /// # Errors
+    /// If the host is not valid.
+    pub fn with_tls(url: &Url, tls: Option<Arc<ClientConfig>>) -> Result<Self> {
+        let host = url.bare_host().to_owned();
+        let invalid = || format!("'{}' is not a host name", url.host);
+        let tls = match tls {
+            Some(config) => {
+                Some((config.into(), ServerName::try_from(host.clone()).with_context(invalid)?))
+            }
+            None => None,
         };
-        let port = authority.port_u16().unwrap_or(port);
-        let authority = HeaderValue::from_str(authority.as_str())
-            .context("the host is not valid in a header")?;
-        Ok(Self { authority, host, port, addresses: None, tls, proxy: None })
+        let authority = HeaderValue::from_str(&url.authority).with_context(invalid)?;
+        Ok(Self { authority, host, port: url.port, addresses: None, tls, proxy: None })
     }
 
     /// Returns the server at `address` (`HOST:PORT`) that must prove over TLS that it is `name`.
@@ -105,6 +122,12 @@ impl Endpoint {
     #[must_use]
     pub fn is_tls(&self) -> bool {
         self.tls.is_some()
+    }
+
+    /// Returns this server with connections that go to these addresses only.
+    #[must_use]
+    pub fn at(self, addresses: Vec<SocketAddr>) -> Self {
+        Self { addresses: Some(addresses), ..self }
     }
 
     /// Looks the addresses of the host up once. Later connections go to these addresses only.
@@ -190,7 +213,7 @@ fn authorities_of_the_system() -> Result<RootCertStore> {
     Ok(roots)
 }
 
-fn connector(ca_file: Option<&Path>) -> Result<TlsConnector> {
+fn tls_config(ca_file: Option<&Path>) -> Result<Arc<ClientConfig>> {
     let roots = authorities(ca_file)?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let versions =
@@ -200,7 +223,7 @@ fn connector(ca_file: Option<&Path>) -> Result<TlsConnector> {
         .with_root_certificates(Arc::new(roots))
         .with_no_client_auth();
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    Ok(TlsConnector::from(Arc::new(config)))
+    Ok(Arc::new(config))
 }
 
 #[cfg(test)]

@@ -1,10 +1,10 @@
-//! HTTP client of the KMS API, for the commands that use a server like any other client.
+//! The HTTP client, for the KMS API and for every other server that Meridian calls.
 //!
 //! `endpoint` has the address of a server and the connections to it over TCP or TLS,
 //! `connection` sends requests, `pool` shares connections among tasks, and `signer` signs them.
 //! [`Signer::call`] in `call` does all of that for a typed request, over any `transport`.
 //! `credentials` finds an `access_key`, and `proxy` a way to the server, both with the
-//! `environment`.
+//! `environment`. `url` parses URLs, and `single` sends one request without keeping the connection.
 //!
 //! Always true: only a `pool` repeats requests, and responses have a maximum length.
 
@@ -18,7 +18,9 @@ mod members;
 mod pool;
 mod proxy;
 mod signer;
+mod single;
 mod transport;
+mod url;
 
 pub use access_key::AccessKey;
 pub use call::{CallError, Refusal};
@@ -31,4 +33,6 @@ pub use members::{Members, MissingMember};
 pub use pool::Pool;
 pub use proxy::Route;
 pub use signer::{Call, Signer};
+pub use single::{StreamedResponse, send_once};
 pub use transport::Transport;
+pub use url::{Url, UrlError};

@@ -7,8 +7,7 @@
 //! server is silent.
 
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
-use std::sync::mpsc;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use tokio::net::{TcpStream, lookup_host};
@@ -34,22 +33,6 @@ async fn in_time(lookup: impl Future<Output = Found>, host: &str) -> Found {
     } else {
         lookup.await
     }
-}
-
-/// Does the same as [`resolve`], for programs without a runtime.
-///
-/// # Errors
-/// If the name is unknown, or no name server answers.
-pub fn resolve_blocking(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    let address = (host.to_owned(), port);
-    let lookup = move || address.to_socket_addrs().map(Iterator::collect);
-    if !is_localhost(host) {
-        return lookup();
-    }
-    let (sender, receiver) = mpsc::channel();
-    std::thread::Builder::new().spawn(move || drop(sender.send(lookup())))?;
-    let found = receiver.recv_timeout(LOCALHOST_LOOKUP_MAX);
-    or_loopback(found.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())), host, port)
 }
 
 /// Connects to the first address of `host` that accepts the connection.

@@ -8,18 +8,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::HOST;
 use http::{Method, Request as HttpRequest, StatusCode};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper_util::rt::TokioIo;
 use meridian_api_types::admin::{AdminRequest, Administration, Call, Refusal, Request};
+use meridian_client::{Stream, StreamedResponse, send_once};
 use meridian_model::Region;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
 use serde::de::DeserializeOwned;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tokio_util::task::AbortOnDropHandle;
 
 use crate::listener::{ANSWER_TIME_MAX, PATH};
 
@@ -121,10 +118,7 @@ impl AdminClient {
 
 /// The body of a response.
 #[derive(Debug)]
-pub(crate) struct Answer {
-    body: hyper::body::Incoming,
-    _connection: AbortOnDropHandle<hyper::Result<()>>,
-}
+pub(crate) struct Answer(StreamedResponse);
 
 impl Answer {
     /// Returns the next bytes; `None` at the end.
@@ -132,17 +126,13 @@ impl Answer {
     /// # Errors
     /// If the node stops sending before the end.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
-        let frame = timeout(ANSWER_TIME_MAX, self.body.frame()).await.map_err(no_answer)?;
-        Ok(frame.transpose().map_err(no_answer)?.and_then(|frame| frame.into_data().ok()))
+        timeout(ANSWER_TIME_MAX, self.0.next()).await.map_err(no_answer)?.map_err(no_answer)
     }
 
-    async fn json<T: DeserializeOwned>(mut self) -> Result<T, ClientError> {
-        let reading = Limited::new(&mut self.body, ANSWER_BYTES_MAX).collect();
-        let body = timeout(ANSWER_TIME_MAX, reading)
-            .await
-            .map_err(no_answer)?
-            .map_err(ClientError::NoAnswer)?;
-        serde_json::from_slice(&body.to_bytes()).map_err(ClientError::Unreadable)
+    async fn json<T: DeserializeOwned>(self) -> Result<T, ClientError> {
+        let body = timeout(ANSWER_TIME_MAX, self.0.bytes(ANSWER_BYTES_MAX)).await;
+        let body = body.map_err(no_answer)?.map_err(no_answer)?;
+        serde_json::from_slice(&body).map_err(ClientError::Unreadable)
     }
 }
 
@@ -174,20 +164,14 @@ async fn network(
 }
 
 async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    stream: impl Stream + 'static,
     host: &str,
     body: Vec<u8>,
 ) -> Result<(StatusCode, Answer), Box<dyn std::error::Error + Send + Sync>> {
-    let exchanged = async {
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        let connection = AbortOnDropHandle::new(tokio::spawn(connection));
-        let request = HttpRequest::builder().method(Method::POST).uri(PATH).header(HOST, host);
-        let response = sender.send_request(request.body(Full::new(Bytes::from(body)))?).await?;
-        let status = response.status();
-        Ok((status, Answer { body: response.into_body(), _connection: connection }))
-    };
-    timeout(ANSWER_TIME_MAX * 2, exchanged).await?
+    let request = HttpRequest::builder().method(Method::POST).uri(PATH).header(HOST, host);
+    let sent = send_once(Box::new(stream), request.body(body.into())?);
+    let response = timeout(ANSWER_TIME_MAX * 2, sent).await??;
+    Ok((response.status, Answer(response)))
 }
 
 /// Time limit for the TCP connection and the TLS handshake.

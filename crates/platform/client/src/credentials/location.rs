@@ -2,10 +2,8 @@
 
 use std::net::IpAddr;
 
-use http::Uri;
-
 use super::CredentialsError;
-use crate::endpoint::bare_host;
+use crate::url::Url;
 
 /// A URL to which a token may be sent.
 pub(super) struct Location {
@@ -24,21 +22,19 @@ impl Location {
     ) -> Result<Self, CredentialsError> {
         let invalid = |expected| CredentialsError::InvalidVariable { name, expected };
         let no_url = || invalid("a URL that begins with http:// or https://, and has no user");
-        let uri: Uri = url.trim().parse().map_err(|_| no_url())?;
-        let authority = uri.authority().filter(|authority| !authority.as_str().contains('@'));
-        let (scheme, authority) = uri.scheme_str().zip(authority).ok_or_else(no_url)?;
-        match scheme {
-            "https" => {}
-            "http" if allows_plain_http(bare_host(&uri), plain_addresses) => {}
-            "http" => return Err(invalid("a URL with https for a service on another machine")),
-            _ => return Err(no_url()),
+        let url =
+            Url::parse(url.trim()).ok().filter(|url| url.user.is_none()).ok_or_else(no_url)?;
+        if !url.is_tls() && !allows_plain_http(&url, plain_addresses) {
+            return Err(invalid("a URL with https for a service on another machine"));
         }
-        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-        Ok(Self { origin: format!("{scheme}://{authority}"), path: uri.path().to_owned() + &query })
+        Ok(Self {
+            origin: format!("{}://{}", url.scheme, url.authority),
+            path: url.path.to_string(),
+        })
     }
 }
 
-fn allows_plain_http(host: &str, plain_addresses: &[IpAddr]) -> bool {
+fn allows_plain_http(url: &Url, plain_addresses: &[IpAddr]) -> bool {
     let is_allowed = |address: IpAddr| address.is_loopback() || plain_addresses.contains(&address);
-    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(is_allowed)
+    url.host == "localhost" || url.ip_address().is_some_and(is_allowed)
 }

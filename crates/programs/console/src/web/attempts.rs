@@ -1,12 +1,12 @@
 //! The limit for failed sign-ins of one address.
 
-use meridian_system::RateLimit;
 use std::net::{IpAddr, Ipv6Addr};
 use std::num::NonZeroUsize;
 use std::time::{Duration, Instant};
 
 use lru::LruCache;
-use parking_lot::{Mutex, MutexGuard};
+use meridian_system::RateLimit;
+use parking_lot::Mutex;
 
 /// An address gets one more attempt after this time.
 const INTERVAL: Duration = Duration::from_secs(6);

@@ -16,7 +16,7 @@ use crate::resources::Tags;
 use crate::scope::Step;
 use crate::text::stable_id;
 use crate::topics::api::{Attributes, PER_PAGE, open, own_name, read_attribute, read_attributes};
-use crate::topics::urls::{HIDDEN, Url, password_of, without_password};
+use crate::topics::urls::{HIDDEN, parse_url, password_of, without_password};
 
 pub(super) const RAW: &str = "RawMessageDelivery";
 const PER_TOPIC: usize = 100;
@@ -54,7 +54,7 @@ fn read_endpoint(
     let given = zeroize::Zeroizing::new(input.required_text("Endpoint", 1..=2048)?);
     let refusal = |reason: &str| invalid(format!("Invalid parameter: Endpoint Reason: {reason}"));
     let shown = without_password(&given);
-    let url = Url::parse(&shown).map_err(refusal)?;
+    let url = parse_url(&shown).map_err(refusal)?;
     if url.scheme != protocol {
         return Err(refusal("it must match the specified protocol"));
     }

@@ -1,13 +1,11 @@
 //! The URLs of webhooks, and those that a node may call.
 
 use std::fmt;
-use std::net::IpAddr;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use http::Uri;
-use http::uri::PathAndQuery;
+use meridian_client::{Url, UrlError};
 use percent_encoding::percent_decode_str;
 
 /// The text that stands for a password.
@@ -37,54 +35,19 @@ pub(super) fn without_password(url: &str) -> String {
     }
 }
 
-/// An HTTP or HTTPS URL.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Url {
-    pub(super) scheme: &'static str,
-    pub(super) user: Option<String>,
-    /// The host with the port, if the URL has one.
-    pub(super) authority: String,
-    host: String,
-    port: u16,
-    pub(super) path: PathAndQuery,
+/// Parses the URL of a webhook.
+pub(super) fn parse_url(text: &str) -> Result<Url, &'static str> {
+    let url = Url::parse(text).map_err(UrlError::reason)?;
+    // A server could take such a path for one outside of the allowed one.
+    let decoded = percent_decode_str(url.path.path()).decode_utf8_lossy();
+    if decoded.split(['/', '\\']).any(|segment| segment.starts_with("..")) {
+        return Err("its path must not have the segment ..");
+    }
+    Ok(url)
 }
 
-impl Url {
-    pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
-        let uri: Uri = text.parse().map_err(|_| "it is not a URL")?;
-        let (scheme, default_port) = match uri.scheme_str() {
-            Some("http") => ("http", 80),
-            Some("https") => ("https", 443),
-            _ => return Err("it must begin with http:// or https://"),
-        };
-        let host = uri.host().filter(|host| !host.is_empty()).ok_or("it has no host")?;
-        let whole = uri.authority().map_or("", |authority| authority.as_str());
-        let (user, authority) =
-            whole.rsplit_once('@').map_or((None, whole), |(it, rest)| (Some(it), rest));
-        let port = match authority.strip_prefix(host).and_then(|rest| rest.strip_prefix(':')) {
-            Some(digits) => digits.parse().map_err(|_| "its port is not valid")?,
-            None => default_port,
-        };
-        // A server could take such a path for one outside of the allowed one.
-        let decoded = percent_decode_str(uri.path()).decode_utf8_lossy();
-        if decoded.split(['/', '\\']).any(|segment| segment.starts_with("..")) {
-            return Err("its path must not have the segment ..");
-        }
-        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-        Ok(Self {
-            scheme,
-            user: user.map(|user| user.split(':').next().unwrap_or_default().to_owned()),
-            authority: authority.to_owned(),
-            host: host.to_ascii_lowercase(),
-            port,
-            path: format!("{}{query}", uri.path()).parse().map_err(|_| "its path is not valid")?,
-        })
-    }
-
-    fn is_loopback(&self) -> bool {
-        let address = self.host.trim_matches(['[', ']']).parse();
-        self.host == "localhost" || address.is_ok_and(|address: IpAddr| address.is_loopback())
-    }
+fn is_loopback(url: &Url) -> bool {
+    url.host == "localhost" || url.ip_address().is_some_and(|address| address.is_loopback())
 }
 
 /// A URL that may be called, together with all below its path.
@@ -96,7 +59,7 @@ impl FromStr for AllowedUrl {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let refusal = |reason| format!("'{}' is not valid: {reason}", without_password(text));
-        let url = Url::parse(text).map_err(refusal)?;
+        let url = parse_url(text).map_err(refusal)?;
         if url.user.is_some() || url.path.query().is_some() || text.contains('*') {
             return Err(refusal("it must have no user, query or wildcard"));
         }
@@ -133,7 +96,7 @@ pub struct Receivers {
 
 impl Receivers {
     pub(super) fn allows(&self, url: &Url) -> bool {
-        self.allows_loopback && url.is_loopback() || self.allowed.iter().any(|it| it.contains(url))
+        self.allows_loopback && is_loopback(url) || self.allowed.iter().any(|it| it.contains(url))
     }
 }
 
@@ -146,7 +109,7 @@ mod tests {
         let allowed = vec!["https://Hooks.example/team/".parse().unwrap()];
         let receivers = Receivers { allowed, ..Receivers::default() };
         let allows =
-            |url: &str| Url::parse(&without_password(url)).is_ok_and(|it| receivers.allows(&it));
+            |url: &str| parse_url(&without_password(url)).is_ok_and(|it| receivers.allows(&it));
         for url in ["https://hooks.example/team", "https://a:b@HOOKS.example:443/team/x?y=../z"] {
             assert!(allows(url), "{url}");
         }

@@ -7,8 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
 use http::{HeaderName, HeaderValue, Method, StatusCode};
-use hyper_util::rt::TokioIo;
-use meridian_client::{Endpoint, OutgoingRequest};
+use meridian_client::{Endpoint, OutgoingRequest, Url};
 use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
 use meridian_state::RegionState;
 use meridian_state::records::monitoring::{Body, Definition, Kind, Notification, topic_of};
@@ -19,7 +18,7 @@ use crate::resources::arn;
 use crate::topics::api::Attributes;
 use crate::topics::envelope::{Addresses, CERTIFICATE_PATH, Signer, SignerError};
 use crate::topics::subscriptions::RAW;
-use crate::topics::urls::{Receivers, Url};
+use crate::topics::urls::{Receivers, parse_url};
 
 /// The time that SNS gives a receiver.
 const TIME_MAX: Duration = Duration::from_secs(15);
@@ -75,15 +74,15 @@ impl Webhook {
         let Body::Subscription(subscription) = &row.body else {
             return Err(DeliveryError::NotAllowed);
         };
-        let url = Url::parse(&subscription.url).ok().filter(|url| receivers.allows(url));
+        let url = parse_url(&subscription.url).ok().filter(|url| receivers.allows(url));
         let url = url.ok_or(DeliveryError::NotAllowed)?;
         let subscription_arn = arn(state, row.account, Kind::Subscription, &row.name);
         let place = SecretBinding::Subscription(subscription_arn.clone());
         let password = subscription.password.as_ref().map(|sealed| open(&place, sealed));
         let password = password.map(|opened| opened.ok_or(DeliveryError::NoSecret)).transpose()?;
-        let (origin, api) = (format!("{}://{}", url.scheme, url.authority), &subscription.api_url);
+        let api = &subscription.api_url;
         Ok(Self {
-            endpoint: Endpoint::parse(&origin, receivers.ca_file.as_deref()).map_err(broken)?,
+            endpoint: Endpoint::of(&url, receivers.ca_file.as_deref()).map_err(broken)?,
             authorization: url
                 .user
                 .as_ref()
@@ -145,16 +144,9 @@ impl Webhook {
     }
 
     async fn exchange(&self, request: OutgoingRequest) -> Result<StatusCode, DeliveryError> {
-        let stream = TokioIo::new(self.endpoint.connect().await.map_err(broken)?);
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(stream).await.map_err(broken)?;
-        let mut response = std::pin::pin!(sender.send_request(request));
-        // The connection ends with this future, however much more the receiver wants to send.
-        let response = tokio::select! {
-            response = &mut response => response,
-            _ = connection => response.await,
-        };
-        Ok(response.map_err(broken)?.status())
+        let stream = self.endpoint.connect().await.map_err(broken)?;
+        // The connection ends with the response, however much more the receiver wants to send.
+        Ok(meridian_client::send_once(stream, request).await.map_err(broken)?.status)
     }
 }
 
