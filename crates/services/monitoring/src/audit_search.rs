@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 
 use meridian_audit::search::{Filter, Found, Merged, Summary, Term};
-use meridian_aws_protocol::documents::time;
+use meridian_aws_protocol::documents::Time;
 use meridian_model::{ErrorCode, ServiceError};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::Result;
 use crate::input::Input;
 use crate::operations::Context;
 use crate::pages::Pages;
-use crate::scope::Step;
+use crate::scope::{Step, to_value};
+use crate::shapes::records::{Event, EventList, EventResource};
 
 const EVENTS_PER_PAGE: u32 = 50;
 /// The age up to which accounts find their records.
@@ -33,27 +34,27 @@ impl Lookup {
     /// Returns the response with the result of the search.
     #[must_use]
     pub fn response(&self, result: &Merged) -> Value {
-        let events: Vec<Value> =
-            result.found.iter().filter_map(|(_, found)| event(found)).collect();
+        let events = result.found.iter().filter_map(|(_, found)| event(found)).collect();
         let token = (!result.positions.is_empty()).then(|| self.pages.token(&result.positions));
-        json!({"Events": events, "NextToken": token})
+        to_value(EventList { events, next_token: token })
     }
 }
 
-fn event(found: &Found) -> Option<Value> {
+fn event(found: &Found) -> Option<Event> {
     let summary = Summary::of(&found.record)?;
-    let resource = |arn: &String| json!({"ResourceType": "AWS::KMS::Key", "ResourceName": arn});
-    Some(json!({
-        "EventId": summary.event_id,
-        "EventName": summary.event_name,
-        "ReadOnly": summary.read_only.to_string(),
-        "AccessKeyId": summary.access_key_id,
-        "EventTime": time(found.time),
-        "EventSource": summary.event_source,
-        "Username": summary.username,
-        "Resources": summary.changed_keys.iter().map(resource).collect::<Vec<_>>(),
-        "CloudTrailEvent": found.record,
-    }))
+    let resource =
+        |resource_name| EventResource { resource_type: "AWS::KMS::Key".to_owned(), resource_name };
+    Some(Event {
+        event_id: summary.event_id,
+        event_name: summary.event_name,
+        read_only: summary.read_only.to_string(),
+        access_key_id: summary.access_key_id,
+        event_time: Time(found.time),
+        event_source: summary.event_source,
+        username: summary.username,
+        resources: summary.changed_keys.into_iter().map(resource).collect(),
+        cloud_trail_event: found.record.clone(),
+    })
 }
 
 pub(crate) fn lookup_events(context: &Context<'_>, input: &mut Input) -> Result<Step> {

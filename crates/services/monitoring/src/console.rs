@@ -1,14 +1,15 @@
 //! The operations of the console that need only the state of the Region.
 
+use meridian_aws_protocol::documents::Time;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::monitoring::{Body, Edit, Kind, MonitoringChange, sign_out_name};
-use serde_json::{Value, json};
 
 use crate::Result;
 use crate::input::{Input, invalid};
 use crate::operations::Context;
 use crate::resources::arn;
 use crate::scope::{Step, TagFacts};
+use crate::shapes::{Backlog, Backlogs};
 
 /// The most sign-outs of expired sessions that one change removes.
 const EXPIRED_PER_CHANGE: usize = 100;
@@ -32,7 +33,7 @@ pub(crate) fn sign_out(context: &Context<'_>, _: &mut Input) -> Result<Step> {
     if name > now && state.definition(account, Kind::SignOut, &name).is_none() {
         edits.push(Edit::Put(context.new_definition(&name, Body::SignOut)));
     }
-    Ok(Step::change(MonitoringChange { edits, ..MonitoringChange::default() }, Value::Null))
+    Ok(Step::change(MonitoringChange { edits, ..MonitoringChange::default() }, ()))
 }
 
 /// Lists the subscriptions for which messages wait in the state. Those about API calls wait in the
@@ -43,12 +44,12 @@ pub(crate) fn describe_deliveries(context: &Context<'_>, _: &mut Input) -> Resul
     let own = state.backlogs().filter(|((owner, _), _)| *owner == account);
     let waiting = own.map(|((_, name), total)| {
         let oldest = state.deliveries(account, name, 0).next();
-        json!({
-            "SubscriptionArn": arn(state, account, Kind::Subscription, name),
-            "Messages": total.rows,
-            "Bytes": total.bytes,
-            "OldestTime": oldest.map(|row| meridian_aws_protocol::documents::time(row.notification.at)),
-        })
+        Backlog {
+            subscription_arn: arn(state, account, Kind::Subscription, name),
+            messages: total.rows,
+            bytes: total.bytes,
+            oldest_time: oldest.map(|row| Time(row.notification.at)),
+        }
     });
-    Ok(Step::Done(json!({"Deliveries": waiting.collect::<Vec<_>>()})))
+    Ok(Step::done(Backlogs { deliveries: waiting.collect() }))
 }

@@ -20,6 +20,7 @@ mod pages;
 pub mod quotas;
 mod resources;
 mod scope;
+pub mod shapes;
 mod tagging;
 mod text;
 pub mod topics;

@@ -7,12 +7,12 @@ use meridian_aws_protocol::sigv4::MonitoringService;
 use meridian_model::{AccountId, ErrorCode, ServiceError};
 use meridian_state::RegionState;
 use meridian_state::records::monitoring::{Definition, Edit, Kind};
-use serde_json::{Value, json};
 
 use crate::Result;
 use crate::input::{Input, invalid};
 use crate::operations::Context;
 use crate::scope::{Step, TagFacts};
+use crate::shapes::{Empty, Tag, TagList};
 
 const TAGS_MAX: usize = 50;
 
@@ -86,8 +86,8 @@ pub(crate) fn read_tags(input: &mut Input) -> Result<Tags> {
     Ok(tags)
 }
 
-pub(crate) fn tag_list(tags: &Tags) -> Value {
-    tags.iter().map(|(key, value)| json!({"Key": key, "Value": value})).collect()
+pub(crate) fn tag_list(tags: &Tags) -> Vec<Tag> {
+    tags.clone().into_iter().map(|(key, value)| Tag { key, value }).collect()
 }
 
 /// Takes the ARN of an operation on tags, and returns the resource if the caller is allowed.
@@ -118,7 +118,7 @@ fn tagged<'a>(
 
 pub(crate) fn list_tags(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let found = tagged(context, input, TagFacts::default())?;
-    Ok(Step::Done(json!({"Tags": tag_list(&found.tags)})))
+    Ok(Step::done(TagList { tags: tag_list(&found.tags) }))
 }
 
 pub(crate) fn tag(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -130,7 +130,7 @@ pub(crate) fn tag(context: &Context<'_>, input: &mut Input) -> Result<Step> {
         let message = format!("A resource can have at most {TAGS_MAX} tags.");
         return Err(ServiceError::new(ErrorCode::Tag, message));
     }
-    Ok(Step::edit(Edit::Put(changed), json!({})))
+    Ok(Step::edit(Edit::Put(changed), Empty {}))
 }
 
 pub(crate) fn untag(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -138,5 +138,5 @@ pub(crate) fn untag(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let facts = TagFacts { removed: &removed, ..TagFacts::default() };
     let mut changed = tagged(context, input, facts)?.clone();
     changed.tags.retain(|key, _| !removed.contains(key));
-    Ok(Step::edit(Edit::Put(changed), json!({})))
+    Ok(Step::edit(Edit::Put(changed), Empty {}))
 }

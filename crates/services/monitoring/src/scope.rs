@@ -6,6 +6,7 @@ use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
 use meridian_model::{AccountId, Timestamp};
 use meridian_state::RegionState;
 use meridian_state::records::monitoring::{Edit, MonitoringChange};
+use serde::Serialize;
 use serde_json::Value;
 
 use crate::Result;
@@ -109,11 +110,20 @@ pub enum Step {
 }
 
 impl Step {
-    pub(crate) fn change(change: MonitoringChange, response: Value) -> Self {
-        Self::Change(Box::new(change), response)
+    pub(crate) fn done(response: impl Serialize) -> Self {
+        Self::Done(to_value(response))
     }
 
-    pub(crate) fn edit(edit: Edit, response: Value) -> Self {
+    /// `response` is `()` for an operation without output.
+    pub(crate) fn change(change: MonitoringChange, response: impl Serialize) -> Self {
+        Self::Change(Box::new(change), to_value(response))
+    }
+
+    pub(crate) fn edit(edit: Edit, response: impl Serialize) -> Self {
         Self::change(edit.into(), response)
     }
+}
+
+pub(crate) fn to_value(shape: impl Serialize) -> Value {
+    serde_json::to_value(shape).expect("the keys of all maps in shapes are strings")
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use meridian_model::KeyId;
-use serde_json::json;
 
 use crate::Result;
 use crate::input::{Input, invalid};
 use crate::operations::Context;
 use crate::resources::{Tags, tag_list};
 use crate::scope::Step;
+use crate::shapes::records::{ResourceList, TagKeyList, TagValueList, TaggedResource};
 
 const TOKEN: &str = "PaginationToken";
 const RESOURCES_PER_PAGE: u32 = 100;
@@ -71,34 +71,36 @@ pub(crate) fn get_resources(context: &Context<'_>, input: &mut Input) -> Result<
         .filter(|(id, _)| arns.is_empty() || arn(*id).is_some_and(|arn| arns.contains(&arn)));
     let limit = limit.into_iter().chain(by_tags).min().unwrap_or(RESOURCES_PER_PAGE);
     let (page, token) = context.pages.cut(found, limit, |(id, _)| *id);
-    let mappings =
-        page.iter().map(|(id, tags)| json!({"ResourceARN": arn(*id), "Tags": tag_list(tags)}));
-    Ok(Step::Done(json!({
-        TOKEN: token.unwrap_or_default(),
-        "ResourceTagMappingList": mappings.collect::<Vec<_>>(),
-    })))
+    let mappings = page
+        .iter()
+        .map(|(id, tags)| TaggedResource { resource_arn: arn(*id), tags: tag_list(tags) });
+    Ok(Step::done(ResourceList {
+        pagination_token: token.unwrap_or_default(),
+        resource_tag_mapping_list: mappings.collect(),
+    }))
 }
 
 pub(crate) fn get_tag_keys(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let keys = tagged_keys(context, None).flat_map(|(_, tags)| tags.keys());
-    page_of_texts(context, input, "TagKeys", keys)
+    let (tag_keys, pagination_token) = page_of_texts(context, input, keys)?;
+    Ok(Step::done(TagKeyList { pagination_token, tag_keys }))
 }
 
 pub(crate) fn get_tag_values(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let key = input.required_text("Key", 1..=128)?;
     let values = tagged_keys(context, None).filter_map(|(_, tags)| tags.get(&key));
-    page_of_texts(context, input, "TagValues", values)
+    let (tag_values, pagination_token) = page_of_texts(context, input, values)?;
+    Ok(Step::done(TagValueList { pagination_token, tag_values }))
 }
 
 fn page_of_texts<'a>(
     context: &Context<'_>,
     input: &mut Input,
-    member: &str,
     texts: impl Iterator<Item = &'a String>,
-) -> Result<Step> {
+) -> Result<(Vec<String>, String)> {
     let first: String = context.pages.position(input, TOKEN)?.unwrap_or_default();
     context.allow("*")?;
     let texts: BTreeSet<&String> = texts.filter(|text| **text >= first).collect();
     let (page, token) = context.pages.cut(texts.into_iter(), TEXTS_PER_PAGE, |text| *text);
-    Ok(Step::Done(json!({TOKEN: token.unwrap_or_default(), member: page})))
+    Ok((page.into_iter().cloned().collect(), token.unwrap_or_default()))
 }

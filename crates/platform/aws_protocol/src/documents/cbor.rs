@@ -119,13 +119,13 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::documents::output::time;
+    use crate::documents::Time;
 
     #[test]
     fn values_are_encoded_as_in_appendix_a_of_the_rfc() {
         assert_eq!(encode(&json!([23, 24, 1000])), [0x83, 0x17, 0x18, 0x18, 0x19, 0x03, 0xe8]);
         assert_eq!(encode(&json!({"a": 1, "b": null})), [0xa1, 0x61, 0x61, 0x01]);
-        let at = time(Timestamp::from_millis(1_363_896_240_500));
+        let at = json!(Time(Timestamp::from_millis(1_363_896_240_500)));
         assert_eq!(encode(&at), [0xc1, 0xfb, 0x41, 0xd4, 0x52, 0xd9, 0xec, 0x20, 0x00, 0x00]);
     }
 

@@ -17,7 +17,7 @@ use meridian_model::{ErrorCode, ServiceError};
 use serde_json::{Map, Value, json};
 
 pub use self::errors::code_in_records;
-pub use self::output::{map, time, to_json};
+pub use self::output::{Entries, Time, to_json};
 pub use self::services::Description;
 use crate::query::answer::{xml_body, xml_error};
 use crate::sigv4::{MonitoringService, Service, TARGET, claimed_scope};

@@ -3,22 +3,44 @@
 //! A response is a JSON value. Members that are `null` are left out, and a response that is `null`
 //! belongs to an operation without output.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use meridian_model::Timestamp;
-use serde_json::{Map, Value, json};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::{Map, Value};
 
 const TIME: &str = "$time";
 const MAP: &str = "$map";
 
-/// Returns a point in time.
-#[must_use]
-pub fn time(at: Timestamp) -> Value {
-    json!({TIME: at.as_millis()})
+/// A point in time in a response. It is serialized with a mark, which the protocols replace by their
+/// own form, and deserialized from the form that the JSON protocol sends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Time(pub Timestamp);
+
+impl Serialize for Time {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map([(TIME, self.0.as_millis())])
+    }
 }
 
-/// Returns a map, whose keys are data and not names of members.
-pub fn map<K: Into<String>, V: Into<Value>>(entries: impl IntoIterator<Item = (K, V)>) -> Value {
-    let entries = entries.into_iter().map(|(key, value)| (key.into(), value.into()));
-    json!({MAP: entries.collect::<Map<_, _>>()})
+impl<'de> Deserialize<'de> for Time {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let seconds = f64::deserialize(deserializer)?;
+        let since_1970 = Duration::try_from_secs_f64(seconds).map_err(serde::de::Error::custom)?;
+        Ok(Self(Timestamp::default().plus(since_1970)))
+    }
+}
+
+/// A map in a response, whose keys are data and not field names. It has a mark like [`Time`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(transparent)]
+pub struct Entries<V>(pub BTreeMap<String, V>);
+
+impl<V: Serialize> Serialize for Entries<V> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map([(MAP, &self.0)])
+    }
 }
 
 /// The meaning of a JSON object in a response.

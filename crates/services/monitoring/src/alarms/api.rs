@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use meridian_aws_protocol::documents::time;
+use meridian_aws_protocol::documents::Time;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::quotas::{ALARM_STATE_BYTES, HISTORY_AGE};
 use meridian_state::records::monitoring::{
@@ -11,15 +11,17 @@ use meridian_state::records::monitoring::{
 use serde_json::{Value, json};
 
 use crate::Result;
-use crate::alarms::settings::AlarmSettings;
 use crate::alarms::transition::{Transition, history_item};
 use crate::alarms::{STATES, Stored, name_of, stored};
 use crate::events::Router;
 use crate::input::{Input, contradiction, invalid};
-use crate::metrics::queries::{Metric, read_period, read_unit};
+use crate::metrics::queries::{read_period, read_unit};
 use crate::operations::Context;
 use crate::resources::{Tags, read_tags};
 use crate::scope::Step;
+use crate::shapes::cloudwatch::{
+    AlarmHistory, AlarmHistoryItem, AlarmList, AlarmSettings, Metric, MetricAlarm,
+};
 
 const PER_PAGE: u32 = 100;
 /// The longest settings, so that the row also has room for tags and a state.
@@ -90,7 +92,7 @@ pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Step> {
         None => (Definition { tags, ..context.new_definition(&name, body) }, "Create"),
     };
     let history = vec![configuration_item(context, &row, kind)];
-    Ok(Step::change(MonitoringChange { history, ..Edit::Put(row).into() }, Value::Null))
+    Ok(Step::change(MonitoringChange { history, ..Edit::Put(row).into() }, ()))
 }
 
 pub(crate) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -99,7 +101,7 @@ pub(crate) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Step> {
         change.edits.push(Edit::Delete(row.account, Kind::Alarm, row.name.clone()));
         change.history.push(configuration_item(context, row, "Delete"));
     }
-    Ok(Step::change(change, Value::Null))
+    Ok(Step::change(change, ()))
 }
 
 pub(crate) fn enable_actions(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -121,7 +123,7 @@ fn set_actions(
         change.edits.push(Edit::Put(row.with(Body::Alarm(changed))));
         change.history.push(configuration_item(context, row, "Update"));
     }
-    Ok(Step::change(change, Value::Null))
+    Ok(Step::change(change, ()))
 }
 
 pub(crate) fn set_state(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -147,25 +149,22 @@ pub(crate) fn set_state(context: &Context<'_>, input: &mut Input) -> Result<Step
         let (state, settings) = (context.state, &AlarmSettings::of(alarm.1)?);
         Transition { state, alarm, settings, new }.add_to(&mut change, &mut Router::new(state));
     }
-    Ok(Step::change(change, Value::Null))
+    Ok(Step::change(change, ()))
 }
 
-fn description(context: &Context<'_>, (row, alarm): Stored<'_>) -> Value {
-    let mut members: serde_json::Map<_, _> =
-        serde_json::from_str(&alarm.settings).unwrap_or_default();
-    let more = [
-        ("AlarmName", row.name.clone().into()),
-        ("AlarmArn", context.arn(Kind::Alarm, &row.name).into()),
-        ("AlarmConfigurationUpdatedTimestamp", time(alarm.configured_at)),
-        ("ActionsEnabled", alarm.has_actions_enabled.into()),
-        ("StateValue", name_of(alarm.state.value).into()),
-        ("StateReason", alarm.state.reason.clone().into()),
-        ("StateReasonData", alarm.state.reason_data.clone().into()),
-        ("StateUpdatedTimestamp", time(alarm.state.since)),
-        ("StateTransitionedTimestamp", time(alarm.state.since)),
-    ];
-    members.extend(more.map(|(name, value)| (name.to_owned(), value)));
-    members.into()
+fn description(context: &Context<'_>, (row, alarm): Stored<'_>) -> MetricAlarm {
+    MetricAlarm {
+        alarm_name: row.name.clone(),
+        alarm_arn: context.arn(Kind::Alarm, &row.name),
+        alarm_configuration_updated_timestamp: Time(alarm.configured_at),
+        actions_enabled: alarm.has_actions_enabled,
+        state_value: name_of(alarm.state.value).to_owned(),
+        state_reason: alarm.state.reason.clone(),
+        state_reason_data: alarm.state.reason_data.clone(),
+        state_updated_timestamp: Time(alarm.state.since),
+        state_transitioned_timestamp: Time(alarm.state.since),
+        settings: AlarmSettings::of(alarm).unwrap_or_default(),
+    }
 }
 
 pub(crate) fn describe(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -198,9 +197,9 @@ pub(crate) fn describe(context: &Context<'_>, input: &mut Input) -> Result<Step>
             && value.is_none_or(|value| alarm.state.value == value)
             && action.as_ref().is_none_or(|start| has_action(alarm, start))
     });
-    let (page, token) = context.pages.cut(found, limit, |(row, _)| row.name.clone());
-    let alarms: Vec<_> = page.into_iter().map(|alarm| description(context, alarm)).collect();
-    Ok(Step::Done(json!({"MetricAlarms": alarms, "CompositeAlarms": [], "NextToken": token})))
+    let (page, next_token) = context.pages.cut(found, limit, |(row, _)| row.name.clone());
+    let metric_alarms = page.into_iter().map(|alarm| description(context, alarm)).collect();
+    Ok(Step::done(AlarmList { metric_alarms, composite_alarms: Some(Vec::new()), next_token }))
 }
 
 pub(crate) fn describe_for_metric(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -220,9 +219,8 @@ pub(crate) fn describe_for_metric(context: &Context<'_>, input: &mut Input) -> R
     };
     let all = context.state.definitions(context.account, Kind::Alarm, "").filter_map(stored);
     let found = all.filter(|(_, alarm)| AlarmSettings::of(alarm).is_ok_and(is_wanted));
-    Ok(Step::Done(
-        json!({"MetricAlarms": found.map(|it| description(context, it)).collect::<Vec<_>>()}),
-    ))
+    let metric_alarms = found.map(|alarm| description(context, alarm)).collect();
+    Ok(Step::done(AlarmList { metric_alarms, ..AlarmList::default() }))
 }
 
 pub(crate) fn describe_history(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -250,15 +248,13 @@ pub(crate) fn describe_history(context: &Context<'_>, input: &mut Input) -> Resu
             .pages
             .cut(found.rev().filter(|it| it.0 <= first.unwrap_or(u64::MAX)), limit, |it| it.0)
     };
-    let items = page.iter().map(|(_, item)| {
-        json!({
-            "AlarmName": item.alarm,
-            "AlarmType": "MetricAlarm",
-            "Timestamp": time(item.at),
-            "HistoryItemType": item.kind,
-            "HistorySummary": item.summary,
-            "HistoryData": item.data,
-        })
+    let items = page.iter().map(|(_, item)| AlarmHistoryItem {
+        alarm_name: item.alarm.clone(),
+        alarm_type: "MetricAlarm".to_owned(),
+        timestamp: Time(item.at),
+        history_item_type: item.kind.clone(),
+        history_summary: item.summary.clone(),
+        history_data: item.data.clone(),
     });
-    Ok(Step::Done(json!({"AlarmHistoryItems": items.collect::<Vec<_>>(), "NextToken": token})))
+    Ok(Step::done(AlarmHistory { alarm_history_items: items.collect(), next_token: token }))
 }

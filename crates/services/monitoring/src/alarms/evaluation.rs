@@ -7,7 +7,7 @@ use meridian_system::time_text::iso_millis;
 use serde_json::json;
 
 use crate::alarms::decision::Condition;
-use crate::alarms::settings::{AlarmSettings, COMPUTED_MAX, Prepared};
+use crate::alarms::settings::{COMPUTED_MAX, Prepared};
 use crate::alarms::transition::Transition;
 use crate::alarms::{Stored, stored};
 use crate::events::Router;
@@ -15,6 +15,7 @@ use crate::metrics::reader::{self, Values, Wanted};
 use crate::metrics::series::start_of;
 use crate::metrics::{MetricStore, minute_of};
 use crate::scope::Settings;
+use crate::shapes::cloudwatch::AlarmSettings;
 
 /// Time after a minute in which the nodes report its values.
 const DELAY_MILLIS: u64 = 20_000;

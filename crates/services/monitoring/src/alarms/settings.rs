@@ -2,48 +2,22 @@
 
 use meridian_model::{AccountId, ServiceError};
 use meridian_state::records::monitoring::{Alarm, AlarmValue, Kind};
-use serde::{Deserialize, Serialize};
 
 use crate::Result;
 use crate::alarms::decision::{Comparison, Condition, Missing};
 use crate::input::{Input, contradiction, invalid, unsupported};
 use crate::metrics::cell::Statistic;
-use crate::metrics::queries::{
-    Dimension, Metric, MetricStat, Queries, Query, read_dimensions, read_period, read_unit,
-};
+use crate::metrics::queries::{Queries, read_dimensions, read_period, read_unit};
 use crate::metrics::reader::{Values, Wanted, Window};
 use crate::metrics::series::MINUTES_PER_DAY;
 use crate::operations::Context;
 use crate::resources::name_in;
 use crate::scope::Settings;
+use crate::shapes::cloudwatch::{AlarmSettings, Metric, MetricStat, Query};
 
 /// Points that the expressions of one alarm may compute.
 pub(super) const COMPUTED_MAX: usize = 100_000;
 const METRICS_MAX: usize = 10;
-
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct AlarmSettings {
-    pub(super) alarm_description: Option<String>,
-    #[serde(rename = "OKActions")]
-    pub(super) ok_actions: Vec<String>,
-    pub(super) alarm_actions: Vec<String>,
-    pub(super) insufficient_data_actions: Vec<String>,
-    pub(super) metric_name: Option<String>,
-    pub(super) namespace: Option<String>,
-    pub(super) statistic: Option<String>,
-    pub(super) extended_statistic: Option<String>,
-    pub(super) dimensions: Vec<Dimension>,
-    pub(super) period: Option<u32>,
-    pub(super) unit: Option<String>,
-    pub(super) metrics: Option<Vec<Query>>,
-    pub(super) evaluation_periods: u32,
-    pub(super) datapoints_to_alarm: Option<u32>,
-    pub(super) threshold: f64,
-    pub(super) comparison_operator: String,
-    pub(super) treat_missing_data: Option<String>,
-    pub(super) evaluate_low_sample_count_percentile: Option<String>,
-}
 
 /// An alarm that is ready for its evaluation.
 pub(super) struct Prepared {

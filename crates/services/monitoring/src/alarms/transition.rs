@@ -10,11 +10,10 @@ use meridian_state::records::monitoring::{
 use meridian_system::time_text::iso_millis;
 use serde_json::{Value, json};
 
-use crate::alarms::settings::AlarmSettings;
 use crate::alarms::{Stored, name_of};
 use crate::events::{Event, Router};
-use crate::metrics::queries::{Dimension, Query};
 use crate::resources::{arn, name_in};
+use crate::shapes::cloudwatch::{AlarmSettings, Dimension, Query};
 use crate::text::{shortened, stable_id};
 use crate::topics::notification;
 

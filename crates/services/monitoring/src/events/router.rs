@@ -11,8 +11,8 @@ use meridian_state::{OutboxRow, RegionState};
 use meridian_system::time_text::iso_millis;
 
 use crate::events::event::{API_CALL, Event, SERVICE_EVENT};
-use crate::events::targets::Target;
 use crate::resources::{arn, name_in};
+use crate::shapes::events::Target;
 use crate::text::stable_id;
 use crate::topics::notification;
 

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use meridian_event_patterns::Pattern;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::monitoring::{Body, Definition, Edit, Kind, Rule, RuleState};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::Result;
 use crate::input::{Input, invalid, unsupported};
 use crate::operations::Context;
 use crate::resources::{Tags, is_name, read_tags};
 use crate::scope::Step;
+use crate::shapes::events::{self, EventBus, EventBusList, PatternResult, RuleArn, RuleList};
 
 const BUS: &str = "default";
 pub(super) const PER_PAGE: u32 = 100;
@@ -100,25 +101,30 @@ pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Step> {
         Some((row, _)) => row.with(body),
         None => Definition { tags, ..context.new_definition(&name, body) },
     };
-    Ok(Step::edit(Edit::Put(row), json!({"RuleArn": context.arn(Kind::Rule, &name)})))
+    Ok(Step::edit(Edit::Put(row), RuleArn { rule_arn: context.arn(Kind::Rule, &name) }))
 }
 
-fn description(context: &Context<'_>, (row, rule): Stored<'_>) -> Value {
-    json!({
-        "Name": row.name,
-        "Arn": context.arn(Kind::Rule, &row.name),
-        "EventPattern": rule.pattern,
-        "State": STATES.iter().find(|(_, state)| *state == rule.state).map(|(name, _)| name),
-        "Description": rule.description,
-        "RoleArn": rule.role_arn,
-        "EventBusName": BUS,
-    })
+fn description(context: &Context<'_>, (row, rule): Stored<'_>) -> events::Rule {
+    let state = STATES.iter().find(|(_, state)| *state == rule.state);
+    events::Rule {
+        name: row.name.clone(),
+        arn: context.arn(Kind::Rule, &row.name),
+        event_pattern: rule.pattern.clone(),
+        state: state.map(|(name, _)| (*name).to_owned()).unwrap_or_default(),
+        description: rule.description.clone(),
+        role_arn: rule.role_arn.clone(),
+        event_bus_name: BUS.to_owned(),
+        created_by: None,
+    }
+}
+
+fn bus(context: &Context<'_>) -> EventBus {
+    EventBus { name: BUS.to_owned(), arn: bus_arn(context) }
 }
 
 pub(crate) fn describe(context: &Context<'_>, input: &mut Input) -> Result<Step> {
-    let mut response = description(context, open(context, input, "Name")?);
-    response["CreatedBy"] = context.account.to_string().into();
-    Ok(Step::Done(response))
+    let rule = description(context, open(context, input, "Name")?);
+    Ok(Step::done(events::Rule { created_by: Some(context.account.to_string()), ..rule }))
 }
 
 pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -131,7 +137,7 @@ pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let rules = rules.take_while(|row| row.name.starts_with(&prefix)).filter_map(stored);
     let (page, token) = context.pages.cut(rules, limit, |(row, _)| row.name.clone());
     let rules: Vec<_> = page.into_iter().map(|rule| description(context, rule)).collect();
-    Ok(Step::Done(json!({"Rules": rules, "NextToken": token})))
+    Ok(Step::done(RuleList { rules, next_token: token }))
 }
 
 pub(crate) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -143,19 +149,19 @@ pub(crate) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     if found.is_some_and(|(_, rule)| !rule.targets.is_empty()) {
         return Err(invalid("Rule can't be deleted since it has targets."));
     }
-    Ok(Step::edit(Edit::Delete(context.account, Kind::Rule, name), Value::Null))
+    Ok(Step::edit(Edit::Delete(context.account, Kind::Rule, name), ()))
 }
 
 pub(crate) fn enable(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let (row, rule) = open(context, input, "Name")?;
     let state = if rule.state == RuleState::Disabled { RuleState::Enabled } else { rule.state };
-    Ok(Step::edit(Edit::Put(row.with(Body::Rule(Rule { state, ..rule.clone() }))), Value::Null))
+    Ok(Step::edit(Edit::Put(row.with(Body::Rule(Rule { state, ..rule.clone() }))), ()))
 }
 
 pub(crate) fn disable(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let (row, rule) = open(context, input, "Name")?;
     let disabled = Rule { state: RuleState::Disabled, ..rule.clone() };
-    Ok(Step::edit(Edit::Put(row.with(Body::Rule(disabled))), Value::Null))
+    Ok(Step::edit(Edit::Put(row.with(Body::Rule(disabled))), ()))
 }
 
 pub(crate) fn test_pattern(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -170,13 +176,13 @@ pub(crate) fn test_pattern(context: &Context<'_>, input: &mut Input) -> Result<S
             "Parameter Event is not valid. It must be JSON with the field {missing}."
         )));
     }
-    Ok(Step::Done(json!({"Result": pattern.matches(&event)})))
+    Ok(Step::done(PatternResult { result: pattern.matches(&event) }))
 }
 
 pub(crate) fn describe_bus(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     read_bus(context, input, "Name")?;
     context.allow(&bus_arn(context))?;
-    Ok(Step::Done(json!({"Name": BUS, "Arn": bus_arn(context)})))
+    Ok(Step::done(bus(context)))
 }
 
 pub(crate) fn list_buses(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -184,6 +190,6 @@ pub(crate) fn list_buses(context: &Context<'_>, input: &mut Input) -> Result<Ste
     input.integer("Limit", 1..=PER_PAGE)?;
     context.pages.position::<()>(input, "NextToken")?;
     context.allow("*")?;
-    let bus = BUS.starts_with(&prefix).then(|| json!({"Name": BUS, "Arn": bus_arn(context)}));
-    Ok(Step::Done(json!({"EventBuses": bus.as_slice()})))
+    let event_buses = Vec::from_iter(BUS.starts_with(&prefix).then(|| bus(context)));
+    Ok(Step::done(EventBusList { event_buses }))
 }

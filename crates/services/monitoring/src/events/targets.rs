@@ -1,13 +1,10 @@
 //! The targets of rules. Each is a topic of the same account and Region.
 
-use std::collections::BTreeMap;
-
-use meridian_aws_protocol::documents::map;
+use meridian_aws_protocol::documents::Entries;
 use meridian_event_patterns::Input as Transformation;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::monitoring::{Body, Edit, Kind};
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::Result;
 use crate::events::rules::{PER_PAGE, open, read_name};
@@ -15,29 +12,11 @@ use crate::input::{Input, invalid, unsupported};
 use crate::operations::Context;
 use crate::resources::name_in;
 use crate::scope::Step;
+use crate::shapes::events::{
+    InputTransformer, ListedTarget, RetryPolicy, Target, TargetFailures, TargetList,
+};
 
 const TARGETS_PER_RULE: usize = 5;
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct Target {
-    pub(super) id: String,
-    pub(super) arn: String,
-    /// It has no effect.
-    role_arn: Option<String>,
-    input: Option<String>,
-    input_path: Option<String>,
-    input_transformer: Option<Transformer>,
-    /// It has no effect: a topic accepts every message at once.
-    retry_policy: Option<Value>,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Transformer {
-    input_paths_map: BTreeMap<String, String>,
-    input_template: String,
-}
 
 impl Target {
     fn read(context: &Context<'_>, input: &mut Input) -> Result<Self> {
@@ -48,14 +27,14 @@ impl Target {
             input: input.text("Input", 0..=8192)?,
             input_path: input.text("InputPath", 0..=256)?,
             retry_policy: input.structure("RetryPolicy", |policy| {
-                Ok(json!({
-                    "MaximumRetryAttempts": policy.integer("MaximumRetryAttempts", 0..=185)?,
-                    "MaximumEventAgeInSeconds":
-                        policy.integer("MaximumEventAgeInSeconds", 60..=86_400)?,
-                }))
+                Ok(RetryPolicy {
+                    maximum_retry_attempts: policy.integer("MaximumRetryAttempts", 0..=185)?,
+                    maximum_event_age_in_seconds: policy
+                        .integer("MaximumEventAgeInSeconds", 60..=86_400)?,
+                })
             })?,
             input_transformer: input.structure("InputTransformer", |input| {
-                Ok(Transformer {
+                Ok(InputTransformer {
                     input_paths_map: input
                         .map("InputPathsMap", 100, |paths, key| paths.text(key, 0..=256))?,
                     input_template: input.required_text("InputTemplate", 1..=8192)?,
@@ -88,18 +67,15 @@ impl Target {
         parsed.map_err(|error| invalid(error.to_string()))
     }
 
-    fn describe(&self) -> Value {
-        let mut shown = json!(self);
-        if let Some(paths) = self.input_transformer.as_ref().map(|it| it.input_paths_map.clone()) {
-            shown["InputTransformer"]["InputPathsMap"] =
-                (!paths.is_empty()).then(|| map(paths)).into();
-        }
-        shown
+    fn listed(self) -> ListedTarget {
+        let Self { id, arn, role_arn, input, input_path, input_transformer, retry_policy } = self;
+        let input_transformer = input_transformer.map(|given| InputTransformer {
+            input_paths_map: (!given.input_paths_map.is_empty())
+                .then_some(Entries(given.input_paths_map)),
+            input_template: given.input_template,
+        });
+        Target { id, arn, role_arn, input, input_path, input_transformer, retry_policy }
     }
-}
-
-fn without_failures() -> Value {
-    json!({"FailedEntryCount": 0, "FailedEntries": []})
 }
 
 pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -115,7 +91,7 @@ pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Step> {
         let message = format!("A rule can have at most {TARGETS_PER_RULE} targets.");
         return Err(ServiceError::new(ErrorCode::LimitExceeded, message));
     }
-    Ok(Step::edit(Edit::Put(row.with(Body::Rule(rule))), without_failures()))
+    Ok(Step::edit(Edit::Put(row.with(Body::Rule(rule))), TargetFailures::default()))
 }
 
 pub(crate) fn remove(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -124,7 +100,7 @@ pub(crate) fn remove(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     input.flag("Force")?;
     let mut rule = rule.clone();
     rule.targets.retain(|id, _| !ids.contains(id));
-    Ok(Step::edit(Edit::Put(row.with(Body::Rule(rule))), without_failures()))
+    Ok(Step::edit(Edit::Put(row.with(Body::Rule(rule))), TargetFailures::default()))
 }
 
 pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -133,6 +109,5 @@ pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let first: String = context.pages.position(input, "NextToken")?.unwrap_or_default();
     let (page, token) = context.pages.cut(rule.targets.range(first..), limit, |(id, _)| *id);
     let targets = page.iter().filter_map(|(_, text)| serde_json::from_str::<Target>(text).ok());
-    let targets: Vec<_> = targets.map(|target| target.describe()).collect();
-    Ok(Step::Done(json!({"Targets": targets, "NextToken": token})))
+    Ok(Step::done(TargetList { targets: targets.map(Target::listed).collect(), next_token: token }))
 }

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use meridian_aws_protocol::documents::{map, time};
-use serde_json::{Value, json};
+use meridian_aws_protocol::documents::{Entries, Time};
 
 use crate::Result;
 use crate::input::{Input, contradiction, invalid, unsupported};
 use crate::metrics::cell::{Cell, Statistic};
-use crate::metrics::queries::{Metric, read_dimensions, read_period, read_unit, statistic};
+use crate::metrics::queries::{read_dimensions, read_period, read_unit, statistic};
 use crate::metrics::reader::{self, Wanted, Window, expiration_series};
 use crate::metrics::series::{
     ACTIVE_MINUTES, KEPT_MINUTES, Sample, Series, SeriesId, minute_of, start_of,
 };
 use crate::operations::Context;
 use crate::scope::Step;
+use crate::shapes::cloudwatch::{Datapoint, Datapoints, Dimension, Metric, MetricList};
 
 const METRICS_PER_PAGE: u32 = 500;
 const POINTS_MAX: u64 = 1_440;
@@ -88,21 +88,17 @@ pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
         ));
     }
     let (page, token) = context.pages.cut(found.range(first..), METRICS_PER_PAGE, |(id, _)| **id);
-    Ok(Step::Done(json!({
-        "Metrics": page.iter().map(|(_, series)| describe(series)).collect::<Vec<_>>(),
-        "NextToken": token,
-        "OwningAccounts": has_owners.then(|| vec![context.account.to_string(); page.len()]),
-    })))
+    Ok(Step::done(MetricList {
+        metrics: page.iter().map(|(_, series)| describe(series)).collect(),
+        next_token: token,
+        owning_accounts: has_owners.then(|| vec![context.account.to_string(); page.len()]),
+    }))
 }
 
-fn describe(series: &Series) -> Value {
-    let dimensions =
-        series.dimensions.iter().map(|(name, value)| json!({"Name": name, "Value": value}));
-    json!({
-        "Namespace": series.namespace,
-        "MetricName": series.name,
-        "Dimensions": dimensions.collect::<Vec<_>>(),
-    })
+fn describe(series: &Series) -> Metric {
+    let Series { namespace, name, dimensions, .. } = series.clone();
+    let dimensions = dimensions.into_iter().map(|(name, value)| Dimension { name, value });
+    Metric { namespace, metric_name: name, dimensions: dimensions.collect() }
 }
 
 pub(crate) fn get_statistics(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -132,15 +128,15 @@ pub(crate) fn get_statistics(context: &Context<'_>, input: &mut Input) -> Result
         let of = |(name, statistic): &(String, Statistic)| {
             Some((name.clone(), cell.statistic(*statistic)?))
         };
-        let mut point: Value = plain.iter().filter_map(of).collect();
-        point["Timestamp"] = time(start_of(*minute));
-        point["Unit"] = values.unit.clone().into();
-        if !extended.is_empty() {
-            point["ExtendedStatistics"] = map(extended.iter().filter_map(of));
+        Datapoint {
+            timestamp: Time(start_of(*minute)),
+            unit: values.unit.clone(),
+            statistics: plain.iter().filter_map(of).collect(),
+            extended_statistics: (!extended.is_empty())
+                .then(|| Entries(extended.iter().filter_map(of).collect())),
         }
-        point
     });
-    Ok(Step::Done(json!({"Label": metric.metric_name, "Datapoints": points.collect::<Vec<_>>()})))
+    Ok(Step::done(Datapoints { label: metric.metric_name, datapoints: points.collect() }))
 }
 
 fn read_statistics(

@@ -2,18 +2,18 @@
 
 use std::ops::Range;
 
-use meridian_aws_protocol::documents::time;
+use meridian_aws_protocol::documents::Time;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::Result;
 use crate::input::{Input, invalid};
 use crate::metrics::api::{kept_minutes, read_minutes};
-use crate::metrics::queries::{Line, Queries, Query};
+use crate::metrics::queries::{Line, Queries};
 use crate::metrics::reader::{self, Wanted, Window};
 use crate::metrics::series::start_of;
 use crate::operations::Context;
 use crate::scope::Step;
+use crate::shapes::cloudwatch::{MetricData, MetricDataResult, Query};
 
 const QUERIES_MAX: usize = 500;
 const POINTS_PER_PAGE: u32 = 100_800;
@@ -73,11 +73,11 @@ pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Step> {
             [page.partition_point(|it| it.0 < index)..page.partition_point(|it| it.0 <= index)];
         result(query, line, own, is_partial(index))
     });
-    Ok(Step::Done(json!({
-        "MetricDataResults": results.collect::<Vec<_>>(),
-        "NextToken": next.as_ref().map(|next| context.pages.token(next)),
-        "Messages": [],
-    })))
+    Ok(Step::done(MetricData {
+        metric_data_results: results.collect(),
+        next_token: next.as_ref().map(|next| context.pages.token(next)),
+        messages: Vec::new(),
+    }))
 }
 
 /// Returns the next slice of at most `length` minutes, and the minutes that remain.
@@ -108,12 +108,17 @@ fn ordered(
         .skip_while(move |it| first.is_some_and(|first| rank(it.0, it.1) < rank(first.0, first.1)))
 }
 
-fn result(query: &Query, line: &Line, points: &[(usize, u64, f64)], is_partial: bool) -> Value {
-    json!({
-        "Id": query.id,
-        "Label": line.label,
-        "Timestamps": points.iter().map(|(_, at, _)| time(start_of(*at))).collect::<Vec<_>>(),
-        "Values": points.iter().map(|(.., value)| value).collect::<Vec<_>>(),
-        "StatusCode": if is_partial { "PartialData" } else { "Complete" },
-    })
+fn result(
+    query: &Query,
+    line: &Line,
+    points: &[(usize, u64, f64)],
+    is_partial: bool,
+) -> MetricDataResult {
+    MetricDataResult {
+        id: query.id.clone(),
+        label: line.label.clone(),
+        timestamps: points.iter().map(|(_, at, _)| Time(start_of(*at))).collect(),
+        values: points.iter().map(|(.., value)| *value).collect(),
+        status_code: if is_partial { "PartialData" } else { "Complete" }.to_owned(),
+    }
 }

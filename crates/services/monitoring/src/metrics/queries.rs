@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_model::AccountId;
 use meridian_state::RegionState;
-use serde::{Deserialize, Serialize};
 
 pub(crate) use self::math::Line;
 use self::math::{Evaluator, Operand};
@@ -19,6 +18,7 @@ use crate::metrics::series::{MERIDIAN, OF_CLUSTER, Series};
 use crate::quotas::{QUOTAS, QuotaKind};
 use crate::resources::is_name;
 use crate::scope::Settings;
+use crate::shapes::cloudwatch::{Dimension, Metric, MetricStat, Query};
 
 const UNITS: &[&str] = &[
     "Seconds",
@@ -49,43 +49,6 @@ const UNITS: &[&str] = &[
     "Count/Second",
     "None",
 ];
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct Dimension {
-    pub(crate) name: String,
-    pub(crate) value: String,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-#[allow(clippy::struct_field_names)] // names of the API
-pub(crate) struct Metric {
-    pub(crate) namespace: String,
-    pub(crate) metric_name: String,
-    pub(crate) dimensions: Vec<Dimension>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct MetricStat {
-    pub(crate) metric: Metric,
-    pub(crate) period: u32,
-    pub(crate) stat: String,
-    pub(crate) unit: Option<String>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct Query {
-    pub(crate) id: String,
-    pub(crate) metric_stat: Option<MetricStat>,
-    pub(crate) expression: Option<String>,
-    pub(crate) label: Option<String>,
-    pub(crate) return_data: Option<bool>,
-    pub(crate) period: Option<u32>,
-    pub(crate) account_id: Option<String>,
-}
 
 pub(crate) fn read_dimensions(input: &mut Input) -> Result<Vec<Dimension>> {
     let dimensions = input.structures("Dimensions", 30, |dimension| {

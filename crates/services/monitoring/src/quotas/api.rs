@@ -1,18 +1,20 @@
 //! The operations of Service Quotas that read quotas.
 
-use meridian_aws_protocol::documents::map;
+use meridian_aws_protocol::documents::Entries;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::monitoring::Kind;
-use serde_json::{Value, json};
 
 use crate::Result;
 use crate::input::Input;
 use crate::operations::Context;
 use crate::quotas::table::{QUOTAS, Quota, QuotaKind, units};
 use crate::scope::Step;
+use crate::shapes::quotas::{
+    OneQuota, QuotaList, QuotaPeriod, Service, ServiceList, ServiceQuota, UsageMetric,
+};
 
-pub(super) const SERVICE_CODE: &str = "kms";
-pub(super) const SERVICE_NAME: &str = "AWS Key Management Service (AWS KMS)";
+const SERVICE_CODE: &str = "kms";
+const SERVICE_NAME: &str = "AWS Key Management Service (AWS KMS)";
 pub(super) const PER_PAGE: u32 = 100;
 
 pub(super) fn not_found(message: String) -> ServiceError {
@@ -41,53 +43,55 @@ pub(super) fn read_level(input: &mut Input, name: &str) -> Result<bool> {
     Ok(input.choice(name, &["ACCOUNT", "RESOURCE", "ALL"])? != Some("RESOURCE"))
 }
 
-fn describe(context: &Context<'_>, quota: &Quota, is_default: bool) -> Value {
+pub(super) fn service() -> Service {
+    Service { service_code: SERVICE_CODE.to_owned(), service_name: SERVICE_NAME.to_owned() }
+}
+
+fn describe(context: &Context<'_>, quota: &Quota, is_default: bool) -> ServiceQuota {
     let (state, account) = (context.state, context.account);
     let is_rate = quota.kind == QuotaKind::Rate;
-    let usage = quota.usage(account).map(|series| {
-        json!({
-            "MetricNamespace": series.namespace,
-            "MetricName": series.name,
-            "MetricDimensions": map(series.dimensions),
-            "MetricStatisticRecommendation": if is_rate { "Sum" } else { "Maximum" },
-        })
+    let usage_metric = quota.usage(account).map(|series| UsageMetric {
+        metric_namespace: series.namespace,
+        metric_name: series.name,
+        metric_dimensions: Entries(series.dimensions),
+        metric_statistic_recommendation: if is_rate { "Sum" } else { "Maximum" }.to_owned(),
     });
-    let mut arn = context.arn(Kind::Quota, quota.code);
+    let mut quota_arn = context.arn(Kind::Quota, quota.code);
     if is_default {
-        arn = arn.replace(&format!(":{account}:"), "::");
+        quota_arn = quota_arn.replace(&format!(":{account}:"), "::");
     }
-    json!({
-        "ServiceCode": SERVICE_CODE,
-        "ServiceName": SERVICE_NAME,
-        "QuotaArn": arn,
-        "QuotaCode": quota.code,
-        "QuotaName": quota.name(),
-        "Value":
-            if is_default { units(quota.default_in(state)) } else { quota.value(state, account) },
-        "Unit": "None",
-        "Adjustable": quota.kind != QuotaKind::Fixed,
-        "GlobalQuota": false,
-        "UsageMetric": usage,
-        "Period": is_rate.then(|| json!({"PeriodValue": 1, "PeriodUnit": "SECOND"})),
-        "QuotaAppliedAtLevel": "ACCOUNT",
-    })
+    ServiceQuota {
+        service: service(),
+        quota_arn,
+        quota_code: quota.code.to_owned(),
+        quota_name: quota.name(),
+        value: if is_default {
+            units(quota.default_in(state))
+        } else {
+            quota.value(state, account)
+        },
+        unit: "None".to_owned(),
+        adjustable: quota.kind != QuotaKind::Fixed,
+        global_quota: false,
+        usage_metric,
+        period: is_rate.then(|| QuotaPeriod { period_value: 1, period_unit: "SECOND".to_owned() }),
+        quota_applied_at_level: "ACCOUNT".to_owned(),
+    }
 }
 
 pub(crate) fn list_services(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     input.integer("MaxResults", 1..=PER_PAGE)?;
     context.pages.position::<()>(input, "NextToken")?;
     context.allow("*")?;
-    Ok(Step::Done(
-        json!({"Services": [{"ServiceCode": SERVICE_CODE, "ServiceName": SERVICE_NAME}]}),
-    ))
+    Ok(Step::done(ServiceList { services: vec![service()] }))
 }
 
 pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Step> {
-    Ok(Step::Done(json!({"Quota": describe(context, read_quota(context, input)?, false)})))
+    Ok(Step::done(OneQuota { quota: describe(context, read_quota(context, input)?, false) }))
 }
 
 pub(crate) fn get_default(context: &Context<'_>, input: &mut Input) -> Result<Step> {
-    Ok(Step::Done(json!({"Quota": describe(context, read_quota(context, input)?, true)})))
+    Ok(Step::done(OneQuota { quota: describe(context, read_quota(context, input)?, true) }))
 }
 
 pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -117,5 +121,5 @@ fn page(
     let (page, token) = context.pages.cut(quotas, limit, |(index, _)| *index);
     let quotas: Vec<_> =
         page.iter().map(|(_, quota)| describe(context, quota, is_default)).collect();
-    Ok(Step::Done(json!({"Quotas": quotas, "NextToken": token})))
+    Ok(Step::done(QuotaList { quotas, next_token: token }))
 }

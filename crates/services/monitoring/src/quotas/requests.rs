@@ -2,22 +2,21 @@
 
 use std::cmp::Reverse;
 
-use meridian_aws_protocol::documents::time;
+use meridian_aws_protocol::documents::Time;
 use meridian_model::{AccountId, ErrorCode, ServiceError, Timestamp};
 use meridian_state::RegionState;
 use meridian_state::records::monitoring::{
     Body, Definition, Edit, Kind, MonitoringChange, QuotaRequest, QuotaValue,
 };
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::Result;
 use crate::input::{Input, invalid};
 use crate::operations::Context;
-use crate::quotas::api::{
-    PER_PAGE, SERVICE_CODE, SERVICE_NAME, check_service, not_found, read_level, read_quota,
-};
+use crate::quotas::api::{PER_PAGE, check_service, not_found, read_level, read_quota, service};
 use crate::quotas::table::{Quota, QuotaKind, thousandths, units};
 use crate::scope::Step;
+use crate::shapes::quotas::{OneQuotaChange, QuotaChange, QuotaChangeList};
 
 const VALUE_MAX: f64 = 1e10;
 /// Requests of an account above which a new one replaces the oldest decided one.
@@ -138,24 +137,23 @@ fn own_requests<'a>(context: &Context<'a>) -> impl Iterator<Item = Requested<'a>
     context.state.definitions(context.account, Kind::QuotaRequest, "").filter_map(requested)
 }
 
-fn describe(context: &Context<'_>, (row, request): Requested<'_>) -> Value {
+fn describe(context: &Context<'_>, (row, request): Requested<'_>) -> QuotaChange {
     let requester = json!({"accountId": row.account.to_string(), "callerArn": request.requester});
-    json!({
-        "Id": row.name,
-        "ServiceCode": SERVICE_CODE,
-        "ServiceName": SERVICE_NAME,
-        "QuotaCode": request.code,
-        "QuotaName": Quota::find(&request.code).map(Quota::name),
-        "DesiredValue": units(request.thousandths),
-        "Status": status(request),
-        "Created": time(row.created_at),
-        "LastUpdated": time(request.decision.map_or(row.created_at, |(at, _)| at)),
-        "Requester": requester.to_string(),
-        "QuotaArn": context.arn(Kind::Quota, &request.code),
-        "GlobalQuota": false,
-        "Unit": "None",
-        "QuotaRequestedAtLevel": "ACCOUNT",
-    })
+    QuotaChange {
+        id: row.name.clone(),
+        service: service(),
+        quota_code: request.code.clone(),
+        quota_name: Quota::find(&request.code).map(Quota::name),
+        desired_value: units(request.thousandths),
+        status: status(request).to_owned(),
+        created: Time(row.created_at),
+        last_updated: Time(request.decision.map_or(row.created_at, |(at, _)| at)),
+        requester: requester.to_string(),
+        quota_arn: context.arn(Kind::Quota, &request.code),
+        global_quota: false,
+        unit: "None".to_owned(),
+        quota_requested_at_level: "ACCOUNT".to_owned(),
+    }
 }
 
 pub(crate) fn request_increase(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -181,7 +179,7 @@ pub(crate) fn request_increase(context: &Context<'_>, input: &mut Input) -> Resu
     let row = context.new_definition(&id, Body::QuotaRequest(request.clone()));
     let mut response = describe(context, (&row, &request));
     let mut change = if context.settings.is_for_development {
-        response["Status"] = "APPROVED".into();
+        "APPROVED".clone_into(&mut response.status);
         decided(context.state, (&row, &request), true, context.now)
     } else {
         Edit::Put(row).into()
@@ -191,7 +189,7 @@ pub(crate) fn request_increase(context: &Context<'_>, input: &mut Input) -> Resu
         let oldest = decided.min_by_key(|(row, _)| row.created_at).map(|(row, _)| row.name.clone());
         change.edits.extend(oldest.map(|id| Edit::Delete(context.account, Kind::QuotaRequest, id)));
     }
-    Ok(Step::change(change, json!({"RequestedQuota": response})))
+    Ok(Step::change(change, OneQuotaChange { requested_quota: response }))
 }
 
 pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -200,7 +198,7 @@ pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let found =
         context.state.definition(context.account, Kind::QuotaRequest, &id).and_then(requested);
     let found = found.ok_or_else(|| not_found(format!("There is no request {id}.")))?;
-    Ok(Step::Done(json!({"RequestedQuota": describe(context, found)})))
+    Ok(Step::done(OneQuotaChange { requested_quota: describe(context, found) }))
 }
 
 pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -229,5 +227,5 @@ fn page(context: &Context<'_>, input: &mut Input, code: Option<&str>) -> Result<
     found.sort_by_cached_key(|it| Reverse(position(it)));
     let (page, token) = context.pages.cut(found.into_iter(), limit, position);
     let requests: Vec<_> = page.into_iter().map(|it| describe(context, it)).collect();
-    Ok(Step::Done(json!({"RequestedQuotas": requests, "NextToken": token})))
+    Ok(Step::done(QuotaChangeList { requested_quotas: requests, next_token: token }))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use meridian_aws_protocol::documents::map;
+use meridian_aws_protocol::documents::Entries;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::quotas::NOTIFICATION_BYTES;
 use meridian_state::records::monitoring::{
@@ -17,6 +17,7 @@ use crate::input::{Input, invalid, unsupported};
 use crate::operations::Context;
 use crate::resources::{Tags, is_name, name_in, read_tags};
 use crate::scope::Step;
+use crate::shapes::sns::{AttributeMap, Published, Topic, TopicList};
 use crate::topics::notification;
 
 pub(super) const PER_PAGE: u32 = 100;
@@ -114,7 +115,7 @@ pub(crate) fn create(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     for (name, value) in read_attributes(input)? {
         set(&mut attributes, name, value)?;
     }
-    let response = json!({"TopicArn": context.arn(Kind::Topic, &name)});
+    let response = Topic { topic_arn: context.arn(Kind::Topic, &name) };
     let Some(former) = former else {
         let row = Definition { tags, ..context.new_definition(&name, Body::Topic(attributes)) };
         return Ok(Step::edit(Edit::Put(row), response));
@@ -133,7 +134,7 @@ pub(crate) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let arn = input.required_text("TopicArn", 1..=1011)?;
     let name = own_name(context, "TopicArn", &arn)?;
     context.open(Kind::Topic, name, &Tags::new())?;
-    Ok(Step::edit(Edit::Delete(context.account, Kind::Topic, name.to_owned()), Value::Null))
+    Ok(Step::edit(Edit::Delete(context.account, Kind::Topic, name.to_owned()), ()))
 }
 
 pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -142,8 +143,8 @@ pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let topics = context.state.definitions(context.account, Kind::Topic, &first);
     let (page, token) = context.pages.cut(topics, PER_PAGE, |row| row.name.clone());
     let topics: Vec<_> =
-        page.iter().map(|row| json!({"TopicArn": context.arn(Kind::Topic, &row.name)})).collect();
-    Ok(Step::Done(json!({"Topics": topics, "NextToken": token})))
+        page.iter().map(|row| Topic { topic_arn: context.arn(Kind::Topic, &row.name) }).collect();
+    Ok(Step::done(TopicList { topics, next_token: token }))
 }
 
 pub(crate) fn get_attributes(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -160,7 +161,7 @@ pub(crate) fn get_attributes(context: &Context<'_>, input: &mut Input) -> Result
         ("SubscriptionsDeleted", "0".to_owned()),
     ];
     let all = defaults.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(own.clone());
-    Ok(Step::Done(json!({"Attributes": map(all)})))
+    Ok(Step::done(AttributeMap { attributes: Entries(all.collect()) }))
 }
 
 /// Returns the policy that SNS gives a new topic. Like Meridian, it leaves access to the account.
@@ -192,7 +193,7 @@ pub(crate) fn set_attribute(context: &Context<'_>, input: &mut Input) -> Result<
     let (name, value) = read_attribute(input)?;
     let mut attributes = attributes.clone();
     set(&mut attributes, name, value)?;
-    Ok(Step::edit(Edit::Put(row.with(Body::Topic(attributes))), Value::Null))
+    Ok(Step::edit(Edit::Put(row.with(Body::Topic(attributes))), ()))
 }
 
 pub(crate) fn publish(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -221,7 +222,7 @@ pub(crate) fn publish(context: &Context<'_>, input: &mut Input) -> Result<Step> 
         )));
     }
     let change = MonitoringChange { notifications: vec![message], ..MonitoringChange::default() };
-    Ok(Step::change(change, json!({"MessageId": id})))
+    Ok(Step::change(change, Published { message_id: id }))
 }
 
 /// Returns the text of a message that has one for each protocol. HTTP and HTTPS get the same.

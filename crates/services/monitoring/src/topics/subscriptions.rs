@@ -3,17 +3,17 @@
 
 use std::sync::Arc;
 
-use meridian_aws_protocol::documents::map;
+use meridian_aws_protocol::documents::Entries;
 use meridian_crypto::{SecretBinding, SecretBytes};
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::monitoring::{Body, Definition, Edit, Kind, Subscription, topic_of};
-use serde_json::{Value, json};
 
 use crate::Result;
 use crate::input::{Input, invalid, unsupported};
 use crate::operations::Context;
 use crate::resources::Tags;
 use crate::scope::Step;
+use crate::shapes::sns::{self, AttributeMap, Subscribed, SubscriptionList};
 use crate::text::stable_id;
 use crate::topics::api::{Attributes, PER_PAGE, open, own_name, read_attribute, read_attributes};
 use crate::topics::urls::{HIDDEN, parse_url, password_of, without_password};
@@ -108,7 +108,7 @@ pub(crate) fn subscribe(context: &Context<'_>, input: &mut Input) -> Result<Step
         Some((row, _)) => row.with(body),
         None => context.new_definition(&name, body),
     };
-    Ok(Step::edit(Edit::Put(row), json!({"SubscriptionArn": arn})))
+    Ok(Step::edit(Edit::Put(row), Subscribed { subscription_arn: arn }))
 }
 
 /// Takes `SubscriptionArn`, and returns its name if the caller is allowed for the topic.
@@ -131,33 +131,39 @@ fn open_subscription<'a>(context: &Context<'a>, input: &mut Input) -> Result<Sto
 
 pub(crate) fn unsubscribe(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let name = read_name(context, input)?;
-    Ok(Step::edit(Edit::Delete(context.account, Kind::Subscription, name), Value::Null))
+    Ok(Step::edit(Edit::Delete(context.account, Kind::Subscription, name), ()))
 }
 
-fn summary(context: &Context<'_>, (row, subscription): Stored<'_>) -> [(&'static str, String); 5] {
-    let protocol = subscription.url.split(':').next().unwrap_or_default().to_ascii_lowercase();
-    [
-        ("SubscriptionArn", context.arn(Kind::Subscription, &row.name)),
-        ("TopicArn", context.arn(Kind::Topic, topic_of(&row.name))),
-        ("Owner", row.account.to_string()),
-        ("Protocol", protocol),
-        ("Endpoint", subscription.url.clone()),
-    ]
+fn summary(context: &Context<'_>, (row, subscription): Stored<'_>) -> sns::Subscription {
+    sns::Subscription {
+        subscription_arn: context.arn(Kind::Subscription, &row.name),
+        topic_arn: context.arn(Kind::Topic, topic_of(&row.name)),
+        owner: row.account.to_string(),
+        protocol: subscription.url.split(':').next().unwrap_or_default().to_ascii_lowercase(),
+        endpoint: subscription.url.clone(),
+    }
 }
 
 pub(crate) fn get_attributes(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let (row, subscription) = open_subscription(context, input)?;
-    let more = [
+    let summary = summary(context, (row, subscription));
+    let fixed = [
+        ("SubscriptionArn", summary.subscription_arn),
+        ("TopicArn", summary.topic_arn),
+        ("Owner", summary.owner),
+        ("Protocol", summary.protocol),
+        ("Endpoint", summary.endpoint),
         ("SubscriptionPrincipal", subscription.principal.clone()),
         ("PendingConfirmation", "false".to_owned()),
         ("ConfirmationWasAuthenticated", "true".to_owned()),
         (RAW, "false".to_owned()),
         ("WaitingMessages", context.state.backlog(row.account, &row.name).rows.to_string()),
     ];
-    let fixed = summary(context, (row, subscription)).into_iter().chain(more);
-    let all =
-        fixed.map(|(name, value)| (name.to_owned(), value)).chain(subscription.attributes.clone());
-    Ok(Step::Done(json!({"Attributes": map(all)})))
+    let all = fixed
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), value))
+        .chain(subscription.attributes.clone());
+    Ok(Step::done(AttributeMap { attributes: Entries(all.collect()) }))
 }
 
 pub(crate) fn set_attribute(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -165,7 +171,7 @@ pub(crate) fn set_attribute(context: &Context<'_>, input: &mut Input) -> Result<
     let (name, value) = read_attribute(input)?;
     let mut changed = subscription.clone();
     set(&mut changed.attributes, name, &value)?;
-    Ok(Step::edit(Edit::Put(row.with(Body::Subscription(changed))), Value::Null))
+    Ok(Step::edit(Edit::Put(row.with(Body::Subscription(changed))), ()))
 }
 
 pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
@@ -184,7 +190,6 @@ fn page(context: &Context<'_>, input: &mut Input, prefix: &str) -> Result<Step> 
         context.state.definitions(context.account, Kind::Subscription, first.as_str().max(prefix));
     let rows = rows.take_while(|row| row.name.starts_with(prefix)).filter_map(stored);
     let (page, token) = context.pages.cut(rows, PER_PAGE, |(row, _)| row.name.clone());
-    let subscriptions: Vec<_> =
-        page.into_iter().map(|it| Value::from_iter(summary(context, it))).collect();
-    Ok(Step::Done(json!({"Subscriptions": subscriptions, "NextToken": token})))
+    let subscriptions: Vec<_> = page.into_iter().map(|stored| summary(context, stored)).collect();
+    Ok(Step::done(SubscriptionList { subscriptions, next_token: token }))
 }
