@@ -1,8 +1,8 @@
-//! Resources that the API lists as a whole, such as alarms and rules: members of responses, lists
+//! Resources that the API lists as a whole, such as alarms and rules: lists
 //! that are filtered and paged here, and addresses by name.
 
 use maud::{Markup, Render, html};
-use serde_json::Value;
+use meridian_aws_protocol::documents::Time;
 
 use crate::client::{Call, Client, Failure, Kind};
 use crate::ui::{self, Tone, format};
@@ -13,24 +13,14 @@ pub(crate) const ROWS: usize = 50;
 /// The code of the failure of [`refuse_if_taken`].
 pub(crate) const NAME_TAKEN: &str = "NameTaken";
 
-/// Returns a text in a response; an empty one if it lacks the member.
-pub(crate) fn text<'a>(value: &'a Value, member: &str) -> &'a str {
-    value[member].as_str().unwrap_or_default()
-}
-
-/// Returns a list in a response; an empty one if it lacks the member.
-pub(crate) fn items<'a>(value: &'a Value, member: &str) -> &'a [Value] {
-    value[member].as_array().map_or(&[], Vec::as_slice)
-}
-
 /// Returns the text of a value in a table of values and texts, or else the value itself.
 pub(crate) fn words<'a>(table: &[(&str, &'a str)], value: &'a str) -> &'a str {
     table.iter().find(|(known, _)| *known == value).map_or(value, |(_, text)| text)
 }
 
 /// Returns the age of a time in a response.
-pub(crate) fn ago(visit: &Visit, time: &Value) -> Markup {
-    format::timestamp(time).map(|at| format::ago(at, visit.now())).unwrap_or_default()
+pub(crate) fn ago(visit: &Visit, Time(at): Time) -> Markup {
+    format::ago(at, visit.now())
 }
 
 /// Returns whether each word of a search is in one of some texts, in any letter case.
@@ -119,15 +109,15 @@ pub(crate) fn name_in<'a>(visit: &'a Visit, segment: &'a str) -> &'a str {
     visit.query("name").filter(|_| segment == "-").unwrap_or(segment)
 }
 
-/// Fails if the response to `lookup` has the member at `path`. The operations that create alarms
+/// Fails if the response to `lookup` shows that the name is taken. The operations that create alarms
 /// and rules would replace one that exists.
-pub(crate) async fn refuse_if_taken(
+pub(crate) async fn refuse_if_taken<T>(
     client: &Client,
-    lookup: &Call,
-    path: &str,
+    lookup: &Call<T>,
+    is_taken: fn(&T) -> bool,
 ) -> Result<(), Failure> {
     match client.send(lookup).await {
-        Ok(found) if found.pointer(path).is_some() => {
+        Ok(found) if is_taken(&found) => {
             let failure = Failure::new(Kind::Refused, "This name is in use. Choose another one.");
             Err(Failure { code: NAME_TAKEN.to_owned(), ..failure })
         }

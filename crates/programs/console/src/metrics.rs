@@ -3,12 +3,17 @@
 use std::time::Duration;
 
 use maud::Markup;
+use meridian_aws_protocol::documents::Time;
 use meridian_model::{Region, Timestamp};
-use serde_json::{Value, json};
+use meridian_monitoring::shapes::cloudwatch;
+use meridian_monitoring::shapes::cloudwatch::{
+    Dimension, GetMetricData, MetricDataResult, MetricStat, Query,
+};
+use serde_json::json;
 
-use crate::client::{Call, Failure};
+use crate::client::Failure;
 use crate::ui::chart::{Points, Span};
-use crate::ui::{self, format};
+use crate::ui::{self};
 use crate::visit::Visit;
 
 /// The value of the parameter `range`, its text, and the minutes and the number of its steps.
@@ -67,15 +72,22 @@ impl Metric {
         self
     }
 
-    fn query(&self, index: usize, step: Duration) -> Value {
-        let dimension = |(name, value): &(String, String)| json!({"Name": name, "Value": value});
-        let dimensions: Vec<Value> = self.dimensions.iter().map(dimension).collect();
-        let metric =
-            json!({"Namespace": self.namespace, "MetricName": self.name, "Dimensions": dimensions});
-        json!({
-            "Id": format!("m{index}"),
-            "MetricStat": {"Metric": metric, "Period": step.as_secs(), "Stat": self.statistic},
-        })
+    /// Returns the name of the metric in the API.
+    pub(crate) fn shape(&self) -> cloudwatch::Metric {
+        let dimensions =
+            self.dimensions.iter().cloned().map(|(name, value)| Dimension { name, value });
+        cloudwatch::Metric {
+            namespace: self.namespace.clone(),
+            metric_name: self.name.clone(),
+            dimensions: dimensions.collect(),
+        }
+    }
+
+    /// Returns a query for the statistic in periods of this length.
+    pub(crate) fn query(&self, id: &str, period: Duration, unit: Option<String>) -> Query {
+        let period = u32::try_from(period.as_secs()).unwrap_or(u32::MAX);
+        let stat = MetricStat { metric: self.shape(), period, stat: self.statistic.clone(), unit };
+        Query { id: id.to_owned(), metric_stat: Some(stat), ..Query::default() }
     }
 }
 
@@ -89,26 +101,29 @@ pub(crate) async fn load(
     if metrics.is_empty() {
         return Ok(Vec::new());
     }
-    let queries = metrics.iter().enumerate().map(|(index, it)| it.query(index, span.step));
-    let parameters = json!({
-        "MetricDataQueries": queries.collect::<Vec<_>>(),
-        "StartTime": span.start.as_epoch_seconds(),
-        "EndTime": span.at(span.steps).as_epoch_seconds(),
-    });
-    let response =
-        visit.read(Call::cloudwatch("GetMetricData", parameters).in_region(region)).await?;
-    let results = response["MetricDataResults"].as_array().map_or(&[][..], Vec::as_slice);
-    let of_query = |index| results.iter().find(|result| result["Id"] == format!("m{index}"));
-    Ok((0..metrics.len()).map(|index| points(span, of_query(index))).collect())
+    let ids: Vec<String> = (0..metrics.len()).map(|index| format!("m{index}")).collect();
+    let queries = metrics.iter().zip(&ids).map(|(metric, id)| metric.query(id, span.step, None));
+    let results =
+        visit.read_in(region, request(span, queries.collect())).await?.metric_data_results;
+    Ok(ids.iter().map(|id| points(span, results.iter().find(|result| result.id == *id))).collect())
+}
+
+/// Returns the request for the values of some queries.
+pub(crate) fn request(span: Span, metric_data_queries: Vec<Query>) -> GetMetricData {
+    GetMetricData {
+        metric_data_queries,
+        start_time: span.start.as_epoch_seconds(),
+        end_time: span.at(span.steps).as_epoch_seconds(),
+    }
 }
 
 /// Returns the values of one result of `GetMetricData`.
-pub(crate) fn points(span: Span, result: Option<&Value>) -> Points {
-    let list = |name: &'static str| result.and_then(|it| it[name].as_array()).into_iter().flatten();
+pub(crate) fn points(span: Span, result: Option<&MetricDataResult>) -> Points {
     let mut points = vec![None; span.steps as usize];
-    for (at, value) in list("Timestamps").zip(list("Values")) {
-        if let Some(index) = format::timestamp(at).and_then(|at| span.index_of(at)) {
-            points[index] = value.as_f64();
+    let values = result.into_iter().flat_map(|result| result.timestamps.iter().zip(&result.values));
+    for (Time(at), value) in values {
+        if let Some(index) = span.index_of(*at) {
+            points[index] = Some(*value);
         }
     }
     points
@@ -126,12 +141,16 @@ pub(crate) fn per_second(sums: &[Option<f64>], span: Span, now: Timestamp) -> Po
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::parsed;
 
     #[test]
     fn the_present_step_counts_only_its_past() {
         let now = Timestamp::from_millis(190_000);
         let span = Span::until(now, Duration::from_mins(1), 3);
-        let sums = points(span, Some(&json!({"Timestamps": [180, 60, 0], "Values": [50, 120, 9]})));
+        let sums = points(
+            span,
+            Some(&parsed(json!({"Timestamps": [180, 60, 0], "Values": [50, 120, 9]}))),
+        );
         assert_eq!(per_second(&sums, span, now), [Some(2.0), Some(0.0), Some(5.0)]);
     }
 }

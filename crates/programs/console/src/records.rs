@@ -3,9 +3,9 @@
 use maud::{Markup, html};
 use meridian_api_types::admin::AuditPage;
 use meridian_model::Timestamp;
+use meridian_system::time_text::parse_moment;
 use serde_json::Value;
 
-use crate::ui::format;
 use crate::visit::{Link, Visit};
 
 /// One audit record.
@@ -28,7 +28,8 @@ impl Record {
     }
 
     pub(crate) fn time(&self) -> Timestamp {
-        format::timestamp(&self.0["eventTime"]).unwrap_or_default()
+        let text = self.0["eventTime"].as_str().unwrap_or_default();
+        parse_moment(text, Timestamp::default()).unwrap_or_default()
     }
 
     pub(crate) fn operation(&self) -> &str {

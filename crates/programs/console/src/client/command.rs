@@ -48,7 +48,7 @@ pub(crate) fn command_line<S: AsRef<str>>(words: impl IntoIterator<Item = S>) ->
     words.into_iter().map(|word| quoted(word.as_ref())).collect::<Vec<_>>().join(" ")
 }
 
-impl Call {
+impl<T> Call<T> {
     /// Returns the command of the AWS CLI that makes this call.
     pub(super) fn command(&self, region: &Region, endpoint: &str) -> String {
         let region = self.region.as_ref().unwrap_or(region);
@@ -150,7 +150,9 @@ mod tests {
 
     #[test]
     fn texts_are_never_options_or_files() {
-        let of = |text| arguments_of(&Call::kms("CreateKey", json!({"Description": text})));
+        let of = |text| {
+            arguments_of(&Call::of_json(Service::Kms, "CreateKey", json!({"Description": text})))
+        };
         assert_eq!(of("--debug"), "--description=--debug");
         assert_eq!(
             of("file:///etc/passwd"),
@@ -160,7 +162,11 @@ mod tests {
 
     #[test]
     fn secrets_are_replaced() {
-        let call = Call::kms("Do", json!({"KeyStorePassword": "1234", "MultiRegion": true}));
+        let call = Call::of_json(
+            Service::Kms,
+            "Do",
+            json!({"KeyStorePassword": "1234", "MultiRegion": true}),
+        );
         let shown = arguments_of(&call.shown_as("KeyStorePassword", "\"$PIN\""));
         assert_eq!(shown, "--multi-region --key-store-password \"$PIN\"");
     }

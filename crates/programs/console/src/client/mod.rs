@@ -3,21 +3,26 @@
 mod call;
 mod command;
 mod failure;
+pub(crate) mod iam;
+mod pages;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-pub(crate) use call::Call;
+pub(crate) use call::{ApiRequest, Call, without_empty};
 pub(crate) use command::command_line;
 pub(crate) use failure::{Failure, Kind, need};
+use futures::future::BoxFuture;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Request, Response};
+use meridian_api_types::console::ReadInRegion;
 use meridian_aws_protocol::sigv4::{Service, TARGET, sign};
 use meridian_model::Region;
-use serde_json::{Value, json};
+pub(crate) use pages::ListPage;
+use serde_json::Value;
 
 use crate::settings::{Access, Credentials, Settings};
 
@@ -47,18 +52,26 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Makes a call, and returns the members of its response.
-    pub(crate) async fn send(&self, call: &Call) -> Result<Value, Failure> {
-        let response = tokio::time::timeout(CHANGE_TIME, self.route(call)).await;
-        response.unwrap_or_else(|_| Err(Failure::silent(self.region_of(call))))
+    /// Makes a call, and returns its response.
+    pub(crate) async fn send<T>(&self, call: &Call<T>) -> Result<T, Failure> {
+        let members = self.send_json(&call.erased()).await?;
+        (call.decode)(call.operation, members).ok_or_else(Failure::unreadable)
+    }
+
+    /// Boxed and not generic, so that it is compiled once for all types of responses.
+    fn send_json<'a>(&'a self, call: &'a Call) -> BoxFuture<'a, Result<Value, Failure>> {
+        Box::pin(async move {
+            let response = tokio::time::timeout(CHANGE_TIME, self.route(call)).await;
+            response.unwrap_or_else(|_| Err(Failure::silent(self.region_of(call))))
+        })
     }
 
     /// Returns the command of the AWS CLI for a call.
-    pub(crate) fn command(&self, call: &Call) -> String {
+    pub(crate) fn command<T>(&self, call: &Call<T>) -> String {
         call.command(&self.region, &self.origin)
     }
 
-    pub(crate) fn region_of<'a>(&'a self, call: &'a Call) -> &'a Region {
+    pub(crate) fn region_of<'a, T>(&'a self, call: &'a Call<T>) -> &'a Region {
         call.region.as_ref().unwrap_or(&self.region)
     }
 
@@ -87,13 +100,13 @@ impl Client {
         if self.reaches_directly(region) {
             return self.send_signed(call, region).await;
         }
-        let read = json!({
-            "Region": region,
-            "Service": call.service.as_str(),
-            "Operation": call.operation,
-            "Parameters": call.parameters,
-        });
-        self.send_signed(&Call::meridian("ReadInRegion", read), &self.region).await
+        let read = ReadInRegion {
+            region: region.clone(),
+            service: call.service.as_str().to_owned(),
+            operation: call.operation.to_owned(),
+            parameters: call.parameters.as_object().cloned().unwrap_or_default(),
+        };
+        self.send_signed(&Call::of(read), &self.region).await
     }
 
     async fn send_signed(&self, call: &Call, region: &Region) -> Result<Value, Failure> {
@@ -146,4 +159,10 @@ fn members(
 
 fn malformed() -> Failure {
     Failure::new(Kind::Refused, "The request cannot be encoded.")
+}
+
+/// Returns a response of a test from its JSON.
+#[cfg(test)]
+pub(crate) fn parsed<T: serde::de::DeserializeOwned>(json: Value) -> T {
+    serde_json::from_value(json).expect("the test has valid JSON")
 }

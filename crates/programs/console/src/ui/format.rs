@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 use meridian_model::Timestamp;
-use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::BorrowedFormatItem;
 use time::macros::format_description;
@@ -101,14 +100,6 @@ pub(crate) fn ago(at: Timestamp, now: Timestamp) -> Markup {
         return time_as(at, &format!("in {}", whole(at.since(now))));
     }
     time_as(at, &format!("{} ago", whole(now.since(at))))
-}
-
-/// Returns the time in a response: seconds since 1970, or the text that IAM has.
-pub(crate) fn timestamp(value: &Value) -> Option<Timestamp> {
-    if let Some(text) = value.as_str() {
-        return meridian_system::time_text::parse_moment(text, Timestamp::default()).ok();
-    }
-    Some(Timestamp::default().plus(Duration::try_from_secs_f64(value.as_f64()?).ok()?))
 }
 
 /// Returns an account in groups of four digits.

@@ -60,7 +60,7 @@ impl Visit {
         let started = Instant::now();
         if self.client.credentials.is_some() {
             self.deadline = started + CALLER_TIME;
-            let answer = self.ask(DescribeCaller {}).await;
+            let answer = self.read(DescribeCaller {}).await;
             self.obstacle = obstacle(self.region(), answer.as_ref().map(|it| it.has_leader));
             let known =
                 self.or_last(self.region(), format!("caller {}", self.region()), answer).ok();

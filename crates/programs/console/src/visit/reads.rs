@@ -2,11 +2,10 @@
 
 use std::any::Any;
 
-use meridian_api_types::console::{CheckPermissions, Permission, Request as ConsoleRequest};
-use meridian_model::{KmsRequest, Operation, Region, Response, Timestamp};
-use serde_json::Value;
+use meridian_api_types::console::{CheckPermissions, Permission};
+use meridian_model::{ListAliasesRequest, Region, Timestamp};
 
-use crate::client::{Call, Failure, need};
+use crate::client::{ApiRequest, Failure, ListPage, need};
 use crate::visit::{Known, Visit};
 
 /// The most pages of one list.
@@ -24,9 +23,9 @@ impl Permissions {
 }
 
 /// The items of a list.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Items {
-    pub(crate) items: Vec<Value>,
+#[derive(Clone, Debug)]
+pub(crate) struct Items<T> {
+    pub(crate) items: Vec<T>,
     /// True if the list has more items than were read.
     pub(crate) is_partial: bool,
 }
@@ -42,27 +41,36 @@ impl Visit {
         result.unwrap_or_else(|_| Err(Failure::silent(who)))
     }
 
-    /// Returns the members of the response to a call.
-    pub(crate) async fn read(&self, call: Call) -> Result<Value, Failure> {
-        self.in_time(self.client.region_of(&call), Box::pin(self.client.send(&call))).await
+    /// Returns the response to a request. Unless the request names a Region, it goes to that of
+    /// the page.
+    pub(crate) async fn read<Family, R: ApiRequest<Family>>(
+        &self,
+        request: R,
+    ) -> Result<R::Response, Failure> {
+        let call = request.call();
+        self.in_time(self.client.region_of(&call), self.client.send(&call)).await
     }
 
-    /// Reads the list `member` from all pages. `call` gets the marker of the next page.
-    pub(crate) async fn read_all(
+    /// Returns the response to a request in a Region.
+    pub(crate) async fn read_in<Family, R: ApiRequest<Family>>(
         &self,
-        member: &str,
-        call: impl Fn(Option<&str>) -> Call,
-    ) -> Result<Items, Failure> {
+        region: &Region,
+        request: R,
+    ) -> Result<R::Response, Failure> {
+        self.read(request.call().in_region(region)).await
+    }
+
+    /// Reads all pages of a list. `request` gets the marker of the next page.
+    pub(crate) async fn read_all<Family, R: ApiRequest<Family, Response: ListPage>>(
+        &self,
+        request: impl Fn(Option<String>) -> R,
+    ) -> Result<Items<<R::Response as ListPage>::Item>, Failure> {
         let mut items = Vec::new();
-        let mut marker = None::<String>;
+        let mut marker = None;
         for _ in 0..PAGES_MAX {
-            let mut page = self.read(call(marker.as_deref())).await?;
-            if let Some(Value::Array(more)) = page.get_mut(member) {
-                items.append(more);
-            }
-            let next =
-                ["NextMarker", "NextToken", "Marker"].iter().find_map(|it| page[it].as_str());
-            marker = next.filter(|next| !next.is_empty()).map(str::to_owned);
+            let (more, next) = self.read(request(marker)).await?.into_parts();
+            items.extend(more);
+            marker = next.filter(|next| !next.is_empty());
             if marker.is_none() {
                 break;
             }
@@ -70,38 +78,18 @@ impl Visit {
         Ok(Items { items, is_partial: marker.is_some() })
     }
 
-    /// Sends a typed request to KMS in a Region.
-    pub(crate) async fn kms_in<R: KmsRequest>(
+    /// Returns the aliases of a key in a Region.
+    pub(crate) async fn aliases_in(
         &self,
         region: &Region,
-        request: R,
-    ) -> Result<R::Response, Failure> {
-        let request: meridian_model::Request = request.into();
-        let operation: Operation = request.operation();
-        let members = self.read(Call::of(request).in_region(region)).await?;
-        let response = Response::decode(operation, members.to_string().as_bytes());
-        response.ok().and_then(R::select).ok_or_else(Failure::unreadable)
-    }
-
-    /// Sends a typed request to KMS in the Region of the page.
-    pub(crate) async fn kms<R: KmsRequest>(&self, request: R) -> Result<R::Response, Failure> {
-        self.kms_in(self.region(), request).await
-    }
-
-    /// Sends one of the console's own requests to a Region.
-    pub(crate) async fn ask_in<R: ConsoleRequest>(
-        &self,
-        region: &Region,
-        request: R,
-    ) -> Result<R::Response, Failure> {
-        let parameters = serde_json::to_value(request).map_err(|_| Failure::unreadable())?;
-        let members = self.read(Call::meridian(R::NAME, parameters).in_region(region)).await?;
-        serde_json::from_value(members).map_err(|_| Failure::unreadable())
-    }
-
-    /// Sends one of the console's own requests to the Region of the page.
-    pub(crate) async fn ask<R: ConsoleRequest>(&self, request: R) -> Result<R::Response, Failure> {
-        self.ask_in(self.region(), request).await
+        key_id: &str,
+    ) -> Result<Vec<String>, Failure> {
+        let request = |marker| {
+            let key_id = Some(key_id.to_owned());
+            ListAliasesRequest { key_id, limit: Some(100), marker }.call().in_region(region)
+        };
+        let aliases = self.read_all(request).await?.items;
+        Ok(aliases.into_iter().map(|alias| alias.alias_name).collect())
     }
 
     /// Asks the policy engine about actions, each with its resource: the ID of a key, an ARN or
@@ -112,7 +100,7 @@ impl Visit {
             resource: (*resource).to_owned(),
         };
         let permissions: Vec<Permission> = wanted.iter().map(permission).collect();
-        let answer = self.ask(CheckPermissions { permissions: permissions.clone() }).await;
+        let answer = self.read(CheckPermissions { permissions: permissions.clone() }).await;
         let decided = permissions.into_iter().zip(answer.into_iter().flat_map(|it| it.allowed));
         Permissions(decided.filter(|(_, is_allowed)| !is_allowed).map(|(it, _)| it).collect())
     }

@@ -56,6 +56,17 @@ impl Values {
         Some(self.text(name).trim()).filter(|text| !text.is_empty())
     }
 
+    /// Returns a copy of [`Self::optional`].
+    pub(crate) fn owned(&self, name: &str) -> Option<String> {
+        self.optional(name).map(str::to_owned)
+    }
+
+    /// Returns the chosen option of a field as an enum of the API.
+    pub(crate) fn choice<T: FromStr>(&self, name: &str) -> Result<Option<T>, Mistake> {
+        let parsed = self.optional(name).map(str::parse).transpose();
+        parsed.map_err(|_| Mistake::new(name, "Choose one of the options."))
+    }
+
     /// Returns the lines of a text that are not empty, without the spaces around them.
     pub(crate) fn lines(&self, name: &str) -> Vec<&str> {
         self.text(name).lines().map(str::trim).filter(|line| !line.is_empty()).collect()

@@ -5,8 +5,8 @@ use std::time::Instant;
 use http::StatusCode;
 use http::header::USER_AGENT;
 use maud::html;
+use meridian_monitoring::shapes::SignOut;
 use meridian_server::answer::Answer;
-use serde_json::json;
 
 use crate::client::Call;
 use crate::page::bare;
@@ -38,7 +38,7 @@ impl Shared {
         match sessions.resume(visit.region(), &token) {
             Ok(credentials) if is_sign_out(&visit) => {
                 visit.client.credentials = Some(credentials);
-                let ended = visit.client.send(&Call::meridian("SignOut", json!({}))).await;
+                let ended = visit.client.send(&Call::of(SignOut {})).await;
                 signed_out(browser, &visit, cookie, ended.err().map(|it| it.message)).into()
             }
             Ok(credentials) => {

@@ -4,9 +4,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use maud::html;
 use meridian_server::answer::Answer;
-use serde_json::json;
 
-use crate::client::{Call, Failure};
+use crate::client::Failure;
+use crate::client::iam::{Entity, ITEMS_MAX};
 use crate::page::Page;
 use crate::ui::{self, Card, Tone, Width};
 use crate::visit::{Items, Visit};
@@ -22,13 +22,9 @@ pub(super) fn switch(browser: &Browser, visit: &Visit, arn: &str) -> Answer {
 }
 
 pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
-    let list = |member, operation| {
-        visit.read_all(member, move |marker| {
-            Call::iam(operation, json!({"Marker": marker, "MaxItems": 1000}))
-        })
-    };
-    let (users, roles) = tokio::try_join!(list("Users", "ListUsers"), list("Roles", "ListRoles"))?;
-    let arns = [&users, &roles].into_iter().flat_map(|Items { items, .. }| items);
+    let list = |entity: Entity| visit.read_all(move |marker| entity.list(ITEMS_MAX, marker));
+    let (users, roles) = tokio::try_join!(list(Entity::User), list(Entity::Role))?;
+    let identities = [&users, &roles].into_iter().flat_map(|Items { items, .. }| items);
     let form = html! {
         form.form method="post" action=(visit.here()) {
             input type="hidden" name="_token" value=(visit.form_token);
@@ -36,7 +32,7 @@ pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
                 label for="principal" { "User or role" }
                 select #principal name="principal" {
                     option value="" { "The administrator test" }
-                    @for arn in arns.filter_map(|it| it["Arn"].as_str()) { option { (arn) } }
+                    @for identity in identities { option { (identity.arn) } }
                 }
             }
             div.row { button.button.main { "Switch" } }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::client::{Call, Failure};
-use crate::pages::identities::{Entity, document};
+use crate::client::Failure;
+use crate::client::iam::{self, Document, Entity, Identity, ManagedPolicy};
 use crate::visit::Visit;
 
 /// A pattern that matches both of these IDs is taken to match all.
@@ -28,18 +28,15 @@ pub(super) async fn load(visit: &Visit) -> Result<(Vec<Broad>, bool), Failure> {
     let caller = visit.caller()?;
     let partition = caller.arn.split(':').nth(1).unwrap_or_default();
     let prefix = format!("arn:{partition}:kms:{}:{}:key/", visit.region(), caller.account);
-    let read = |member, filter: &'static [&'static str]| {
-        visit.read_all(member, move |marker| {
-            Call::iam("GetAccountAuthorizationDetails", json!({"Filter": filter, "Marker": marker}))
-        })
-    };
+    let read = |entity: Entity| visit.read_all(move |marker| entity.details(marker));
     let (users, groups, roles, managed) = tokio::try_join!(
-        read("UserDetailList", &["User"]),
-        read("GroupDetailList", &["Group"]),
-        read("RoleDetailList", &["Role"]),
-        read("Policies", &["LocalManagedPolicy", "AWSManagedPolicy"]),
+        read(Entity::User),
+        read(Entity::Group),
+        read(Entity::Role),
+        visit.read_all(iam::managed_policies)
     )?;
-    let is_partial = [&users, &groups, &roles, &managed].iter().any(|it| it.is_partial);
+    let is_partial =
+        users.is_partial || groups.is_partial || roles.is_partial || managed.is_partial;
     let kinds = [(Entity::User, &users), (Entity::Group, &groups), (Entity::Role, &roles)];
     let all = kinds.into_iter().flat_map(|(kind, it)| it.items.iter().map(move |it| (kind, it)));
     Ok((broad(all, &managed.items, &SAMPLE_IDS.map(|id| format!("{prefix}{id}"))), is_partial))
@@ -54,30 +51,29 @@ fn items(value: &Value) -> &[Value] {
 }
 
 fn broad<'a>(
-    identities: impl Iterator<Item = (Entity, &'a Value)>,
-    managed: &[Value],
+    identities: impl Iterator<Item = (Entity, &'a Identity)>,
+    managed: &[ManagedPolicy],
     keys: &[String],
 ) -> Vec<Broad> {
-    let judge = |policy: &Value, encoded: &Value, is_inline| {
-        let is_limited = breadth(&serde_json::from_str(&document(encoded)).ok()?, keys)?;
-        let name = policy["PolicyName"].as_str()?.to_owned();
-        Some(Broad { name, is_inline, is_limited, holders: Vec::new() })
+    let judge = |name: &str, document: &Document, is_inline| {
+        let is_limited = breadth(&serde_json::from_str(&document.text()).ok()?, keys)?;
+        Some(Broad { name: name.to_owned(), is_inline, is_limited, holders: Vec::new() })
     };
     let by_arn = managed.iter().filter_map(|policy| {
-        let versions = items(&policy["PolicyVersionList"]);
-        let current = versions.iter().find(|it| it["IsDefaultVersion"] == true)?;
-        Some((policy["Arn"].as_str()?, judge(policy, &current["Document"], false)?))
+        let current =
+            policy.policy_version_list.iter().find(|version| version.is_default_version)?;
+        Some((policy.arn.as_str(), judge(&policy.policy_name, &current.document, false)?))
     });
     let mut by_arn: BTreeMap<&str, Broad> = by_arn.collect();
     let mut found = Vec::new();
     for (kind, identity) in identities {
-        let name = identity[kind.name_member()].as_str().unwrap_or_default();
-        let holder = (kind, name.to_owned());
-        let inline = items(&identity[format!("{kind:?}PolicyList")]).iter();
-        let inline = inline.filter_map(|it| judge(it, &it["PolicyDocument"], true));
-        found.extend(inline.map(|it| Broad { holders: vec![holder.clone()], ..it }));
-        for attached in items(&identity["AttachedManagedPolicies"]) {
-            if let Some(policy) = attached["PolicyArn"].as_str().and_then(|it| by_arn.get_mut(it)) {
+        let holder = (kind, identity.name.clone());
+        for policy in &identity.inline_policies {
+            let broad = judge(&policy.policy_name, &policy.policy_document, true);
+            found.extend(broad.map(|broad| Broad { holders: vec![holder.clone()], ..broad }));
+        }
+        for attached in &identity.attached_managed_policies {
+            if let Some(policy) = by_arn.get_mut(attached.policy_arn.as_str()) {
                 policy.holders.push(holder.clone());
             }
         }
@@ -130,6 +126,8 @@ fn is_match(pattern: &str, text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn breadth_of(mut statement: Value) -> Option<bool> {

@@ -86,7 +86,7 @@ impl AboutKeys {
             limit: Some(KEYS_SHOWN),
             ..SearchKeys::default()
         };
-        visit.ask(request).await
+        visit.read(request).await
     }
 
     fn card(&self, visit: &Visit, found: &Result<FoundKeys, Failure>) -> Markup {

@@ -9,8 +9,9 @@ use maud::{Markup, html};
 use meridian_api_types::console::ExplainAccess;
 
 use self::question::Question;
+use crate::client::iam::Entity;
 use crate::page::{Outcome, Page};
-use crate::pages::identities::{self, Entity};
+use crate::pages::identities;
 use crate::ui::{self, Card, Width};
 use crate::visit::Visit;
 
@@ -39,7 +40,7 @@ async fn check(visit: &Visit) -> Markup {
     let question = Question::of(visit);
     let simulation = question.is_asked.then(|| question.simulation()).transpose();
     let asked = simulation.as_ref().ok().and_then(Option::as_ref);
-    let explain = async { Some(visit.ask(ExplainAccess { simulation: asked?.clone() }).await) };
+    let explain = async { Some(visit.read(ExplainAccess { simulation: asked?.clone() }).await) };
     let suggest = |entity| identities::first_arns(visit, entity, SUGGESTIONS_MAX);
     let any_principal = question.any_principal();
     let wanted = [(SIMULATE, any_principal.as_str())];

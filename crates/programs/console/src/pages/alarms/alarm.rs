@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use maud::Markup;
-use serde_json::Value;
+use meridian_monitoring::shapes::cloudwatch::{self, MetricAlarm, Query};
 
-use crate::listing::{self, items, text};
+use crate::listing;
 use crate::metrics::Metric;
 use crate::pages::metrics::series::{self, Scale};
 use crate::ui::chart::Unit;
@@ -34,15 +34,15 @@ pub(super) const ACTIONS: [(&str, &str); 3] = [
 ];
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Alarm(pub(super) Value);
+pub(super) struct Alarm(pub(super) MetricAlarm);
 
 impl Alarm {
     pub(super) fn name(&self) -> &str {
-        text(&self.0, "AlarmName")
+        &self.0.alarm_name
     }
 
     pub(super) fn state(&self) -> &str {
-        text(&self.0, "StateValue")
+        &self.0.state_value
     }
 
     pub(super) fn badge(&self) -> Markup {
@@ -55,37 +55,45 @@ impl Alarm {
     }
 
     pub(super) fn notifies(&self) -> bool {
-        self.0["ActionsEnabled"] == true
+        self.0.actions_enabled
     }
 
-    /// Returns the ARNs in one of the members of [`ACTIONS`].
-    pub(super) fn topics(&self, member: &str) -> Vec<&str> {
-        items(&self.0, member).iter().filter_map(Value::as_str).collect()
+    /// Returns the ARNs of the topics for each of [`ACTIONS`].
+    pub(super) fn topics(&self) -> [&[String]; 3] {
+        let settings = &self.0.settings;
+        [&settings.alarm_actions, &settings.ok_actions, &settings.insufficient_data_actions]
     }
 
     /// Returns its metric, unless it has queries.
     pub(super) fn metric(&self) -> Option<Metric> {
-        let statistic = self.0["Statistic"].as_str().or(self.0["ExtendedStatistic"].as_str())?;
-        Some(Metric { statistic: statistic.to_owned(), ..series::described(&self.0) })
+        let settings = self.0.settings.clone();
+        let statistic = settings.statistic.or(settings.extended_statistic)?;
+        let named = cloudwatch::Metric {
+            namespace: settings.namespace?,
+            metric_name: settings.metric_name?,
+            dimensions: settings.dimensions,
+        };
+        Some(Metric { statistic, ..series::described(&named) })
     }
 
-    pub(super) fn queries(&self) -> &[Value] {
-        items(&self.0, "Metrics")
+    pub(super) fn queries(&self) -> &[Query] {
+        self.0.settings.metrics.as_deref().unwrap_or_default()
     }
 
     pub(super) fn period(&self) -> Duration {
-        let of_query = || self.queries().iter().find_map(|it| it["MetricStat"]["Period"].as_u64());
-        Duration::from_secs(self.0["Period"].as_u64().or_else(of_query).unwrap_or(60))
+        let of_query =
+            || self.queries().iter().find_map(|query| Some(query.metric_stat.as_ref()?.period));
+        Duration::from_secs(self.0.settings.period.or_else(of_query).unwrap_or(60).into())
     }
 
     /// Returns the number of periods that must be bad, and the number that is looked at.
     pub(super) fn periods(&self) -> (u64, u64) {
-        let all = self.0["EvaluationPeriods"].as_u64().unwrap_or(1);
-        (self.0["DatapointsToAlarm"].as_u64().unwrap_or(all), all)
+        let all = self.0.settings.evaluation_periods.max(1);
+        (self.0.settings.datapoints_to_alarm.unwrap_or(all).into(), all.into())
     }
 
     pub(super) fn threshold(&self) -> f64 {
-        self.0["Threshold"].as_f64().unwrap_or_default()
+        self.0.settings.threshold
     }
 
     pub(super) fn scale(&self) -> Scale {
@@ -97,14 +105,18 @@ impl Alarm {
         if let Some(metric) = self.metric() {
             return format!("{} of {}", metric.statistic, metric.name);
         }
-        let returned = self.queries().iter().find(|query| query["ReturnData"] != false);
-        let names = ["/Label", "/Expression", "/MetricStat/Metric/MetricName"];
-        let name = names.iter().find_map(|path| returned?.pointer(path)?.as_str());
-        name.unwrap_or_default().to_owned()
+        let returned = self.queries().iter().find(|query| query.return_data != Some(false));
+        let name = returned.cloned().and_then(|query| {
+            query
+                .label
+                .or(query.expression)
+                .or(query.metric_stat.map(|stat| stat.metric.metric_name))
+        });
+        name.unwrap_or_default()
     }
 
     pub(super) fn condition(&self) -> String {
-        let comparison = listing::words(&COMPARISONS, text(&self.0, "ComparisonOperator"));
+        let comparison = listing::words(&COMPARISONS, &self.0.settings.comparison_operator);
         let threshold = self.scale().text(self.threshold());
         let period = format::duration(self.period());
         let time = match self.periods() {
@@ -120,22 +132,23 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::client::parsed;
 
     #[test]
     fn a_condition_is_a_sentence() {
-        let simple = Alarm(json!({
+        let simple = Alarm(parsed(json!({
             "MetricName": "Latency", "ExtendedStatistic": "p99", "Period": 300,
             "ComparisonOperator": "GreaterThanThreshold", "Threshold": 20,
-        }));
+        })));
         assert_eq!(simple.condition(), "p99 of Latency is above 20 ms in 5 min");
-        let computed = Alarm(json!({
+        let computed = Alarm(parsed(json!({
             "Metrics": [
                 {"ReturnData": false, "MetricStat": {"Period": 600}},
                 {"Expression": "2*a"},
             ],
             "EvaluationPeriods": 5, "DatapointsToAlarm": 2,
             "ComparisonOperator": "LessThanThreshold", "Threshold": 1,
-        }));
+        })));
         assert_eq!(computed.condition(), "2*a is below 1 in 2 of 5 periods of 10 min");
     }
 }

@@ -2,10 +2,10 @@
 
 use maud::{Markup, html};
 use meridian_model::Timestamp;
-use serde_json::{Value, json};
+use meridian_monitoring::shapes::cloudwatch::Query;
 
 use super::alarm::Alarm;
-use crate::client::{Call, Failure};
+use crate::client::Failure;
 use crate::pages::metrics::series;
 use crate::ui::chart::{Chart, Points, Span};
 use crate::ui::{Card, Width, format};
@@ -17,26 +17,17 @@ fn span(alarm: &Alarm, now: Timestamp) -> Span {
     Span::until(now, alarm.period(), steps.clamp(60, 299) + 1)
 }
 
-fn queries(alarm: &Alarm) -> Value {
-    let Some(metric) = alarm.metric() else { return alarm.queries().into() };
-    let stat = json!({
-        "Metric": series::members(&metric),
-        "Stat": metric.statistic,
-        "Period": alarm.period().as_secs(),
-        "Unit": alarm.0["Unit"],
-    });
-    json!([{"Id": "value", "MetricStat": stat}])
+fn queries(alarm: &Alarm) -> Vec<Query> {
+    match alarm.metric() {
+        Some(metric) => vec![metric.query("value", alarm.period(), alarm.0.settings.unit.clone())],
+        None => alarm.queries().to_vec(),
+    }
 }
 
 pub(super) async fn load(visit: &Visit, alarm: &Alarm) -> Result<Points, Failure> {
     let span = span(alarm, visit.now());
-    let parameters = json!({
-        "MetricDataQueries": queries(alarm),
-        "StartTime": span.start.as_epoch_seconds(),
-        "EndTime": span.at(span.steps).as_epoch_seconds(),
-    });
-    let response = visit.read(Call::cloudwatch("GetMetricData", parameters)).await?;
-    let mut points = crate::metrics::points(span, response["MetricDataResults"].get(0));
+    let response = visit.read(crate::metrics::request(span, queries(alarm))).await?;
+    let mut points = crate::metrics::points(span, response.metric_data_results.first());
     // An expression counts a value that has not arrived yet as 0.
     if let Some(present) = points.last_mut().filter(|_| alarm.metric().is_none()) {
         *present = present.filter(|value| value.is_normal());

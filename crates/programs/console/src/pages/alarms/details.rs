@@ -2,13 +2,18 @@
 
 use maud::{Markup, html};
 use meridian_model::Timestamp;
-use serde_json::{Value, json};
+use meridian_monitoring::shapes::cloudwatch::{
+    AlarmHistory, AlarmHistoryItem, DeleteAlarms, DescribeAlarmHistory, DisableAlarmActions,
+    EnableAlarmActions,
+};
+use serde_json::Value;
 
 use super::alarm::{ACTIONS, Alarm, MISSING_DATA, STATES};
 use super::{PUT, chart, form};
 use crate::client::{Call, Failure, Kind};
 use crate::forms::{Action, Done, Plan};
-use crate::listing::{self, ROWS, items, text};
+use crate::listing;
+use crate::listing::ROWS;
 use crate::page::{self, Page};
 use crate::pages::events::topics::{self, Choices};
 use crate::pages::metrics::series;
@@ -22,15 +27,18 @@ const DISABLE: &str = "cloudwatch:DisableAlarmActions";
 pub(super) async fn page(visit: &Visit, name: &str) -> Result<Page, Failure> {
     let arn = super::arn(visit, name);
     let wanted = [PUT, DELETE, ENABLE, DISABLE].map(|action| (action, arn.as_str()));
-    let of_history =
-        json!({"AlarmName": name, "MaxRecords": ROWS, "NextToken": visit.query("offset")});
+    let of_history = DescribeAlarmHistory {
+        alarm_name: name.into(),
+        max_records: ROWS,
+        next_token: visit.query("offset").map(str::to_owned),
+    };
     let with_values = async {
         let alarm = load(visit, name).await?;
         Ok::<_, Failure>((chart::load(visit, &alarm).await, alarm))
     };
     let (loaded, history, permissions, topics) = tokio::join!(
         with_values,
-        visit.read(Call::cloudwatch("DescribeAlarmHistory", of_history)),
+        visit.read(of_history),
         visit.permissions(&wanted),
         Choices::load(visit, "edit"),
     );
@@ -57,15 +65,13 @@ pub(super) async fn page(visit: &Visit, name: &str) -> Result<Page, Failure> {
 }
 
 async fn load(visit: &Visit, name: &str) -> Result<Alarm, Failure> {
-    let call = Call::cloudwatch("DescribeAlarms", json!({"AlarmNames": [name]}));
-    let found = items(&visit.read(call).await?, "MetricAlarms").first().cloned();
+    let found = visit.read(form::lookup(name)).await?.metric_alarms.into_iter().next();
     found.map(Alarm).ok_or_else(|| Failure::new(Kind::NotFound, "There is no such alarm."))
 }
 
 fn actions(visit: &Visit, name: &str, permissions: &Permissions) -> [Action; 3] {
-    let action = |id, title, permission: &'static str, notice: &'static str| {
-        let operation = permission.trim_start_matches("cloudwatch:");
-        let call = Call::cloudwatch(operation, json!({"AlarmNames": [name]}));
+    let names = || vec![name.to_owned()];
+    let action = |id, title, permission: &'static str, call: Call, notice: &'static str| {
         let next = if permission == DELETE { visit.link(&["alarms"]) } else { visit.here() };
         let plan = move |visit: &Visit, _: &_| {
             Ok(Plan::calls(visit, vec![call.clone()], Done::at(next.clone(), notice)))
@@ -73,20 +79,37 @@ fn actions(visit: &Visit, name: &str, permissions: &Permissions) -> [Action; 3] 
         Action::new(visit, id, title, plan).unless(permissions.missing(permission))
     };
     [
-        action("enable", "Switch notifications on", ENABLE, "Notifications are on.")
-            .text(html! { p { "The topics hear of the next change of the state." } }),
-        action("disable", "Switch notifications off", DISABLE, "Notifications are off.").text(
-            html! { p { "The alarm still changes its state, but tells its topics nothing." } },
-        ),
-        action("delete", "Delete alarm", DELETE, "The alarm is deleted.")
-            .text(html! { p { b { (name) } " is deleted at once. Its topics stay." } })
-            .dangerous(),
+        action(
+            "enable",
+            "Switch notifications on",
+            ENABLE,
+            Call::of(EnableAlarmActions { alarm_names: names() }),
+            "Notifications are on.",
+        )
+        .text(html! { p { "The topics hear of the next change of the state." } }),
+        action(
+            "disable",
+            "Switch notifications off",
+            DISABLE,
+            Call::of(DisableAlarmActions { alarm_names: names() }),
+            "Notifications are off.",
+        )
+        .text(html! { p { "The alarm still changes its state, but tells its topics nothing." } }),
+        action(
+            "delete",
+            "Delete alarm",
+            DELETE,
+            Call::of(DeleteAlarms { alarm_names: names() }),
+            "The alarm is deleted.",
+        )
+        .text(html! { p { b { (name) } " is deleted at once. Its topics stay." } })
+        .dangerous(),
     ]
 }
 
 fn notices(alarm: &Alarm) -> Markup {
-    let reason = text(&alarm.0, "StateReason");
-    let has_topics = ACTIONS.iter().any(|(member, _)| !alarm.topics(member).is_empty());
+    let reason = &alarm.0.state_reason;
+    let has_topics = alarm.topics().iter().any(|arns| !arns.is_empty());
     let silence = match (alarm.notifies(), has_topics) {
         (false, _) => Some("Its notifications are switched off."),
         (true, false) => Some("Edit it to choose a topic, or have a rule for its events."),
@@ -101,13 +124,13 @@ fn notices(alarm: &Alarm) -> Markup {
 
 fn facts(visit: &Visit, alarm: &Alarm) -> Markup {
     let metric = alarm.metric();
-    let missing = alarm.0["TreatMissingData"].as_str().unwrap_or("missing");
-    let description = alarm.0["AlarmDescription"].as_str().filter(|it| !it.is_empty());
-    let expressions = alarm.queries().iter().filter_map(|it| it["Expression"].as_str());
+    let missing = alarm.0.settings.treat_missing_data.as_deref().unwrap_or("missing");
+    let description = alarm.0.settings.alarm_description.as_ref().filter(|it| !it.is_empty());
+    let expressions = alarm.queries().iter().filter_map(|query| query.expression.as_deref());
     let expressions: Vec<&str> = expressions.collect();
     let of_state = html! {
-        (listing::ago(visit, &alarm.0["StateUpdatedTimestamp"]))
-        @if alarm.state() != "ALARM" { span.muted { " · " (text(&alarm.0, "StateReason")) } }
+        (listing::ago(visit, alarm.0.state_updated_timestamp))
+        @if alarm.state() != "ALARM" { span.muted { " · " (alarm.0.state_reason) } }
     };
     let own = [
         ("Description", description.map(|it| html! { span.as-typed { (it) } })),
@@ -121,32 +144,31 @@ fn facts(visit: &Visit, alarm: &Alarm) -> Markup {
         ("Missing data", Some(html! { (listing::words(&MISSING_DATA, missing)) })),
         ("State changed", Some(of_state)),
     ];
-    let notified = ACTIONS.map(|(member, label)| {
-        let arns = alarm.topics(member);
-        let links = html! { p { "Notifies" @for arn in &arns { " " (topics::link(visit, arn)) } } };
+    let notified = ACTIONS.into_iter().zip(alarm.topics()).map(|((_, label), arns)| {
+        let links = html! { p { "Notifies" @for arn in arns { " " (topics::link(visit, arn)) } } };
         (label, (!arns.is_empty()).then_some(links))
     });
     listing::known_facts(own.into_iter().chain(notified))
 }
 
-fn data(item: &Value) -> Value {
-    serde_json::from_str(text(item, "HistoryData")).unwrap_or_default()
+fn data(item: &AlarmHistoryItem) -> Value {
+    serde_json::from_str(&item.history_data).unwrap_or_default()
 }
 
-fn beginnings(history: &Value) -> Vec<Timestamp> {
-    let all = items(history, "AlarmHistoryItems").iter();
+fn beginnings(history: &AlarmHistory) -> Vec<Timestamp> {
+    let all = history.alarm_history_items.iter();
     let fired = all.filter(|item| data(item)["newState"]["stateValue"] == "ALARM");
-    fired.filter_map(|item| format::timestamp(&item["Timestamp"])).collect()
+    fired.map(|item| item.timestamp.0).collect()
 }
 
-fn table(visit: &Visit, history: &Value) -> Markup {
-    let all = items(history, "AlarmHistoryItems");
+fn table(visit: &Visit, history: &AlarmHistory) -> Markup {
+    let all = &history.alarm_history_items;
     if all.is_empty() {
         return ui::empty("clock", "Nothing has happened in the last 30 days.", "", &[]);
     }
     let head = html! { th { "Time" } th { "Event" } th { "Details" } };
     let first = visit.query("offset").map(|_| visit.here().without("offset"));
-    let next = history["NextToken"].as_str().map(|token| visit.here().with("offset", token));
+    let next = history.next_token.as_ref().map(|token| visit.here().with("offset", token));
     html! {
         (ui::table("History of the alarm", head, html! { @for item in all { (row(item)) } }))
         @if first.is_some() || next.is_some() {
@@ -159,21 +181,22 @@ fn table(visit: &Visit, history: &Value) -> Markup {
     }
 }
 
-fn row(item: &Value) -> Markup {
+fn row(item: &AlarmHistoryItem) -> Markup {
     let data = data(item);
-    let summary = text(item, "HistorySummary");
-    let state = text(&data["newState"], "stateValue");
-    let (event, details) = match text(item, "HistoryItemType") {
+    let summary = item.history_summary.as_str();
+    let of_new_state = |name| data["newState"][name].as_str().unwrap_or_default();
+    let state = of_new_state("stateValue");
+    let (event, details) = match item.history_item_type.as_str() {
         "StateUpdate" => {
             let event = format!("State: {}", listing::words(&STATES, state));
-            (event, text(&data["newState"], "stateReason"))
+            (event, of_new_state("stateReason"))
         }
         "Action" => ("Notification".to_owned(), summary),
         _ => ("Settings".to_owned(), summary),
     };
     html! {
         tr {
-            td.muted { (format::time(format::timestamp(&item["Timestamp"]).unwrap_or_default())) }
+            td.muted { (format::time(item.timestamp.0)) }
             td { @if state == "ALARM" { (ui::state(Tone::Bad, &event)) } @else { (event) } }
             td.wrap { (details) }
         }

@@ -1,11 +1,14 @@
 //! The form with all settings of an alarm.
 
-use serde_json::{Value, json};
+use meridian_monitoring::shapes::cloudwatch::{
+    AlarmSettings, DescribeAlarms, MetricAlarm, PutMetricAlarm, Query,
+};
 
 use super::alarm::{ACTIONS, Alarm, COMPARISONS, MISSING_DATA};
-use crate::client::Call;
+use crate::client::{ApiRequest, Call, without_empty};
 use crate::forms::{Action, Done, Field, Plan};
-use crate::listing::{self, NAME_TAKEN, text};
+use crate::listing;
+use crate::listing::NAME_TAKEN;
 use crate::metrics::Metric;
 use crate::pages::events::topics::Choices;
 use crate::pages::metrics::series;
@@ -13,15 +16,15 @@ use crate::visit::{Mistake, Values, Visit};
 
 const STATISTICS: [&str; 5] = ["Sum", "Average", "Minimum", "Maximum", "SampleCount"];
 
+/// Stands for an empty field. It is `null` in JSON, so a request leaves it out.
+const NO_THRESHOLD: f64 = f64::NAN;
+
 pub(super) fn create(visit: &Visit, topics: &Choices) -> Action {
     let metric = series::in_url(visit, "_").unwrap_or(Metric::new("Meridian", "Errors", "Sum"));
-    let mut draft = series::members(&metric);
-    draft["Statistic"] = metric.statistic.into();
-    draft["Period"] = 300.into();
+    let settings = AlarmSettings { threshold: NO_THRESHOLD, ..watching(&metric, Some(300)) };
+    let draft = MetricAlarm { settings, ..MetricAlarm::default() };
     let plan = |visit: &Visit, values: &Values| {
-        let mut parameters = parameters(values, &Alarm::default())?;
-        parameters["AlarmName"] = values.text("AlarmName").trim().into();
-        Ok(creation(visit, parameters))
+        Ok(creation(visit, values, settings_in(values, &AlarmSettings::default())?))
     };
     Action::new(visit, "create", "Create alarm", plan)
         .fields([Field::text("AlarmName", "Name").required().for_errors(&[NAME_TAKEN])])
@@ -31,7 +34,11 @@ pub(super) fn create(visit: &Visit, topics: &Choices) -> Action {
 pub(super) fn edit(visit: &Visit, alarm: &Alarm, topics: &Choices) -> Action {
     let former = alarm.clone();
     let plan = move |visit: &Visit, values: &Values| {
-        let call = Call::cloudwatch("PutMetricAlarm", parameters(values, &former)?);
+        let call = Call::of(PutMetricAlarm {
+            alarm_name: former.name().to_owned(),
+            actions_enabled: Some(former.notifies()),
+            settings: settings_in(values, &former.0.settings)?,
+        });
         Ok(Plan::call(visit, call, "The alarm is changed."))
     };
     Action::new(visit, "edit", "Edit alarm", plan)
@@ -41,31 +48,54 @@ pub(super) fn edit(visit: &Visit, alarm: &Alarm, topics: &Choices) -> Action {
 }
 
 /// Returns the plan that creates an alarm, unless one has its name.
-pub(super) fn creation(visit: &Visit, parameters: Value) -> Plan {
-    let name = text(&parameters, "AlarmName");
-    let lookup = Call::cloudwatch("DescribeAlarms", json!({"AlarmNames": [name]}));
+pub(super) fn creation(visit: &Visit, values: &Values, settings: AlarmSettings) -> Plan {
+    let name = values.text("AlarmName").trim();
+    let lookup = lookup(name).call();
     let done = Done::at(super::link(visit, name), "The alarm is created.");
     let client = visit.client.clone();
-    let call = Call::cloudwatch("PutMetricAlarm", parameters);
+    let call =
+        Call::of(PutMetricAlarm { alarm_name: name.to_owned(), actions_enabled: None, settings });
     Plan::new(vec![client.command(&call)], async move {
-        listing::refuse_if_taken(&client, &lookup, "/MetricAlarms/0").await?;
-        client.send(&call).await.map(|_| done)
+        listing::refuse_if_taken(&client, &lookup, |found| !found.metric_alarms.is_empty()).await?;
+        client.send(&call).await.map(|()| done)
     })
 }
 
-/// Returns the values of the chosen boxes; `null` if there are none.
-pub(super) fn chosen(values: &Values, name: &str) -> Value {
-    let all: Vec<&str> = values.all(name).collect();
-    json!(Some(all).filter(|all| !all.is_empty()))
+pub(super) fn lookup(name: &str) -> DescribeAlarms {
+    DescribeAlarms { alarm_names: vec![name.to_owned()], ..DescribeAlarms::default() }
+}
+
+/// Returns the part of the settings that names one metric.
+pub(super) fn watching(metric: &Metric, period: Option<u32>) -> AlarmSettings {
+    let shape = metric.shape();
+    let is_plain = STATISTICS.contains(&metric.statistic.as_str());
+    AlarmSettings {
+        namespace: Some(shape.namespace),
+        metric_name: Some(shape.metric_name),
+        dimensions: shape.dimensions,
+        statistic: is_plain.then(|| metric.statistic.clone()),
+        extended_statistic: (!is_plain).then(|| metric.statistic.clone()),
+        period,
+        ..AlarmSettings::default()
+    }
+}
+
+pub(super) fn chosen(values: &Values, name: &str) -> Vec<String> {
+    values.all(name).map(str::to_owned).collect()
 }
 
 fn fields(alarm: &Alarm, topics: &Choices) -> Vec<Field> {
-    let description = text(&alarm.0, "AlarmDescription");
+    let description = alarm.0.settings.alarm_description.as_deref().unwrap_or_default();
     let mut fields = vec![Field::lines("AlarmDescription", "Description", 2).value(description)];
     fields.extend(value_fields(alarm));
     fields.extend(condition_fields(alarm));
     fields.push(Field::title("Topics to notify"));
-    fields.extend(ACTIONS.map(|(name, label)| topics.boxes(name, label, &alarm.topics(name))));
+    fields.extend(
+        ACTIONS
+            .into_iter()
+            .zip(alarm.topics())
+            .map(|((name, label), arns)| topics.boxes(name, label, arns)),
+    );
     fields
 }
 
@@ -90,7 +120,8 @@ fn value_fields(alarm: &Alarm) -> Vec<Field> {
             .required()
             .hint("A multiple of 60."),
     ];
-    let queries = alarm.0.get("Metrics").map(|it| format!("{it:#}")).unwrap_or_default();
+    let queries = alarm.0.settings.metrics.as_ref().map(without_empty);
+    let queries = queries.map(|json| format!("{json:#}")).unwrap_or_default();
     let queries = Field::lines("Metrics", "Queries", 10).value(queries).hint(
         "The parameter `Metrics` of PutMetricAlarm, as JSON. Exactly one query returns data.",
     );
@@ -101,52 +132,59 @@ fn value_fields(alarm: &Alarm) -> Vec<Field> {
 }
 
 fn condition_fields(alarm: &Alarm) -> [Field; 6] {
-    let number = |name: &str| alarm.0[name].as_f64().map(|it| it.to_string()).unwrap_or_default();
-    let list = |name: &'static str, label, options: [(&str, &str); 4]| {
-        Field::select(name, label, options).value(alarm.0[name].as_str().unwrap_or(options[0].0))
+    let settings = &alarm.0.settings;
+    let comparison = Some(settings.comparison_operator.as_str()).filter(|name| !name.is_empty());
+    let list = |name: &'static str, label, options: [(&str, &str); 4], value: Option<&str>| {
+        Field::select(name, label, options).value(value.unwrap_or(options[0].0))
     };
     [
         Field::title("Condition"),
-        list("ComparisonOperator", "A period is bad if the value is", COMPARISONS),
+        list("ComparisonOperator", "A period is bad if the value is", COMPARISONS, comparison),
         Field::text("Threshold", "Threshold")
-            .value(number("Threshold"))
+            .values(Some(settings.threshold).filter(|number| number.is_finite()))
             .required()
             .hint("In the unit of the metric, such as seconds or milliseconds."),
         Field::text("EvaluationPeriods", "Periods to look at").value(alarm.periods().1).required(),
         Field::text("DatapointsToAlarm", "Bad periods that cause the alarm")
-            .value(number("DatapointsToAlarm"))
+            .values(settings.datapoints_to_alarm)
             .hint("If this is empty, all must be bad."),
-        list("TreatMissingData", "A period without data", MISSING_DATA),
+        list(
+            "TreatMissingData",
+            "A period without data",
+            MISSING_DATA,
+            settings.treat_missing_data.as_deref(),
+        ),
     ]
 }
 
 /// Returns the parameters of `PutMetricAlarm`. That replaces all settings, so those without a
 /// field are taken from the former alarm.
-fn parameters(values: &Values, former: &Alarm) -> Result<Value, Mistake> {
-    let mut parameters = if values.text("kind") == "queries" {
-        let queries = serde_json::from_str::<Vec<Value>>(values.text("Metrics"));
+fn settings_in(values: &Values, former: &AlarmSettings) -> Result<AlarmSettings, Mistake> {
+    let watched = if values.text("kind") == "queries" {
+        let queries = serde_json::from_str::<Vec<Query>>(values.text("Metrics"));
         let mistake = |error| Mistake::new("Metrics", format!("This is no list in JSON: {error}."));
-        json!({"Metrics": queries.map_err(mistake)?})
+        AlarmSettings { metrics: Some(queries.map_err(mistake)?), ..AlarmSettings::default() }
     } else {
         of_metric(values, former)?
     };
-    for name in ["AlarmName", "ActionsEnabled", "EvaluateLowSampleCountPercentile"] {
-        parameters[name] = former.0[name].clone();
-    }
-    for name in ["AlarmDescription", "ComparisonOperator", "TreatMissingData"] {
-        parameters[name] = values.optional(name).into();
-    }
-    for name in ["EvaluationPeriods", "DatapointsToAlarm"] {
-        parameters[name] = values.number::<u32>(name)?.into();
-    }
-    for (name, _) in ACTIONS {
-        parameters[name] = chosen(values, name);
-    }
-    parameters["Threshold"] = values.number::<f64>("Threshold")?.into();
-    Ok(parameters)
+    let [alarm_actions, ok_actions, insufficient_data_actions] =
+        ACTIONS.map(|(name, _)| chosen(values, name));
+    Ok(AlarmSettings {
+        alarm_description: values.owned("AlarmDescription"),
+        comparison_operator: values.text("ComparisonOperator").to_owned(),
+        treat_missing_data: values.owned("TreatMissingData"),
+        evaluate_low_sample_count_percentile: former.evaluate_low_sample_count_percentile.clone(),
+        evaluation_periods: values.number("EvaluationPeriods")?.unwrap_or_default(),
+        datapoints_to_alarm: values.number("DatapointsToAlarm")?,
+        threshold: values.number("Threshold")?.unwrap_or(NO_THRESHOLD),
+        alarm_actions,
+        ok_actions,
+        insufficient_data_actions,
+        ..watched
+    })
 }
 
-fn of_metric(values: &Values, former: &Alarm) -> Result<Value, Mistake> {
+fn of_metric(values: &Values, former: &AlarmSettings) -> Result<AlarmSettings, Mistake> {
     let [namespace, name, statistic] =
         ["Namespace", "MetricName", "Statistic"].map(|name| values.text(name).trim());
     let mut metric = Metric::new(namespace, name, statistic);
@@ -155,39 +193,37 @@ fn of_metric(values: &Values, former: &Alarm) -> Result<Value, Mistake> {
         let (name, value) = line.split_once('=').ok_or_else(mistake)?;
         metric = metric.with(name.trim(), value.trim());
     }
-    let is_plain = STATISTICS.contains(&statistic);
-    if !is_plain && !statistic.starts_with('p') {
+    if !STATISTICS.contains(&statistic) && !statistic.starts_with('p') {
         return Err(Mistake::new("Statistic", "This is not a statistic."));
     }
-    let mut parameters = series::members(&metric);
-    parameters[if is_plain { "Statistic" } else { "ExtendedStatistic" }] = statistic.into();
-    parameters["Period"] = values.number::<u32>("Period")?.into();
     // With the unit of another metric, the alarm would never have data.
-    if former.0["MetricName"] == name {
-        parameters["Unit"] = former.0["Unit"].clone();
-    }
-    Ok(parameters)
+    let unit = former.unit.clone().filter(|_| former.metric_name.as_deref() == Some(name));
+    Ok(AlarmSettings { unit, ..watching(&metric, values.number("Period")?) })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn of(fields: &[(&str, &str)]) -> Result<Value, String> {
+    fn of(fields: &[(&str, &str)]) -> Result<AlarmSettings, String> {
         let mut values = Values::default();
         for (name, value) in fields {
             values.add(name, value);
         }
-        let former = Alarm(json!({"ActionsEnabled": false, "MetricName": "M", "Unit": "Count"}));
-        parameters(&values, &former).map_err(|mistake| mistake.field)
+        let former = AlarmSettings {
+            metric_name: Some("M".into()),
+            unit: Some("Count".into()),
+            ..AlarmSettings::default()
+        };
+        settings_in(&values, &former).map_err(|mistake| mistake.field)
     }
 
     #[test]
     fn settings_without_a_field_stay() {
         let same = of(&[("MetricName", "M"), ("Statistic", "p99")]).unwrap();
-        assert_eq!([&same["Unit"], &same["ExtendedStatistic"]], ["Count", "p99"]);
-        assert_eq!(same["ActionsEnabled"], false);
-        assert!(of(&[("MetricName", "N"), ("Statistic", "Sum")]).unwrap()["Unit"].is_null());
+        assert_eq!(same.unit.as_deref(), Some("Count"));
+        assert_eq!(same.extended_statistic.as_deref(), Some("p99"));
+        assert!(of(&[("MetricName", "N"), ("Statistic", "Sum")]).unwrap().unit.is_none());
     }
 
     #[test]
@@ -195,5 +231,7 @@ mod tests {
         assert_eq!(of(&[("Dimensions", "KeyId")]), Err("Dimensions".into()));
         assert_eq!(of(&[("Statistic", "Median")]), Err("Statistic".into()));
         assert_eq!(of(&[("kind", "queries"), ("Metrics", "{}")]), Err("Metrics".into()));
+        let misspelled = r#"[{"Id": "a", "Expresion": "1"}]"#;
+        assert_eq!(of(&[("kind", "queries"), ("Metrics", misspelled)]), Err("Metrics".into()));
     }
 }

@@ -1,17 +1,17 @@
 //! The list of alarms, and the ways to create one.
 
 use maud::{Markup, html};
-use serde_json::json;
+use meridian_monitoring::shapes::cloudwatch::{DescribeAlarms, MetricAlarm};
 
-use super::alarm::{ACTIONS, Alarm, STATES};
+use super::alarm::{Alarm, STATES};
 use super::form;
 use super::presets::{self, PRESETS};
-use crate::client::{Call, Failure};
+use crate::client::Failure;
 use crate::forms::Action;
-use crate::listing::{self, text};
+use crate::listing;
 use crate::page::{self, Page};
 use crate::pages::events::topics::{self, Choices};
-use crate::ui::{self, Card, Filter, Width, format};
+use crate::ui::{self, Card, Filter, Width};
 use crate::visit::{Items, Visit};
 
 pub(super) async fn page(visit: &Visit) -> Page {
@@ -41,19 +41,21 @@ pub(super) async fn page(visit: &Visit) -> Page {
     Page::new("Alarms", content).actions([create]).live()
 }
 
-async fn load(visit: &Visit) -> Result<Items, Failure> {
+async fn load(visit: &Visit) -> Result<Items<MetricAlarm>, Failure> {
     let state = visit.query("state").filter(|state| STATES.iter().any(|it| it.0 == *state));
-    let call = |token: Option<&str>| {
-        Call::cloudwatch("DescribeAlarms", json!({"StateValue": state, "NextToken": token}))
+    let request = |next_token| DescribeAlarms {
+        state_value: state.map(str::to_owned),
+        next_token,
+        ..DescribeAlarms::default()
     };
-    visit.read_all("MetricAlarms", call).await
+    visit.read_all(request).await
 }
 
 /// Sorts by the column in the URL; the most urgent alarms come first without one.
 fn sort(alarms: &mut [Alarm], order: &str) {
     match order.trim_start_matches('-') {
         "name" => alarms.sort_by_cached_key(|it| it.name().to_lowercase()),
-        "since" => alarms.sort_by_key(|it| format::timestamp(&it.0["StateUpdatedTimestamp"])),
+        "since" => alarms.sort_by_key(|alarm| alarm.0.state_updated_timestamp),
         _ => alarms.sort_by_key(|alarm| STATES.iter().position(|it| it.0 == alarm.state())),
     }
     if order.starts_with('-') {
@@ -61,10 +63,11 @@ fn sort(alarms: &mut [Alarm], order: &str) {
     }
 }
 
-fn table(visit: &Visit, found: &Items, filters: &[Filter], create: &Action) -> Markup {
+fn table(visit: &Visit, found: &Items<MetricAlarm>, filters: &[Filter], create: &Action) -> Markup {
     let mut alarms: Vec<Alarm> = found.items.iter().cloned().map(Alarm).collect();
     alarms.retain(|it| {
-        let texts = [it.name(), text(&it.0, "AlarmDescription"), &it.subject()];
+        let description = it.0.settings.alarm_description.as_deref().unwrap_or_default();
+        let texts = [it.name(), description, &it.subject()];
         listing::matches(visit.query("q"), &texts)
     });
     sort(&mut alarms, visit.query("sort").unwrap_or_default());
@@ -90,7 +93,7 @@ fn nothing(visit: &Visit, create: &Action) -> Markup {
 }
 
 fn row(visit: &Visit, alarm: &Alarm) -> Markup {
-    let arns = ACTIONS.iter().flat_map(|(member, _)| alarm.topics(member));
+    let arns = alarm.topics().into_iter().flatten().map(String::as_str);
     let mut names: Vec<&str> = arns.map(topics::name).collect();
     names.sort_unstable();
     names.dedup();
@@ -98,7 +101,7 @@ fn row(visit: &Visit, alarm: &Alarm) -> Markup {
         tr data-key=(alarm.name()) {
             td.clip { a href=(super::link(visit, alarm.name())) { (alarm.name()) } }
             td { (alarm.badge()) }
-            td.muted { (listing::ago(visit, &alarm.0["StateUpdatedTimestamp"])) }
+            td.muted { (listing::ago(visit, alarm.0.state_updated_timestamp)) }
             td.wrap { (alarm.condition()) }
             td.clip {
                 @if !alarm.notifies() { (ui::state(ui::Tone::Plain, "Switched off")) }

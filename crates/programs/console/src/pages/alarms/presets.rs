@@ -1,13 +1,17 @@
 //! The recommended alarms. Their forms ask only for the subject, the threshold and the topics.
 
+use std::time::Duration;
+
 use maud::html;
-use meridian_model::KeyId;
-use serde_json::{Value, json};
+use meridian_model::{
+    CustomKeyStoreType, CustomKeyStoresListEntry, DescribeCustomKeyStoresRequest, KeyId,
+};
+use meridian_monitoring::shapes::cloudwatch::{AlarmSettings, ListMetrics, PutMetricAlarm, Query};
 
 use super::form;
 use crate::client::{Call, Failure};
 use crate::forms::{Action, Field};
-use crate::listing::{NAME_TAKEN, text};
+use crate::listing::NAME_TAKEN;
 use crate::metrics::Metric;
 use crate::pages::events::topics::Choices;
 use crate::pages::metrics::series::{self, EXPIRATION, SECONDS_PER_DAY};
@@ -124,9 +128,8 @@ pub(super) fn named(name: &str) -> Option<&'static Preset> {
 
 /// Returns a call that creates an alarm which suits every account.
 pub(super) fn example() -> Call {
-    let mut parameters = PRESETS[0].parameters(&attempts(), 0.0);
-    parameters["AlarmName"] = PRESETS[0].name.into();
-    Call::cloudwatch("PutMetricAlarm", parameters)
+    let settings = PRESETS[0].settings(&attempts(), 0.0);
+    Call::of(PutMetricAlarm { alarm_name: PRESETS[0].name.into(), actions_enabled: None, settings })
 }
 
 fn attempts() -> Metric {
@@ -154,8 +157,13 @@ pub(super) async fn subjects(
     visit: &Visit,
     preset: Option<&Preset>,
 ) -> Result<Vec<Subject>, Failure> {
-    let listed = async |name| {
-        let listed = series::list(visit, json!({"Namespace": KMS, "MetricName": name})).await?;
+    let listed = async |name: &str| {
+        let filter = ListMetrics {
+            namespace: Some(KMS.into()),
+            metric_name: Some(name.into()),
+            ..ListMetrics::default()
+        };
+        let listed = series::list(visit, filter).await?;
         Ok(listed.metrics.into_iter().map(Subject::of).collect())
     };
     match (preset.map(|it| it.watched), visit.query("_subject")) {
@@ -177,16 +185,17 @@ pub(super) async fn subjects(
 }
 
 async fn stores(visit: &Visit, kind: &str) -> Result<Vec<Subject>, Failure> {
-    let call =
-        |marker: Option<&str>| Call::kms("DescribeCustomKeyStores", json!({"Marker": marker}));
-    let stores = visit.read_all("CustomKeyStores", call).await?.items;
-    let subject = |store: &Value| {
-        let id = text(store, "CustomKeyStoreId");
+    let request = |marker| DescribeCustomKeyStoresRequest { marker, ..Default::default() };
+    let stores = visit.read_all(request).await?.items;
+    let subject = |store: &CustomKeyStoresListEntry| {
+        let id = &store.custom_key_store_id;
         let metric = Metric::new(KMS, "XksProxyErrors", "").with("CustomKeyStoreId", id);
-        let text = text(store, "CustomKeyStoreName").to_owned();
+        let text = store.custom_key_store_name.clone();
         Subject { value: id.to_owned(), text, metric: metric.with("ErrorType", kind) }
     };
-    let external = stores.iter().filter(|it| it["CustomKeyStoreType"] == "EXTERNAL_KEY_STORE");
+    let external = stores
+        .iter()
+        .filter(|store| store.custom_key_store_type == CustomKeyStoreType::ExternalKeyStore);
     Ok(external.map(subject).collect())
 }
 
@@ -213,11 +222,12 @@ impl Preset {
         let absence = self.absence().filter(|_| subjects.is_empty()).map(str::to_owned);
         let plan = move |visit: &Visit, values: &Values| {
             let threshold = values.number("Threshold")?.unwrap_or_default();
-            let mut parameters = self.parameters(&self.metric(&subjects, values)?, threshold);
-            parameters["AlarmName"] = values.text("AlarmName").trim().into();
-            parameters["AlarmDescription"] = self.purpose.into();
-            parameters["AlarmActions"] = form::chosen(values, "AlarmActions");
-            Ok(form::creation(visit, parameters))
+            let settings = AlarmSettings {
+                alarm_description: Some(self.purpose.into()),
+                alarm_actions: form::chosen(values, "AlarmActions"),
+                ..self.settings(&self.metric(&subjects, values)?, threshold)
+            };
+            Ok(form::creation(visit, values, settings))
         };
         Action::new(visit, "create", "Create alarm", plan)
             .text(html! { p { b { (self.title) "." } " " (self.purpose) } })
@@ -267,42 +277,41 @@ impl Preset {
     }
 
     /// Returns the parameters of `PutMetricAlarm` that say when the alarm fires.
-    fn parameters(&self, metric: &Metric, threshold: f64) -> Value {
-        let mut parameters = if self.watched == Watched::Quota {
+    fn settings(&self, metric: &Metric, threshold: f64) -> AlarmSettings {
+        let watched = if self.watched == Watched::Quota {
             self.share_of_quota(metric)
         } else {
-            let mut members = series::members(metric);
-            members["Statistic"] = self.statistic.into();
-            members["Period"] = self.period.into();
-            members["EvaluationPeriods"] = 1.into();
-            members
+            let metric = Metric { statistic: self.statistic.into(), ..metric.clone() };
+            AlarmSettings { evaluation_periods: 1, ..form::watching(&metric, Some(self.period)) }
         };
         let factor = if self.watched == Watched::Material { SECONDS_PER_DAY } else { 1.0 };
-        parameters["Threshold"] = (threshold * factor).into();
-        parameters["ComparisonOperator"] = self.comparison.into();
         // These metrics have no values while nothing happens.
-        if self.comparison.starts_with("Greater") {
-            parameters["TreatMissingData"] = "notBreaching".into();
+        let ignores_gaps = self.comparison.starts_with("Greater");
+        AlarmSettings {
+            threshold: threshold * factor,
+            comparison_operator: self.comparison.into(),
+            treat_missing_data: ignores_gaps.then(|| "notBreaching".into()),
+            ..watched
         }
-        parameters
     }
 
     /// Returns queries for the percentage of a quota, in any of the last five minutes.
-    fn share_of_quota(&self, metric: &Metric) -> Value {
+    fn share_of_quota(&self, metric: &Metric) -> AlarmSettings {
         let resource = usage::resource(metric).unwrap_or_default();
-        let used = json!({
-            "Metric": series::members(metric), "Stat": metric.statistic, "Period": self.period,
-        });
-        let percent = json!({
-            "Id": "percent",
-            "Label": format!("Percentage of the quota {resource}"),
-            "Expression": "100 * used / SERVICE_QUOTA(used)",
-        });
-        json!({
-            "Metrics": [percent, {"Id": "used", "ReturnData": false, "MetricStat": used}],
-            "EvaluationPeriods": 5,
-            "DatapointsToAlarm": 1,
-        })
+        let period = Duration::from_secs(self.period.into());
+        let used = Query { return_data: Some(false), ..metric.query("used", period, None) };
+        let percent = Query {
+            id: "percent".into(),
+            label: Some(format!("Percentage of the quota {resource}")),
+            expression: Some("100 * used / SERVICE_QUOTA(used)".into()),
+            ..Query::default()
+        };
+        AlarmSettings {
+            metrics: Some(vec![percent, used]),
+            evaluation_periods: 5,
+            datapoints_to_alarm: Some(1),
+            ..AlarmSettings::default()
+        }
     }
 }
 
@@ -312,10 +321,10 @@ mod tests {
 
     #[test]
     fn days_become_seconds_and_silence_is_good_only_for_counts() {
-        let of = |name| named(name).unwrap().parameters(&attempts(), 7.0);
-        assert_eq!(of("expiring-material")["Threshold"], 604_800.0);
-        assert_eq!(of("store-certificate")["Threshold"], 7.0);
-        assert!(of("store-certificate")["TreatMissingData"].is_null());
-        assert_eq!(of("pending-deletion")["TreatMissingData"], "notBreaching");
+        let of = |name| named(name).unwrap().settings(&attempts(), 7.0);
+        assert_eq!(of("expiring-material").threshold.to_string(), "604800");
+        assert_eq!(of("store-certificate").threshold.to_string(), "7");
+        assert!(of("store-certificate").treat_missing_data.is_none());
+        assert_eq!(of("pending-deletion").treat_missing_data.as_deref(), Some("notBreaching"));
     }
 }

@@ -5,8 +5,7 @@
 
 use maud::html;
 use meridian_api_types::console::{FoundKey, FoundKeys, SearchKeys};
-use meridian_model::KeyState;
-use serde_json::json;
+use meridian_model::{CreateAliasRequest, DeleteAliasRequest, KeyState, UpdateAliasRequest};
 
 use crate::client::Call;
 use crate::forms::{Action, Field, Plan};
@@ -54,18 +53,15 @@ async fn candidates(visit: &Visit) -> Option<FoundKeys> {
         return None;
     }
     let request = SearchKeys { is_managed: Some(false), ..SearchKeys::default() };
-    visit.ask(request).await.ok().filter(|found| !found.has_more)
+    visit.read(request).await.ok().filter(|found| !found.has_more)
 }
 
 /// Returns the reason why the alias of an open dialog cannot be changed.
 async fn refusal(visit: &Visit, action: &str, permission: &str) -> Option<String> {
     let alias = visit.query(&format!("_{NAME}")).filter(|_| visit.is_open(action))?;
     let key = visit.query(&format!("_{PRESENT}"))?;
-    let of_key = |marker: Option<&str>| {
-        Call::kms("ListAliases", json!({"KeyId": key, "Limit": 100, "Marker": marker}))
-    };
-    let own = visit.read_all("Aliases", of_key).await;
-    if own.is_ok_and(|own| own.items.iter().all(|it| it["AliasName"] != alias)) {
+    let own = visit.aliases_in(visit.region(), key).await;
+    if own.is_ok_and(|own| own.iter().all(|name| name != alias)) {
         return Some("This is not an alias of that key any more.".to_owned());
     }
     let arn = listing::arn(visit, "kms", alias);
@@ -101,12 +97,11 @@ fn whole_name(values: &Values) -> String {
 
 /// Returns the call that an empty list shows.
 pub(super) fn example() -> Call {
-    Call::kms("CreateAlias", json!({NAME: "alias/example", TARGET: ""}))
-        .shown_as(TARGET, "\"$KEY_ID\"")
-}
-
-fn pointing(operation: &'static str, name: &str, values: &Values) -> Call {
-    Call::kms(operation, json!({NAME: name, TARGET: values.text(TARGET).trim()}))
+    Call::of(CreateAliasRequest {
+        alias_name: "alias/example".into(),
+        target_key_id: String::new(),
+    })
+    .shown_as(TARGET, "\"$KEY_ID\"")
 }
 
 fn create(visit: &Visit, target: Field) -> Action {
@@ -120,7 +115,10 @@ fn create(visit: &Visit, target: Field) -> Action {
         ]);
     Action::new(visit, "create", "Create alias", |visit, values| {
         let name = whole_name(values);
-        let call = pointing("CreateAlias", &name, values);
+        let call = Call::of(CreateAliasRequest {
+            alias_name: name.clone(),
+            target_key_id: values.text(TARGET).trim().into(),
+        });
         Ok(Plan::call(visit, call, format!("Created `{name}`.")))
     })
     .fields([name, target])
@@ -133,7 +131,10 @@ fn fixed(visit: &Visit) -> [Field; 2] {
 fn retarget(visit: &Visit, target: Field) -> Action {
     Action::new(visit, "retarget", "Change target", |visit, values| {
         let name = values.text(NAME);
-        let call = pointing("UpdateAlias", name, values);
+        let call = Call::of(UpdateAliasRequest {
+            alias_name: name.into(),
+            target_key_id: values.text(TARGET).trim().into(),
+        });
         Ok(Plan::call(visit, call, format!("`{name}` names the new key.")))
     })
     .text(html! { p {
@@ -148,7 +149,7 @@ fn retarget(visit: &Visit, target: Field) -> Action {
 fn delete(visit: &Visit) -> Action {
     Action::new(visit, "delete", "Delete alias", |visit, values| {
         let name = values.text(NAME);
-        let call = Call::kms("DeleteAlias", json!({NAME: name}));
+        let call = Call::of(DeleteAliasRequest { alias_name: name.into() });
         Ok(Plan::call(visit, call, format!("Deleted `{name}`.")))
     })
     .text(html! { p {

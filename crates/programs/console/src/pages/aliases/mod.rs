@@ -17,7 +17,7 @@ const COLUMNS: [Column; 3] = [Column::Id, Column::State, Column::LastUse];
 pub(super) async fn page(visit: &Visit) -> Outcome {
     let request = SearchKeys { has_alias: true, ..keys::listed(visit) };
     let is_managed = request.is_managed == Some(true);
-    let (found, actions) = tokio::join!(visit.ask(request), Actions::load(visit));
+    let (found, actions) = tokio::join!(visit.read(request), Actions::load(visit));
     let filters = [Filter::text("q", "Alias, key ID or description")];
     let rows = |found: &FoundKeys| {
         if !found.keys.is_empty() {

@@ -2,11 +2,10 @@
 
 use maud::html;
 use meridian_api_types::admin::AuditPage;
-use meridian_api_types::console::{Request as _, SearchAudit};
-use serde_json::json;
+use meridian_api_types::console::SearchAudit;
 
 use super::query;
-use crate::client::{Call, Client, Failure};
+use crate::client::{ApiRequest, Client, Failure};
 use crate::forms::{Action, Done, Download, Plan};
 use crate::ui::format;
 use crate::visit::{Mistake, Visit};
@@ -79,8 +78,7 @@ async fn collect(client: &Client, mut search: SearchAudit) -> Result<File, Failu
     let mut file = File::default();
     search.limit = Some(RECORDS_PER_CALL);
     for _ in 0..CALLS_MAX {
-        let members = client.send(&Call::meridian(SearchAudit::NAME, json!(search))).await?;
-        let page: AuditPage = serde_json::from_value(members).map_err(|_| Failure::unreadable())?;
+        let page = client.send(&search.clone().call()).await?;
         if !file.add(&page) || page.positions.is_empty() {
             break;
         }

@@ -64,7 +64,8 @@ pub(super) async fn find(
     search: &SearchAudit,
     offset: Option<Offset>,
 ) -> Result<AuditPage, Failure> {
-    let ask = |positions| visit.ask(SearchAudit { positions, limit: Some(ROWS), ..search.clone() });
+    let ask =
+        |positions| visit.read(SearchAudit { positions, limit: Some(ROWS), ..search.clone() });
     let (positions, missing) = offset.map(|it| (it.positions, it.missing)).unzip();
     let mut page = ask(positions).await?;
     for _ in 1..CALLS_MAX {
@@ -131,7 +132,7 @@ fn row(visit: &Visit, record: &Record) -> Markup {
 pub(super) fn key_link(visit: &Visit, record: &Record) -> Markup {
     let Some(id) = record.key_id() else { return html! { span.muted { "None" } } };
     let own = listing::arn(visit, "kms", &format!("key/{id}"));
-    let resources = listing::items(&record.0, "resources");
+    let resources = record.0["resources"].as_array().map_or(&[][..], Vec::as_slice);
     html! {
         @if resources.iter().any(|it| it["ARN"] == own) {
             a href=(visit.link(&["keys", id])) { code { (id) } }

@@ -129,7 +129,7 @@ pub(crate) fn is_allowed(visit: &Visit) -> bool {
 async fn ask(visit: &Visit, region: &Region) -> Seen {
     let answer = match visit.operator().filter(|_| !visit.has_api()) {
         Some(operator) => visit.in_time(region, ask_as_operator(visit, operator, region)).await,
-        None => visit.ask_in(region, DescribeCluster {}).await,
+        None => visit.read_in(region, DescribeCluster {}).await,
     };
     Seen {
         region: region.clone(),

@@ -1,12 +1,13 @@
 //! Ready-made patterns, and the test of a pattern.
 
 use maud::{Markup, html};
+use meridian_monitoring::shapes::events::{DescribeRule, TestEventPattern};
 use meridian_system::time_text::iso_seconds;
 use serde_json::{Value, json};
 
-use crate::client::Call;
+use crate::client::ApiRequest;
 use crate::forms::{Action, Done, Field, Plan};
-use crate::listing::{self, text};
+use crate::listing;
 use crate::page::Page;
 use crate::ui::{self, Tone};
 use crate::visit::{Mistake, Values, Visit};
@@ -110,11 +111,11 @@ fn example(visit: &Visit, kind: &str) -> Value {
 pub(super) async fn page(visit: &Visit) -> Page {
     let of_rule = async {
         let name = visit.query("rule")?;
-        Some(visit.read(Call::events("DescribeRule", json!({"Name": name}))).await)
+        Some(visit.read(DescribeRule { name: name.into() }).await)
     };
     let (rule, permissions) = tokio::join!(of_rule, visit.permissions(&[(TEST, "*")]));
     let (pattern, failure) = match rule {
-        Some(Ok(rule)) => (text(&rule, "EventPattern").to_owned(), None),
+        Some(Ok(rule)) => (rule.event_pattern, None),
         Some(Err(failure)) => (String::new(), Some(failure)),
         None => (preset("deletion").unwrap_or_default().to_string(), None),
     };
@@ -142,12 +143,11 @@ fn plan(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
         None => serde_json::from_str(values.text("Event"))
             .map_err(|error| Mistake::new("Event", format!("This is not JSON: {error}.")))?,
     };
-    let parameters =
-        json!({"EventPattern": values.text("EventPattern"), "Event": event.to_string()});
+    let event_pattern = values.text("EventPattern").to_owned();
     let client = visit.client.clone();
-    let call = Call::events("TestEventPattern", parameters);
+    let call = TestEventPattern { event_pattern, event: event.to_string() }.call();
     Ok(Plan::new(vec![client.command(&call)], async move {
-        Ok(Done::Show(result(client.send(&call).await?["Result"] == true, &event)))
+        Ok(Done::Show(result(client.send(&call).await?.result, &event)))
     }))
 }
 

@@ -1,14 +1,17 @@
 //! The page of one rule.
 
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use meridian_monitoring::shapes::events::{
+    DeleteRule, DescribeRule, DisableRule, EnableRule, ListTargetsByRule, ListedTarget, PutRule,
+    Rule,
+};
 
 use super::rules::{self, PUT, WITH_READS};
 use super::topics::Choices;
 use super::{patterns, targets};
 use crate::client::{Call, Failure};
 use crate::forms::{Action, Done, Field, Plan};
-use crate::listing::{self, items, text};
+use crate::listing;
 use crate::page::Page;
 use crate::ui::{self, Card, Width, format};
 use crate::visit::{Permissions, Values, Visit};
@@ -22,13 +25,13 @@ pub(super) async fn page(visit: &Visit, name: &str) -> Result<Page, Failure> {
     let wanted = [PUT, ENABLE, DISABLE, DELETE, targets::ADD, targets::REMOVE];
     let wanted = wanted.map(|action| (action, arn.as_str()));
     let (rule, listed, permissions, topics) = tokio::join!(
-        visit.read(Call::events("DescribeRule", json!({"Name": name}))),
-        visit.read(Call::events("ListTargetsByRule", json!({"Rule": name}))),
+        visit.read(DescribeRule { name: name.into() }),
+        visit.read(ListTargetsByRule { rule: name.into() }),
         visit.permissions(&wanted),
         Choices::load(visit, "add-target"),
     );
     let rule = rule?;
-    let listed = listed.map(|response| items(&response, "Targets").to_vec());
+    let listed = listed.map(|response| response.targets);
     let edit = edit(visit, &rule).unless(permissions.missing(PUT));
     let [enable, disable] = switches(visit, &rule, &permissions);
     let delete = delete(visit, name, listed.as_deref().unwrap_or_default(), &permissions);
@@ -36,7 +39,7 @@ pub(super) async fn page(visit: &Visit, name: &str) -> Result<Page, Failure> {
     let remove = targets::remove(visit, name, listed.as_deref().unwrap_or_default())
         .unless(permissions.missing(targets::REMOVE));
     let menu = html! {
-        @if rule["State"] == "DISABLED" { (enable.link("Enable")) }
+        @if rule.state == "DISABLED" { (enable.link("Enable")) }
         @else { (disable.link("Disable")) }
         (delete.link("Delete"))
     };
@@ -52,10 +55,10 @@ pub(super) async fn page(visit: &Visit, name: &str) -> Result<Page, Failure> {
     Ok(Page::new(name, content).actions([edit, enable, disable, delete, add, remove]))
 }
 
-fn pattern_card(visit: &Visit, rule: &Value) -> Markup {
-    let pattern = text(rule, "EventPattern");
-    let description = text(rule, "Description");
-    let test = visit.link(&["events", "test"]).with("rule", text(rule, "Name"));
+fn pattern_card(visit: &Visit, rule: &Rule) -> Markup {
+    let pattern = &rule.event_pattern;
+    let description = rule.description.as_deref().unwrap_or_default();
+    let test = visit.link(&["events", "test"]).with("rule", &rule.name);
     let content = html! {
         @if !description.is_empty() { (ui::facts([("Description", html! { (description) })])) }
         (ui::code_block("The pattern", &patterns::readable(pattern)))
@@ -66,54 +69,65 @@ fn pattern_card(visit: &Visit, rule: &Value) -> Markup {
         .with(content)
 }
 
-fn edit(visit: &Visit, rule: &Value) -> Action {
+fn edit(visit: &Visit, rule: &Rule) -> Action {
     let former = rule.clone();
     let plan = move |visit: &Visit, values: &Values| {
-        let parameters = json!({
-            "Name": former["Name"],
-            "RoleArn": former["RoleArn"],
-            "Description": values.optional("Description"),
-            "EventPattern": values.text("EventPattern"),
-            "State": values.text("State"),
-        });
-        Ok(Plan::call(visit, Call::events("PutRule", parameters), "The rule is changed."))
+        let request = PutRule {
+            name: former.name.clone(),
+            role_arn: former.role_arn.clone(),
+            description: values.owned("Description"),
+            event_pattern: values.text("EventPattern").into(),
+            state: values.owned("State"),
+        };
+        Ok(Plan::call(visit, Call::of(request), "The rule is changed."))
     };
     Action::new(visit, "edit", "Edit rule", plan).submit("Save").asking_after_changes().fields([
-        Field::lines("Description", "Description", 2).value(text(rule, "Description")),
-        patterns::field(text(rule, "EventPattern")),
-        rules::state_field().value(text(rule, "State")),
+        Field::lines("Description", "Description", 2)
+            .value(rule.description.as_deref().unwrap_or_default()),
+        patterns::field(&rule.event_pattern),
+        rules::state_field().value(&rule.state),
     ])
 }
 
-fn switches(visit: &Visit, rule: &Value, permissions: &Permissions) -> [Action; 2] {
-    let action = |name, title, permission: &'static str, notice: &'static str| {
-        let operation = permission.trim_start_matches("events:");
-        let call = Call::events(operation, json!({"Name": rule["Name"]}));
+fn switches(visit: &Visit, rule: &Rule, permissions: &Permissions) -> [Action; 2] {
+    let action = |name, title, permission: &'static str, call: Call, notice: &'static str| {
         let plan = move |visit: &Visit, _: &_| Ok(Plan::call(visit, call.clone(), notice));
         Action::new(visit, name, title, plan).unless(permissions.missing(permission))
     };
     let consequences = html! {
         p { "Its targets get no events while it is disabled, and do not get these later." }
-        @if rule["State"] == WITH_READS {
+        @if rule.state == WITH_READS {
             p { "It also forgets that it is for reads. To get these again, edit its state." }
         }
     };
     [
-        action("enable", "Enable rule", ENABLE, "The rule is enabled.")
-            .text(html! { p { "Its targets get the events from now on." } }),
-        action("disable", "Disable rule", DISABLE, "The rule is disabled.")
-            .text(consequences)
-            .dangerous(),
+        action(
+            "enable",
+            "Enable rule",
+            ENABLE,
+            Call::of(EnableRule { name: rule.name.clone() }),
+            "The rule is enabled.",
+        )
+        .text(html! { p { "Its targets get the events from now on." } }),
+        action(
+            "disable",
+            "Disable rule",
+            DISABLE,
+            Call::of(DisableRule { name: rule.name.clone() }),
+            "The rule is disabled.",
+        )
+        .text(consequences)
+        .dangerous(),
     ]
 }
 
 /// Returns the action that deletes a rule. The API demands that its targets are removed first.
-fn delete(visit: &Visit, name: &str, listed: &[Value], permissions: &Permissions) -> Action {
-    let ids: Vec<&str> = listed.iter().map(|target| text(target, "Id")).collect();
+fn delete(visit: &Visit, name: &str, listed: &[ListedTarget], permissions: &Permissions) -> Action {
+    let ids: Vec<&str> = listed.iter().map(|target| target.id.as_str()).collect();
     let removal = (!ids.is_empty()).then(|| targets::removal(name, &ids));
     let refusal = permissions.missing(targets::REMOVE).filter(|_| removal.is_some());
     let calls: Vec<Call> =
-        removal.into_iter().chain([Call::events("DeleteRule", json!({"Name": name}))]).collect();
+        removal.into_iter().chain([Call::of(DeleteRule { name: name.into() })]).collect();
     let plan = move |visit: &Visit, _: &_| {
         let done = Done::at(visit.link(&["events"]), "The rule is deleted.");
         Ok(Plan::calls(visit, calls.clone(), done))

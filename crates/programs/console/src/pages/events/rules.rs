@@ -1,13 +1,16 @@
 //! The list of rules, and the form for a new one.
 
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use meridian_monitoring::shapes::events::{
+    DescribeRule, ListRules, PutRule, PutTargets, Rule, Target,
+};
 
 use super::patterns::{self, PRESETS};
 use super::topics::Choices;
-use crate::client::{Call, Failure};
+use crate::client::{ApiRequest, Call, Failure};
 use crate::forms::{Action, Done, Field, Plan};
-use crate::listing::{self, NAME_TAKEN, text};
+use crate::listing;
+use crate::listing::NAME_TAKEN;
 use crate::page::Page;
 use crate::ui::{self, Card, Filter, Tone, Width};
 use crate::visit::{Link, Mistake, Values, Visit};
@@ -25,8 +28,8 @@ fn link(visit: &Visit, name: &str) -> Link {
     listing::link_to(visit, &["events", "rules"], name)
 }
 
-pub(super) fn badge(rule: &Value) -> Markup {
-    let state = text(rule, "State");
+pub(super) fn badge(rule: &Rule) -> Markup {
+    let state = rule.state.as_str();
     let tone = if state == "DISABLED" { Tone::Plain } else { Tone::Good };
     ui::badge(tone, listing::words(&STATES, state))
 }
@@ -39,9 +42,9 @@ pub(super) fn state_field() -> Field {
 pub(super) async fn page(visit: &Visit) -> Page {
     let any = arn(visit, "*");
     let wanted = [(PUT, any.as_str())];
-    let call = |token: Option<&str>| Call::events("ListRules", json!({"NextToken": token}));
+
     let (rules, permissions, topics) = tokio::join!(
-        visit.read_all("Rules", call),
+        visit.read_all(|next_token| ListRules { next_token }),
         visit.permissions(&wanted),
         Choices::load(visit, "create"),
     );
@@ -58,20 +61,20 @@ pub(super) async fn page(visit: &Visit) -> Page {
     Page::new("Events", content).actions([create])
 }
 
-fn table(visit: &Visit, rules: &[Value], filters: &[Filter], create: &Action) -> Markup {
-    let is_wanted = |rule: &&Value| {
-        let texts = ["Name", "Description", "EventPattern"].map(|member| text(rule, member));
+fn table(visit: &Visit, rules: &[Rule], filters: &[Filter], create: &Action) -> Markup {
+    let is_wanted = |rule: &&Rule| {
+        let texts =
+            [&rule.name, rule.description.as_deref().unwrap_or_default(), &rule.event_pattern];
         listing::matches(visit.query("q"), &texts)
-            && visit.query("state").is_none_or(|state| rule["State"] == state)
+            && visit.query("state").is_none_or(|state| rule.state == state)
     };
-    let found: Vec<&Value> = rules.iter().filter(is_wanted).collect();
+    let found: Vec<&Rule> = rules.iter().filter(is_wanted).collect();
     if found.is_empty() {
         return ui::no_match(visit, filters).unwrap_or_else(|| nothing(visit, create));
     }
     let head = html! { th { "Name" } th { "State" } th { "Events" } th { "Description" } };
     listing::paged(visit, "Rules", head, &found, |rule| {
-        let name = text(rule, "Name");
-        let pattern = text(rule, "EventPattern");
+        let Rule { name, event_pattern: pattern, .. } = rule;
         html! {
             tr data-key=(name) {
                 td.clip { a href=(link(visit, name)) { (name) } }
@@ -80,15 +83,15 @@ fn table(visit: &Visit, rules: &[Value], filters: &[Filter], create: &Action) ->
                     @if let Some(title) = patterns::title(pattern) { (title) }
                     @else { code { (pattern) } }
                 }
-                td.clip { (text(rule, "Description")) }
+                td.clip { (rule.description.as_deref().unwrap_or_default()) }
             }
         }
     })
 }
 
 fn nothing(visit: &Visit, create: &Action) -> Markup {
-    let pattern = patterns::preset("rotation").map(|it| it.to_string());
-    let call = Call::events("PutRule", json!({"Name": "rotations", "EventPattern": pattern}));
+    let event_pattern = patterns::preset("rotation").unwrap_or_default().to_string();
+    let call = Call::of(PutRule { name: "rotations".into(), event_pattern, ..PutRule::default() });
     let sentence = format!("No rules in {} yet.", visit.region());
     ui::empty("bolt", &sentence, create.button(), &[visit.client.command(&call)])
 }
@@ -112,26 +115,30 @@ fn plan(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
     let name = values.text("Name").trim();
     let pattern = patterns::preset(values.text("preset"))
         .map_or_else(|| values.text("EventPattern").to_owned(), |it| it.to_string());
-    let rule = json!({
-        "Name": name,
-        "Description": values.optional("Description"),
-        "EventPattern": pattern,
-        "State": values.text("State"),
-    });
-    let target = |(arn, number)| json!({"Id": format!("topic-{number}"), "Arn": arn});
-    let targets: Vec<Value> = values.all("Targets").zip(1..).map(target).collect();
+    let rule = PutRule {
+        name: name.into(),
+        description: values.owned("Description"),
+        event_pattern: pattern,
+        state: values.owned("State"),
+        role_arn: None,
+    };
+    let target = |(arn, number): (&str, u32)| Target {
+        id: format!("topic-{number}"),
+        arn: arn.into(),
+        ..Target::default()
+    };
+    let targets: Vec<Target> = values.all("Targets").zip(1..).map(target).collect();
     if targets.len() > super::targets::MOST {
         return Err(Mistake::new("Targets", super::targets::TOO_MANY));
     }
-    let lookup = Call::events("DescribeRule", json!({"Name": name}));
-    let put = Call::events("PutRule", rule);
-    let add = (!targets.is_empty())
-        .then(|| Call::events("PutTargets", json!({"Rule": name, "Targets": targets})));
+    let lookup = DescribeRule { name: name.into() }.call();
+    let put = Call::of(rule);
+    let add = (!targets.is_empty()).then(|| Call::of(PutTargets { rule: name.into(), targets }));
     let client = visit.client.clone();
     let link = link(visit, name);
     let commands = [&put].into_iter().chain(&add).map(|call| client.command(call)).collect();
     Ok(Plan::new(commands, async move {
-        listing::refuse_if_taken(&client, &lookup, "/Name").await?;
+        listing::refuse_if_taken(&client, &lookup, |_| true).await?;
         client.send(&put).await?;
         let failure: Option<Failure> = match &add {
             Some(call) => client.send(call).await.err(),

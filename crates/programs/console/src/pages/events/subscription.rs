@@ -1,13 +1,18 @@
 //! The page of one subscription.
 
+use std::collections::BTreeMap;
+
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use meridian_monitoring::shapes::Backlog;
+use meridian_monitoring::shapes::sns::{
+    GetSubscriptionAttributes, SetSubscriptionAttributes, Unsubscribe,
+};
 
 use super::subscriptions::{Backlogs, Subscription};
 use super::topics;
 use crate::client::{Call, Failure};
 use crate::forms::{Action, Done, Field, Plan};
-use crate::listing::{self, text};
+use crate::listing;
 use crate::page::{self, Page};
 use crate::ui::{self, Card, Tone, Width, format};
 use crate::visit::{Values, Visit};
@@ -25,14 +30,15 @@ pub(super) async fn page(visit: &Visit, topic: &str, id: &str) -> Result<Page, F
     let arn = format!("{topic_arn}:{id}");
     let wanted = [SET, UNSUBSCRIBE].map(|action| (action, topic_arn.as_str()));
     let (described, backlogs, permissions) = tokio::join!(
-        visit.read(Call::sns("GetSubscriptionAttributes", json!({"SubscriptionArn": arn}))),
+        visit.read(GetSubscriptionAttributes { subscription_arn: arn.clone() }),
         Backlogs::load(visit),
         visit.permissions(&wanted),
     );
-    let attributes = &described?["Attributes"];
-    let subscription = Subscription::of(attributes);
+    let attributes = &described?.attributes.0;
+    let attribute = |name| attributes.get(name).map_or("", String::as_str);
+    let subscription = Subscription::new(attribute("SubscriptionArn"), attribute("Endpoint"));
     let backlog = backlogs.as_ref().ok().and_then(|it| it.of(&subscription));
-    let edit = edit(visit, &arn, text(attributes, RAW)).unless(permissions.missing(SET));
+    let edit = edit(visit, &arn, attribute(RAW)).unless(permissions.missing(SET));
     let remove = remove(visit, &subscription).unless(permissions.missing(UNSUBSCRIBE));
     let way = html! {
         a href=(visit.link(&["events", "topics"])) { "Topics" } " / " (topics::link(visit, &arn))
@@ -49,15 +55,17 @@ pub(super) async fn page(visit: &Visit, topic: &str, id: &str) -> Result<Page, F
 fn facts(
     visit: &Visit,
     subscription: &Subscription,
-    attributes: &Value,
-    backlog: Option<&Value>,
+    attributes: &BTreeMap<String, String>,
+    backlog: Option<&Backlog>,
 ) -> Markup {
-    let waiting = match text(attributes, "WaitingMessages").parse::<u64>().unwrap_or_default() {
+    let count = attributes.get("WaitingMessages").and_then(|count| count.parse::<u64>().ok());
+    let waiting = match count.unwrap_or_default() {
         0 => ui::state(Tone::Good, "No messages"),
         count => ui::state(Tone::Warn, format::count(count, "message")),
     };
-    let kind = FORMATS.iter().find(|[value, ..]| attributes[RAW] == *value);
-    let code = |member: &str| attributes[member].as_str().map(|it| html! { code { (it) } });
+    let kind =
+        FORMATS.iter().find(|[value, ..]| attributes.get(RAW).is_some_and(|raw| raw == value));
+    let code = |member: &str| attributes.get(member).map(|it| html! { code { (it) } });
     let webhook = html! {
         (subscription.receiver)
         span.muted { " · user, path and query are hidden, because they are often secrets" }
@@ -69,17 +77,21 @@ fn facts(
         ("Delivery policy", code("DeliveryPolicy")),
         ("Subscribed by", code("SubscriptionPrincipal")),
         ("Waiting", Some(waiting)),
-        ("Oldest message", backlog.map(|it| listing::ago(visit, &it["OldestTime"]))),
+        (
+            "Oldest message",
+            backlog.and_then(|backlog| backlog.oldest_time).map(|at| listing::ago(visit, at)),
+        ),
     ])
 }
 
 fn edit(visit: &Visit, arn: &str, current: &str) -> Action {
     let arn = arn.to_owned();
     let plan = move |visit: &Visit, values: &Values| {
-        let parameters = json!({
-            "SubscriptionArn": arn, "AttributeName": RAW, "AttributeValue": values.text("raw"),
+        let call = Call::of(SetSubscriptionAttributes {
+            subscription_arn: arn.clone(),
+            attribute_name: RAW.into(),
+            attribute_value: values.text("raw").into(),
         });
-        let call = Call::sns("SetSubscriptionAttributes", parameters);
         Ok(Plan::call(visit, call, "The format is changed."))
     };
     Action::new(visit, "format", "Change format", plan)
@@ -88,7 +100,7 @@ fn edit(visit: &Visit, arn: &str, current: &str) -> Action {
 }
 
 fn remove(visit: &Visit, subscription: &Subscription) -> Action {
-    let call = Call::sns("Unsubscribe", json!({"SubscriptionArn": subscription.arn}));
+    let call = Call::of(Unsubscribe { subscription_arn: subscription.arn.clone() });
     let topic = visit.link(&["events", "topics", subscription.topic()]);
     let plan = move |visit: &Visit, _: &_| {
         let done = Done::at(topic.clone(), "The webhook is unsubscribed.");

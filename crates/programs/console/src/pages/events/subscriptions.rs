@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use meridian_monitoring::shapes::sns::{ListSubscriptions, ListSubscriptionsByTopic};
+use meridian_monitoring::shapes::{Backlog, DescribeDeliveries};
 
 use super::topics;
-use crate::client::{Call, Failure};
-use crate::listing::{self, items, text};
+use crate::client::{ApiRequest, Failure};
+use crate::listing;
 use crate::page::{self, Page};
 use crate::ui::{self, Card, Filter, Tone, Width, format};
 use crate::visit::Visit;
@@ -23,9 +24,8 @@ pub(super) struct Subscription {
 }
 
 impl Subscription {
-    pub(super) fn of(described: &Value) -> Self {
-        let arn = text(described, "SubscriptionArn").to_owned();
-        Self { arn, receiver: receiver(text(described, "Endpoint")) }
+    pub(super) fn new(arn: &str, endpoint: &str) -> Self {
+        Self { arn: arn.to_owned(), receiver: receiver(endpoint) }
     }
 
     pub(super) fn topic(&self) -> &str {
@@ -46,23 +46,27 @@ fn receiver(url: &str) -> String {
 
 /// Returns the subscriptions of the topic with an ARN, or of all topics.
 pub(super) async fn load(visit: &Visit, topic: Option<&str>) -> Result<Vec<Subscription>, Failure> {
-    let operation = if topic.is_some() { "ListSubscriptionsByTopic" } else { "ListSubscriptions" };
-    let call =
-        |token: Option<&str>| Call::sns(operation, json!({"TopicArn": topic, "NextToken": token}));
-    Ok(visit.read_all("Subscriptions", call).await?.items.iter().map(Subscription::of).collect())
+    let request = |next_token| match topic {
+        Some(arn) => ListSubscriptionsByTopic { topic_arn: arn.into(), next_token }.call(),
+        None => ListSubscriptions { next_token }.call(),
+    };
+    let listed = visit.read_all(request).await?.items;
+    Ok(listed
+        .iter()
+        .map(|item| Subscription::new(&item.subscription_arn, &item.endpoint))
+        .collect())
 }
 
 /// The waiting messages, by the ARN of their subscription.
-pub(super) struct Backlogs(BTreeMap<String, Value>);
+pub(super) struct Backlogs(BTreeMap<String, Backlog>);
 
 impl Backlogs {
     pub(super) async fn load(visit: &Visit) -> Result<Self, Failure> {
-        let response = visit.read(Call::meridian("DescribeDeliveries", json!({}))).await?;
-        let entry = |it: &Value| (text(it, "SubscriptionArn").to_owned(), it.clone());
-        Ok(Self(items(&response, "Deliveries").iter().map(entry).collect()))
+        let backlogs = visit.read(DescribeDeliveries {}).await?.deliveries.into_iter();
+        Ok(Self(backlogs.map(|backlog| (backlog.subscription_arn.clone(), backlog)).collect()))
     }
 
-    pub(super) fn of(&self, subscription: &Subscription) -> Option<&Value> {
+    pub(super) fn of(&self, subscription: &Subscription) -> Option<&Backlog> {
         self.0.get(&subscription.arn)
     }
 }
@@ -98,7 +102,7 @@ pub(super) async fn waiting_page(visit: &Visit) -> Page {
     let waiting = listed.and_then(|mut all| {
         let known = backlogs.as_ref().map_err(Failure::clone)?;
         all.retain(|it| known.of(it).is_some());
-        all.sort_by_key(|it| known.of(it).and_then(|it| format::timestamp(&it["OldestTime"])));
+        all.sort_by_key(|it| known.of(it).and_then(|backlog| backlog.oldest_time));
         Ok(all)
     });
     let card = Card::new("Waiting deliveries", Width::Full).of(&waiting, |waiting| {
@@ -145,13 +149,12 @@ pub(super) fn table(
     }
 }
 
-fn backlog_cells(visit: &Visit, backlog: Option<&Value>) -> Markup {
+fn backlog_cells(visit: &Visit, backlog: Option<&Backlog>) -> Markup {
     html! {
         @if let Some(backlog) = backlog {
-            @let number = |member: &str| backlog[member].as_u64().unwrap_or_default();
-            td.number { (ui::state(Tone::Warn, format::count(number("Messages"), "message"))) }
-            td.number { (format::bytes(number("Bytes"))) }
-            td.number { (listing::ago(visit, &backlog["OldestTime"])) }
+            td.number { (ui::state(Tone::Warn, format::count(backlog.messages, "message"))) }
+            td.number { (format::bytes(backlog.bytes as u64)) }
+            td.number { @if let Some(at) = backlog.oldest_time { (listing::ago(visit, at)) } }
         } @else {
             td.number.muted { "None" } td {} td {}
         }

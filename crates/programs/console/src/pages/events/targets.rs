@@ -1,12 +1,15 @@
 //! The targets of a rule.
 
+use std::collections::BTreeMap;
+
 use maud::{Markup, html};
-use serde_json::{Map, Value, json};
+use meridian_monitoring::shapes::events::{
+    InputTransformer, ListedTarget, PutTargets, RemoveTargets, Target,
+};
 
 use super::topics::{self, Choices};
 use crate::client::{Call, Failure};
 use crate::forms::{Action, Field, Plan};
-use crate::listing::text;
 use crate::ui;
 use crate::visit::{Mistake, Values, Visit};
 
@@ -22,7 +25,7 @@ const MESSAGES: [[&str; 3]; 4] = [
     ["template", "A template with values", ""],
 ];
 
-pub(super) fn table(visit: &Visit, targets: &[Value], remove: &Action) -> Markup {
+pub(super) fn table(visit: &Visit, targets: &[ListedTarget], remove: &Action) -> Markup {
     if targets.is_empty() {
         return ui::empty("link", "This rule has no targets, so it sends nothing.", "", &[]);
     }
@@ -31,10 +34,10 @@ pub(super) fn table(visit: &Visit, targets: &[Value], remove: &Action) -> Markup
     let rows = html! {
         @for target in targets {
             tr {
-                td.clip { (topics::link(visit, text(target, "Arn"))) }
-                td.clip { code { (text(target, "Id")) } }
+                td.clip { (topics::link(visit, &target.arn)) }
+                td.clip { code { (target.id) } }
                 td.wrap { (message(target)) }
-                @let row = [("Id", text(target, "Id")), ("Arn", text(target, "Arn"))];
+                @let row = [("Id", target.id.as_str()), ("Arn", target.arn.as_str())];
                 td.actions { (remove.link_for("Remove", &row)) }
             }
         }
@@ -45,19 +48,21 @@ pub(super) fn table(visit: &Visit, targets: &[Value], remove: &Action) -> Markup
     }
 }
 
-fn message(target: &Value) -> Markup {
+fn message(target: &ListedTarget) -> Markup {
+    let transformer = target.input_transformer.as_ref();
     let kinds = [
-        ("/InputPath", "The part"),
-        ("/Input", "The text"),
-        ("/InputTransformer/InputTemplate", "The template"),
+        ("The part", target.input_path.as_ref()),
+        ("The text", target.input.as_ref()),
+        ("The template", transformer.map(|transformer| &transformer.input_template)),
     ];
-    let found = kinds.iter().find_map(|(path, kind)| Some((kind, target.pointer(path)?.as_str()?)));
-    let paths = target["InputTransformer"]["InputPathsMap"].as_object().into_iter().flatten();
+    let found = kinds.into_iter().find_map(|(kind, text)| Some((kind, text?)));
+    let paths = transformer.and_then(|transformer| transformer.input_paths_map.as_ref());
+    let paths = paths.into_iter().flat_map(|paths| &paths.0);
     html! {
         @if let Some((kind, text)) = found { (kind) " " code { (text) } }
         @else { "The whole event" }
         @for (name, path) in paths {
-            " " code.tag { (name) "=" (path.as_str().unwrap_or_default()) }
+            " " code.tag { (name) "=" (path) }
         }
     }
 }
@@ -65,7 +70,7 @@ fn message(target: &Value) -> Markup {
 pub(super) fn add(
     visit: &Visit,
     rule: &str,
-    listed: &Result<Vec<Value>, Failure>,
+    listed: &Result<Vec<ListedTarget>, Failure>,
     topics: &Choices,
 ) -> Action {
     // Without the list, the new ID could replace a target.
@@ -73,10 +78,12 @@ pub(super) fn add(
     let rule = rule.to_owned();
     let refusal = id.clone().err();
     let plan = move |visit: &Visit, values: &Values| {
-        let mut target = transformation(values)?;
-        target["Id"] = id.as_deref().ok().into();
-        target["Arn"] = values.text("Arn").into();
-        let call = Call::events("PutTargets", json!({"Rule": rule, "Targets": [target]}));
+        let target = Target {
+            id: id.clone().unwrap_or_default(),
+            arn: values.text("Arn").into(),
+            ..transformation(values)?
+        };
+        let call = Call::of(PutTargets { rule: rule.clone(), targets: vec![target] });
         Ok(Plan::call(visit, call, "The target is added."))
     };
     let only_for = |field: Field, kind| field.required().only_if("message", &[kind]);
@@ -93,46 +100,50 @@ pub(super) fn add(
     ])
 }
 
-fn free_id(targets: &[Value]) -> Result<String, String> {
+fn free_id(targets: &[ListedTarget]) -> Result<String, String> {
     let mut ids = (1..=MOST).map(|number| format!("topic-{number}"));
-    let free = ids.find(|id| targets.iter().all(|target| target["Id"] != *id));
+    let free = ids.find(|id| targets.iter().all(|target| target.id != *id));
     free.filter(|_| targets.len() < MOST).ok_or_else(|| TOO_MANY.to_owned())
 }
 
 /// Returns the members of a target that say what its message is.
-fn transformation(values: &Values) -> Result<Value, Mistake> {
+fn transformation(values: &Values) -> Result<Target, Mistake> {
     Ok(match values.text("message") {
-        "part" => json!({"InputPath": values.optional("InputPath")}),
-        "fixed" => json!({"Input": values.optional("Input")}),
+        "part" => Target { input_path: values.owned("InputPath"), ..Target::default() },
+        "fixed" => Target { input: values.owned("Input"), ..Target::default() },
         "template" => {
             let pair = |line: &str| {
                 let (name, path) = line.split_once('=')?;
                 Some((name.trim().to_owned(), path.trim().into()))
             };
-            let paths: Option<Map<_, _>> =
+            let paths: Option<BTreeMap<_, _>> =
                 values.lines("InputPathsMap").into_iter().map(pair).collect();
             let mistake = || Mistake::new("InputPathsMap", "Each line must be name=path.");
-            json!({"InputTransformer": {
-                "InputPathsMap": paths.ok_or_else(mistake)?,
-                "InputTemplate": values.optional("InputTemplate"),
-            }})
+            let transformer = InputTransformer {
+                input_paths_map: paths.ok_or_else(mistake)?,
+                input_template: values.text("InputTemplate").trim().to_owned(),
+            };
+            Target { input_transformer: Some(transformer), ..Target::default() }
         }
-        _ => json!({}),
+        _ => Target::default(),
     })
 }
 
 pub(super) fn removal(rule: &str, ids: &[&str]) -> Call {
-    Call::events("RemoveTargets", json!({"Rule": rule, "Ids": ids}))
+    Call::of(RemoveTargets {
+        rule: rule.into(),
+        ids: ids.iter().map(|id| (*id).to_owned()).collect(),
+    })
 }
 
-pub(super) fn remove(visit: &Visit, rule: &str, targets: &[Value]) -> Action {
+pub(super) fn remove(visit: &Visit, rule: &str, targets: &[ListedTarget]) -> Action {
     let rule = rule.to_owned();
     let targets = targets.to_vec();
     let plan = move |visit: &Visit, values: &Values| {
         // A later target can have the same ID.
         if !targets
             .iter()
-            .any(|it| it["Id"] == values.text("Id") && it["Arn"] == values.text("Arn"))
+            .any(|target| target.id == values.text("Id") && target.arn == values.text("Arn"))
         {
             return Err(Mistake::new("Id", "The rule has no such target any more."));
         }
@@ -150,8 +161,13 @@ mod tests {
 
     #[test]
     fn a_new_target_replaces_none() {
-        let of =
-            |ids: &[&str]| free_id(&ids.iter().map(|id| json!({"Id": id})).collect::<Vec<_>>());
+        let of = |ids: &[&str]| {
+            free_id(
+                &ids.iter()
+                    .map(|id| Target { id: (*id).into(), ..Target::default() })
+                    .collect::<Vec<_>>(),
+            )
+        };
         assert_eq!(of(&["topic-1", "other", "topic-3"]), Ok("topic-2".into()));
         assert!(of(&["a", "b", "c", "d", "e"]).is_err());
     }

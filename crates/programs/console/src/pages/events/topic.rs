@@ -1,12 +1,12 @@
 //! The page of one topic.
 
 use maud::html;
-use serde_json::json;
+use meridian_monitoring::shapes::sns::{DeleteTopic, Publish, Subscribe};
 
 use super::subscriptions::{self, Backlogs};
-use crate::client::{Call, Failure, Kind};
+use crate::client::{ApiRequest, Call, Failure, Kind};
 use crate::forms::{Action, Done, Field, Plan};
-use crate::listing::{self, text};
+use crate::listing;
 use crate::page::{self, Page};
 use crate::ui::{self, Card, Width};
 use crate::visit::{Values, Visit};
@@ -46,13 +46,13 @@ pub(super) async fn page(visit: &Visit, name: &str) -> Result<Page, Failure> {
 }
 
 fn subscription(topic: &str, url: &str, is_raw: bool) -> Call {
-    let parameters = json!({
-        "TopicArn": topic,
-        "Protocol": if url.starts_with("http:") { "http" } else { "https" },
-        "Endpoint": url,
-        "Attributes": is_raw.then(|| json!({"RawMessageDelivery": "true"})),
-    });
-    Call::sns("Subscribe", parameters)
+    let request = Subscribe {
+        topic_arn: topic.into(),
+        protocol: if url.starts_with("http:") { "http" } else { "https" }.into(),
+        endpoint: url.into(),
+        attributes: is_raw.then(|| [("RawMessageDelivery".into(), "true".into())].into()),
+    };
+    Call::of(request)
         .shown_as("Protocol", r#""${WEBHOOK_URL%%:*}""#)
         .shown_as("Endpoint", r#""$WEBHOOK_URL""#)
 }
@@ -77,17 +77,16 @@ fn subscribe(visit: &Visit, arn: &str) -> Action {
 fn publish(visit: &Visit, arn: &str) -> Action {
     let arn = arn.to_owned();
     let plan = move |visit: &Visit, values: &Values| {
-        let parameters = json!({
-            "TopicArn": arn,
-            "Subject": values.optional("Subject"),
-            "Message": values.text("Message"),
-        });
+        let request = Publish {
+            topic_arn: arn.clone(),
+            subject: values.owned("Subject"),
+            message: values.text("Message").into(),
+        };
         let client = visit.client.clone();
-        let call = Call::sns("Publish", parameters);
+        let call = request.call();
         let here = visit.here();
         Ok(Plan::new(vec![client.command(&call)], async move {
-            let response = client.send(&call).await?;
-            let id = text(&response, "MessageId");
+            let id = client.send(&call).await?.message_id;
             Ok(Done::at(here, format!("The message {id} is published.")))
         }))
     };
@@ -101,7 +100,7 @@ fn publish(visit: &Visit, arn: &str) -> Action {
 }
 
 fn delete(visit: &Visit, arn: &str, name: &str) -> Action {
-    let call = Call::sns("DeleteTopic", json!({"TopicArn": arn}));
+    let call = Call::of(DeleteTopic { topic_arn: arn.into() });
     let plan = move |visit: &Visit, _: &_| {
         let done = Done::at(visit.link(&["events", "topics"]), "The topic is deleted.");
         Ok(Plan::calls(visit, vec![call.clone()], done))

@@ -1,12 +1,12 @@
 //! The list of topics, and the fields that choose among them.
 
 use maud::{Markup, html};
-use serde_json::json;
+use meridian_monitoring::shapes::sns::{CreateTopic, ListTopics};
 
 use super::subscriptions::{self, Subscription};
 use crate::client::{Call, Failure};
 use crate::forms::{Action, Done, Field, Plan};
-use crate::listing::{self, text};
+use crate::listing;
 use crate::page::Page;
 use crate::ui::{self, Card, Filter, Width};
 use crate::visit::{Values, Visit};
@@ -26,9 +26,8 @@ pub(crate) fn link(visit: &Visit, arn: &str) -> Markup {
 
 /// Returns the ARNs of all topics.
 async fn load(visit: &Visit) -> Result<Vec<String>, Failure> {
-    let call = |token: Option<&str>| Call::sns("ListTopics", json!({"NextToken": token}));
-    let topics = visit.read_all("Topics", call).await?.items;
-    Ok(topics.iter().map(|topic| text(topic, "TopicArn").to_owned()).collect())
+    let topics = visit.read_all(|next_token| ListTopics { next_token }).await?.items;
+    Ok(topics.into_iter().map(|topic| topic.topic_arn).collect())
 }
 
 /// The topics that a form offers.
@@ -42,12 +41,12 @@ impl Choices {
 
     /// Returns a box for each topic. Those in `chosen` are offered even if they are not listed, so
     /// that saving the form does not remove them.
-    pub(crate) fn boxes(&self, field: &'static str, label: &str, chosen: &[&str]) -> Field {
+    pub(crate) fn boxes(&self, field: &'static str, label: &str, chosen: &[String]) -> Field {
         let listed = self.0.as_deref().unwrap_or_default();
         let others = chosen.iter().filter(|arn| !listed.iter().any(|it| it == *arn));
         let absence = if self.0.is_ok() { "It does not exist." } else { "" };
         let options = listed.iter().map(|arn| [arn.as_str(), name(arn), ""]);
-        let options = options.chain(others.map(|arn| [*arn, name(arn), absence]));
+        let options = options.chain(others.map(|arn| [arn.as_str(), name(arn), absence]));
         Field::boxes(field, label, options).values(chosen).hint(self.hint())
     }
 
@@ -116,7 +115,7 @@ fn table(
 }
 
 fn creation(name: &str) -> Call {
-    Call::sns("CreateTopic", json!({"Name": name}))
+    Call::of(CreateTopic { name: name.into() })
 }
 
 fn action(visit: &Visit) -> Action {

@@ -4,10 +4,13 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::{select_ok, try_join_all};
-use meridian_model::Region;
-use serde_json::{Value, json};
+use meridian_api_types::console::SearchKeys;
+use meridian_model::{
+    CreateAliasRequest, CreateKeyRequest, CreateKeyResponse, KeyMetadata, KeySpec, KeyUsageType,
+    Region, ReplicateKeyRequest,
+};
 
-use crate::client::{Call, Client, Failure, Kind};
+use crate::client::{ApiRequest, Call, Client, Failure, Kind};
 
 /// The attempts to give a new replica its alias, and the time between them.
 const ALIAS_ATTEMPTS: u32 = 50;
@@ -15,71 +18,81 @@ const ALIAS_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct Example {
     pub(super) alias: &'static str,
-    spec: &'static str,
-    usage: &'static str,
+    spec: KeySpec,
+    usage: KeyUsageType,
     is_shared: bool,
 }
 
 /// The key of the traffic.
 pub(super) const SHARED: Example = Example {
     alias: "alias/example-orders",
-    spec: "SYMMETRIC_DEFAULT",
-    usage: "ENCRYPT_DECRYPT",
+    spec: KeySpec::SymmetricDefault,
+    usage: KeyUsageType::EncryptDecrypt,
     is_shared: true,
 };
 const OTHERS: [Example; 2] = [
     Example {
         alias: "alias/example-releases",
-        spec: "ECC_NIST_P256",
-        usage: "SIGN_VERIFY",
+        spec: KeySpec::EccNistP256,
+        usage: KeyUsageType::SignVerify,
         is_shared: false,
     },
     Example {
         alias: "alias/example-webhooks",
-        spec: "HMAC_256",
-        usage: "GENERATE_VERIFY_MAC",
+        spec: KeySpec::Hmac256,
+        usage: KeyUsageType::GenerateVerifyMac,
         is_shared: false,
     },
 ];
 
 impl Example {
-    fn creation(&self) -> Call {
-        let parameters = json!({
-            "Description": "An example of the console",
-            "KeySpec": self.spec,
-            "KeyUsage": self.usage,
-            "MultiRegion": self.is_shared.then_some(true),
-        });
-        Call::kms("CreateKey", parameters)
+    fn creation(&self) -> Call<CreateKeyResponse> {
+        let request = CreateKeyRequest {
+            description: Some("An example of the console".into()),
+            key_spec: Some(self.spec),
+            key_usage: Some(self.usage),
+            multi_region: self.is_shared.then_some(true),
+            ..CreateKeyRequest::default()
+        };
+        request.call()
     }
 
     fn naming(&self, key_id: &str) -> Call {
-        Call::kms("CreateAlias", json!({"AliasName": self.alias, "TargetKeyId": key_id}))
+        Call::of(CreateAliasRequest { alias_name: self.alias.into(), target_key_id: key_id.into() })
+    }
+
+    async fn find_or_create(&self, client: &Client) -> Result<KeyMetadata, Failure> {
+        match self.find(client, &client.region).await {
+            Err(failure) if failure.kind == Kind::NotFound => self.create(client).await,
+            found => found,
+        }
     }
 
     /// Creates the key in the Region of the page, and returns its metadata.
-    async fn create(&self, client: &Client) -> Result<Value, Failure> {
-        let metadata = client.send(&self.creation()).await?["KeyMetadata"].clone();
-        client.send(&self.naming(metadata["KeyId"].as_str().unwrap_or_default())).await?;
+    async fn create(&self, client: &Client) -> Result<KeyMetadata, Failure> {
+        let metadata = client.send(&self.creation()).await?.key_metadata;
+        client.send(&self.naming(&metadata.key_id)).await?;
         Ok(metadata)
     }
 
     /// Returns the metadata of the key in a Region. `DescribeKey` would count a missing key as an
     /// error of the account.
-    async fn find(&self, client: &Client, region: &Region) -> Result<Value, Failure> {
-        let call = Call::meridian("SearchKeys", json!({"Text": self.alias})).in_region(region);
-        let found = client.send(&call).await?;
-        let has_alias = |key: &&Value| {
-            key["Aliases"].as_array().is_some_and(|aliases| aliases.contains(&json!(self.alias)))
-        };
-        let key = found["Keys"].as_array().into_iter().flatten().find(has_alias);
+    async fn find(&self, client: &Client, region: &Region) -> Result<KeyMetadata, Failure> {
+        let search = SearchKeys { text: Some(self.alias.into()), ..SearchKeys::default() };
+        let found = client.send(&search.call().in_region(region)).await?;
+        let key =
+            found.keys.into_iter().find(|key| key.aliases.iter().any(|alias| alias == self.alias));
         let missing = || Failure::new(Kind::NotFound, format!("There is no `{}`.", self.alias));
-        key.map(|key| key["Metadata"].clone()).ok_or_else(missing)
+        key.and_then(|key| key.metadata).ok_or_else(missing)
     }
 }
 
 fn replication(key_id: &str, to: &Region) -> Call {
-    Call::kms("ReplicateKey", json!({"KeyId": key_id, "ReplicaRegion": to}))
+    Call::of(ReplicateKeyRequest {
+        key_id: key_id.into(),
+        replica_region: to.to_string(),
+        ..Default::default()
+    })
 }
 
 /// Returns commands that create the same keys.
@@ -106,17 +119,17 @@ pub(super) async fn provide(client: &Client, regions: &[Region]) -> Result<Strin
         Ok(metadata) => metadata,
         Err(_) => create_all(client).await?,
     };
-    if metadata["Enabled"] != true {
+    if !metadata.enabled {
         let message = format!("The key `{}` is not enabled.", SHARED.alias);
         return Err(Failure::new(Kind::Refused, message));
     }
-    let key_id = metadata["KeyId"].as_str().unwrap_or_default();
-    let set = &metadata["MultiRegionConfiguration"];
-    let primary = set["PrimaryKey"]["Region"].as_str().and_then(|it| it.parse().ok());
+    let key_id = metadata.key_id.as_str();
+    let set = metadata.multi_region_configuration.as_ref();
+    let primary = set.and_then(|set| set.primary_key.region.parse().ok());
     let primary = primary.unwrap_or_else(|| client.region.clone());
-    let replicas = set["ReplicaKeys"].as_array().map_or(&[][..], Vec::as_slice);
+    let replicas = set.map_or(&[][..], |set| &set.replica_keys);
     let has_key = |region: &Region| {
-        *region == primary || replicas.iter().any(|replica| replica["Region"] == region.as_str())
+        *region == primary || replicas.iter().any(|replica| replica.region == region.as_str())
     };
     let missing = regions.iter().filter(|region| !has_key(region));
     try_join_all(missing.map(|to| replicate(client, key_id, &primary, to))).await?;
@@ -124,15 +137,11 @@ pub(super) async fn provide(client: &Client, regions: &[Region]) -> Result<Strin
 }
 
 /// Creates the keys that the Region of the page lacks, and returns the metadata of the shared one.
-async fn create_all(client: &Client) -> Result<Value, Failure> {
-    let mut metadata = Value::Null;
-    for example in OTHERS.iter().chain([&SHARED]) {
-        metadata = match example.find(client, &client.region).await {
-            Err(failure) if failure.kind == Kind::NotFound => example.create(client).await?,
-            found => found?,
-        };
+async fn create_all(client: &Client) -> Result<KeyMetadata, Failure> {
+    for example in &OTHERS {
+        example.find_or_create(client).await?;
     }
-    Ok(metadata)
+    SHARED.find_or_create(client).await
 }
 
 async fn replicate(

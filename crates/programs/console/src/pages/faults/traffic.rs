@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_model::{Region, Timestamp};
+use meridian_model::{
+    DecryptRequest, DescribeKeyRequest, EnableKeyRotationRequest, EncryptRequest,
+    MultiRegionKeyType, Region, Timestamp,
+};
 use parking_lot::{Mutex, MutexGuard};
-use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use crate::client::{Call, Client};
+use crate::client::{ApiRequest, Client};
 
 /// The time after which the traffic ends by itself.
 pub(super) const DURATION: Duration = Duration::from_mins(10);
@@ -118,24 +120,54 @@ struct Sender {
 impl Sender {
     async fn round(&self, region: &Region, second: u64) -> Round {
         let deadline = Instant::now() + ROUND_TIME;
-        let send = |operation: &'static str, mut parameters: Value| async move {
-            parameters["KeyId"] = json!(self.key_id);
-            let call = Call::kms(operation, parameters).in_region(region);
-            timeout_at(deadline, self.client.send(&call)).await.ok()?.ok()
-        };
+        let key_id = || self.key_id.clone();
         let cryptography = async {
-            let encrypted = send("Encrypt", json!({"Plaintext": "ZXhhbXBsZQ=="})).await?;
-            let blob = json!({"CiphertextBlob": encrypted["CiphertextBlob"]});
-            let decrypted = [send("Decrypt", blob.clone()).await, send("Decrypt", blob).await];
-            Some(1 + decrypted.iter().map(|it| u8::from(it.is_some())).sum::<u8>())
+            let encrypt = EncryptRequest {
+                key_id: key_id(),
+                plaintext: b"example"[..].into(),
+                encryption_context: [].into(),
+                grant_tokens: Vec::new(),
+                encryption_algorithm: None,
+                dry_run: None,
+            };
+            let blob = self.send(encrypt, region, deadline).await?.ciphertext_blob;
+            let decrypt = DecryptRequest {
+                key_id: Some(key_id()),
+                ciphertext_blob: Some(blob),
+                ..DecryptRequest::default()
+            };
+            let mut successes = 1;
+            for _ in 0..2 {
+                successes += u8::from(self.send(decrypt.clone(), region, deadline).await.is_some());
+            }
+            Some(successes)
         };
         let change = async {
-            let described = send("DescribeKey", json!({})).await?;
-            let set = &described["KeyMetadata"]["MultiRegionConfiguration"];
-            (set["MultiRegionKeyType"] == "PRIMARY").then_some(())?;
-            send("EnableKeyRotation", json!({"RotationPeriodInDays": 365 + second % 2})).await
+            let describe = DescribeKeyRequest { key_id: key_id(), grant_tokens: Vec::new() };
+            let key = self.send(describe, region, deadline).await?.key_metadata;
+            if key.multi_region_configuration?.multi_region_key_type != MultiRegionKeyType::Primary
+            {
+                return None;
+            }
+            let rotation_period_in_days = Some(365 + u32::from(second % 2 == 1));
+            self.send(
+                EnableKeyRotationRequest { key_id: key_id(), rotation_period_in_days },
+                region,
+                deadline,
+            )
+            .await
         };
         let (successes, change) = tokio::join!(cryptography, change);
         Round { successes: successes.unwrap_or_default(), has_changed: change.is_some() }
+    }
+
+    async fn send<Family, R: ApiRequest<Family>>(
+        &self,
+        request: R,
+        region: &Region,
+        deadline: Instant,
+    ) -> Option<R::Response> {
+        let call = request.call().in_region(region);
+        timeout_at(deadline, self.client.send(&call)).await.ok()?.ok()
     }
 }

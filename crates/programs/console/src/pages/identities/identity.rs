@@ -1,23 +1,20 @@
 //! The page of a user or role.
 
 use maud::{Markup, html};
-use serde_json::{Value, json};
 
 use super::policies::{Policies, Policy};
-use super::{Entity, document, text};
-use crate::client::{Call, Kind};
+use crate::client::Kind;
+use crate::client::iam::{Entity, Identity};
 use crate::page::{Outcome, Page};
 use crate::ui::{self, Card, Tone, Width, format};
 use crate::visit::Visit;
 
 pub(super) async fn page(visit: &Visit, entity: Entity, name: &str) -> Outcome {
-    let get = entity.operation(["GetUser", "GetGroup", "GetRole"]);
-    let (response, mut policies) = tokio::join!(
-        visit.read(Call::iam(get, json!({entity.name_member(): name}))),
-        Policies::load(visit, entity, name),
-    );
-    let identity = response?[format!("{entity:?}")].take();
-    let boundary = identity["PermissionsBoundary"]["PermissionsBoundaryArn"].as_str();
+    let (response, mut policies) =
+        tokio::join!(visit.read(entity.get(name)), Policies::load(visit, entity, name),);
+    let identity = response?.identity;
+    let boundary =
+        identity.permissions_boundary.as_ref().map(|boundary| &boundary.permissions_boundary_arn);
     policies.all.extend(boundary.map(|arn| Policy::managed(arn, "Permissions boundary")));
     let wanted = policies.all.iter().find(|it| Some(it.id().as_str()) == visit.query("policy"));
     let shown = wanted.or(policies.all.first());
@@ -27,15 +24,15 @@ pub(super) async fn page(visit: &Visit, entity: Entity, name: &str) -> Outcome {
             (card.of(&policy.read(visit).await, |text| json_block("Policy document", text)))
         }
     };
-    let name = text(&identity[entity.name_member()]);
+    let name = &identity.name;
     let content = html! {
-        (heading(visit, entity, name, text(&identity["Arn"])))
-        (Card::new("Details", Width::Five).with(details(entity, &identity, &policies)))
+        (heading(visit, entity, name, &identity.arn))
+        (Card::new("Details", Width::Five).with(details(&identity, &policies)))
         (Card::new("Policies", Width::Seven).with(table(visit, &policies, shown)))
         (document_card)
-        @if let Some(trust) = identity.get("AssumeRolePolicyDocument") {
+        @if let Some(trust) = &identity.assume_role_policy_document {
             @let card = Card::new("Trust policy", Width::Full).note("who may assume the role");
-            (card.with(json_block("Trust policy", &document(trust))))
+            (card.with(json_block("Trust policy", &trust.text())))
         }
     };
     Ok(Page::new(name, content).into())
@@ -60,21 +57,22 @@ fn heading(visit: &Visit, entity: Entity, name: &str, arn: &str) -> Markup {
     }
 }
 
-fn details(entity: Entity, identity: &Value, policies: &Policies) -> Markup {
-    let tags = identity["Tags"].as_array().into_iter().flatten();
+fn details(identity: &Identity, policies: &Policies) -> Markup {
     let tags: Vec<_> =
-        tags.map(|it| format!("{}={}", text(&it["Key"]), text(&it["Value"]))).collect();
+        identity.tags.iter().map(|tag| format!("{}={}", tag.key, tag.value)).collect();
     let labels = |all: &[String]| {
         (!all.is_empty()).then(|| html! { @for label in all { code.tag { (label) } " " } })
     };
-    let id = text(&identity[format!("{entity:?}Id")]);
-    let session = identity["MaxSessionDuration"].as_u64();
+
     let facts = [
-        ("Description", identity["Description"].as_str().map(|it| html! { (it) })),
-        ("Unique ID", Some(ui::identifier(id, "the unique ID"))),
-        ("Path", Some(html! { code { (text(&identity["Path"])) } })),
-        ("Created", format::timestamp(&identity["CreateDate"]).map(format::time)),
-        ("Longest session", session.map(|seconds| html! { (seconds / 60) " min" })),
+        ("Description", identity.description.as_ref().map(|it| html! { (it) })),
+        ("Unique ID", Some(ui::identifier(&identity.id, "the unique ID"))),
+        ("Path", Some(html! { code { (identity.path) } })),
+        ("Created", identity.create_date.map(|at| format::time(at.0))),
+        (
+            "Longest session",
+            identity.max_session_duration.map(|seconds| html! { (seconds / 60) " min" }),
+        ),
         ("Groups", labels(&policies.groups)),
         ("Tags", labels(&tags)),
     ];

@@ -1,10 +1,9 @@
 //! The policies of a user or role. Their names are listed, and one document is read at a time.
 
 use futures::future::join_all;
-use serde_json::{Value, json};
 
-use super::{Entity, ITEMS_MAX, document, text};
-use crate::client::{Call, Failure};
+use crate::client::iam::Entity;
+use crate::client::{Failure, iam};
 use crate::visit::Visit;
 
 /// A policy of an identity.
@@ -49,17 +48,16 @@ impl Policy {
     /// Reads its document; of a managed policy, that of the default version.
     pub(super) async fn read(&self, visit: &Visit) -> Result<String, Failure> {
         match &self.source {
-            Source::Inline(entity, owner) => {
-                let get = entity.operation(["GetUserPolicy", "GetGroupPolicy", "GetRolePolicy"]);
-                let parameters = json!({entity.name_member(): owner, "PolicyName": self.name});
-                Ok(document(&visit.read(Call::iam(get, parameters)).await?["PolicyDocument"]))
-            }
+            Source::Inline(entity, owner) => Ok(visit
+                .read(entity.inline_policy(owner, &self.name))
+                .await?
+                .policy_document
+                .text()),
             Source::Managed(arn) => {
-                let policy = visit.read(Call::iam("GetPolicy", json!({"PolicyArn": arn}))).await?;
-                let version = &policy["Policy"]["DefaultVersionId"];
-                let parameters = json!({"PolicyArn": arn, "VersionId": version});
-                let version = visit.read(Call::iam("GetPolicyVersion", parameters)).await?;
-                Ok(document(&version["PolicyVersion"]["Document"]))
+                let policy = visit.read(iam::policy(arn)).await?.policy;
+                let version =
+                    visit.read(iam::policy_version(arn, &policy.default_version_id)).await?;
+                Ok(version.policy_version.document.text())
             }
         }
     }
@@ -90,9 +88,8 @@ impl Policies {
 
     async fn of_groups(visit: &Visit, user: &str) -> Self {
         let mut found = Self::default();
-        let listed = list(visit, "ListGroupsForUser", Entity::User, user).await;
-        let groups = found.items(listed, "Groups");
-        found.groups = groups.iter().map(|it| text(&it["GroupName"]).to_owned()).collect();
+        let groups = found.or_empty(visit.read(iam::groups_of(user)).await).identities;
+        found.groups = groups.into_iter().map(|group| group.name).collect();
         let reads = found.groups.iter().map(|group| Self::own(visit, Entity::Group, group));
         for of_group in join_all(reads).await {
             found.add(of_group);
@@ -101,32 +98,28 @@ impl Policies {
     }
 
     async fn own(visit: &Visit, entity: Entity, name: &str) -> Self {
-        let inline = ["ListUserPolicies", "ListGroupPolicies", "ListRolePolicies"];
-        let attached =
-            ["ListAttachedUserPolicies", "ListAttachedGroupPolicies", "ListAttachedRolePolicies"];
         let (inline, attached) = tokio::join!(
-            list(visit, entity.operation(inline), entity, name),
-            list(visit, entity.operation(attached), entity, name),
+            visit.read(entity.inline_policies(name)),
+            visit.read(entity.attached_policies(name))
         );
         let through = match entity {
             Entity::Group => format!("Group {name}"),
             Entity::User | Entity::Role => format!("The {}", entity.noun()),
         };
         let mut found = Self::default();
-        for policy in found.items(inline, "PolicyNames") {
+        for policy in found.or_empty(inline).policy_names {
             let source = Source::Inline(entity, name.to_owned());
-            found.all.push(Policy { name: text(&policy).into(), through: through.clone(), source });
+            found.all.push(Policy { name: policy, through: through.clone(), source });
         }
-        for policy in found.items(attached, "AttachedPolicies") {
-            found.all.push(Policy::managed(text(&policy["PolicyArn"]), &through));
+        for policy in found.or_empty(attached).attached_policies {
+            found.all.push(Policy::managed(&policy.policy_arn, &through));
         }
         found
     }
 
-    /// Returns the list in a response, or notes the failure.
-    fn items(&mut self, response: Result<Value, Failure>, member: &str) -> Vec<Value> {
-        let response = response.map_err(|it| self.failures.push(it)).unwrap_or_default();
-        response[member].as_array().cloned().unwrap_or_default()
+    /// Returns a response, or notes the failure and returns an empty one.
+    fn or_empty<T: Default>(&mut self, response: Result<T, Failure>) -> T {
+        response.map_err(|failure| self.failures.push(failure)).unwrap_or_default()
     }
 
     fn add(&mut self, other: Self) {
@@ -138,14 +131,4 @@ impl Policies {
             }
         }
     }
-}
-
-async fn list(
-    visit: &Visit,
-    operation: &'static str,
-    entity: Entity,
-    name: &str,
-) -> Result<Value, Failure> {
-    let parameters = json!({entity.name_member(): name, "MaxItems": ITEMS_MAX});
-    visit.read(Call::iam(operation, parameters)).await
 }

@@ -2,16 +2,16 @@
 
 use maud::{Markup, Render, html};
 use meridian_model::{
-    DescribeKeyRequest, KeyId, KeyManagerType, KeyMetadata, KeyState, MultiRegionKeyType, Region,
+    CancelKeyDeletionRequest, DescribeKeyRequest, DisableKeyRequest, EnableKeyRequest, KeyId,
+    KeyManagerType, KeyMetadata, KeyState, MultiRegionKeyType, Region, Request,
 };
-use serde_json::json;
 
 use super::regions::replicas::{Change, Replicas};
 use crate::client::{Call, Failure, Kind};
 use crate::forms::Action;
 use crate::page::Page;
 use crate::ui::{self, Tone, format};
-use crate::visit::{Items, Link, Permissions, Visit};
+use crate::visit::{Link, Permissions, Visit};
 
 /// The actions on a key about which its pages ask.
 const ACTIONS: [&str; 26] = [
@@ -70,20 +70,18 @@ impl Key {
             return Err(Failure::new(Kind::NotFound, "The address has no valid ID of a key."));
         }
         let wanted = ACTIONS.map(|action| (action, id));
-        let of_aliases = |marker: Option<&str>| {
-            Call::kms("ListAliases", json!({"KeyId": id, "Limit": 100, "Marker": marker}))
-        };
+
         let (described, aliases, permissions) = tokio::join!(
-            visit
-                .kms(DescribeKeyRequest { key_id: id.to_owned(), ..DescribeKeyRequest::default() }),
-            visit.read_all("Aliases", of_aliases),
+            visit.read(DescribeKeyRequest {
+                key_id: id.to_owned(),
+                ..DescribeKeyRequest::default()
+            }),
+            visit.aliases_in(visit.region(), id),
             visit.permissions(&wanted),
         );
-        let names = |Items { items, .. }| {
-            items.iter().filter_map(|it| it["AliasName"].as_str().map(str::to_owned)).collect()
-        };
+
         let metadata = described?.key_metadata;
-        Ok(Self { id: id.to_owned(), metadata, aliases: aliases.map(names), permissions })
+        Ok(Self { id: id.to_owned(), metadata, aliases, permissions })
     }
 
     /// Returns its first alias without `alias/`, or its ID.
@@ -216,37 +214,56 @@ impl Key {
 
     fn actions(&self, visit: &Visit) -> [Action; 3] {
         let replicas = Replicas::of(visit, self);
-        let action =
-            |name, title, operation: &'static str, notice: &'static str, states: &[KeyState]| {
-                let change = Change::Call(Call::kms(operation, json!({"KeyId": self.id})));
-                let replicas = replicas.clone();
-                Action::new(visit, name, title, move |visit, values| {
-                    Ok(replicas.plan(visit, values, change.clone(), notice.to_owned()))
-                })
-                .unless(self.refusal(&format!("kms:{operation}"), states))
-            };
+        let key_id = || self.id.clone();
+        let action = |name, title, request: Request, notice: &'static str, states: &[KeyState]| {
+            let operation = request.operation().name();
+            let change = Change::Call(Call::of(request));
+            let replicas = replicas.clone();
+            Action::new(visit, name, title, move |visit, values| {
+                Ok(replicas.plan(visit, values, change.clone(), notice.to_owned()))
+            })
+            .unless(self.refusal(&format!("kms:{operation}"), states))
+        };
         let usable = [KeyState::Enabled, KeyState::Disabled, KeyState::Unavailable];
         let doomed = [KeyState::PendingDeletion, KeyState::PendingReplicaDeletion];
         let region = visit.region();
         [
-            action("enable", "Enable key", "EnableKey", "The key is enabled.", &usable)
-                .text(html! {
-                    p { "Applications can use " b { (self.name()) } " in " (region) " again." }
-                })
-                .fields(replicas.field(&format!("Otherwise this affects only {region}."))),
-            action("disable", "Disable key", "DisableKey", "The key is disabled.", &usable)
-                .text(html! { p {
-                    "Nothing can use " b { (self.name()) } " in " (region)
-                        " until it is enabled again."
-                } })
-                .fields(replicas.field(&format!(
-                    "Otherwise this affects only {region}, and the replicas still decrypt the same \
+            action(
+                "enable",
+                "Enable key",
+                EnableKeyRequest { key_id: key_id() }.into(),
+                "The key is enabled.",
+                &usable,
+            )
+            .text(html! {
+                p { "Applications can use " b { (self.name()) } " in " (region) " again." }
+            })
+            .fields(replicas.field(&format!("Otherwise this affects only {region}."))),
+            action(
+                "disable",
+                "Disable key",
+                DisableKeyRequest { key_id: key_id() }.into(),
+                "The key is disabled.",
+                &usable,
+            )
+            .text(html! { p {
+                "Nothing can use " b { (self.name()) } " in " (region)
+                    " until it is enabled again."
+            } })
+            .fields(replicas.field(&format!(
+                "Otherwise this affects only {region}, and the replicas still decrypt the same \
                      data."
-                )))
-                .dangerous(),
-            action("cancel-deletion", "Cancel deletion", "CancelKeyDeletion", CANCELLED, &doomed)
-                .submit("Keep the key")
-                .text(html! { p { "The key stays. It is not usable until you enable it." } }),
+            )))
+            .dangerous(),
+            action(
+                "cancel-deletion",
+                "Cancel deletion",
+                CancelKeyDeletionRequest { key_id: key_id() }.into(),
+                CANCELLED,
+                &doomed,
+            )
+            .submit("Keep the key")
+            .text(html! { p { "The key stays. It is not usable until you enable it." } }),
         ]
     }
 }

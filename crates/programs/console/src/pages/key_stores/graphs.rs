@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use meridian_monitoring::shapes::cloudwatch::{self, DimensionFilter, ListMetrics};
 
-use crate::client::{Call, Failure};
+use crate::client::Failure;
 use crate::metrics::{self, Metric, Range};
 use crate::ui::chart::{Chart, Points, Series, Span, Style, Unit};
 use crate::ui::{self, Card, Width};
@@ -37,12 +37,16 @@ pub(super) struct Measured {
 
 /// Reads the metrics of a key store. A query must name all dimensions, so they are listed first.
 pub(super) async fn load(visit: &Visit, id: &str, span: Span) -> Result<Vec<Measured>, Failure> {
-    let dimensions = json!([{"Name": "CustomKeyStoreId", "Value": id}]);
-    let list = |token: Option<&str>| {
-        let filter = json!({"Namespace": "AWS/KMS", "Dimensions": dimensions, "NextToken": token});
-        Call::cloudwatch("ListMetrics", filter)
+    let request = |next_token| ListMetrics {
+        namespace: Some("AWS/KMS".into()),
+        dimensions: vec![DimensionFilter {
+            name: "CustomKeyStoreId".into(),
+            value: Some(id.into()),
+        }],
+        next_token,
+        ..ListMetrics::default()
     };
-    let listed = visit.read_all("Metrics", list).await?.items;
+    let listed = visit.read_all(request).await?.items;
     let (uses, wanted): (Vec<_>, Vec<_>) =
         listed.iter().filter_map(use_of).take(QUERIES_MAX).unzip();
     let points = metrics::load(visit, visit.region(), span, &wanted).await?;
@@ -51,12 +55,11 @@ pub(super) async fn load(visit: &Visit, id: &str, span: Span) -> Result<Vec<Meas
 }
 
 /// Returns the use of a listed metric, and its query; `None` if no graph needs it.
-fn use_of(listed: &Value) -> Option<((Part, String), Metric)> {
-    let dimensions: BTreeMap<&str, &str> = (listed["Dimensions"].as_array()?.iter())
-        .filter_map(|it| Some((it["Name"].as_str()?, it["Value"].as_str()?)))
-        .collect();
+fn use_of(listed: &cloudwatch::Metric) -> Option<((Part, String), Metric)> {
+    let dimensions: BTreeMap<&str, &str> =
+        listed.dimensions.iter().map(|dimension| (&*dimension.name, &*dimension.value)).collect();
     let value = |name| dimensions.get(name).map(|it| (*it).to_owned());
-    let metric = listed["MetricName"].as_str()?;
+    let metric = listed.metric_name.as_str();
     let (part, name, statistic) = match (metric, value("ExceptionName")) {
         ("XksProxyErrors", None) => (Part::Outcome, value("ErrorType")?, "Sum"),
         ("XksProxyErrors", Some(name)) if name != "None" => (Part::Exception, name, "Sum"),

@@ -32,7 +32,7 @@ pub(super) async fn page(visit: &Visit, rest: &[&str]) -> Outcome {
 async fn list(visit: &Visit) -> Page {
     let request = DescribeCustomKeyStoresRequest { limit: Some(STORES_MAX), ..Default::default() };
     let (stores, permissions) =
-        tokio::join!(visit.kms(request), visit.permissions(&[(CREATE, "*")]));
+        tokio::join!(visit.read(request), visit.permissions(&[(CREATE, "*")]));
     let stores = stores.map(|it| it.custom_key_stores);
     let [external, hsm] = [settings::create_external(visit), settings::create_hsm(visit)]
         .map(|action| action.unless(permissions.missing(CREATE)));

@@ -1,12 +1,15 @@
 //! The forms that create and edit a key store.
 
 use maud::html;
-use meridian_model::{ConnectionStateType, XksProxyConfigurationType as Proxy};
-use serde_json::{Value, json};
+use meridian_model::{
+    ConnectionStateType, CreateCustomKeyStoreRequest, CreateCustomKeyStoreResponse,
+    CustomKeyStoreType, KmsRequest, UpdateCustomKeyStoreRequest,
+    XksProxyAuthenticationCredentialType, XksProxyConfigurationType as Proxy,
+};
 
 use super::Store;
 use super::proxy_file::ProxyFile;
-use crate::client::Call;
+use crate::client::{ApiRequest, Call};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::visit::{Mistake, Values, Visit};
 
@@ -28,8 +31,9 @@ const PUBLIC: &str = "PUBLIC_ENDPOINT";
 const PRIVATE: &str = "VPC_ENDPOINT_SERVICE";
 
 /// Returns a call whose command has variables instead of secrets, and a file for the certificate.
-fn call(operation: &'static str, parameters: Value) -> Call {
-    Call::kms(operation, parameters)
+fn call<R: KmsRequest>(request: R) -> Call<R::Response> {
+    request
+        .call()
         .shown_as(CREDENTIAL, "\"AccessKeyId=$XKS_ACCESS_KEY_ID,RawSecretAccessKey=$XKS_SECRET\"")
         .shown_as(PASSWORD, "\"$PIN\"")
         .shown_as(ANCHOR, "file://customerCA.crt")
@@ -37,16 +41,22 @@ fn call(operation: &'static str, parameters: Value) -> Call {
 
 /// Returns the call that an empty list shows.
 pub(super) fn example() -> Call {
-    let parameters = json!({NAME: "example", CLUSTER: "", ANCHOR: "", PASSWORD: ""});
-    call("CreateCustomKeyStore", parameters).shown_as(CLUSTER, "\"$CLUSTER_ID\"")
+    let request = CreateCustomKeyStoreRequest {
+        custom_key_store_name: "example".into(),
+        cloud_hsm_cluster_id: Some(String::new()),
+        trust_anchor_certificate: Some(String::new()),
+        key_store_password: Some("".into()),
+        ..Default::default()
+    };
+    Call::of(call(request)).shown_as(CLUSTER, "\"$CLUSTER_ID\"")
 }
 
 /// Returns the plan that creates a key store and opens its page.
-fn creation(visit: &Visit, call: Call) -> Plan {
+fn creation(visit: &Visit, call: Call<CreateCustomKeyStoreResponse>) -> Plan {
     let visit = visit.clone();
     Plan::new(vec![visit.client.command(&call)], async move {
         let response = visit.client.send(&call).await?;
-        let id = response["CustomKeyStoreId"].as_str().unwrap_or_default();
+        let id = &response.custom_key_store_id;
         Ok(Done::at(visit.link(&["key-stores", id]), "The key store exists. Connect it to use it."))
     })
 }
@@ -54,16 +64,21 @@ fn creation(visit: &Visit, call: Call) -> Plan {
 pub(super) fn create_external(visit: &Visit) -> Action {
     let none = Proxy::default();
     Action::new(visit, "create-external", "Create external key store", |visit, values| {
-        let mut parameters = proxy_changes(values, &Proxy::default())?;
-        parameters[NAME] = values.text(NAME).trim().into();
-        parameters["CustomKeyStoreType"] = "EXTERNAL_KEY_STORE".into();
-        // The command is made without the uploaded file, and must still have all parameters.
-        if parameters[CREDENTIAL].is_null() {
-            parameters[CREDENTIAL] = json!({"AccessKeyId": "", "RawSecretAccessKey": ""});
-        }
-        let has_path = !parameters[PATH].is_null();
-        parameters[PATH] = parameters[PATH].as_str().unwrap_or_default().into();
-        let call = call("CreateCustomKeyStore", parameters);
+        let proxy = proxy_changes(values, &Proxy::default())?;
+        let has_path = proxy.xks_proxy_uri_path.is_some();
+        let call = call(CreateCustomKeyStoreRequest {
+            custom_key_store_name: values.text(NAME).trim().into(),
+            custom_key_store_type: Some(CustomKeyStoreType::ExternalKeyStore),
+            xks_proxy_connectivity: proxy.xks_proxy_connectivity,
+            xks_proxy_uri_endpoint: proxy.xks_proxy_uri_endpoint,
+            xks_proxy_vpc_endpoint_service_name: proxy.xks_proxy_vpc_endpoint_service_name,
+            // The command is made without the uploaded file, and must still have all parameters.
+            xks_proxy_uri_path: Some(proxy.xks_proxy_uri_path.unwrap_or_default()),
+            xks_proxy_authentication_credential: proxy
+                .xks_proxy_authentication_credential
+                .or_else(|| Some(credential("", ""))),
+            ..Default::default()
+        });
         Ok(creation(visit, if has_path { call } else { call.shown_as(PATH, "\"$XKS_PATH\"") }))
     })
     .text(html! { p { "The proxy must be listed in " code { "[[key_stores.xks_proxies]]" } "." } })
@@ -79,13 +94,14 @@ pub(super) fn create_hsm(visit: &Visit) -> Action {
         .hint("The content of the cluster's `customerCA.crt`, in PEM.")
         .for_errors(&["IncorrectTrustAnchorException"]);
     Action::new(visit, "create-hsm", "Create HSM key store", |visit, values| {
-        let parameters = json!({
-            NAME: values.text(NAME).trim(),
-            CLUSTER: values.text(CLUSTER).trim(),
-            ANCHOR: values.text(ANCHOR),
-            PASSWORD: values.text(PASSWORD),
-        });
-        Ok(creation(visit, call("CreateCustomKeyStore", parameters)))
+        let request = CreateCustomKeyStoreRequest {
+            custom_key_store_name: values.text(NAME).trim().into(),
+            cloud_hsm_cluster_id: Some(values.text(CLUSTER).trim().into()),
+            trust_anchor_certificate: Some(values.text(ANCHOR).into()),
+            key_store_password: Some(values.text(PASSWORD).into()),
+            ..Default::default()
+        };
+        Ok(creation(visit, call(request)))
     })
     .text(html! { p { "The HSMs must be listed in " code { "[[key_stores.hsm_clusters]]" } "." } })
     .fields([name_field(NAME), cluster_field(), anchor])
@@ -109,7 +125,7 @@ pub(super) fn edit(visit: &Visit, store: &Store) -> Action {
     };
     let store = store.clone();
     Action::new(visit, "edit", "Edit key store", move |visit, values| {
-        let call = call("UpdateCustomKeyStore", changes(values, &store)?);
+        let call = Call::of(call(changes(values, &store)?));
         Ok(Plan::call(visit, call, "The key store is changed."))
     })
     .text(html! { p {
@@ -184,20 +200,20 @@ fn changed<'a>(values: &'a Values, name: &str, stored: Option<&str>) -> Option<&
 }
 
 /// Returns the settings of a proxy that differ from `stored`. Typed values replace those of a file.
-fn proxy_changes(values: &Values, stored: &Proxy) -> Result<Value, Mistake> {
+fn proxy_changes(values: &Values, stored: &Proxy) -> Result<UpdateCustomKeyStoreRequest, Mistake> {
     let file = values.file(FILE).map(ProxyFile::parse).transpose();
     let file = file.map_err(|reason| Mistake::new(FILE, reason))?.unwrap_or_default();
     let typed = |name, stored: &Option<String>| changed(values, name, stored.as_deref());
     let uploaded_path = file.path.as_deref().filter(|_| file.path != stored.uri_path);
     let id = typed(ACCESS_KEY_ID, &stored.access_key_id).or(file.access_key_id.as_deref());
-    let credential = match (id, values.optional(SECRET).or(file.secret.as_deref())) {
+    let new_credential = match (id, values.optional(SECRET).or(file.secret.as_deref())) {
         (None, None) => None,
         (Some(_), None) => {
             return Err(Mistake::new(SECRET, "This access key ID needs its secret."));
         }
         (id, Some(secret)) => {
             let id = id.or(stored.access_key_id.as_deref()).unwrap_or_default();
-            Some(json!({"AccessKeyId": id, "RawSecretAccessKey": secret}))
+            Some(credential(id, secret))
         }
     };
     let connectivity = typed(CONNECTIVITY, &stored.connectivity.map(|it| it.to_string()));
@@ -205,34 +221,49 @@ fn proxy_changes(values: &Values, stored: &Proxy) -> Result<Value, Mistake> {
     let endpoint =
         connectivity.and(values.optional(ENDPOINT)).or(typed(ENDPOINT, &stored.uri_endpoint));
     let is_private = values.text(CONNECTIVITY) == PRIVATE;
-    Ok(json!({
-        CONNECTIVITY: connectivity,
-        ENDPOINT: endpoint,
-        SERVICE: typed(SERVICE, &stored.vpc_endpoint_service_name).filter(|_| is_private),
-        PATH: typed(PATH, &stored.uri_path).or(uploaded_path),
-        CREDENTIAL: credential,
-    }))
+    let service = typed(SERVICE, &stored.vpc_endpoint_service_name).filter(|_| is_private);
+    Ok(UpdateCustomKeyStoreRequest {
+        xks_proxy_connectivity: connectivity.and(values.choice(CONNECTIVITY)?),
+        xks_proxy_uri_endpoint: endpoint.map(str::to_owned),
+        xks_proxy_vpc_endpoint_service_name: service.map(str::to_owned),
+        xks_proxy_uri_path: typed(PATH, &stored.uri_path).or(uploaded_path).map(str::to_owned),
+        xks_proxy_authentication_credential: new_credential,
+        ..Default::default()
+    })
+}
+
+fn credential(id: &str, secret: &str) -> XksProxyAuthenticationCredentialType {
+    XksProxyAuthenticationCredentialType {
+        access_key_id: id.into(),
+        raw_secret_access_key: secret.into(),
+    }
 }
 
 /// Returns the parameters of an update. Unchanged ones could be refused for the state.
-fn changes(values: &Values, store: &Store) -> Result<Value, Mistake> {
-    let mut parameters = match &store.xks_proxy_configuration {
+fn changes(values: &Values, store: &Store) -> Result<UpdateCustomKeyStoreRequest, Mistake> {
+    let new_text = |name, stored| changed(values, name, stored).map(str::to_owned);
+    let mut request = match &store.xks_proxy_configuration {
         Some(proxy) => proxy_changes(values, proxy)?,
-        None => json!({
-            CLUSTER: changed(values, CLUSTER, store.cloud_hsm_cluster_id.as_deref()),
-            PASSWORD: Some(values.text(PASSWORD)).filter(|it| !it.is_empty()),
-        }),
+        None => UpdateCustomKeyStoreRequest {
+            cloud_hsm_cluster_id: new_text(CLUSTER, store.cloud_hsm_cluster_id.as_deref()),
+            key_store_password: Some(values.text(PASSWORD))
+                .filter(|pin| !pin.is_empty())
+                .map(Into::into),
+            ..Default::default()
+        },
     };
-    parameters[NEW_NAME] = changed(values, NEW_NAME, Some(&store.custom_key_store_name)).into();
-    if parameters.as_object().is_some_and(|all| all.values().all(Value::is_null)) {
+    request.new_custom_key_store_name = new_text(NEW_NAME, Some(&store.custom_key_store_name));
+    if request == UpdateCustomKeyStoreRequest::default() {
         return Err(Mistake::new("no field", "No setting differs from the stored one."));
     }
-    parameters["CustomKeyStoreId"] = store.custom_key_store_id.as_str().into();
-    Ok(parameters)
+    request.custom_key_store_id.clone_from(&store.custom_key_store_id);
+    Ok(request)
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
 
     fn changes_by(typed: &[(&str, &str)], file: &Value) -> Result<Value, Mistake> {
@@ -246,7 +277,10 @@ mod tests {
         if !file.is_null() {
             values.add_file(FILE, file.to_string().into());
         }
-        proxy_changes(&values, &stored).map(|it| json!([it[PATH], it[CREDENTIAL]["AccessKeyId"]]))
+        let request = proxy_changes(&values, &stored)?;
+        let credential = request.xks_proxy_authentication_credential;
+        let id = credential.as_ref().map(|credential| credential.access_key_id.expose());
+        Ok(json!([request.xks_proxy_uri_path, id]))
     }
 
     #[test]

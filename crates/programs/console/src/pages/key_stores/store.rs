@@ -3,10 +3,10 @@
 use maud::{Markup, html};
 use meridian_api_types::console::{FoundKeys, SearchKeys};
 use meridian_model::{
-    ConnectionStateType as State, DescribeCustomKeyStoresRequest, KeyStoreId,
+    ConnectCustomKeyStoreRequest, ConnectionStateType as State, DeleteCustomKeyStoreRequest,
+    DescribeCustomKeyStoresRequest, DisconnectCustomKeyStoreRequest, KeyStoreId,
     XksProxyConnectivityType,
 };
-use serde_json::json;
 
 use super::{Store, connection, graphs, kind, settings};
 use crate::client::{Call, Failure, Kind};
@@ -35,9 +35,9 @@ pub(super) async fn page(visit: &Visit, id: &str) -> Outcome {
     let search = SearchKeys { key_store: named, limit: Some(KEYS_SHOWN), ..SearchKeys::default() };
     let wanted = [CONNECT, DISCONNECT, UPDATE, DELETE, CREATE_KEY].map(|it| (it, "*"));
     let (described, permissions, found, measured) = tokio::join!(
-        visit.kms(describe),
+        visit.read(describe),
         visit.permissions(&wanted),
-        visit.ask(search),
+        visit.read(search),
         graphs::load(visit, id, range.span),
     );
     let store = described?.custom_key_stores.into_iter().next().ok_or_else(unknown)?;
@@ -153,9 +153,8 @@ fn refusal(
 fn actions(visit: &Visit, store: &Store, permissions: &Permissions, has_keys: bool) -> [Action; 4] {
     let id = &store.custom_key_store_id;
     let name = &store.custom_key_store_name;
-    let call = |operation| Call::kms(operation, json!({"CustomKeyStoreId": id}));
-    let simple = |action, title, operation, notice: &'static str| {
-        let call = call(operation);
+
+    let simple = |action, title, call: Call, notice: &'static str| {
         Action::new(visit, action, title, move |visit, _| {
             // The request only begins the change, which may still fail.
             let begun = Done::Go(visit.here(), Tone::Info, notice.to_owned());
@@ -164,20 +163,30 @@ fn actions(visit: &Visit, store: &Store, permissions: &Permissions, has_keys: bo
     };
     let refusal = |permission, states| refusal(store, permissions, permission, states);
     let notice = "The connection is requested. The state shows the result.";
-    let connect = simple("connect", "Connect", "ConnectCustomKeyStore", notice)
-        .text(html! { p {
-            "The leader tests the backend of " b { (name) } ". If it works, the keys in the key "
-            "store can be used."
-        } })
-        .unless(refusal(CONNECT, &[State::Disconnected]));
+    let connect = simple(
+        "connect",
+        "Connect",
+        Call::of(ConnectCustomKeyStoreRequest { custom_key_store_id: id.clone() }),
+        notice,
+    )
+    .text(html! { p {
+        "The leader tests the backend of " b { (name) } ". If it works, the keys in the key "
+        "store can be used."
+    } })
+    .unless(refusal(CONNECT, &[State::Disconnected]));
     let notice = "The keys in the key store are unavailable until it is connected.";
-    let disconnect = simple("disconnect", "Disconnect", "DisconnectCustomKeyStore", notice)
-        .text(html! { p {
-            "Nothing can use the keys in " b { (name) } " until it is connected again."
-        } })
-        .dangerous()
-        .unless(refusal(DISCONNECT, &[State::Connected, State::Connecting, State::Failed]));
-    let deletion = call("DeleteCustomKeyStore");
+    let disconnect = simple(
+        "disconnect",
+        "Disconnect",
+        Call::of(DisconnectCustomKeyStoreRequest { custom_key_store_id: id.clone() }),
+        notice,
+    )
+    .text(html! { p {
+        "Nothing can use the keys in " b { (name) } " until it is connected again."
+    } })
+    .dangerous()
+    .unless(refusal(DISCONNECT, &[State::Connected, State::Connecting, State::Failed]));
+    let deletion = Call::of(DeleteCustomKeyStoreRequest { custom_key_store_id: id.clone() });
     let delete = Action::new(visit, "delete", "Delete key store", move |visit, _| {
         let done = Done::at(visit.link(&["key-stores"]), "The key store is deleted.");
         Ok(Plan::calls(visit, vec![deletion.clone()], done))

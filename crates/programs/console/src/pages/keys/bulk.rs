@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 use meridian_api_types::console::{CheckPermissions, FoundKey, KEYS_PER_PAGE, LastUse, Permission};
-use meridian_model::{KeyId, KeyState, Timestamp};
-use serde_json::json;
+use meridian_model::{
+    DisableKeyRequest, EnableKeyRequest, KeyId, KeyState, ScheduleKeyDeletionRequest, Timestamp,
+};
 
 use super::columns::{Column, name_of};
 use super::{kept_parameters, obstacle};
@@ -137,7 +138,7 @@ impl Selection {
         let permission =
             |id: &String| Permission { action: change.permission(), resource: id.clone() };
         let permissions = ids.iter().map(permission).collect();
-        let answer = visit.ask(CheckPermissions { permissions }).await;
+        let answer = visit.read(CheckPermissions { permissions }).await;
         // Without an answer, the requests themselves decide.
         let allowed = answer.into_iter().flat_map(|it| it.allowed).chain(std::iter::repeat(true));
         Some(Self { change, keys: ids.into_iter().zip(allowed).collect() })
@@ -285,8 +286,16 @@ fn plan(
     if days.is_some_and(|days| !(7..=30).contains(&days)) {
         return Err(Mistake::new(WINDOW, "The waiting period is from 7 to 30 days."));
     }
-    let call =
-        move |it: &Target| Call::kms(change.operation(), json!({"KeyId": it.id, WINDOW: days}));
+    let call = move |target: &Target| {
+        let key_id = target.id.clone();
+        match change {
+            Change::Enable => Call::of(EnableKeyRequest { key_id }),
+            Change::Disable => Call::of(DisableKeyRequest { key_id }),
+            Change::Delete => {
+                Call::of(ScheduleKeyDeletionRequest { key_id, pending_window_in_days: days })
+            }
+        }
+    };
     let changed = targets.iter().filter(|it| it.refusal.is_none());
     let commands = changed.map(|it| visit.client.command(&call(it))).collect();
     let client = visit.client.clone();

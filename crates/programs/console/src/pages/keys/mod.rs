@@ -8,6 +8,7 @@ mod table;
 pub(super) use columns::{Column, name_of};
 use maud::{Markup, html};
 use meridian_api_types::console::FoundKeys;
+use meridian_model::CreateKeyRequest;
 pub(super) use query::{listed, offset};
 pub(super) use table::{beyond_the_end, hidden_values, no_rows, pager, table};
 
@@ -21,7 +22,7 @@ pub(super) async fn page(visit: &Visit) -> Outcome {
     let request = query::request(visit);
     let is_managed = request.is_managed == Some(true);
     let (found, permissions, selection) = tokio::join!(
-        visit.ask(request),
+        visit.read(request),
         visit.permissions(&[("kms:CreateKey", "*")]),
         Selection::load(visit),
     );
@@ -109,7 +110,7 @@ fn nothing(visit: &Visit, filters: &[Filter], is_managed: bool, create: &Markup)
             );
             return ui::empty("key", &sentence, "", &[]);
         }
-        let command = visit.client.command(&Call::kms("CreateKey", serde_json::json!({})));
+        let command = visit.client.command(&Call::of(CreateKeyRequest::default()));
         ui::empty("key", &format!("No keys in {region} yet."), create, &[command])
     })
 }

@@ -1,7 +1,7 @@
 //! The list of all metrics that have values.
 
 use maud::{Markup, html};
-use serde_json::json;
+use meridian_monitoring::shapes::cloudwatch::ListMetrics;
 
 use super::series::{self, Listed};
 use crate::listing;
@@ -13,7 +13,8 @@ use crate::visit::Visit;
 const NAMESPACES: [&str; 3] = ["AWS/KMS", "AWS/Usage", "Meridian"];
 
 pub(super) async fn page(visit: &Visit) -> Page {
-    let listed = series::list(visit, json!({"Namespace": visit.query("namespace")})).await;
+    let namespace = visit.query("namespace").map(str::to_owned);
+    let listed = series::list(visit, ListMetrics { namespace, ..ListMetrics::default() }).await;
     let filters = [
         Filter::text("q", "Name or dimension"),
         Filter::list("namespace", "Namespace", NAMESPACES.map(|it| (it, it))),

@@ -1,7 +1,7 @@
 //! The requests of the account: their number, errors, latency and throttles.
 
 use maud::{Markup, html};
-use serde_json::json;
+use meridian_monitoring::shapes::cloudwatch::ListMetrics;
 
 use super::series;
 use crate::client::Failure;
@@ -74,7 +74,10 @@ fn figure((name, statistic): (&str, &str)) -> Metric {
 pub(super) async fn page(visit: &Visit) -> Page {
     let range = Range::of(visit, "1h");
     let (listed, overall) = tokio::join!(
-        series::list(visit, json!({"Namespace": NAMESPACE})),
+        series::list(
+            visit,
+            ListMetrics { namespace: Some(NAMESPACE.into()), ..ListMetrics::default() }
+        ),
         Loaded::of(visit, range.span, FIGURES.map(figure).into()),
     );
     let known = listed.as_ref().map_or(&[][..], |listed| &listed.metrics);

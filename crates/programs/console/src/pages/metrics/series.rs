@@ -1,10 +1,9 @@
 //! Metrics in responses, in addresses and in words.
 
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use meridian_monitoring::shapes::cloudwatch::{self, ListMetrics};
 
-use crate::client::{Call, Failure};
-use crate::listing::{items, text};
+use crate::client::Failure;
 use crate::metrics::Metric;
 use crate::ui::chart::{Chart, Points, Series, Span, Style, Unit};
 use crate::ui::{self, format};
@@ -21,13 +20,8 @@ pub(crate) struct Listed {
 }
 
 /// Returns the metrics that have had values, for some parameters of `ListMetrics`.
-pub(crate) async fn list(visit: &Visit, filter: Value) -> Result<Listed, Failure> {
-    let call = |token: Option<&str>| {
-        let mut parameters = filter.clone();
-        parameters["NextToken"] = token.into();
-        Call::cloudwatch("ListMetrics", parameters)
-    };
-    let found = visit.read_all("Metrics", call).await?;
+pub(crate) async fn list(visit: &Visit, filter: ListMetrics) -> Result<Listed, Failure> {
+    let found = visit.read_all(|next_token| ListMetrics { next_token, ..filter.clone() }).await?;
     let mut metrics: Vec<Metric> = found.items.iter().map(described).collect();
     metrics.sort_by(|a, b| identity(a).cmp(&identity(b)));
     Ok(Listed { metrics, is_partial: found.is_partial })
@@ -39,22 +33,13 @@ pub(crate) fn identity(metric: &Metric) -> (&str, &str, &[(String, String)]) {
 }
 
 /// Returns the metric in a response, with its usual statistic.
-pub(crate) fn described(value: &Value) -> Metric {
-    let name = text(value, "MetricName");
-    let metric = Metric::new(text(value, "Namespace"), name, usual_statistic(name));
-    let with = |metric: Metric, it: &Value| metric.with(text(it, "Name"), text(it, "Value"));
-    items(value, "Dimensions").iter().fold(metric, with)
-}
-
-/// Returns the members that name a metric in a request.
-pub(crate) fn members(metric: &Metric) -> Value {
-    let dimension = |(name, value): &(String, String)| json!({"Name": name, "Value": value});
-    let dimensions: Vec<Value> = metric.dimensions.iter().map(dimension).collect();
-    json!({
-        "Namespace": metric.namespace,
-        "MetricName": metric.name,
-        "Dimensions": Some(dimensions).filter(|it| !it.is_empty()),
-    })
+pub(crate) fn described(listed: &cloudwatch::Metric) -> Metric {
+    let name = &listed.metric_name;
+    let metric = Metric::new(&listed.namespace, name, usual_statistic(name));
+    listed
+        .dimensions
+        .iter()
+        .fold(metric, |metric, dimension| metric.with(&dimension.name, &dimension.value))
 }
 
 fn usual_statistic(name: &str) -> &'static str {
@@ -161,14 +146,18 @@ impl Scale {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+    use crate::client::parsed;
 
     #[test]
     fn a_metric_returns_to_its_members() {
         let dimensions = [json!({"Name": "KeyId", "Value": "k"})];
-        let listed = json!({"Namespace": "N", "MetricName": EXPIRATION, "Dimensions": dimensions});
+        let listed =
+            parsed(json!({"Namespace": "N", "MetricName": EXPIRATION, "Dimensions": dimensions}));
         let metric = described(&listed);
-        assert_eq!(members(&metric), listed);
+        assert_eq!(metric.shape(), listed);
         assert_eq!(metric.statistic, "Minimum");
         assert_eq!(Scale::of(&metric).text(604_800.0), "7 d");
     }

@@ -1,8 +1,8 @@
 //! The chart of any one metric.
 
 use maud::{Markup, html};
+use meridian_monitoring::shapes::cloudwatch::GetMetricStatistics;
 use meridian_system::time_text::iso_seconds;
-use serde_json::json;
 
 use super::series::{self, Scale};
 use crate::client::Call;
@@ -82,11 +82,17 @@ fn title(visit: &Visit, metric: &Metric) -> Markup {
 }
 
 fn statistics(metric: &Metric, span: Span) -> Call {
-    let mut parameters = series::members(metric);
-    let list = if metric.statistic.starts_with('p') { "ExtendedStatistics" } else { "Statistics" };
-    parameters[list] = json!([metric.statistic]);
-    parameters["Period"] = span.step.as_secs().into();
-    parameters["StartTime"] = iso_seconds(span.start).into();
-    parameters["EndTime"] = iso_seconds(span.at(span.steps)).into();
-    Call::cloudwatch("GetMetricStatistics", parameters)
+    let shape = metric.shape();
+    let (extended_statistics, statistics) =
+        [metric.statistic.clone()].into_iter().partition(|name| name.starts_with('p'));
+    Call::of(GetMetricStatistics {
+        namespace: shape.namespace,
+        metric_name: shape.metric_name,
+        dimensions: shape.dimensions,
+        statistics,
+        extended_statistics,
+        period: span.step.as_secs(),
+        start_time: iso_seconds(span.start),
+        end_time: iso_seconds(span.at(span.steps)),
+    })
 }

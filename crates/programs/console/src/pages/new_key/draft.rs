@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use meridian_api_types::console::SearchKeys;
 use meridian_crypto::import::is_importable;
-use meridian_model::{KeyArn, KeyId, KeySpec, OriginType, WireEnum as _};
+use meridian_model::{
+    CreateAliasRequest, CreateKeyRequest, CreateKeyResponse, KeyArn, KeyId, KeySpec, OriginType,
+    Tag,
+};
 use meridian_policy::AccountScope;
-use serde_json::{Value, json};
 
 use super::input::{alias_name, pairs};
 use super::kinds::{PURPOSES, Purpose, Source};
-use crate::client::{Call, Failure, Kind};
-use crate::pages::key::policy::lockout::BYPASS;
+use crate::client::{ApiRequest, Call, Failure, Kind};
 use crate::pages::key::policy::principals::chosen;
 use crate::pages::key::policy::{Roles, Traits};
 use crate::visit::{Mistake, Values, Visit};
@@ -73,33 +74,37 @@ impl Draft {
     }
 
     /// Returns the call of `CreateKey`. It leaves out what is the default.
-    pub(super) fn creation(&self, policy: &str, is_bypassed: bool) -> Call {
-        let tag = |(key, value)| json!({"TagKey": key, "TagValue": value});
-        let tags: Vec<Value> = self.tags.iter().map(tag).collect();
+    pub(super) fn creation(&self, policy: &str, is_bypassed: bool) -> Call<CreateKeyResponse> {
+        let tags =
+            self.tags.clone().into_iter().map(|(tag_key, tag_value)| Tag { tag_key, tag_value });
         let is_special = self.spec != KeySpec::SymmetricDefault;
-        let origin = Some(self.source.origin).filter(|it| *it != OriginType::AwsKms);
-        let parameters = json!({
-            "Description": self.description,
-            "KeySpec": is_special.then_some(self.spec.as_str()),
-            "KeyUsage": is_special.then_some(self.purpose.usage.as_str()),
-            "Origin": origin,
-            "CustomKeyStoreId": self.source.is_store().then_some(&self.source.name),
-            "XksKeyId": self.external_id,
-            "MultiRegion": self.is_multi_region().then_some(true),
-            "Tags": (!tags.is_empty()).then_some(tags),
-            "Policy": policy,
-            BYPASS: is_bypassed.then_some(true),
-        });
-        Call::kms("CreateKey", parameters)
+        let request = CreateKeyRequest {
+            description: self.description.clone(),
+            key_spec: is_special.then_some(self.spec),
+            key_usage: is_special.then_some(self.purpose.usage),
+            origin: Some(self.source.origin).filter(|origin| *origin != OriginType::AwsKms),
+            custom_key_store_id: self.source.is_store().then(|| self.source.name.clone()),
+            xks_key_id: self.external_id.clone(),
+            multi_region: self.is_multi_region().then_some(true),
+            tags: tags.collect(),
+            policy: Some(policy.to_owned()),
+            bypass_policy_lockout_safety_check: is_bypassed.then_some(true),
+            customer_master_key_spec: None,
+        };
+        request.call()
     }
 
     /// Returns the call that gives the key with this ID its alias.
     pub(super) fn naming(&self, id: &str) -> Option<Call> {
         let alias = self.alias.as_ref()?;
-        Some(Call::kms("CreateAlias", json!({"AliasName": alias, "TargetKeyId": id})))
+        Some(Call::of(CreateAliasRequest { alias_name: alias.clone(), target_key_id: id.into() }))
     }
 
-    pub(super) fn commands(&self, visit: &Visit, creation: &Call) -> Vec<String> {
+    pub(super) fn commands(
+        &self,
+        visit: &Visit,
+        creation: &Call<CreateKeyResponse>,
+    ) -> Vec<String> {
         let create = visit.client.command(creation);
         let Some(naming) = self.naming("") else { return vec![create] };
         vec![
@@ -114,7 +119,7 @@ impl Draft {
         let Some(alias) = &self.alias else { return Ok(()) };
         let search =
             SearchKeys { text: Some(alias.clone()), has_alias: true, ..SearchKeys::default() };
-        let mut keys = visit.ask(search).await.into_iter().flat_map(|found| found.keys);
+        let mut keys = visit.read(search).await.into_iter().flat_map(|found| found.keys);
         let Some(owner) = keys.find(|key| key.aliases.contains(alias)) else { return Ok(()) };
         let message = format!("The key {} has the alias {alias} already.", owner.key_id);
         Err(Failure { code: ALIAS_TAKEN.to_owned(), ..Failure::new(Kind::Refused, message) })

@@ -40,7 +40,7 @@ impl Context {
         let mut wanted = vec![("kms:CreateKey", "*")];
         wanted.extend(alias.as_deref().map(|arn| ("kms:CreateAlias", arn)));
         let (stores, permissions) = tokio::join!(
-            visit.kms(DescribeCustomKeyStoresRequest::default()),
+            visit.read(DescribeCustomKeyStoresRequest::default()),
             visit.permissions(&wanted),
         );
         Ok(Self {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use meridian_model::OriginType;
+use meridian_model::{CreateKeyResponse, OriginType};
 
 use super::draft::Draft;
 use super::{Context, STEP};
@@ -98,10 +98,14 @@ fn action(visit: &Visit, context: &Context, draft: &Draft) -> Action {
     action.reviewed(caller.map(review)).dangerous()
 }
 
-async fn create(visit: Visit, draft: Draft, creation: Call) -> Result<Done, Failure> {
+async fn create(
+    visit: Visit,
+    draft: Draft,
+    creation: Call<CreateKeyResponse>,
+) -> Result<Done, Failure> {
     draft.check_alias(&visit).await?;
     let created = visit.client.send(&creation).await?;
-    let id = created["KeyMetadata"]["KeyId"].as_str().ok_or_else(Failure::unreadable)?;
+    let id = created.key_metadata.key_id.as_str();
     if let Some(naming) = draft.naming(id)
         && let Err(failure) = visit.client.send(&naming).await
     {

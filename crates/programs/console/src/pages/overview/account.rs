@@ -2,8 +2,7 @@
 
 use maud::{Markup, html};
 use meridian_api_types::console::{Finding, FoundKey, FoundKeys, KeyCounts, KeyOrder, SearchKeys};
-use meridian_model::{KeyState, Timestamp, WireEnum as _};
-use serde_json::json;
+use meridian_model::{CreateKeyRequest, KeyState, Timestamp, WireEnum as _};
 
 use super::alarms::Alarms;
 use super::figures::{self, UNKNOWN};
@@ -33,9 +32,9 @@ pub(super) async fn page(visit: &Visit, range: Range) -> Page {
     };
     let (usages, keys, deleted, expiring, alarms) = tokio::join!(
         Usages::of_region(visit, range),
-        visit.ask(counting),
-        visit.ask(ending(Finding::PendingDeletion)),
-        visit.ask(ending(Finding::Expires)),
+        visit.read(counting),
+        visit.read(ending(Finding::PendingDeletion)),
+        visit.read(ending(Finding::Expires)),
         Alarms::load(visit, vec![visit.region().clone()]),
     );
     let counts = keys.map(|found| found.counts.unwrap_or_default());
@@ -72,7 +71,7 @@ fn states(visit: &Visit, counts: &KeyCounts) -> Markup {
     if counts.by_state.is_empty() {
         let text = format!("No keys in {} yet.", visit.region());
         let create = html! { a.button.main href=(visit.link(&["keys", "new"])) { "Create key" } };
-        let command = visit.client.command(&Call::kms("CreateKey", json!({})));
+        let command = visit.client.command(&Call::of(CreateKeyRequest::default()));
         return ui::empty("key", &text, create, &[command]);
     }
     let count = |name: &&str| Some((KeyState::from_wire(name)?, *counts.by_state.get(*name)?));

@@ -3,9 +3,9 @@
 use futures::future::join_all;
 use maud::{Markup, html};
 use meridian_model::Region;
-use serde_json::{Value, json};
+use meridian_monitoring::shapes::cloudwatch::{AlarmList, DescribeAlarms, MetricAlarm};
 
-use crate::client::{Call, Failure, Kind};
+use crate::client::{Failure, Kind};
 use crate::ui::{self, Card, Tone, Width, format};
 use crate::visit::Visit;
 
@@ -13,27 +13,31 @@ use crate::visit::Visit;
 const ROWS: usize = 8;
 
 /// What each Region has said about the alarms of the caller's account.
-pub(super) struct Alarms(Vec<(Region, Result<Value, Failure>)>);
+pub(super) struct Alarms(Vec<(Region, Result<AlarmList, Failure>)>);
 
 impl Alarms {
     pub(super) async fn load(visit: &Visit, regions: Vec<Region>) -> Self {
         let ask = async |region: Region| {
-            let firing = json!({"StateValue": "ALARM", "MaxRecords": ROWS});
-            let call = Call::cloudwatch("DescribeAlarms", firing).in_region(&region);
-            (region, visit.read(call).await)
+            let firing = DescribeAlarms {
+                state_value: Some("ALARM".into()),
+                max_records: Some(ROWS),
+                ..DescribeAlarms::default()
+            };
+            let answer = visit.read_in(&region, firing).await;
+            (region, answer)
         };
         Self(join_all(regions.into_iter().map(ask)).await)
     }
 
-    fn firing(&self) -> impl Iterator<Item = (&Region, &Value)> {
+    fn firing(&self) -> impl Iterator<Item = (&Region, &MetricAlarm)> {
         self.0.iter().flat_map(|(region, answer)| {
-            let alarms = answer.as_ref().ok().and_then(|it| it["MetricAlarms"].as_array());
-            alarms.into_iter().flatten().map(move |alarm| (region, alarm))
+            let alarms = answer.iter().flat_map(|list| &list.metric_alarms);
+            alarms.map(move |alarm| (region, alarm))
         })
     }
 
     fn has_more(&self) -> bool {
-        self.0.iter().any(|(_, answer)| answer.as_ref().is_ok_and(|it| it["NextToken"].is_string()))
+        self.0.iter().any(|(_, answer)| answer.as_ref().is_ok_and(|list| list.next_token.is_some()))
     }
 
     /// Returns why the alarms of a Region that is running are unknown.
@@ -73,8 +77,7 @@ impl Alarms {
         let has_regions = self.0.len() > 1;
         let rows = html! {
             @for (region, alarm) in self.firing() {
-                @let name = alarm["AlarmName"].as_str().unwrap_or_default();
-                @let since = format::timestamp(&alarm["StateUpdatedTimestamp"]);
+                @let name = &alarm.alarm_name;
                 tr {
                     td { (ui::state(Tone::Bad, "Alarm")) }
                     td.wrap {
@@ -82,7 +85,7 @@ impl Alarms {
                         @else { (name) }
                     }
                     @if has_regions { td { (region) } }
-                    td.number { @if let Some(at) = since { (format::ago(at, visit.now())) } }
+                    td.number { (format::ago(alarm.state_updated_timestamp.0, visit.now())) }
                 }
             }
         };

@@ -7,10 +7,9 @@ use maud::{Markup, html};
 use meridian_api_types::admin::AuditPage;
 use meridian_api_types::console::SearchAudit;
 use meridian_audit::search::Term;
-use meridian_model::Timestamp;
-use serde_json::json;
+use meridian_model::{ListAliasesRequest, Timestamp};
 
-use crate::client::{Call, Failure};
+use crate::client::Failure;
 use crate::pages::cluster::dash;
 use crate::records::{self, Record};
 use crate::ui::{self, Card, Tone, Width, format};
@@ -42,7 +41,7 @@ pub(super) async fn load(visit: &Visit) -> Result<Known<Changes>, Failure> {
     let name = format!("changes {}", visit.region());
     let former = visit.last::<Changes>(name.clone()).map(|(_, changes)| changes);
     let changes = async {
-        let page = visit.ask(search).await?;
+        let page = visit.read(search).await?;
         // A change of an alias has a record, so most refreshes need not ask for the names.
         let names = match former.filter(|former| former.page.records == page.records) {
             Some(former) => former.names,
@@ -63,9 +62,10 @@ async fn names(visit: &Visit, records: &[Record]) -> BTreeMap<String, String> {
     let name_of = |id: &str| {
         let id = id.to_owned();
         async move {
-            let call = Call::kms("ListAliases", json!({"KeyId": id, "Limit": 1}));
-            let listed = visit.read(call).await.ok()?;
-            let name = listed["Aliases"][0]["AliasName"].as_str()?.strip_prefix("alias/")?;
+            let request =
+                ListAliasesRequest { key_id: Some(id.clone()), limit: Some(1), marker: None };
+            let listed = visit.read(request).await.ok()?;
+            let name = listed.aliases.first()?.alias_name.strip_prefix("alias/")?;
             Some((id, name.to_owned()))
         }
     };

@@ -1,20 +1,23 @@
 //! Requests for higher quotas.
 
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use meridian_monitoring::shapes::quotas::{
+    ListRequestedServiceQuotaChangeHistory, QuotaChange, RequestServiceQuotaIncrease,
+};
+use serde_json::Value;
 
 use super::usage::{self, Quota};
-use crate::client::{Call, Failure};
+use crate::client::{ApiRequest, Failure};
 use crate::forms::{Action, Done, Field, Plan};
-use crate::listing::{self, text};
+use crate::listing;
 use crate::ui::{self, Tone, format};
 use crate::visit::{Mistake, Values, Visit};
 
-pub(super) async fn load(visit: &Visit) -> Result<Vec<Value>, Failure> {
-    let call = |token: Option<&str>| {
-        Call::quotas("ListRequestedServiceQuotaChangeHistory", json!({"NextToken": token}))
-    };
-    Ok(visit.read_all("RequestedQuotas", call).await?.items)
+pub(super) async fn load(visit: &Visit) -> Result<Vec<QuotaChange>, Failure> {
+    Ok(visit
+        .read_all(|next_token| ListRequestedServiceQuotaChangeHistory { next_token })
+        .await?
+        .items)
 }
 
 pub(super) fn action(visit: &Visit, quotas: &[Quota]) -> Action {
@@ -39,17 +42,17 @@ pub(super) fn action(visit: &Visit, quotas: &[Quota]) -> Action {
 }
 
 fn plan(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
-    let parameters = json!({
-        "ServiceCode": "kms",
-        "QuotaCode": values.text("QuotaCode"),
-        "DesiredValue": values.number::<serde_json::Number>("DesiredValue")?,
-    });
-    let call = Call::quotas("RequestServiceQuotaIncrease", parameters);
+    let call = RequestServiceQuotaIncrease {
+        service_code: "kms".into(),
+        quota_code: values.text("QuotaCode").into(),
+        desired_value: values.number("DesiredValue")?,
+    }
+    .call();
     let client = visit.client.clone();
     let here = visit.here();
     Ok(Plan::new(vec![client.command(&call)], async move {
         let response = client.send(&call).await?;
-        let notice = match text(&response["RequestedQuota"], "Status") {
+        let notice = match response.requested_quota.status.as_str() {
             "APPROVED" => "The increase is approved.",
             _ => "The request waits for an operator.",
         };
@@ -57,7 +60,7 @@ fn plan(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
     }))
 }
 
-pub(super) fn table(visit: &Visit, requests: &[Value]) -> Markup {
+pub(super) fn table(visit: &Visit, requests: &[QuotaChange]) -> Markup {
     if requests.is_empty() {
         let sentence = format!("No increase has been requested in {}.", visit.region());
         return ui::empty("gauge", &sentence, "", &[]);
@@ -66,7 +69,10 @@ pub(super) fn table(visit: &Visit, requests: &[Value]) -> Markup {
         th { "Quota" } th.number { "New limit" } th { "State" } th { "Requested" } th { "By" }
         th { "ID" }
     };
-    let pending = requests.iter().find(|it| it["Status"] == "PENDING").map(|it| text(it, "Id"));
+    let pending = requests
+        .iter()
+        .find(|request| request.status == "PENDING")
+        .map(|request| request.id.as_str());
     html! {
         (listing::paged(visit, "Requested increases", head, requests, |it| row(visit, it)))
         @if let Some(id) = pending {
@@ -77,22 +83,22 @@ pub(super) fn table(visit: &Visit, requests: &[Value]) -> Markup {
     }
 }
 
-fn row(visit: &Visit, request: &Value) -> Markup {
-    let (tone, state) = match text(request, "Status") {
+fn row(visit: &Visit, request: &QuotaChange) -> Markup {
+    let (tone, state) = match request.status.as_str() {
         "PENDING" => (Tone::Warn, "Waiting"),
         "APPROVED" => (Tone::Good, "Approved"),
         "DENIED" => (Tone::Bad, "Denied"),
         other => (Tone::Plain, other),
     };
-    let requester: Value = serde_json::from_str(text(request, "Requester")).unwrap_or_default();
+    let requester: Value = serde_json::from_str(&request.requester).unwrap_or_default();
     html! {
         tr {
-            td { (usage::name(text(request, "QuotaName"))) }
-            td.number { (format::number(request["DesiredValue"].as_f64().unwrap_or_default())) }
+            td { (usage::name(request.quota_name.as_deref().unwrap_or_default())) }
+            td.number { (format::number(request.desired_value)) }
             td { (ui::badge(tone, state)) }
-            td { (listing::ago(visit, &request["Created"])) }
-            td.clip { (text(&requester, "callerArn").splitn(6, ':').last().unwrap_or_default()) }
-            td { (ui::identifier(text(request, "Id"), "the ID of the request")) }
+            td { (listing::ago(visit, request.created)) }
+            td.clip { (requester["callerArn"].as_str().unwrap_or_default().splitn(6, ':').last().unwrap_or_default()) }
+            td { (ui::identifier(&request.id, "the ID of the request")) }
         }
     }
 }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use meridian_monitoring::shapes::cloudwatch::{DimensionFilter, ListMetrics};
+use meridian_monitoring::shapes::quotas::{ListServiceQuotas, ServiceQuota};
 
-use crate::client::{Call, Failure};
-use crate::listing::text;
+use crate::client::Failure;
 use crate::metrics::{self, Metric};
 use crate::pages::metrics::series;
 use crate::ui::chart::{Points, Span};
@@ -25,22 +25,19 @@ pub(crate) struct Quota {
 }
 
 impl Quota {
-    fn of(described: &Value) -> Self {
-        let usage = &described["UsageMetric"];
-        let metric = usage["MetricDimensions"].as_object().map(|dimensions| {
-            let [namespace, name, statistic] =
-                ["MetricNamespace", "MetricName", "MetricStatisticRecommendation"]
-                    .map(|member| text(usage, member));
-            dimensions.iter().fold(Metric::new(namespace, name, statistic), |metric, (name, it)| {
-                metric.with(name, it.as_str().unwrap_or_default())
-            })
+    fn of(described: &ServiceQuota) -> Self {
+        let metric = described.usage_metric.as_ref().map(|usage| Metric {
+            namespace: usage.metric_namespace.clone(),
+            name: usage.metric_name.clone(),
+            dimensions: usage.metric_dimensions.0.clone().into_iter().collect(),
+            statistic: usage.metric_statistic_recommendation.clone(),
         });
         Self {
-            code: text(described, "QuotaCode").to_owned(),
-            name: name(text(described, "QuotaName")),
-            limit: described["Value"].as_f64().unwrap_or_default(),
-            is_rate: described["Period"].is_object(),
-            is_adjustable: described["Adjustable"] == true,
+            code: described.quota_code.clone(),
+            name: name(&described.quota_name),
+            limit: described.value,
+            is_rate: described.period.is_some(),
+            is_adjustable: described.adjustable,
             metric,
         }
     }
@@ -65,10 +62,8 @@ pub(super) fn name(official: &str) -> String {
 }
 
 pub(crate) async fn quotas(visit: &Visit) -> Result<Vec<Quota>, Failure> {
-    let call = |token: Option<&str>| {
-        Call::quotas("ListServiceQuotas", json!({"ServiceCode": "kms", "NextToken": token}))
-    };
-    Ok(visit.read_all("Quotas", call).await?.items.iter().map(Quota::of).collect())
+    let request = |next_token| ListServiceQuotas { service_code: "kms".into(), next_token };
+    Ok(visit.read_all(request).await?.items.iter().map(Quota::of).collect())
 }
 
 /// The use of one quota.
@@ -83,7 +78,11 @@ pub(super) struct Usage {
 pub(super) struct Measured(Vec<(Metric, Points)>);
 
 pub(super) async fn measure(visit: &Visit) -> Result<Measured, Failure> {
-    let filter = json!({"Dimensions": [{"Name": "Resource"}], "RecentlyActive": "PT3H"});
+    let filter = ListMetrics {
+        dimensions: vec![DimensionFilter { name: "Resource".into(), value: None }],
+        recently_active: Some("PT3H".into()),
+        ..ListMetrics::default()
+    };
     let mut wanted = series::list(visit, filter).await?.metrics;
     wanted.retain(|it| ["AWS/Usage", "Meridian"].contains(&it.namespace.as_str()));
     let span = Span::until(visit.now(), STEP, 61);
@@ -124,7 +123,11 @@ mod tests {
         let points = vec![Some(120.0), Some(30.0), None];
         let measured = Measured(["Use", "Throttles"].map(|it| (metric(it), points.clone())).into());
         let usage = |name, is_rate| {
-            measured.of(&Quota { is_rate, metric: Some(metric(name)), ..Quota::of(&Value::Null) })
+            measured.of(&Quota {
+                is_rate,
+                metric: Some(metric(name)),
+                ..Quota::of(&ServiceQuota::default())
+            })
         };
         assert_eq!(usage("Use", true), Some(Usage { amount: 2.0, throttled: 150.0 }));
         assert_eq!(usage("Use", false).map(|it| it.amount), Some(30.0));

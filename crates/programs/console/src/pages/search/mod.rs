@@ -33,7 +33,7 @@ pub(super) async fn page(visit: &Visit) -> Outcome {
     let name = arn.as_ref().map_or(text, |it| it.resource.trim_start_matches("key/"));
     let request =
         SearchKeys { text: Some(name.to_owned()), is_managed: None, ..keys::listed(visit) };
-    let found = visit.ask(request).await;
+    let found = visit.read(request).await;
     if let Some(id) = named_key(visit, name, &found).await {
         return Ok(Reply::Redirect(visit.link(&["keys", &id])));
     }
@@ -83,14 +83,14 @@ async fn named_key(
         return None;
     }
     let request = DescribeKeyRequest { key_id: name, ..DescribeKeyRequest::default() };
-    Some(visit.kms(request).await.ok()?.key_metadata.key_id)
+    Some(visit.read(request).await.ok()?.key_metadata.key_id)
 }
 
 /// Returns the address of the request or the event with this ID.
 async fn record(visit: &Visit, id: &str) -> Result<Link, Failure> {
     let first = async |term: Term| {
         let request = SearchAudit { terms: vec![term], limit: Some(1), ..SearchAudit::default() };
-        let record = Record::all(&visit.ask(request).await?).into_iter().next();
+        let record = Record::all(&visit.read(request).await?).into_iter().next();
         record.ok_or_else(|| Failure::new(Kind::NotFound, ""))
     };
     let request = async {

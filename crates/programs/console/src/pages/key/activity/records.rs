@@ -23,7 +23,7 @@ pub(super) async fn card(visit: &Visit, key: &Key, range: Range) -> Markup {
         positions: visit.query("offset").and_then(|it| serde_json::from_str(it).ok()),
         ..SearchAudit::default()
     };
-    let found = visit.ask(request).await;
+    let found = visit.read(request).await;
     let trail = visit.link(&["audit"]).with("key", &key.id);
     Card::new("Audit records", Width::Full)
         .note(format!("last {}, newest first", range.text))

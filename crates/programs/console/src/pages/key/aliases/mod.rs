@@ -1,8 +1,9 @@
 //! The aliases of a key.
 
 use maud::{Markup, html};
-use meridian_model::{ListAliasesRequest, ListAliasesResponse};
-use serde_json::json;
+use meridian_model::{
+    CreateAliasRequest, ListAliasesRequest, ListAliasesResponse, UpdateAliasRequest,
+};
 
 use super::Key;
 use super::grants::paging;
@@ -21,7 +22,7 @@ pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
         limit: Some(paging::ROWS),
         marker: paging::marker(visit),
     };
-    let (aliases, policy) = tokio::join!(visit.kms(request), policy::load(visit, key));
+    let (aliases, policy) = tokio::join!(visit.read(request), policy::load(visit, key));
     let warning = Label::Alias(visit.query("_alias").unwrap_or_default()).warning(&policy);
     let add = add(visit, key);
     let point = point(visit, key, &warning);
@@ -72,7 +73,7 @@ fn table(
 }
 
 fn creation(id: &str, alias: &str) -> Call {
-    Call::kms("CreateAlias", json!({"AliasName": alias, "TargetKeyId": id}))
+    Call::of(CreateAliasRequest { alias_name: alias.into(), target_key_id: id.into() })
 }
 
 /// Returns the action that adds an alias. The parameter `_missing` has one that could not be
@@ -118,8 +119,8 @@ fn point(visit: &Visit, key: &Key, warning: &Markup) -> Action {
     let own = key.aliases.clone().ok();
     let plan = move |visit: &Visit, values: &Values| {
         let alias = own_alias(own.as_ref(), values)?;
-        let target = values.optional("TargetKeyId");
-        let call = Call::kms("UpdateAlias", json!({"AliasName": alias, "TargetKeyId": target}));
+        let target_key_id = values.text("TargetKeyId").trim().to_owned();
+        let call = Call::of(UpdateAliasRequest { alias_name: alias.to_owned(), target_key_id });
         Ok(Plan::call(visit, call, format!("`{alias}` now names the other key.")))
     };
     let target = Field::text("TargetKeyId", "Other key")

@@ -34,7 +34,7 @@ pub(super) async fn load(visit: &Visit, key: &Key) -> Result<AuditPage, Failure>
         limit: Some(RECORDS_MAX),
         ..SearchAudit::default()
     };
-    visit.ask(search).await
+    visit.read(search).await
 }
 
 /// Returns the callers of cryptographic operations and of `GetPublicKey`, the newest first.

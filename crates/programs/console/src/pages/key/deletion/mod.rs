@@ -9,9 +9,8 @@ use maud::{Markup, html};
 use meridian_api_types::console::{DescribeKeyStatus, KeyStatus};
 use meridian_model::{
     GetKeyLastUsageRequest, GetKeyLastUsageResponse, KeySpec, KeyState, KeyUsageType,
-    ListGrantsRequest, ListGrantsResponse, Region,
+    ListGrantsRequest, ListGrantsResponse, Region, ScheduleKeyDeletionRequest,
 };
-use serde_json::json;
 use tokio::time::Instant;
 
 use super::Key;
@@ -40,7 +39,7 @@ pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
         last_uses(&reader, key),
         callers::load(&reader, key),
         super::grants::list(&reader, of_grants),
-        reader.ask(DescribeKeyStatus { key_id: key.id.clone() }),
+        reader.read(DescribeKeyStatus { key_id: key.id.clone() }),
     );
     let cards = html! {
         (callers::card(visit, key, &records))
@@ -62,7 +61,7 @@ async fn last_uses(visit: &Visit, key: &Key) -> Vec<LastUse> {
     let regions = [visit.region().clone()].into_iter().chain(set.filter(|it| it != visit.region()));
     join_all(regions.map(|region| async move {
         let request = GetKeyLastUsageRequest { key_id: key.id.clone() };
-        let answer = visit.kms_in(&region, request).await;
+        let answer = visit.read_in(&region, request).await;
         (region, answer)
     }))
     .await
@@ -199,9 +198,12 @@ fn schedule(visit: &Visit, key: &Key) -> Action {
     let id = key.id.clone();
     let summary = key.link(visit, "");
     let plan = move |visit: &Visit, values: &Values| {
-        let parameters = json!({"KeyId": id, DAYS: values.number::<u32>(DAYS)?});
+        let request = ScheduleKeyDeletionRequest {
+            key_id: id.clone(),
+            pending_window_in_days: values.number(DAYS)?,
+        };
         let done = Done::at(summary.clone(), "The deletion is scheduled.");
-        Ok(Plan::calls(visit, vec![Call::kms("ScheduleKeyDeletion", parameters)], done))
+        Ok(Plan::calls(visit, vec![Call::of(request)], done))
     };
     let days = (7..=30).rev().map(|days| (days, format::count(days, "day")));
     let is_updating = key.metadata.key_state == KeyState::Updating;

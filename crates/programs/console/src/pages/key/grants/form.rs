@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::html;
-use meridian_model::{GrantListEntry, GrantOperation, KeyState, Partition, WireEnum as _};
+use meridian_model::{
+    CreateGrantRequest, GrantConstraints, GrantListEntry, GrantOperation, KeyState, Partition,
+    RevokeGrantRequest, WireEnum as _,
+};
 use meridian_policy::grant_creation::supports;
-use serde_json::{Value, json};
 
 use super::{context, grantee, retiring};
-use crate::client::{Call, Failure};
+use crate::client::{ApiRequest, Call, Failure};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::pages::key::Key;
 use crate::pages::key::policy::principals::arn_of;
@@ -20,45 +22,59 @@ use crate::visit::{Mistake, Values, Visit};
 pub(super) const REPLACE: &str = "replace-grant";
 const GRANTEE: &str = "GranteePrincipal";
 const RETIRING: &str = "RetiringPrincipal";
-const SUBSET: &str = "EncryptionContextSubset";
-const EQUALS: &str = "EncryptionContextEquals";
 const STATES: [KeyState; 3] = [KeyState::Enabled, KeyState::Unavailable, KeyState::Updating];
 
 /// Returns the parameters of `CreateGrant`.
-fn parameters(id: &str, partition: Partition, values: &Values) -> Result<Value, Mistake> {
-    let operations: BTreeSet<&str> = values.all("Operations").collect();
-    let mut constraints = json!({});
-    let pairs = pairs(values, "context")?;
-    if !pairs.is_empty() {
-        constraints[if values.is_set("exact") { EQUALS } else { SUBSET }] = json!(pairs);
-    } else if values.is_set("exact") {
+fn request(id: &str, partition: Partition, values: &Values) -> Result<CreateGrantRequest, Mistake> {
+    let names: BTreeSet<&str> = values.all("Operations").collect();
+    let operations = names.into_iter().map(str::parse).collect::<Result<_, _>>();
+    let constraints = constraints(values)?;
+    let (grantee_principal, grantee_service_principal) = party(values, GRANTEE, partition)?;
+    let (retiring_principal, retiring_service_principal) = party(values, RETIRING, partition)?;
+    Ok(CreateGrantRequest {
+        key_id: id.to_owned(),
+        name: values.owned("Name"),
+        operations: operations.map_err(|_| Mistake::new("Operations", "Choose from the list."))?,
+        constraints: Some(constraints).filter(|given| *given != GrantConstraints::default()),
+        grantee_principal,
+        grantee_service_principal,
+        retiring_principal,
+        retiring_service_principal,
+        ..CreateGrantRequest::default()
+    })
+}
+
+fn constraints(values: &Values) -> Result<GrantConstraints, Mistake> {
+    let pairs = Some(pairs(values, "context")?).filter(|pairs| !pairs.is_empty());
+    let is_exact = values.is_set("exact");
+    if is_exact && pairs.is_none() {
         return Err(Mistake::new("context", "Name the pairs that requests must have."));
     }
-    if let Some(arn) = values.optional("SourceArn") {
-        constraints["SourceArn"] = json!(arn);
+    let (encryption_context_equals, encryption_context_subset) =
+        if is_exact { (pairs, None) } else { (None, pairs) };
+    Ok(GrantConstraints {
+        encryption_context_equals,
+        encryption_context_subset,
+        source_arn: values.owned("SourceArn"),
+    })
+}
+
+/// Returns the party in a field, either as a principal or as a service principal.
+fn party(
+    values: &Values,
+    field: &str,
+    partition: Partition,
+) -> Result<(Option<String>, Option<String>), Mistake> {
+    let Some(name) = values.optional(field) else { return Ok((None, None)) };
+    if let Some(arn) = arn_of(name, partition) {
+        return Ok((Some(arn), None));
     }
-    let mut parameters = json!({
-        "KeyId": id,
-        "Name": values.optional("Name"),
-        "Operations": operations,
-        "Constraints": Some(constraints).filter(|it| *it != json!({})),
-    });
-    let parties = [(GRANTEE, "GranteeServicePrincipal"), (RETIRING, "RetiringServicePrincipal")];
-    for (field, of_service) in parties {
-        let Some(name) = values.optional(field) else { continue };
-        match arn_of(name, partition) {
-            Some(arn) => parameters[field] = json!(arn),
-            None if name.contains('.') && !name.contains(':') => {
-                // The members for services need a source.
-                parameters[if values.is_set("SourceArn") { of_service } else { field }] =
-                    json!(name);
-            }
-            None => {
-                return Err(Mistake::new(field, "This is not an ARN, an account or a service."));
-            }
-        }
+    if !name.contains('.') || name.contains(':') {
+        return Err(Mistake::new(field, "This is not an ARN, an account or a service."));
     }
-    Ok(parameters)
+    // The parameters for services need a source.
+    let service = Some(name.to_owned());
+    Ok(if values.is_set("SourceArn") { (None, service) } else { (service, None) })
 }
 
 /// Returns the values of the form that describe a grant.
@@ -132,7 +148,7 @@ pub(super) fn create(visit: &Visit, key: &Key, partition: Partition) -> Action {
     let replicas = Replicas::of(visit, key);
     let elsewhere = replicas.field("Otherwise the grantee loses its access in a failover.");
     let plan = move |visit: &Visit, values: &Values| {
-        let change = Change::Call(Call::kms("CreateGrant", parameters(&id, partition, values)?));
+        let change = Change::Call(Call::of(request(&id, partition, values)?));
         Ok(replicas.plan(visit, values, change, "The grant is created.".to_owned()))
     };
     Action::new(visit, "create-grant", "Create grant", plan)
@@ -142,7 +158,11 @@ pub(super) fn create(visit: &Visit, key: &Key, partition: Partition) -> Action {
 }
 
 fn revocation(id: &str, values: &Values) -> Call {
-    Call::kms("RevokeGrant", json!({"KeyId": id, "GrantId": values.text("grant")}))
+    Call::of(RevokeGrantRequest {
+        key_id: id.into(),
+        grant_id: values.text("grant").into(),
+        dry_run: None,
+    })
 }
 
 pub(super) fn revoke(visit: &Visit, key: &Key) -> Action {
@@ -174,14 +194,13 @@ pub(super) fn replace(
         Err(failure) => Some(failure.to_string()),
     });
     let id = key.id.clone();
-    let unchanged = parameters(&key.id, partition, &initial).ok();
+    let unchanged = request(&key.id, partition, &initial).ok();
     let plan = move |visit: &Visit, values: &Values| {
-        let parameters = parameters(&id, partition, values)?;
-        if unchanged.as_ref() == Some(&parameters) {
+        let new = request(&id, partition, values)?;
+        if unchanged.as_ref() == Some(&new) {
             return Err(Mistake::new("grant", "The new grant is the same as this one."));
         }
-        let calls = [Call::kms("CreateGrant", parameters), revocation(&id, values)];
-        Ok(replacement(visit, calls, values.text("grant").to_owned()))
+        Ok(replacement(visit, new, revocation(&id, values), values.text("grant").to_owned()))
     };
     Action::new(visit, REPLACE, "Replace grant", plan)
         .text(html! {
@@ -195,14 +214,14 @@ pub(super) fn replace(
         .unless(problem)
 }
 
-fn replacement(visit: &Visit, calls: [Call; 2], old_id: String) -> Plan {
+fn replacement(visit: &Visit, new: CreateGrantRequest, revoke: Call, old_id: String) -> Plan {
     let client = visit.client.clone();
     let here = visit.here();
-    let commands = calls.iter().map(|call| client.command(call)).collect();
-    let [create, revoke] = calls;
+    let create = new.call();
+    let commands = vec![client.command(&create), client.command(&revoke)];
     Plan::new(commands, async move {
         // A request with a name returns the existing grant if that has the same terms.
-        if client.send(&create).await?["GrantId"] == old_id.as_str() {
+        if client.send(&create).await?.grant_id == old_id {
             return Ok(Done::at(here, "The grant has these terms already."));
         }
         Ok(match client.send(&revoke).await {
@@ -237,10 +256,10 @@ mod tests {
 
     #[test]
     fn a_replacement_starts_with_the_same_terms() {
-        let parameters = parameters("k", Partition::Aws, &values_of(&grant(&[("a", "b=c")])));
-        let parameters = parameters.unwrap();
-        assert_eq!(parameters["Constraints"], json!({EQUALS: {"a": "b=c"}}));
-        assert_eq!(parameters["GranteePrincipal"], "logs.amazonaws.com");
+        let request = request("k", Partition::Aws, &values_of(&grant(&[("a", "b=c")]))).unwrap();
+        let context = request.constraints.unwrap().encryption_context_equals;
+        assert_eq!(context, Some([("a".into(), "b=c".into())].into()));
+        assert_eq!(request.grantee_principal.as_deref(), Some("logs.amazonaws.com"));
     }
 
     #[test]

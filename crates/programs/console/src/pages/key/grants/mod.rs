@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 use meridian_model::{
-    AccountId, GrantListEntry, KmsRequest as _, ListGrantsRequest, ListGrantsResponse, Operation,
-    Partition, Region, Response, WireEnum as _,
+    AccountId, CreateGrantRequest, GrantListEntry, GrantOperation, ListGrantsRequest,
+    ListGrantsResponse, Partition, WireEnum as _,
 };
-use serde_json::{Value, json};
 
 use super::Key;
 use super::policy::principals::{arn_of, principal};
@@ -53,22 +52,7 @@ pub(super) async fn list(
     visit: &Visit,
     request: ListGrantsRequest,
 ) -> Result<ListGrantsResponse, Failure> {
-    list_in(visit, visit.region(), request).await
-}
-
-/// Returns a page of the grants in any Region.
-pub(super) async fn list_in(
-    visit: &Visit,
-    region: &Region,
-    request: ListGrantsRequest,
-) -> Result<ListGrantsResponse, Failure> {
-    let mut page = visit.read(Call::of(request).in_region(region)).await?;
-    let grants = page.get_mut("Grants").and_then(Value::as_array_mut).into_iter().flatten();
-    for grant in grants.filter_map(Value::as_object_mut) {
-        grant.retain(|member, value| member != "Name" || value != "");
-    }
-    let response = Response::decode(Operation::ListGrants, page.to_string().as_bytes());
-    response.ok().and_then(ListGrantsRequest::select).ok_or_else(Failure::unreadable)
+    visit.read_in(visit.region(), request).await
 }
 
 fn request(visit: &Visit, key: &Key, partition: Partition) -> ListGrantsRequest {
@@ -116,9 +100,13 @@ fn context(grant: &GrantListEntry) -> Option<(&BTreeMap<String, String>, bool)> 
 }
 
 fn empty(visit: &Visit, key: &Key, create: &Action) -> Markup {
-    let parameters =
-        json!({"KeyId": key.id, "GranteePrincipal": "", "Operations": ["DescribeKey"]});
-    let call = Call::kms("CreateGrant", parameters).shown_as("GranteePrincipal", "\"$ROLE_ARN\"");
+    let request = CreateGrantRequest {
+        key_id: key.id.clone(),
+        grantee_principal: Some(String::new()),
+        operations: vec![GrantOperation::DescribeKey],
+        ..CreateGrantRequest::default()
+    };
+    let call = Call::of(request).shown_as("GranteePrincipal", "\"$ROLE_ARN\"");
     ui::empty("shield", "This key has no grants.", create.button(), &[visit.client.command(&call)])
 }
 

@@ -2,16 +2,17 @@
 
 use maud::{Markup, html};
 use meridian_model::{
-    AlgorithmSpec, Blob, KeyArn, KeyState, OriginType, Partition, RotationsListEntry, Timestamp,
-    WireEnum as _,
+    AlgorithmSpec, Blob, DeleteImportedKeyMaterialRequest, ExpirationModelType,
+    GetParametersForImportRequest, GetParametersForImportResponse, ImportKeyMaterialRequest,
+    KeyArn, KeyState, OriginType, Partition, RotationsListEntry, Timestamp, WireEnum as _,
+    WrappingKeySpec,
 };
 use meridian_system::time_text::{parse_duration, parse_moment};
-use serde_json::{Value, json};
 
 use super::archive::zip;
 use super::versions::{Version, is_missing, is_pending};
 use super::wrapping::{self, PLAINTEXT, PUBLIC_KEY, TOKEN, WRAPPED};
-use crate::client::{Call, Failure};
+use crate::client::{ApiRequest, Call, Failure};
 use crate::forms::{Action, Done, Download, Field, Plan};
 use crate::pages::key::Key;
 use crate::pages::key::regions::members::{has_versions, primary_elsewhere};
@@ -126,12 +127,14 @@ impl Import {
 fn download(visit: &Visit, key: &Key, partition: Partition, algorithm: AlgorithmSpec) -> Action {
     let id = key.id.clone();
     let plan = move |visit: &Visit, values: &Values| {
-        let parameters = json!({
-            "KeyId": id,
-            "WrappingAlgorithm": algorithm,
-            "WrappingKeySpec": values.text("WrappingKeySpec"),
-        });
-        let call = Call::kms("GetParametersForImport", parameters);
+        let wrapping_key_spec =
+            values.choice("WrappingKeySpec")?.unwrap_or(WrappingKeySpec::Rsa4096);
+        let call = GetParametersForImportRequest {
+            key_id: id.clone(),
+            wrapping_algorithm: algorithm,
+            wrapping_key_spec,
+        }
+        .call();
         let client = visit.client.clone();
         let id = id.clone();
         let now = visit.now();
@@ -159,21 +162,20 @@ fn download(visit: &Visit, key: &Key, partition: Partition, algorithm: Algorithm
 }
 
 /// Returns the files of one response, so that wrapping key and token cannot be of different ones.
-fn archive(response: &Value, algorithm: AlgorithmSpec) -> Option<Vec<u8>> {
-    let blob = |member: &str| Blob::from_base64(response[member].as_str()?);
-    let end = format::timestamp(&response["ParametersValidTo"])?;
+fn archive(response: &GetParametersForImportResponse, algorithm: AlgorithmSpec) -> Option<Vec<u8>> {
+    let end = response.parameters_valid_to;
     let readme = format!(
         "Key: {}\nWrapping algorithm: {algorithm}\nValid until: {} {} UTC\n\n\
          Put the key material into {PLAINTEXT}, and wrap it:\n\n{}\n\n\
          Then upload {WRAPPED} and {TOKEN}.\n",
-        response["KeyId"].as_str()?,
+        response.key_id,
         format::date(end),
         format::clock(end),
         wrapping::commands(algorithm).join("\n"),
     );
     zip(&[
-        (PUBLIC_KEY, blob("PublicKey")?.as_slice()),
-        (TOKEN, blob("ImportToken")?.as_slice()),
+        (PUBLIC_KEY, response.public_key.as_slice()),
+        (TOKEN, response.import_token.as_slice()),
         ("README.txt", readme.as_bytes()),
     ])
 }
@@ -242,19 +244,24 @@ fn import_call(key_id: &str, values: &Values, now: Timestamp) -> Result<Call, Mi
         }
     }
     let end = values.optional("ValidTo").map(|text| expiry(text, now)).transpose()?;
-    let file = |name| Blob::from(values.file(name).unwrap_or_default().to_vec()).base64();
-    let model = if end.is_some() { "KEY_MATERIAL_EXPIRES" } else { "KEY_MATERIAL_DOES_NOT_EXPIRE" };
-    let parameters = json!({
-        "KeyId": key_id,
-        "EncryptedKeyMaterial": file("EncryptedKeyMaterial"),
-        "ImportToken": file("ImportToken"),
-        "ExpirationModel": model,
-        "ValidTo": end.map(|it| it.as_millis() / 1_000),
-        "ImportType": values.optional("ImportType"),
-        "KeyMaterialDescription": values.optional("KeyMaterialDescription"),
-    });
+    let file = |name| Blob::from(values.file(name).unwrap_or_default().to_vec());
+    let model = if end.is_some() {
+        ExpirationModelType::KeyMaterialExpires
+    } else {
+        ExpirationModelType::KeyMaterialDoesNotExpire
+    };
+    let request = ImportKeyMaterialRequest {
+        key_id: key_id.into(),
+        encrypted_key_material: file("EncryptedKeyMaterial"),
+        import_token: file("ImportToken"),
+        expiration_model: Some(model),
+        valid_to: end.map(|at| Timestamp::from_millis(at.as_millis() / 1_000 * 1_000)),
+        import_type: values.choice("ImportType")?,
+        key_material_description: values.owned("KeyMaterialDescription"),
+        key_material_id: None,
+    };
     let end = end.unwrap_or_default();
-    Ok(Call::kms("ImportKeyMaterial", parameters)
+    Ok(Call::of(request)
         .shown_as("EncryptedKeyMaterial", &format!("fileb://{WRAPPED}"))
         .shown_as("ImportToken", &format!("fileb://{TOKEN}"))
         .shown_as(
@@ -274,8 +281,10 @@ fn expiry(text: &str, now: Timestamp) -> Result<Timestamp, Mistake> {
 fn delete(visit: &Visit, key: &Key) -> Action {
     let id = key.id.clone();
     let plan = move |visit: &Visit, values: &Values| {
-        let parameters = json!({"KeyId": id, "KeyMaterialId": values.optional("KeyMaterialId")});
-        let call = Call::kms("DeleteImportedKeyMaterial", parameters);
+        let call = Call::of(DeleteImportedKeyMaterialRequest {
+            key_id: id.clone(),
+            key_material_id: values.owned("KeyMaterialId"),
+        });
         Ok(Plan::call(visit, call, "The key material is deleted."))
     };
     let version = Field::fixed(visit, "KeyMaterialId", "Material ID");

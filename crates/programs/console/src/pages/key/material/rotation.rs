@@ -2,10 +2,10 @@
 
 use maud::{Markup, html};
 use meridian_model::{
-    GetKeyRotationStatusRequest, GetKeyRotationStatusResponse, KeyMaterialState, KeyMetadata,
-    KeyState, OriginType, RotationType, RotationsListEntry,
+    DisableKeyRotationRequest, EnableKeyRotationRequest, GetKeyRotationStatusRequest,
+    GetKeyRotationStatusResponse, KeyMaterialState, KeyMetadata, KeyState, OriginType,
+    RotateKeyOnDemandRequest, RotationType, RotationsListEntry,
 };
-use serde_json::json;
 
 use super::versions::is_pending;
 use crate::client::{Call, Failure};
@@ -26,7 +26,7 @@ pub(crate) async fn status(visit: &Visit, key: &Key) -> Status {
     if !has_versions(&key.metadata) || key.metadata.origin != OriginType::AwsKms {
         return None;
     }
-    Some(visit.kms(GetKeyRotationStatusRequest { key_id: key.id.clone() }).await)
+    Some(visit.read(GetKeyRotationStatusRequest { key_id: key.id.clone() }).await)
 }
 
 /// Returns the automatic rotation in words.
@@ -137,8 +137,10 @@ fn enable(visit: &Visit, key: &Key, period: Option<u32>) -> Action {
     let id = key.id.clone();
     let plan = move |visit: &Visit, values: &Values| {
         let days: Option<u32> = values.number("RotationPeriodInDays")?;
-        let call =
-            Call::kms("EnableKeyRotation", json!({"KeyId": id, "RotationPeriodInDays": days}));
+        let call = Call::of(EnableKeyRotationRequest {
+            key_id: id.clone(),
+            rotation_period_in_days: days,
+        });
         Ok(Plan::call(visit, call, "Automatic rotation is on."))
     };
     let field = Field::text("RotationPeriodInDays", "Period in days")
@@ -152,7 +154,7 @@ fn enable(visit: &Visit, key: &Key, period: Option<u32>) -> Action {
 }
 
 fn disable(visit: &Visit, key: &Key) -> Action {
-    let call = Call::kms("DisableKeyRotation", json!({"KeyId": key.id}));
+    let call = Call::of(DisableKeyRotationRequest { key_id: key.id.clone() });
     Action::new(visit, "rotation-off", "Turn rotation off", move |visit, _| {
         Ok(Plan::call(visit, call.clone(), "Automatic rotation is off."))
     })
@@ -161,7 +163,7 @@ fn disable(visit: &Visit, key: &Key) -> Action {
 }
 
 fn rotate_now(visit: &Visit, key: &Key) -> Action {
-    let call = Call::kms("RotateKeyOnDemand", json!({"KeyId": key.id}));
+    let call = Call::of(RotateKeyOnDemandRequest { key_id: key.id.clone() });
     Action::new(visit, "rotate", "Rotate now", move |visit, _| {
         Ok(Plan::call(visit, call.clone(), "The rotation has begun."))
     })

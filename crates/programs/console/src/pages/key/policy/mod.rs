@@ -28,7 +28,7 @@ use crate::visit::Visit;
 /// Returns the text of the policy of a key.
 pub(super) async fn load(visit: &Visit, key: &Key) -> Result<String, Failure> {
     let request = GetKeyPolicyRequest { key_id: key.id.clone(), policy_name: None };
-    Ok(visit.kms(request).await?.policy)
+    Ok(visit.read(request).await?.policy)
 }
 
 /// Returns the ARN of a key in its parts.

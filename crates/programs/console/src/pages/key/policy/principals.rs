@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use meridian_model::{AccountId, Partition};
 use meridian_policy::PrincipalArn;
-use serde_json::{Value, json};
 
-use crate::client::Call;
+use crate::client::iam::{Entity, Identities};
 use crate::forms::Field;
 use crate::ui::{self, Tone, format};
 use crate::visit::{Mistake, Values, Visit};
@@ -25,22 +24,21 @@ pub(crate) struct Directory {
 
 impl Directory {
     pub(crate) async fn load(visit: &Visit) -> Self {
-        let list = |operation| visit.read(Call::iam(operation, json!({"MaxItems": OFFERED_MAX})));
-        let (roles, users) = tokio::join!(list("ListRoles"), list("ListUsers"));
+        let list = |entity: Entity| visit.read(entity.list(OFFERED_MAX, None));
+        let (roles, users) = tokio::join!(list(Entity::Role), list(Entity::User));
         let mut directory = Self::default();
-        for (member, answer) in [("Roles", roles), ("Users", users)] {
+        for answer in [roles, users] {
             match answer {
-                Ok(page) => directory.add(member, &page),
+                Ok(page) => directory.add(page),
                 Err(failure) => directory.gap = Some(failure.message),
             }
         }
         directory
     }
 
-    fn add(&mut self, member: &str, page: &Value) {
-        let entries = page[member].as_array().into_iter().flatten();
-        self.arns.extend(entries.filter_map(|it| it["Arn"].as_str()).map(str::to_owned));
-        if page["Marker"].is_string() {
+    fn add(&mut self, page: Identities) {
+        self.arns.extend(page.identities.into_iter().map(|identity| identity.arn));
+        if page.marker.is_some() {
             self.gap = Some(format!("Only the first {OFFERED_MAX} of each kind are listed."));
         }
     }

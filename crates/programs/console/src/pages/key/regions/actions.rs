@@ -2,8 +2,7 @@
 
 use futures::future::join_all;
 use maud::html;
-use meridian_model::{KeyState, Region, Tag};
-use serde_json::{Value, json};
+use meridian_model::{KeyState, Region, ReplicateKeyRequest, Tag, UpdatePrimaryRegionRequest};
 
 use super::members::{primary_elsewhere, regions_of};
 use super::policies;
@@ -30,7 +29,10 @@ pub(crate) fn change_primary(visit: &Visit, key: &Key) -> Action {
     let id = key.id.clone();
     let plan = move |visit: &Visit, values: &Values| {
         let region = values.text("PrimaryRegion");
-        let call = Call::kms("UpdatePrimaryRegion", json!({"KeyId": id, "PrimaryRegion": region}));
+        let call = Call::of(UpdatePrimaryRegionRequest {
+            key_id: id.clone(),
+            primary_region: region.into(),
+        });
         Ok(Plan::call(visit, call, format!("The key in {region} becomes the primary.")))
     };
     let options = replicas.iter().map(|it| (it, it));
@@ -102,12 +104,12 @@ fn tag_line(tag: &Tag) -> String {
 }
 
 /// Returns the tag of a line. An unchanged one stays as it is, even if its key contains `=`.
-fn parse_tag(line: &str, known: &[Tag]) -> Value {
+fn parse_tag(line: &str, known: &[Tag]) -> Tag {
     let (key, value) = match known.iter().find(|tag| tag_line(tag).trim() == line) {
         Some(tag) => (tag.tag_key.as_str(), tag.tag_value.as_str()),
         None => line.split_once('=').unwrap_or((line, "")),
     };
-    json!({"TagKey": key, "TagValue": value})
+    Tag { tag_key: key.into(), tag_value: value.into() }
 }
 
 struct Replication {
@@ -138,16 +140,17 @@ impl Replication {
     }
 
     fn call(&self, region: &Region, values: &Values) -> Call {
-        let tags: Vec<Value> =
+        let tags =
             values.lines("Tags").into_iter().map(|line| parse_tag(line, &self.tags)).collect();
-        let parameters = json!({
-            "KeyId": self.key_id,
-            "ReplicaRegion": region,
-            "Description": Some(values.text("Description")).filter(|it| !it.is_empty()),
-            "Policy": values.optional("Policy"),
-            "Tags": Some(tags).filter(|it| !it.is_empty()),
-        });
-        Call::kms("ReplicateKey", parameters)
+        let description = Some(values.text("Description")).filter(|text| !text.is_empty());
+        Call::of(ReplicateKeyRequest {
+            key_id: self.key_id.clone(),
+            replica_region: region.to_string(),
+            description: description.map(str::to_owned),
+            policy: values.owned("Policy"),
+            tags,
+            bypass_policy_lockout_safety_check: None,
+        })
     }
 }
 
@@ -188,8 +191,14 @@ mod tests {
     #[test]
     fn unchanged_tags_are_copied_exactly() {
         let known = [Tag { tag_key: "a=b".into(), tag_value: "c ".into() }];
-        assert_eq!(parse_tag("a=b=c", &known), json!({"TagKey": "a=b", "TagValue": "c "}));
-        assert_eq!(parse_tag("a=b=d", &known), json!({"TagKey": "a", "TagValue": "b=d"}));
-        assert_eq!(parse_tag("a", &known), json!({"TagKey": "a", "TagValue": ""}));
+        assert_eq!(
+            parse_tag("a=b=c", &known),
+            Tag { tag_key: "a=b".into(), tag_value: "c ".into() }
+        );
+        assert_eq!(
+            parse_tag("a=b=d", &known),
+            Tag { tag_key: "a".into(), tag_value: "b=d".into() }
+        );
+        assert_eq!(parse_tag("a", &known), Tag { tag_key: "a".into(), tag_value: "".into() });
     }
 }

@@ -69,7 +69,7 @@ pub(crate) async fn rotations(
         limit: Some(1_000),
         marker: None,
     };
-    let listed = has_versions(&key.metadata).then(|| visit.kms_in(region, request));
+    let listed = has_versions(&key.metadata).then(|| visit.read_in(region, request));
     Some(OptionFuture::from(listed).await?.map(|it| it.rotations))
 }
 
@@ -82,12 +82,12 @@ pub(super) async fn state_in(
         return Ok(key.metadata.key_state);
     }
     let request = DescribeKeyRequest { key_id: key.id.clone(), ..DescribeKeyRequest::default() };
-    Ok(visit.kms_in(region, request).await?.key_metadata.key_state)
+    Ok(visit.read_in(region, request).await?.key_metadata.key_state)
 }
 
 async fn last_use_in(visit: &Visit, key: &Key, region: &Region) -> Option<LastUse> {
     let request = GetKeyLastUsageRequest { key_id: key.id.clone() };
-    let usage = visit.kms_in(region, request).await.ok()?.key_last_usage;
+    let usage = visit.read_in(region, request).await.ok()?.key_last_usage;
     Some(match usage.and_then(|it| it.operation.zip(it.timestamp)) {
         Some((operation, at)) => LastUse::At(operation.to_string(), at),
         None => LastUse::Never,
@@ -154,7 +154,7 @@ impl Member {
 impl Members {
     pub(crate) async fn load(visit: &Visit, key: &Key) -> Self {
         let each = regions_of(visit, key).into_iter().map(|it| Member::load(visit, key, it));
-        let status = visit.ask(DescribeKeyStatus { key_id: key.id.clone() });
+        let status = visit.read(DescribeKeyStatus { key_id: key.id.clone() });
         let (all, status) = tokio::join!(join_all(each), status);
         Self { all, here: visit.region().clone(), status: status.ok() }
     }

@@ -15,7 +15,7 @@ use crate::visit::Visit;
 /// Reads the policy of the key in a Region.
 pub(crate) async fn read(visit: &Visit, key: &Key, region: &Region) -> Result<String, Failure> {
     let request = GetKeyPolicyRequest { key_id: key.id.clone(), policy_name: None };
-    Ok(visit.kms_in(region, request).await?.policy)
+    Ok(visit.read_in(region, request).await?.policy)
 }
 
 /// Returns the card that compares the policy with those of the other Regions, if there are any.

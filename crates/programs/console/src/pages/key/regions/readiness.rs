@@ -8,12 +8,11 @@ use meridian_api_types::admin::{
     GapKind, GrantScope, KeyAccess, ReadinessGap, Replica, readiness_gaps,
 };
 use meridian_model::{KeyState, ListGrantsRequest, ListResourceTagsRequest, Region};
-use serde_json::json;
 
 use super::members::{regions_of, state_in};
 use super::{link_in, policies};
-use crate::client::{Call, Failure};
-use crate::pages::key::{Key, grants};
+use crate::client::Failure;
+use crate::pages::key::Key;
 use crate::ui::{self, Card, Tone, Width};
 use crate::visit::Visit;
 
@@ -39,23 +38,18 @@ async fn facts(
     key: &Key,
     region: &Region,
 ) -> Result<(KeyState, KeyAccess), Failure> {
-    let of_aliases = |marker: Option<&str>| {
-        let parameters = json!({"KeyId": key.id, "Limit": 100, "Marker": marker});
-        Call::kms("ListAliases", parameters).in_region(region)
-    };
     let of_tags = ListResourceTagsRequest { key_id: key.id.clone(), ..Default::default() };
     let (state, aliases, grants, policy, tags) = tokio::join!(
         state_in(visit, key, region),
-        visit.read_all("Aliases", of_aliases),
+        visit.aliases_in(region, &key.id),
         grant_scopes(visit, key, region),
         policies::read(visit, key, region),
-        visit.kms_in(region, of_tags),
+        visit.read_in(region, of_tags),
     );
-    let (state, aliases) = (state?, aliases?.items);
-    let aliases = aliases.iter().filter_map(|it| it["AliasName"].as_str().map(str::to_owned));
+    let (state, aliases) = (state?, aliases?);
     let (grants, policy) = (grants?, policy?);
     let tags = tags?.tags.into_iter().map(|tag| (tag.tag_key, tag.tag_value)).collect();
-    Ok((state, KeyAccess { aliases: aliases.collect(), grants, policy, tags }))
+    Ok((state, KeyAccess { aliases: aliases.into_iter().collect(), grants, policy, tags }))
 }
 
 /// Returns what the grants in a Region allow; `None` if they are too many to compare.
@@ -73,7 +67,7 @@ async fn grant_scopes(
             marker,
             ..ListGrantsRequest::default()
         };
-        let page = grants::list_in(visit, region, request).await?;
+        let page = visit.read_in(region, request).await?;
         all.extend(page.grants);
         marker = page.next_marker;
         if marker.is_none() {

@@ -5,15 +5,15 @@ use std::time::Duration;
 use futures::future::join_all;
 use maud::{Markup, html};
 use meridian_api_types::admin::policy_for_replica;
-use meridian_model::Region;
-use serde_json::json;
+use meridian_model::{
+    CreateAliasRequest, DeleteAliasRequest, DescribeKeyRequest, PutKeyPolicyRequest, Region,
+};
 use tokio::time::timeout;
 
 use super::members::regions_of;
-use crate::client::{Call, Client, Failure, Kind};
+use crate::client::{ApiRequest, Call, Client, Failure, Kind};
 use crate::forms::{Done, Field, Plan};
 use crate::pages::key::Key;
-use crate::pages::key::policy::lockout::BYPASS;
 use crate::ui::{self, Tone};
 use crate::visit::{Values, Visit};
 
@@ -126,10 +126,13 @@ impl Replicas {
     fn call(&self, change: &Change, region: &Region) -> Result<Call, Failure> {
         let call = match change {
             Change::Call(call) => call.clone(),
-            Change::AddAlias(alias) => {
-                Call::kms("CreateAlias", json!({"AliasName": alias, "TargetKeyId": self.key_id}))
+            Change::AddAlias(alias) => Call::of(CreateAliasRequest {
+                alias_name: alias.clone(),
+                target_key_id: self.key_id.clone(),
+            }),
+            Change::DeleteAlias(alias) => {
+                Call::of(DeleteAliasRequest { alias_name: alias.clone() })
             }
-            Change::DeleteAlias(alias) => Call::kms("DeleteAlias", json!({"AliasName": alias})),
             Change::PutPolicy { policy, bypasses_lockout_check } => {
                 let all = [std::slice::from_ref(&self.here), &self.regions].concat();
                 let policy =
@@ -139,10 +142,12 @@ impl Replicas {
                         Failure::new(Kind::Refused, text)
                     })?;
                 let bypass = bypasses_lockout_check.then_some(true);
-                Call::kms(
-                    "PutKeyPolicy",
-                    json!({"KeyId": self.key_id, "Policy": policy, BYPASS: bypass}),
-                )
+                Call::of(PutKeyPolicyRequest {
+                    key_id: self.key_id.clone(),
+                    policy,
+                    policy_name: None,
+                    bypass_policy_lockout_safety_check: bypass,
+                })
             }
         };
         Ok(call.in_region(region))
@@ -166,9 +171,11 @@ impl Replicas {
         alias: &str,
         region: &Region,
     ) -> Result<bool, Failure> {
-        let describing = Call::kms("DescribeKey", json!({"KeyId": alias})).in_region(region);
+        let describing = DescribeKeyRequest { key_id: alias.into(), grant_tokens: Vec::new() }
+            .call()
+            .in_region(region);
         match client.send(&describing).await {
-            Ok(described) => Ok(described["KeyMetadata"]["KeyId"] == self.key_id.as_str()),
+            Ok(described) => Ok(described.key_metadata.key_id == self.key_id),
             Err(failure) if failure.kind == Kind::NotFound => Ok(false),
             Err(failure) => Err(failure),
         }

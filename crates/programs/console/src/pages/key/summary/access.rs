@@ -2,9 +2,12 @@
 
 use futures::future::join_all;
 use maud::{Markup, html};
-use serde_json::{Value, json};
+use meridian_model::{GetKeyPolicyRequest, ListGrantsRequest};
+use serde_json::Value;
 
-use super::principals::{self, Ability, Entry, items};
+use super::principals;
+use super::principals::{Ability, Entry};
+use crate::client::iam::{self, Entity, Evaluations};
 use crate::client::{Call, Failure, Kind};
 use crate::pages::key::Key;
 use crate::pages::key::regions::members::regions_of;
@@ -34,29 +37,32 @@ async fn load(visit: &Visit, key: &Key) -> Result<Access, Failure> {
     if let Some(reason) = visit.permissions(&[(SIMULATE, "*")]).await.missing(SIMULATE) {
         return Err(Failure::new(Kind::Denied, reason));
     }
-    let first = json!({"MaxItems": SIMULATIONS_MAX + 1});
+    let first = |entity: Entity| visit.read(entity.list(SIMULATIONS_MAX + 1, None));
     let (policy, grants, users, roles) = tokio::join!(
-        visit.read(Call::kms("GetKeyPolicy", json!({"KeyId": key.id}))),
-        visit.read(Call::kms("ListGrants", json!({"KeyId": key.id, "Limit": 100}))),
-        visit.read(Call::iam("ListUsers", first.clone())),
-        visit.read(Call::iam("ListRoles", first)),
+        visit.read(GetKeyPolicyRequest { key_id: key.id.clone(), policy_name: None }),
+        visit.read(ListGrantsRequest {
+            key_id: key.id.clone(),
+            limit: Some(100),
+            ..Default::default()
+        }),
+        first(Entity::User),
+        first(Entity::Role),
     );
-    let policy: Value = serde_json::from_str(policy?["Policy"].as_str().unwrap_or_default())
-        .map_err(|_| Failure::unreadable())?;
+    let policy: Value = serde_json::from_str(&policy?.policy).map_err(|_| Failure::unreadable())?;
     let mut gaps = Vec::new();
-    let [grants, users, roles] =
-        [grants, users, roles].map(|it| it.map_err(|it| gaps.push(it.message)).unwrap_or_default());
-    if grants["Truncated"] == true {
+    let grants = grants.map_err(|failure| gaps.push(failure.message)).unwrap_or_default();
+    let [users, roles] = [users, roles]
+        .map(|list| list.map_err(|failure| gaps.push(failure.message)).unwrap_or_default());
+    if grants.truncated {
         gaps.push("Only the first 100 grants are included.".to_owned());
     }
     let account = &key.metadata.aws_account_id;
     let abilities = abilities_of(key);
     let mut entries = principals::of_policy(&policy, account, abilities);
-    let granted = items(&grants["Grants"]).iter();
-    entries.extend(granted.filter_map(|it| principals::of_grant(it, abilities)));
+    entries.extend(grants.grants.iter().filter_map(|grant| principals::of_grant(grant, abilities)));
     let mut access = Access { entries, gaps };
-    let listed = items(&users["Users"]).iter().chain(items(&roles["Roles"]));
-    access.simulate(visit, key, listed.filter_map(|it| it["Arn"].as_str()).collect()).await;
+    let listed = users.identities.iter().chain(&roles.identities);
+    access.simulate(visit, key, listed.map(|identity| identity.arn.as_str()).collect()).await;
     Ok(access)
 }
 
@@ -82,7 +88,7 @@ impl Access {
         for (arn, answer) in arns.iter().zip(answers) {
             match answer {
                 Ok(answer) => {
-                    let results: &[Value] = items(&answer["EvaluationResults"]);
+                    let results = &answer.evaluation_results;
                     principals::correct(&mut self.entries, arn, results, abilities_of(key));
                 }
                 Err(_) => self.gaps.push("Some users and roles could not be checked.".to_owned()),
@@ -94,14 +100,9 @@ impl Access {
     }
 }
 
-fn simulation(key: &Key, arn: &str) -> Call {
+fn simulation(key: &Key, arn: &str) -> Call<Evaluations> {
     let actions = principals::operations(abilities_of(key)).map(|it| format!("kms:{it}"));
-    let parameters = json!({
-        "PolicySourceArn": arn,
-        "ActionNames": actions.collect::<Vec<_>>(),
-        "ResourceArns": [key.metadata.arn],
-    });
-    Call::iam("SimulatePrincipalPolicy", parameters)
+    iam::simulate(arn, &actions.collect::<Vec<_>>(), &key.metadata.arn)
 }
 
 /// The kind of a principal, as the account of the key sees it.

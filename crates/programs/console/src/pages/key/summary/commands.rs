@@ -1,7 +1,10 @@
 //! The commands that use a key.
 
 use maud::Markup;
-use meridian_model::{KeyMetadata, KeySpec, KeyUsageType, Region};
+use meridian_aws_protocol::sigv4::Service;
+use meridian_model::{
+    DescribeKeyRequest, GetPublicKeyRequest, KeyMetadata, KeySpec, KeyUsageType, Region,
+};
 use serde_json::{Value, json};
 
 use super::details::algorithms;
@@ -46,26 +49,30 @@ impl Pair {
     }
 
     /// Returns the first call. `parameters` are from [`parameters`], and blobs are in base64.
-    pub(super) fn making(self, parameters: &Value, input: &str) -> Call {
+    pub(super) fn making(self, parameters: &Value, input: &str) -> Call<Value> {
         with_files(self.make, parameters, &[(self.input, input)])
     }
 
     /// Returns the second call.
-    pub(super) fn checking(self, parameters: &Value, input: &str, output: &str) -> Call {
+    pub(super) fn checking(self, parameters: &Value, input: &str, output: &str) -> Call<Value> {
         let blobs = [(self.output, output), (self.input, input)];
         with_files(self.check, parameters, &blobs[..=usize::from(self.verdict.is_some())])
     }
 }
 
-fn with_files(operation: &'static str, parameters: &Value, blobs: &[(Member, &str)]) -> Call {
+fn with_files(
+    operation: &'static str,
+    parameters: &Value,
+    blobs: &[(Member, &str)],
+) -> Call<Value> {
     let mut parameters = parameters.clone();
     for ((name, _), blob) in blobs {
         parameters[*name] = json!(blob);
     }
-    let with_file = |call: Call, ((name, file), _): &(Member, &str)| {
+    let with_file = |call: Call<Value>, ((name, file), _): &(Member, &str)| {
         call.shown_as(name, &format!("fileb://{file}"))
     };
-    blobs.iter().fold(Call::kms(operation, parameters), with_file)
+    blobs.iter().fold(Call::of_json(Service::Kms, operation, parameters), with_file)
 }
 
 /// Returns the ID of a key, and an algorithm for it.
@@ -84,12 +91,12 @@ pub(super) fn parameters(key: &KeyMetadata) -> Value {
 }
 
 /// Returns the command of a call that saves a blob of the response.
-pub(super) fn saving(visit: &Visit, call: &Call, (member, file): Member) -> String {
+pub(super) fn saving<T>(visit: &Visit, call: &Call<T>, (member, file): Member) -> String {
     format!("{} --query {member} --output text | base64 -d > {file}", visit.client.command(call))
 }
 
 /// Returns the command of a call in a Region, if the endpoint of the console serves that one.
-pub(super) fn command_in(visit: &Visit, call: Call, region: &Region) -> Option<String> {
+pub(super) fn command_in<T>(visit: &Visit, call: Call<T>, region: &Region) -> Option<String> {
     let is_served = region == visit.region() || visit.settings().regions.contains(region);
     is_served.then(|| visit.client.command(&call.in_region(region)))
 }
@@ -98,7 +105,8 @@ pub(super) fn card(visit: &Visit, key: &Key) -> Markup {
     let parameters = parameters(&key.metadata);
     let (note, lines) = match Pair::of(key.metadata.key_usage) {
         _ if key.is_managed() => {
-            let call = Call::kms("DescribeKey", json!({"KeyId": key.id}));
+            let call =
+                Call::of(DescribeKeyRequest { key_id: key.id.clone(), grant_tokens: Vec::new() });
             ("Only its service uses this key".to_owned(), vec![visit.client.command(&call)])
         }
         Some(pair) => of_pair(visit, key, pair, &parameters),
@@ -109,7 +117,8 @@ pub(super) fn card(visit: &Visit, key: &Key) -> Markup {
             ("Derive a secret with the public key of a peer".to_owned(), vec![line])
         }
         None => {
-            let call = Call::kms("GetPublicKey", json!({"KeyId": key.id}));
+            let call =
+                Call::of(GetPublicKeyRequest { key_id: key.id.clone(), grant_tokens: Vec::new() });
             let note = "Get the public key; the AWS CLI cannot encapsulate or decapsulate";
             (note.to_owned(), vec![saving(visit, &call, ("PublicKey", "public.der"))])
         }

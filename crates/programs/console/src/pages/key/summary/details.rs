@@ -3,11 +3,12 @@
 use heck::ToTitleCase as _;
 use maud::{Markup, html};
 use meridian_model::{
-    KeyMetadata, KeySpec, KeyState, KeyUsageType, ListResourceTagsRequest, OriginType, Tag,
+    ConnectionStateType, CustomKeyStoresListEntry, DescribeCustomKeyStoresRequest,
+    GetPublicKeyRequest, KeyMetadata, KeySpec, KeyState, KeyUsageType, ListResourceTagsRequest,
+    OriginType, Tag, UpdateKeyDescriptionRequest, WireEnum,
 };
-use serde_json::{Value, json};
 
-use crate::client::{Call, Failure};
+use crate::client::{ApiRequest, Call, Failure};
 use crate::forms::{Action, Done, Download, Field, Plan};
 use crate::pages::key::Key;
 use crate::pages::key::material::rotation;
@@ -21,7 +22,7 @@ const LABELS_MAX: usize = 6;
 /// Reads the tags of a key, of which it has at most 50.
 pub(crate) async fn tags_of(visit: &Visit, key: &Key) -> Result<Vec<Tag>, Failure> {
     let request = ListResourceTagsRequest { key_id: key.id.clone(), limit: None, marker: None };
-    Ok(visit.kms(request).await?.tags)
+    Ok(visit.read(request).await?.tags)
 }
 
 /// Returns a field with the description. A field of one line would drop its line breaks.
@@ -36,8 +37,8 @@ pub(crate) fn description_field(key: &Key) -> Field {
 pub(super) fn edit_description(visit: &Visit, key: &Key) -> Action {
     let id = key.id.clone();
     let plan = move |visit: &Visit, values: &Values| {
-        let parameters = json!({"KeyId": id, "Description": values.text("Description")});
-        let call = Call::kms("UpdateKeyDescription", parameters);
+        let description = values.text("Description").to_owned();
+        let call = Call::of(UpdateKeyDescriptionRequest { key_id: id.clone(), description });
         Ok(Plan::call(visit, call, "The description is changed."))
     };
     Action::new(visit, "describe", "Edit description", plan)
@@ -48,7 +49,7 @@ pub(super) fn edit_description(visit: &Visit, key: &Key) -> Action {
 }
 
 pub(super) fn download_public_key(visit: &Visit, key: &Key) -> Action {
-    let call = Call::kms("GetPublicKey", json!({"KeyId": key.id}));
+    let call = GetPublicKeyRequest { key_id: key.id.clone(), grant_tokens: Vec::new() }.call();
     let name = format!("{}.pem", key.id);
     let plan = move |visit: &Visit, _: &Values| {
         let client = visit.client.clone();
@@ -61,7 +62,7 @@ pub(super) fn download_public_key(visit: &Visit, key: &Key) -> Action {
         );
         Ok(Plan::new(vec![command], async move {
             let response = client.send(&call).await?;
-            let content = pem(response["PublicKey"].as_str().ok_or_else(Failure::unreadable)?);
+            let content = pem(&response.public_key.base64());
             Ok(Done::Download(Download { name, content }))
         }))
     };
@@ -86,16 +87,19 @@ pub(super) struct Details {
     tags: Result<Vec<Tag>, Failure>,
     rotation: rotation::Status,
     /// The page of its key store, and the description of this if it can be read.
-    store: Option<(Link, Value)>,
+    store: Option<(Link, Option<CustomKeyStoresListEntry>)>,
 }
 
 impl Details {
     pub(super) async fn load(visit: &Visit, key: &Key) -> Self {
         let store = async {
             let id = key.metadata.custom_key_store_id.as_deref()?;
-            let call = Call::kms("DescribeCustomKeyStores", json!({"CustomKeyStoreId": id}));
-            let response = visit.read(call).await.unwrap_or_default();
-            Some((visit.link(&["key-stores", id]), response["CustomKeyStores"][0].clone()))
+            let request = DescribeCustomKeyStoresRequest {
+                custom_key_store_id: Some(id.into()),
+                ..Default::default()
+            };
+            let mut response = visit.read(request).await.unwrap_or_default();
+            Some((visit.link(&["key-stores", id]), response.custom_key_stores.pop()))
         };
         let (tags, rotation, store) =
             tokio::join!(tags_of(visit, key), rotation::status(visit, key), store);
@@ -141,12 +145,15 @@ impl Details {
 
     fn store(&self, key: &KeyMetadata) -> Option<Markup> {
         let (link, store) = self.store.as_ref()?;
-        let name = store["CustomKeyStoreName"].as_str().or(key.custom_key_store_id.as_deref())?;
+        let name = store
+            .as_ref()
+            .map(|store| &store.custom_key_store_name)
+            .or(key.custom_key_store_id.as_ref())?;
         Some(html! {
             a href=(link) { (name) }
-            @if let Some(state) = store["ConnectionState"].as_str() {
-                @let tone = if state == "CONNECTED" { Tone::Good } else { Tone::Bad };
-                " " (ui::badge(tone, state.to_title_case()))
+            @if let Some(state) = store.as_ref().map(|store| store.connection_state) {
+                @let tone = if state == ConnectionStateType::Connected { Tone::Good } else { Tone::Bad };
+                " " (ui::badge(tone, state.as_str().to_title_case()))
             }
         })
     }

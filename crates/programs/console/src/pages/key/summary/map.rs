@@ -32,7 +32,7 @@ pub(super) type Lags = BTreeMap<Region, f64>;
 pub(super) async fn lags(visit: &Visit, key: &Key) -> Lags {
     let sees_cluster = visit.caller.as_ref().is_some_and(|it| it.sees_cluster);
     let Some((primary, replicas)) = key.set().filter(|_| sees_cluster) else { return Lags::new() };
-    let statuses = join_all(replicas.iter().map(|it| visit.ask_in(it, DescribeCluster {}))).await;
+    let statuses = join_all(replicas.iter().map(|it| visit.read_in(it, DescribeCluster {}))).await;
     let lags = statuses.into_iter().flatten().filter_map(|status| {
         let lag = status.links.iter().find(|link| link.peer == primary)?.incoming.lag;
         (lag.samples > 0).then_some((status.region, lag.p99_ms))

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use meridian_model::KeyUsageType;
+use meridian_model::{GrantConstraints, GrantListEntry, KeyUsageType, WireEnum};
 use serde_json::Value;
+
+use crate::client::iam::Evaluation;
 
 /// The principal `*`, if a condition limits it to the account of the key.
 pub(super) const ANYONE_IN_ACCOUNT: &str = "Anyone in this account";
@@ -57,7 +59,7 @@ pub(super) struct Entry {
 }
 
 /// Returns the items of a list, or a single value as one item.
-pub(super) fn items(value: &Value) -> &[Value] {
+fn items(value: &Value) -> &[Value] {
     match value {
         Value::Array(items) => items,
         Value::Null => &[],
@@ -124,13 +126,17 @@ fn principals<'a>(statement: &'a Value, account: &str) -> Vec<&'a str> {
         .collect()
 }
 
-pub(super) fn of_grant(grant: &Value, abilities: &[Ability]) -> Option<Entry> {
-    let grantee = grant["GranteePrincipal"].as_str().or(grant["GranteeServicePrincipal"].as_str());
-    let is_granted = |operation: &&str| texts(&grant["Operations"]).any(|it| it == *operation);
+pub(super) fn of_grant(grant: &GrantListEntry, abilities: &[Ability]) -> Option<Entry> {
+    let grantee = grant.grantee_principal.as_ref().or(grant.grantee_service_principal.as_ref());
+    let is_granted =
+        |operation: &&str| grant.operations.iter().any(|granted| granted.as_str() == *operation);
     Some(Entry {
         principal: grantee?.to_owned(),
         through: THROUGH_GRANT,
-        is_conditional: grant["Constraints"].as_object().is_some_and(|it| !it.is_empty()),
+        is_conditional: grant
+            .constraints
+            .as_ref()
+            .is_some_and(|given| *given != GrantConstraints::default()),
         operations: operations(abilities).filter(is_granted).collect(),
     })
 }
@@ -140,15 +146,15 @@ pub(super) fn of_grant(grant: &Value, abilities: &[Ability]) -> Option<Entry> {
 pub(super) fn correct(
     entries: &mut Vec<Entry>,
     principal: &str,
-    results: &[Value],
+    results: &[Evaluation],
     abilities: &[Ability],
 ) {
     for operation in operations(abilities) {
         let action = format!("kms:{operation}");
-        let Some(result) = results.iter().find(|it| it["EvalActionName"] == action) else {
+        let Some(result) = results.iter().find(|result| result.eval_action_name == action) else {
             continue;
         };
-        let is_allowed = result["EvalDecision"] == "allowed";
+        let is_allowed = result.eval_decision == "allowed";
         let mut is_explained = false;
         for entry in entries.iter_mut().filter(|it| it.principal == principal) {
             is_explained |= entry.operations.contains(operation);
@@ -157,8 +163,8 @@ pub(super) fn correct(
             }
         }
         if is_allowed && !is_explained {
-            let mut matched = items(&result["MatchedStatements"]).iter();
-            let is_of_iam = matched.any(|it| it["SourcePolicyType"] == "IAM Policy");
+            let mut matched = result.matched_statements.iter();
+            let is_of_iam = matched.any(|statement| statement.source_policy_type == "IAM Policy");
             entries.push(Entry {
                 principal: principal.to_owned(),
                 through: if is_of_iam { "IAM policy" } else { "key policy" },
@@ -195,9 +201,11 @@ pub(super) fn words(entry: &Entry, abilities: &[Ability]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use meridian_model::GrantOperation;
     use serde_json::json;
 
     use super::*;
+    use crate::client::parsed;
 
     const ABILITIES: &[Ability] = abilities(KeyUsageType::SignVerify);
 
@@ -237,7 +245,11 @@ mod tests {
 
     #[test]
     fn a_simulation_removes_what_is_denied_and_adds_what_iam_allows() {
-        let grant = json!({"GranteePrincipal": "a", "Operations": ["Sign", "Verify"]});
+        let grant = GrantListEntry {
+            grantee_principal: Some("a".into()),
+            operations: vec![GrantOperation::Sign, GrantOperation::Verify],
+            ..GrantListEntry::default()
+        };
         let mut entries = Vec::from_iter(of_grant(&grant, ABILITIES));
         let by_iam = json!([{"SourcePolicyType": "IAM Policy"}]);
         let results = [
@@ -249,7 +261,7 @@ mod tests {
                 "MatchedStatements": by_iam,
             }),
         ];
-        correct(&mut entries, "a", &results, ABILITIES);
+        correct(&mut entries, "a", &results.map(parsed), ABILITIES);
         assert_eq!(rows(entries), ["a: Administer; IAM policy", "a: Verify; grant"]);
     }
 }

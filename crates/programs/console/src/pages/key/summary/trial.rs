@@ -68,7 +68,7 @@ pub(super) fn action(visit: &Visit, key: &Key) -> Action {
 }
 
 impl Trial {
-    fn checking(&self, input: &str, output: &str) -> Call {
+    fn checking(&self, input: &str, output: &str) -> Call<Value> {
         let mut parameters = self.parameters.clone();
         parameters["DryRun"] = json!(self.pair.verdict.is_none().then_some(true));
         self.pair.checking(&parameters, input, output)

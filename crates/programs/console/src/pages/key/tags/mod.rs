@@ -1,8 +1,10 @@
 //! The tags of a key.
 
 use maud::{Markup, html};
-use meridian_model::{ListResourceTagsRequest, ListResourceTagsResponse, Tag};
-use serde_json::json;
+use meridian_model::{
+    ListResourceTagsRequest, ListResourceTagsResponse, Tag, TagResourceRequest,
+    UntagResourceRequest,
+};
 
 use super::Key;
 use super::grants::paging;
@@ -19,7 +21,7 @@ pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
         limit: Some(paging::ROWS),
         marker: paging::marker(visit),
     };
-    let (tags, policy) = tokio::join!(visit.kms(request), policy::load(visit, key));
+    let (tags, policy) = tokio::join!(visit.read(request), policy::load(visit, key));
     let known = tags.as_ref().map_or(&[][..], |page| &page.tags);
     let warning = Label::Tag(visit.query("_tag").unwrap_or_default()).warning(&policy);
     let add = add(visit, key, known);
@@ -66,7 +68,10 @@ fn table(
 }
 
 fn tagging(id: &str, tag: &str, value: &str) -> Call {
-    Call::kms("TagResource", json!({"KeyId": id, "Tags": [{"TagKey": tag, "TagValue": value}]}))
+    Call::of(TagResourceRequest {
+        key_id: id.into(),
+        tags: vec![Tag { tag_key: tag.into(), tag_value: value.into() }],
+    })
 }
 
 fn refusal(key: &Key, action: &str) -> Option<String> {
@@ -111,8 +116,10 @@ fn change(visit: &Visit, key: &Key, known: &[Tag], warning: &Markup) -> Action {
 fn remove(visit: &Visit, key: &Key, warning: &Markup) -> Action {
     let id = key.id.clone();
     let plan = move |visit: &Visit, values: &Values| {
-        let call =
-            Call::kms("UntagResource", json!({"KeyId": id, "TagKeys": [values.text("tag")]}));
+        let call = Call::of(UntagResourceRequest {
+            key_id: id.clone(),
+            tag_keys: vec![values.text("tag").into()],
+        });
         Ok(Plan::call(visit, call, "The tag is removed."))
     };
     Action::new(visit, "remove-tag", "Remove tag", plan)
