@@ -33,7 +33,7 @@ const CLIENTS_PER_NODE: u64 = 2;
 /// linearizability.
 const PAUSE: Duration = Duration::from_millis(10);
 /// Interval of the requests of an impatient client.
-const IMPATIENCE: Duration = Duration::from_millis(250);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Time after which every node knows a change, or serves no requests.
 const LONG_ENOUGH: Duration = MAX_STALENESS.saturating_mul(2);
 
@@ -326,7 +326,7 @@ impl Worker {
             let asked = self.began.elapsed();
             let key_id = self.doomed.borrow().clone();
             let request = self.kms.encrypt().key_id(&key_id).plaintext(Blob::new("probe")).send();
-            let next_at = Instant::now() + IMPATIENCE;
+            let next_at = Instant::now() + RETRY_INTERVAL;
             if let Ok(Ok(_)) = timeout_at(next_at, request).await {
                 self.history.uses.entry(key_id).or_default().push(asked);
             }

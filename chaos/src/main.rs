@@ -71,8 +71,8 @@ async fn run(arguments: Arguments) -> Result<bool> {
     let mut reports: Vec<Report> = Vec::new();
     let mut skipped: Vec<String> = Vec::new();
     for scenario in chosen {
-        if let Some(obstacle) = scenario.skip_reason()? {
-            skipped.push(format!("SKIPPED: {} did not run: {obstacle}", scenario.name()));
+        if let Some(blocker) = scenario.skip_reason()? {
+            skipped.push(format!("SKIPPED: {} did not run: {blocker}", scenario.name()));
             continue;
         }
         let report = scenario.run(&options).await.with_context(|| scenario.name())?;

@@ -26,8 +26,8 @@ macro_rules! hold {
     ($($name:ident: $scenario:ident;)+) => {
         $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
         async fn $name() {
-            if let Some(obstacle) = Scenario::$scenario.skip_reason().expect("a temporary folder") {
-                println!("SKIPPED: {} did not run: {obstacle}", Scenario::$scenario.name());
+            if let Some(blocker) = Scenario::$scenario.skip_reason().expect("a temporary folder") {
+                println!("SKIPPED: {} did not run: {blocker}", Scenario::$scenario.name());
                 return;
             }
             let report = run(Scenario::$scenario, Vec::new()).await;

@@ -11,7 +11,7 @@ use crate::cluster::{Cluster, Place, REGIONS, places};
 use crate::waiting::until;
 
 /// Time after which the operator gives up waiting for a node that serves.
-const PATIENCE: Duration = Duration::from_secs(10);
+const RETRY_WINDOW: Duration = Duration::from_secs(10);
 
 /// Returns the ticket of the group of a node that serves clients, or null for the first group.
 fn serving_group(cluster: &Cluster, place: Place) -> Option<Value> {
@@ -22,7 +22,7 @@ fn serving_group(cluster: &Cluster, place: Place) -> Option<Value> {
 impl Careless {
     pub(super) async fn repair(&mut self, cluster: &mut Cluster) -> Result<()> {
         let find = async || places(1).find(|place| serving_group(cluster, *place).is_some());
-        let found = tokio::time::timeout(PATIENCE, until("a node serves", find)).await;
+        let found = tokio::time::timeout(RETRY_WINDOW, until("a node serves", find)).await;
         let serving = match found {
             Ok(place) => place?,
             Err(_) => self.restore_newest_backup(cluster).await?,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use meridian_admin::{AdminClient, NodeAddress, OperatorKey, SOCKET_FILE_NAME, tls};
-use meridian_api_types::admin::Call;
+use meridian_api_types::admin::AdminCall;
 use meridian_model::Region;
 use meridian_pki::tls::CertifiedPem;
 use serde_json::json;
@@ -47,12 +47,12 @@ pub(crate) struct RegionConnection {
 
 impl RegionConnection {
     /// Sends a request for one Region and returns the response.
-    pub(crate) async fn call<C: Call>(&self, call: C) -> Result<C::Response> {
+    pub(crate) async fn call<C: AdminCall>(&self, call: C) -> Result<C::Response> {
         Ok(self.node.client()?.call(self.region.as_ref(), call).await?)
     }
 
     /// Sends a request whose response is a message for the operator.
-    pub(crate) async fn show(&self, call: impl Call<Response = String>) -> Result<Output> {
+    pub(crate) async fn show(&self, call: impl AdminCall<Response = String>) -> Result<Output> {
         let message = self.call(call).await?;
         Output::new(&json!({"message": message}), format!("{message}\n"))
     }

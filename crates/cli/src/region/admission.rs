@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use anyhow::{Result, bail, ensure};
-use meridian_admin::{Admission, Cluster, Signer};
+use meridian_admin::{Admission, ClusterSurvey, Signer};
 use meridian_api_types::admin::calls;
 use meridian_model::Region;
 use meridian_system::SystemClock;
@@ -43,7 +43,7 @@ impl Arguments {
 
     async fn admit_everywhere(&self, console: Console) -> Result<Output> {
         let cluster =
-            Cluster::survey(&self.place.node.client()?, self.place.region.as_ref()).await?;
+            ClusterSurvey::survey(&self.place.node.client()?, self.place.region.as_ref()).await?;
         if let Some(region) = &self.restored {
             super::require_available(&cluster, region)?;
         }

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use anyhow::{Result, ensure};
-use meridian_admin::{Cluster, FailingBack, Returned, Signer};
+use meridian_admin::{ClusterSurvey, FailingBack, Returned, Signer};
 use meridian_model::Region;
 use meridian_system::SystemClock;
 
@@ -25,7 +25,7 @@ pub(crate) struct Arguments {
 impl Arguments {
     pub(crate) async fn run(self) -> Result<Output> {
         let Self { to, dry_run, place } = self;
-        let cluster = Cluster::survey(&place.node.client()?, place.region.as_ref()).await?;
+        let cluster = ClusterSurvey::survey(&place.node.client()?, place.region.as_ref()).await?;
         super::require_available(&cluster, &to)?;
         let is_admitted =
             cluster.statuses.get(&to).is_some_and(|it| it.recovery.awaited.is_empty());

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 
 use anyhow::{Result, bail, ensure};
 pub(crate) use fail_back::Arguments as FailBackArguments;
-use meridian_admin::Cluster;
+use meridian_admin::ClusterSurvey;
 use meridian_api_types::admin::calls;
 use meridian_model::Region;
 use serde_json::json;
@@ -157,7 +157,7 @@ async fn resume(place: &RegionConnection, confirmation: Confirmation) -> Result<
     Output::new(&json!({"resumed": status.region}), text)
 }
 
-fn require_available(cluster: &Cluster, region: &Region) -> Result<()> {
+fn require_available(cluster: &ClusterSurvey, region: &Region) -> Result<()> {
     if let Some(reason) = cluster.unavailable.get(region) {
         bail!("{region} is not available: {reason}");
     }

@@ -16,7 +16,7 @@ const SILENCE_MS_SHOWN: u64 = 3_000;
 pub(super) fn table(statuses: &[&RegionStatus]) -> String {
     let mut table = Table::new(["REGION", "STANDBY", "WITNESS", "PAIRING", "TAKEOVER IF LOST"]);
     for status in statuses.iter().filter(|status| !status.links.is_empty()) {
-        let Some(FailoverStatus { plan, obstacle, .. }) = &status.failover else { continue };
+        let Some(FailoverStatus { plan, blocker, .. }) = &status.failover else { continue };
         let [standby, witness, mut state, answer] = match plan {
             Some(plan) => [
                 plan.terms.standby.to_string(),
@@ -26,7 +26,7 @@ pub(super) fn table(statuses: &[&RegionStatus]) -> String {
             ],
             None => ["-"; 4].map(str::to_owned),
         };
-        let mut answer = obstacle.as_ref().map_or(answer, |obstacle| format!("no: {obstacle}"));
+        let mut answer = blocker.as_ref().map_or(answer, |blocker| format!("no: {blocker}"));
         // A Region that is cut off does not know of its takeover.
         if state == "paired" && is_taken_over(&status.region, statuses) {
             "replaced".clone_into(&mut state);
@@ -68,13 +68,13 @@ pub(super) fn notes(text: &mut String, status: &FailoverStatus) {
 }
 
 fn standby(text: &mut String, watch: &StandbyStatus) {
-    let StandbyStatus { region, state, silence_ms, obstacle, .. } = watch;
+    let StandbyStatus { region, state, silence_ms, blocker, .. } = watch;
     let _ = write!(text, "  standby of {region}: {state}");
     if *silence_ms >= SILENCE_MS_SHOWN {
         let _ = write!(text, "; silent for {} s", silence_ms / 1_000);
     }
-    if let Some(obstacle) = obstacle {
-        let _ = write!(text, "; no takeover, because {obstacle}");
+    if let Some(blocker) = blocker {
+        let _ = write!(text, "; no takeover, because {blocker}");
     }
     text.push('\n');
     let what = format!("roles of {region} that a takeover leaves to an operator");

@@ -15,12 +15,12 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::leader::{CALL_TIME, HEARTBEAT, commit};
 use crate::node::Failover;
-use crate::outlook::Position;
+use crate::peer_status::Position;
 use crate::protocol::{Question, StandbyQuestion};
 
 /// Time without a confirmation, or without any answer of the standby, after which the owner asks
 /// the witness to continue alone.
-const PATIENCE: Duration = Duration::from_secs(2);
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time after which the client gets an error.
 const CONFIRMATION_TIME: Duration = Duration::from_secs(5);
 /// Interval at which a waiting change checks the plan, and repeats a request that has failed.
@@ -41,7 +41,7 @@ impl Failover {
         if own.is_replaced() || is_restored {
             return Err(ServiceError::replaced_by_standby(standby));
         }
-        if self.outlook(own).is_cut_off(own, Instant::now()) {
+        if self.peer_status(own).is_cut_off(own, Instant::now()) {
             return Err(ServiceError::cut_off_from_standby(standby));
         }
         Ok(())
@@ -73,7 +73,7 @@ impl Failover {
                 () = self.await_standby(own, position) => return Ok(()),
                 () = self.await_other_phase(own, started) => {}
                 () = sleep_until(started + CONFIRMATION_TIME) => {
-                    self.outlook(own).overdue = Some(position);
+                    self.peer_status(own).overdue = Some(position);
                     return Err(ServiceError::unconfirmed_change(standby));
                 }
             }
@@ -97,9 +97,9 @@ impl Failover {
         loop {
             sleep(HEARTBEAT).await;
             let Some(own) = self.group.state().active_plan().cloned() else { continue };
-            let Some(position) = self.outlook(&own).overdue else { continue };
+            let Some(position) = self.peer_status(&own).overdue else { continue };
             if position.pairing != own.pairing || self.is_confirmed(&own, position).await {
-                self.outlook(&own).overdue.take_if(|overdue| *overdue == position);
+                self.peer_status(&own).overdue.take_if(|overdue| *overdue == position);
             }
         }
     }
@@ -109,9 +109,9 @@ impl Failover {
         let may_ask = own.phase == Phase::Paired && !own.plan.terms.requires_standby;
         let position = |own: &OwnPlan| (own.pairing, own.phase);
         while self.group.state().own_plan().map(position) == Some(position(own)) {
-            let silence = self.outlook(own).standby.silence(Instant::now());
-            if may_ask && silence.max(started.elapsed()) >= PATIENCE {
-                self.outlook(own).wants_alone_in = Some(own.pairing);
+            let silence = self.peer_status(own).standby.silence(Instant::now());
+            if may_ask && silence.max(started.elapsed()) >= CONFIRMATION_TIMEOUT {
+                self.peer_status(own).wants_alone_in = Some(own.pairing);
                 self.impatience.notify_one();
             }
             sleep(RETRY_PAUSE).await;

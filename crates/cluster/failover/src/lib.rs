@@ -9,18 +9,18 @@
 //! | `confirmation` | the wait of a shared change for the standby |
 //! | `owner`, `standby`, `witness` | the three parties |
 //! | `node` | the state that they share on one node |
-//! | `hearing`, `outlook` | what a leader has heard, and what follows from it |
+//! | `failure_detector`, `peer_status` | what a leader has heard, and what follows from it |
 //! | `leader`, `protocol` | the work of any leader; questions and answers |
 //!
 //! Always true: no timer and no answer of another party can make two Regions acknowledge changes of
 //! one role, except a false decision of the witness.
 
 mod confirmation;
-mod hearing;
+mod failure_detector;
 mod leader;
 mod node;
-mod outlook;
 mod owner;
+mod peer_status;
 mod protocol;
 mod setup;
 mod standby;

@@ -14,9 +14,9 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, RwLock};
 use tokio::time::Instant;
 
-use crate::hearing::Hearing;
+use crate::failure_detector::FailureDetector;
 use crate::leader::{HEARTBEAT, require_format, while_leader};
-use crate::outlook::{Contact, Outlook};
+use crate::peer_status::{Contact, PeerStatus};
 use crate::protocol::{self, Question, invalid, unavailable};
 use crate::witness::Witness;
 
@@ -26,10 +26,10 @@ pub struct Failover {
     pub(crate) links: Replicator,
     witness: Witness,
     /// The silence of the Regions whose standby this one is.
-    pub(crate) hearing: Hearing,
+    pub(crate) failure_detector: FailureDetector,
     /// For each of them, the contact with its witness. True if that could still replace it.
     witnesses: Mutex<BTreeMap<Region, Contact<bool>>>,
-    outlook: Mutex<Outlook>,
+    peer_status: Mutex<PeerStatus>,
     /// Wakes the calls of the witness, for a change that waits.
     pub(crate) impatience: Notify,
     /// Read from a release to its hand-over, and written by an offer, which would make it void.
@@ -49,9 +49,9 @@ impl Failover {
             witness: Witness::new(group.clone()),
             group,
             links,
-            hearing: Hearing::default(),
+            failure_detector: FailureDetector::default(),
             witnesses: Mutex::default(),
-            outlook: Mutex::new(Outlook::new(0, Instant::now())),
+            peer_status: Mutex::new(PeerStatus::new(0, Instant::now())),
             impatience: Notify::new(),
             releases: RwLock::default(),
             setup: tokio::sync::Mutex::default(),
@@ -63,14 +63,14 @@ impl Failover {
     /// Does the work of a leader, until the future is dropped. The node must be unsealed.
     pub async fn run(&self) {
         let as_party = while_leader(&self.group, |term| async move {
-            self.hearing.begin(term);
-            *self.outlook.lock() = Outlook::new(0, Instant::now());
+            self.failure_detector.begin(term);
+            *self.peer_status.lock() = PeerStatus::new(0, Instant::now());
             self.witnesses().clear();
             while !self.has_plans() {
                 tokio::time::sleep(HEARTBEAT).await;
             }
             tokio::join!(
-                self.hearing.count_time(|| self.group.is_confirmed_leader()),
+                self.failure_detector.count_time(|| self.group.is_confirmed_leader()),
                 self.call_standby(),
                 self.call_witness(),
                 self.confirm_overdue(),
@@ -158,12 +158,12 @@ impl Failover {
         is_valid
     }
 
-    pub(crate) fn outlook(&self, own: &OwnPlan) -> MutexGuard<'_, Outlook> {
-        let mut outlook = self.outlook.lock();
-        if outlook.serial != own.plan.serial {
-            *outlook = Outlook::new(own.plan.serial, Instant::now());
+    pub(crate) fn peer_status(&self, own: &OwnPlan) -> MutexGuard<'_, PeerStatus> {
+        let mut peer_status = self.peer_status.lock();
+        if peer_status.serial != own.plan.serial {
+            *peer_status = PeerStatus::new(own.plan.serial, Instant::now());
         }
-        outlook
+        peer_status
     }
 
     pub(crate) fn witnesses(&self) -> MutexGuard<'_, BTreeMap<Region, Contact<bool>>> {

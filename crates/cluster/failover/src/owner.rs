@@ -6,13 +6,13 @@ use meridian_model::ServiceError;
 use meridian_state::records::plans::{OwnPlan, OwnerChange, Phase, Plan};
 use tokio::time::{Instant, sleep_until};
 
-use crate::hearing::TICK;
+use crate::failure_detector::TICK;
 use crate::leader::{CALL_TIME, HEARTBEAT, commit, note_delay};
 use crate::node::Failover;
-use crate::outlook::Step;
+use crate::peer_status::OwnerCommand;
 use crate::protocol::{
-    Call, PlanRequest, Question, StandbyQuestion, StandbyReport, WitnessQuestion, WitnessReport,
-    unavailable,
+    PeerCall, PlanRequest, Question, StandbyQuestion, StandbyReport, WitnessQuestion,
+    WitnessReport, unavailable,
 };
 
 /// No pairing is offered behind more messages, because changes would wait for all of them.
@@ -60,16 +60,18 @@ impl Failover {
             Question::Standby(StandbyQuestion::Heartbeat { serial: own.plan.serial, echo });
         let report: Option<StandbyReport> =
             self.ask(&own.plan.terms.standby, &question, CALL_TIME).await.ok()?;
-        self.outlook(own).standby.record(Instant::now(), report);
+        self.peer_status(own).standby.record(Instant::now(), report);
         report.map(|report| report.token)
     }
 
     /// Returns true if it has committed a step, whose result the next heartbeat shows.
     async fn take_step(&self, own: &OwnPlan) -> bool {
-        let step = self.outlook(own).paced_step(own, Instant::now());
+        let step = self.peer_status(own).paced_step(own, Instant::now());
         let result = match step {
-            Some(Step::Offer) => self.offer(own).await,
-            Some(Step::Return) => commit(&self.group, OwnerChange::Return(own.pairing)).await,
+            Some(OwnerCommand::Offer) => self.offer(own).await,
+            Some(OwnerCommand::Return) => {
+                commit(&self.group, OwnerChange::Return(own.pairing)).await
+            }
             None => return false,
         };
         let is_taken = result.is_ok();
@@ -96,13 +98,13 @@ impl Failover {
         let _no_release =
             self.releases.try_write().map_err(|_| unavailable("A role is moving."))?;
         commit(&self.group, OwnerChange::Offer(pairing)).await?;
-        self.outlook(own).note_offer(Instant::now());
+        self.peer_status(own).note_offer(Instant::now());
         Ok(())
     }
 
     /// Has the witness open a pairing. Otherwise it could not decide about it.
     async fn open(&self, own: &OwnPlan, pairing: u64) -> Result<(), ServiceError> {
-        let call = Call { id: own.plan.id(), pairing, wants_decision: false, echo: None };
+        let call = PeerCall { id: own.plan.id(), pairing, wants_decision: false, echo: None };
         let question = Question::Witness(WitnessQuestion::Call(call));
         let witness = &own.plan.terms.witness;
         let report: Option<WitnessReport> = self.ask(witness, &question, CALL_TIME).await?;
@@ -133,7 +135,7 @@ impl Failover {
     /// standby too. Returns the token of the last answer.
     async fn send_to_witness(&self, own: &OwnPlan, echo: u64) -> Option<u64> {
         let token = self.consult(own, false, Some(echo)).await?;
-        if self.outlook(own).wants_alone_in.take() != Some(own.pairing) {
+        if self.peer_status(own).wants_alone_in.take() != Some(own.pairing) {
             return Some(token);
         }
         self.consult(own, true, Some(token)).await
@@ -147,11 +149,11 @@ impl Failover {
         echo: Option<u64>,
     ) -> Option<u64> {
         let terms = &own.plan.terms;
-        let call = Call { id: own.plan.id(), pairing: own.pairing, wants_decision, echo };
+        let call = PeerCall { id: own.plan.id(), pairing: own.pairing, wants_decision, echo };
         let question = Question::Witness(WitnessQuestion::Call(call));
         let report: Option<WitnessReport> =
             self.ask(&terms.witness, &question, CALL_TIME).await.ok()?;
-        self.outlook(own).witness.record(Instant::now(), report.as_ref().map(drop));
+        self.peer_status(own).witness.record(Instant::now(), report.as_ref().map(drop));
         let WitnessReport { token, decision, .. } = report?;
         let is_undecided = matches!(own.phase, Phase::Paired | Phase::Returning);
         if let Some(signed) =

@@ -41,7 +41,7 @@ pub(crate) enum WitnessQuestion {
     /// From the owner. The answer is `()`.
     Plan(PlanRequest),
     /// From the owner or the standby. The answer is an optional [`WitnessReport`].
-    Call(Call),
+    Call(PeerCall),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,7 +55,7 @@ pub(crate) enum PlanRequest {
 
 /// A regular call of the witness. That of the owner opens its pairing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Call {
+pub(crate) struct PeerCall {
     pub(crate) id: PlanId,
     pub(crate) pairing: u64,
     /// True if the caller wants to continue without the other party.
@@ -142,7 +142,7 @@ mod tests {
         let regions = ["us-east-1", "us-west-2", "eu-west-1"].map(|it| it.parse().unwrap());
         let plan =
             Plan { terms: Terms::ring(&regions, None, 15).remove(0), serial: 7, signed: None };
-        let call = Call { id: plan.id(), pairing: 8, wants_decision: true, echo: Some(1) };
+        let call = PeerCall { id: plan.id(), pairing: 8, wants_decision: true, echo: Some(1) };
         let questions = [
             Question::Witness(WitnessQuestion::Call(call)),
             Question::Standby(StandbyQuestion::Plan(PlanRequest::Store(plan))),

@@ -67,11 +67,11 @@ impl Failover {
 
     fn is_in_force(&self, own: &OwnPlan, plan: &Plan) -> bool {
         let now = Instant::now();
-        let outlook = self.outlook(own);
+        let peer_status = self.peer_status(own);
         own.plan.terms == plan.terms
             && (own.plan.signed.is_some() || plan.signed.is_none())
-            && outlook.standby.report(now).is_some()
-            && outlook.witness.report(now).is_some()
+            && peer_status.standby.report(now).is_some()
+            && peer_status.witness.report(now).is_some()
     }
 
     async fn check_others(&self, plan: &Plan) -> Result<(), ServiceError> {

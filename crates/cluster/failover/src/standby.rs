@@ -10,12 +10,12 @@ use meridian_state::records::plans::{
 use meridian_state::rules::plans::owner::check_party;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::hearing::TICK;
+use crate::failure_detector::TICK;
 use crate::leader::{CALL_TIME, HEARTBEAT, check_sender, commit, note_delay};
 use crate::node::Failover;
-use crate::outlook::Contact;
+use crate::peer_status::Contact;
 use crate::protocol::{
-    self, Answer, Call, PlanRequest, Question, StandbyQuestion, StandbyReport, WitnessQuestion,
+    self, Answer, PeerCall, PlanRequest, Question, StandbyQuestion, StandbyReport, WitnessQuestion,
     WitnessReport, invalid,
 };
 
@@ -46,7 +46,7 @@ impl Failover {
             }
             StandbyQuestion::Plan(PlanRequest::Store(plan)) => {
                 self.check_watch(from, &plan).await?;
-                self.hearing.restart(from);
+                self.failure_detector.restart(from);
                 commit(&self.group, StandbyChange::Watch(plan)).await?;
             }
             StandbyQuestion::Plan(PlanRequest::Forget(serial)) => {
@@ -67,7 +67,7 @@ impl Failover {
         check_sender(&self.group, from, plan, &plan.terms.standby).await?;
         self.check_plan(plan)?;
         // Shows that this Region can reach the witness too.
-        let call = Call { id: plan.id(), pairing: 0, wants_decision: false, echo: None };
+        let call = PeerCall { id: plan.id(), pairing: 0, wants_decision: false, echo: None };
         self.call(&plan.terms.witness, call).await.map(drop).map_err(|error| {
             let message = format!("The standby cannot use the witness: {}", error.message);
             ServiceError::new(error.code, message)
@@ -120,7 +120,7 @@ impl Failover {
         let state = self.group.state();
         let watch = state.watch(id)?;
         Some(StandbyReport {
-            token: self.hearing.hear(&id.owner, echo),
+            token: self.failure_detector.hear(&id.owner, echo),
             pairing: watch.pairing,
             phase: watch.phase,
             has_unsettled_roles: state.unsettled(&id.owner).next().is_some(),
@@ -150,7 +150,7 @@ impl Failover {
     async fn call(
         &self,
         witness: &Region,
-        call: Call,
+        call: PeerCall,
     ) -> Result<Option<WitnessReport>, ServiceError> {
         self.ask(witness, &Question::Witness(WitnessQuestion::Call(call)), CALL_TIME).await
     }
@@ -168,7 +168,7 @@ impl Failover {
     async fn watch_owner(&self, watch: &Watch) {
         let terms = &watch.plan.terms;
         let wants_decision = watch.phase == WatchPhase::Joined
-            && self.hearing.silence(&terms.owner) >= terms.after()
+            && self.failure_detector.silence(&terms.owner) >= terms.after()
             && self.group.state().knows_roles_of(&terms.owner)
             && !self.lacks_signature(watch)
             && self.can_work();
@@ -177,7 +177,8 @@ impl Failover {
         if !is_urgent && silence.is_some_and(|silence| silence < HEARTBEAT) {
             return;
         }
-        let call = Call { id: watch.plan.id(), pairing: watch.pairing, wants_decision, echo: None };
+        let call =
+            PeerCall { id: watch.plan.id(), pairing: watch.pairing, wants_decision, echo: None };
         let Ok(report) = self.call(&terms.witness, call).await else { return };
         let now = Instant::now();
         let is_open = report.as_ref().map(|report| could_replace(report, watch.pairing));

@@ -57,15 +57,15 @@ impl Failover {
     #[must_use]
     pub fn status(&self, mut gaps: Gaps) -> FailoverStatus {
         let state = self.group.state();
-        let obstacle = self.obstacle();
+        let blocker = self.blocker();
         let outdated: u64 = state.mandates().map(|mandates| mandates.outdated).sum();
         let standby_status = |watch: &Watch| {
             let skipped = gaps.skipped.remove(&watch.plan.terms.owner).unwrap_or_default();
             self.standby_status(watch, skipped)
         };
         FailoverStatus {
-            is_protected: obstacle.is_none(),
-            obstacle,
+            is_protected: blocker.is_none(),
+            blocker,
             standby_for: state.watches().map(standby_status).collect(),
             plan: state.active_plan().map(|own| self.plan_status(own, gaps.uncovered)),
             refused_decisions: outdated + self.refused_decisions.load(Ordering::Relaxed),
@@ -74,7 +74,7 @@ impl Failover {
 
     /// Returns the reason why the loss of this Region would not be taken over now.
     #[must_use]
-    pub fn obstacle(&self) -> Option<String> {
+    pub fn blocker(&self) -> Option<String> {
         let state = self.group.state();
         if let Some(delay) = self.delay_of_first_plan() {
             return Some(format!("the plan of [failover] has not begun. {delay}"));
@@ -88,16 +88,16 @@ impl Failover {
         if !self.can_work() {
             return Some("it cannot commit changes; the status of its standby has more".to_owned());
         }
-        let obstacle = self.outlook(own).obstacle(own, Instant::now())?;
+        let blocker = self.peer_status(own).blocker(own, Instant::now())?;
         let hint = if state.is_handing_over() { ", and a hand-over must end first" } else { "" };
-        Some(obstacle + hint)
+        Some(blocker + hint)
     }
 
     fn plan_status(&self, own: &OwnPlan, uncovered_keys: Listed<String>) -> PlanStatus {
         let now = Instant::now();
-        let outlook = self.outlook(own);
+        let peer_status = self.peer_status(own);
         let state = match own.phase {
-            Phase::Paired if outlook.is_taken_over(own, now) => "replaced",
+            Phase::Paired if peer_status.is_taken_over(own, now) => "replaced",
             Phase::Paired => "paired",
             Phase::Alone | Phase::Disabled | Phase::Restored => "alone",
             Phase::Replaced | Phase::Returning => "replaced",
@@ -105,30 +105,35 @@ impl Failover {
         PlanStatus {
             terms: own.plan.terms.clone(),
             state: state.to_owned(),
-            reaches_witness: !outlook.witness.is_useless(now),
+            reaches_witness: !peer_status.witness.is_useless(now),
             uncovered_keys,
         }
     }
 
     fn standby_status(&self, watch: &Watch, skipped_roles: Listed<String>) -> StandbyStatus {
         let owner = &watch.plan.terms.owner;
-        let (state, obstacle) = match watch.phase {
+        let (state, blocker) = match watch.phase {
             WatchPhase::Waiting => ("waiting", Some("this Region may lack its changes".to_owned())),
-            WatchPhase::Joined => ("joined", self.obstacle_of_standby(watch)),
+            WatchPhase::Joined => ("joined", self.standby_blocker(watch)),
             WatchPhase::TakingOver(_) => ("taking over", None),
             WatchPhase::TookOver => ("took over", None),
         };
         StandbyStatus {
             region: owner.clone(),
             state: state.to_owned(),
-            silence_ms: self.hearing.silence(owner).as_millis().try_into().unwrap_or(u64::MAX),
-            obstacle,
+            silence_ms: self
+                .failure_detector
+                .silence(owner)
+                .as_millis()
+                .try_into()
+                .unwrap_or(u64::MAX),
+            blocker,
             skipped_roles,
             takeovers: watch.takeovers,
         }
     }
 
-    fn obstacle_of_standby(&self, watch: &Watch) -> Option<String> {
+    fn standby_blocker(&self, watch: &Watch) -> Option<String> {
         let witness = &watch.plan.terms.witness;
         match self.could_be_replaced(&watch.plan.terms.owner) {
             None => Some(format!("the witness {witness} does not respond, or lacks the plan")),

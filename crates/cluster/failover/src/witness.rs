@@ -14,33 +14,33 @@ use meridian_state::records::plans::{
 };
 use tokio::time::Instant;
 
-use crate::hearing::Hearing;
+use crate::failure_detector::FailureDetector;
 use crate::leader::{CALL_TIME, HEARTBEAT, check_sender, commit, while_leader};
 use crate::protocol::{
-    self, Answer, Call, PlanRequest, Question, WitnessQuestion, WitnessReport, invalid,
+    self, Answer, PeerCall, PlanRequest, Question, WitnessQuestion, WitnessReport, invalid,
 };
 
 /// The part of one node in the plans whose witness its group is.
 pub struct Witness {
     group: Group,
-    hearing: Hearing,
+    failure_detector: FailureDetector,
 }
 
 impl Witness {
     /// Returns the part of the node of `group`.
     #[must_use]
     pub fn new(group: Group) -> Self {
-        Self { group, hearing: Hearing::default() }
+        Self { group, failure_detector: FailureDetector::default() }
     }
 
     /// Measures the silence of the owners, until the future is dropped.
     pub async fn run(&self) {
         let listen = |term| async move {
-            self.hearing.begin(term);
+            self.failure_detector.begin(term);
             while self.group.state().cases().next().is_none() {
                 tokio::time::sleep(HEARTBEAT).await;
             }
-            self.hearing.count_time(|| self.group.is_confirmed_leader()).await;
+            self.failure_detector.count_time(|| self.group.is_confirmed_leader()).await;
         };
         while_leader(&self.group, listen).await;
     }
@@ -65,7 +65,7 @@ impl Witness {
             PlanRequest::Check(plan) => self.check(from, &plan).await,
             PlanRequest::Store(plan) => {
                 self.check(from, &plan).await?;
-                self.hearing.restart(from);
+                self.failure_detector.restart(from);
                 // The signature is of no use here.
                 commit(&self.group, WitnessChange::Attend(Plan { signed: None, ..plan })).await
             }
@@ -86,14 +86,16 @@ impl Witness {
     async fn report(
         &self,
         from: &Region,
-        call: &Call,
+        call: &PeerCall,
         notary: &Notary,
     ) -> Result<Option<WitnessReport>, ServiceError> {
         let state = self.group.state();
         let Some(case) = state.case(&call.id) else { return Ok(None) };
         let echo = call.echo.filter(|_| *from == call.id.owner);
-        let token = echo.map(|echo| self.hearing.hear(from, echo)).unwrap_or_default();
-        if let Some(change) = next_change(case, from, call, self.hearing.silence(&call.id.owner)) {
+        let token = echo.map(|echo| self.failure_detector.hear(from, echo)).unwrap_or_default();
+        if let Some(change) =
+            next_change(case, from, call, self.failure_detector.silence(&call.id.owner))
+        {
             commit(&self.group, change).await?;
         }
         let report = |case: &Case| {
@@ -112,7 +114,7 @@ impl Witness {
 fn next_change(
     case: &Case,
     from: &Region,
-    call: &Call,
+    call: &PeerCall,
     silence: Duration,
 ) -> Option<WitnessChange> {
     let terms = &case.plan.terms;
@@ -185,7 +187,7 @@ mod tests {
             (&decided, standby, 2, true, 15, None),
             (&open, stranger, 2, true, 15, None),
         ] {
-            let call = Call { id: id.clone(), pairing, wants_decision, echo: None };
+            let call = PeerCall { id: id.clone(), pairing, wants_decision, echo: None };
             let change = next_change(case, from, &call, Duration::from_secs(seconds));
             assert_eq!(change, expected, "{from} {call:?} after {seconds} s");
         }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use meridian_client::{Call, Connection, Endpoint, OutgoingRequest, Signer};
+use meridian_client::{Connection, Endpoint, OutgoingRequest, Signer, UnsignedCall};
 use meridian_model::Clock;
 use meridian_server::ConnectionThreads;
 use meridian_system::SystemClock;
@@ -27,7 +27,7 @@ const FAILURES_IN_A_ROW_MAX: u32 = 10;
 #[derive(Clone)]
 pub(super) enum Source {
     /// Signed one by one during the measurement, but outside of the measured latency.
-    Fresh { signer: Signer, call: Call },
+    Fresh { signer: Signer, call: UnsignedCall },
     /// Signed in advance, and sent repeatedly in turn.
     Rotation { requests: Vec<OutgoingRequest>, at: usize },
 }
@@ -40,7 +40,11 @@ impl Source {
 
     /// Returns signed requests of one operation: `ahead` requests signed now, or each one signed
     /// before it is sent.
-    pub(super) fn signed(signer: &Signer, call: &Call, ahead: Option<usize>) -> Result<Self> {
+    pub(super) fn signed(
+        signer: &Signer,
+        call: &UnsignedCall,
+        ahead: Option<usize>,
+    ) -> Result<Self> {
         let Some(count) = ahead else {
             return Ok(Self::Fresh { signer: signer.clone(), call: call.clone() });
         };

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use clap::Args;
 use http::header::HOST;
 use http_body_util::Full;
-use meridian_client::{Call, Endpoint, OutgoingRequest, Signer};
+use meridian_client::{Endpoint, OutgoingRequest, Signer, UnsignedCall};
 use meridian_model::Region;
 use meridian_system::time_text::DurationArgument;
 use serde::Serialize;
@@ -255,7 +255,7 @@ impl<'a> Bench<'a> {
     }
 
     async fn operation(&mut self, subject: Subject, clients: u16) -> Result<Option<Case>> {
-        let call = Call::from(&self.material.request(subject));
+        let call = UnsignedCall::from(&self.material.request(subject));
         let signer = self.signer.clone();
         let ahead = self.arguments.presign.map(usize::from);
         let mut plan = self.plan(clients, self.arguments.duration.0);

@@ -25,7 +25,7 @@ const DEFAULT_REGIONS: [&str; 3] = ["us-east-1", "us-west-2", "eu-west-1"];
 /// A mistake in a scenario.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {mistake}")]
-pub(crate) struct Mistake {
+pub(crate) struct ScenarioError {
     pub(crate) line: usize,
     pub(crate) mistake: String,
 }
@@ -70,7 +70,7 @@ pub(crate) enum Action {
 
 /// An action at a time.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Step {
+pub(crate) struct ScenarioStep {
     pub(crate) at: Duration,
     pub(crate) action: Action,
     pub(crate) line: usize,
@@ -84,7 +84,7 @@ pub(crate) struct Scenario {
     regions: Option<(usize, Vec<Region>)>,
     pub(crate) duration: Duration,
     /// In the order of their times.
-    pub(crate) steps: Vec<Step>,
+    pub(crate) steps: Vec<ScenarioStep>,
     pub(crate) limits: Limits,
 }
 
@@ -92,11 +92,11 @@ pub(crate) struct Scenario {
 pub(crate) type Shape = Vec<(Region, u64)>;
 
 impl Scenario {
-    pub(crate) fn parse(text: &str) -> Result<Self, Mistake> {
+    pub(crate) fn parse(text: &str) -> Result<Self, ScenarioError> {
         let line = |span: Range<usize>| {
             text.bytes().take(span.start).filter(|it| *it == b'\n').count() + 1
         };
-        let file: File = toml::from_str(text).map_err(|error| Mistake {
+        let file: File = toml::from_str(text).map_err(|error| ScenarioError {
             line: error.span().map_or(1, line),
             mistake: error.message().trim_end().replace('\n', ": "),
         })?;
@@ -106,7 +106,7 @@ impl Scenario {
         let mut steps =
             file.steps.into_iter().map(|it| it.into_step(line)).collect::<Result<Vec<_>, _>>()?;
         steps.sort_by_key(|step| step.at);
-        let last_end = steps.iter().map(Step::end).max().unwrap_or_default();
+        let last_end = steps.iter().map(ScenarioStep::end).max().unwrap_or_default();
         let duration = match file.duration {
             Some(given) => {
                 let is_possible = (last_end..=DURATION_MAX).contains(&given.get_ref().0);
@@ -134,12 +134,12 @@ impl Scenario {
     }
 
     /// Checks that a cluster has all targets. Returns the Regions that are probed.
-    pub(crate) fn fit(&self, shape: &Shape) -> Result<Vec<Region>, Mistake> {
+    pub(crate) fn fit(&self, shape: &Shape) -> Result<Vec<Region>, ScenarioError> {
         let find = |region: &Region, line| {
             let found = shape.iter().find(|(known, _)| known == region).map(|(_, nodes)| *nodes);
             found.ok_or_else(|| {
                 let known: Vec<&str> = shape.iter().map(|(known, _)| known.as_str()).collect();
-                Mistake {
+                ScenarioError {
                     line,
                     mistake: format!("{region} is not one of the Regions {}", known.join(", ")),
                 }
@@ -166,7 +166,10 @@ impl Scenario {
 }
 
 impl StepEntry {
-    fn into_step(self, line: impl Fn(Range<usize>) -> usize) -> Result<Step, Mistake> {
+    fn into_step(
+        self,
+        line: impl Fn(Range<usize>) -> usize,
+    ) -> Result<ScenarioStep, ScenarioError> {
         let promote =
             |Promotion { region, from }| Action::Failover(Failover::Promote { region, from });
         let fail_back = |to| Action::Failover(Failover::FailBack { to });
@@ -179,16 +182,16 @@ impl StepEntry {
         let given: Vec<_> = given.into_iter().flatten().collect();
         let Ok([(span, action)]) = <[_; 1]>::try_from(given) else {
             let mistake = "a step has one of fault, promote, fail_back and command".to_owned();
-            return Err(Mistake { line: line(self.at.span()), mistake });
+            return Err(ScenarioError { line: line(self.at.span()), mistake });
         };
-        let step = Step { at: self.at.into_inner().0, action, line: line(span) };
-        step.action.check().map_err(|mistake| Mistake { line: step.line, mistake })?;
+        let step = ScenarioStep { at: self.at.into_inner().0, action, line: line(span) };
+        step.action.check().map_err(|mistake| ScenarioError { line: step.line, mistake })?;
         require(step.end() <= DURATION_MAX, step.line, || "steps must end within 1h".to_owned())?;
         Ok(step)
     }
 }
 
-impl Step {
+impl ScenarioStep {
     fn end(&self) -> Duration {
         match &self.action {
             Action::Fault(fault) => self.at + fault.duration.0,
@@ -220,7 +223,7 @@ impl Action {
     }
 }
 
-fn check_regions(line: usize, regions: &[Region]) -> Result<(), Mistake> {
+fn check_regions(line: usize, regions: &[Region]) -> Result<(), ScenarioError> {
     let different = regions.iter().collect::<BTreeSet<_>>().len();
     require(different == regions.len() && (1..=REGIONS_MAX).contains(&different), line, || {
         format!("a scenario has 1 to {REGIONS_MAX} different Regions")
@@ -230,15 +233,19 @@ fn check_regions(line: usize, regions: &[Region]) -> Result<(), Mistake> {
     require(has_one_partition, line, || "the Regions must be in one partition".to_owned())
 }
 
-fn require(holds: bool, line: usize, mistake: impl FnOnce() -> String) -> Result<(), Mistake> {
-    if holds { Ok(()) } else { Err(Mistake { line, mistake: mistake() }) }
+fn require(
+    holds: bool,
+    line: usize,
+    mistake: impl FnOnce() -> String,
+) -> Result<(), ScenarioError> {
+    if holds { Ok(()) } else { Err(ScenarioError { line, mistake: mistake() }) }
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
 
-    pub(crate) fn check(text: &str) -> Result<Scenario, Mistake> {
+    pub(crate) fn check(text: &str) -> Result<Scenario, ScenarioError> {
         let scenario = Scenario::parse(text)?;
         scenario.fit(&scenario.own_regions().into_iter().map(|it| (it, 3)).collect())?;
         Ok(scenario)
@@ -263,7 +270,7 @@ pub(crate) mod tests {
             ("fault = {", "invalid inline table"),
         ] {
             let text = format!("description = 'é'\r\n[[steps]]\r\nat = '1s'\r\n{action}\r\n");
-            let Mistake { line, mistake } = check(&text).expect_err(action);
+            let ScenarioError { line, mistake } = check(&text).expect_err(action);
             assert!(line == 4 && mistake.contains(expected), "{action}: {line}: {mistake}");
         }
     }

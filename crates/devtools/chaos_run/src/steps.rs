@@ -16,12 +16,12 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::probes::Log;
 use crate::programs::{Group, Output, failure};
-use crate::scenario::{Action, Scenario, Step};
+use crate::scenario::{Action, Scenario, ScenarioStep};
 use crate::takeovers;
 
 /// Time for which a step is repeated if the cluster is not ready for it, and that a command gets
 /// after the end of the scenario.
-const PATIENCE: Duration = Duration::from_secs(15);
+const RETRY_WINDOW: Duration = Duration::from_secs(15);
 /// Time that a former primary may need to learn of a promotion, once it can be reached.
 const LEARNING: Duration = Duration::from_secs(10);
 const TAKEOVER_POLL: Duration = Duration::from_millis(250);
@@ -54,8 +54,8 @@ impl<'a> Steps<'a> {
                 let _is_received = sender.unbounded_send((step, self.turn.lock().await));
             }
         };
-        let execution =
-            due.for_each_concurrent(None, |(step, turn)| self.execute(step, turn, end + PATIENCE));
+        let execution = due
+            .for_each_concurrent(None, |(step, turn)| self.execute(step, turn, end + RETRY_WINDOW));
         tokio::join!(schedule, execution, sleep_until(end));
     }
 
@@ -64,7 +64,7 @@ impl<'a> Steps<'a> {
         let begun = self.begun.borrow().len();
         let (done, skipped) = scenario.steps.split_at(begun);
         let is_promotion =
-            |it: &Step| matches!(it.action, Action::Failover(Failover::Promote { .. }));
+            |it: &ScenarioStep| matches!(it.action, Action::Failover(Failover::Promote { .. }));
         if !done.iter().any(is_promotion) {
             return;
         }
@@ -81,7 +81,7 @@ impl<'a> Steps<'a> {
         }
     }
 
-    async fn execute(&self, step: &Step, turn: MutexGuard<'_, ()>, deadline: Instant) {
+    async fn execute(&self, step: &ScenarioStep, turn: MutexGuard<'_, ()>, deadline: Instant) {
         self.log.first_step.set(self.log.first_step.get().or(Some(self.log.now())));
         let (kind, name) = match &step.action {
             Action::Fault(fault) => (StepKind::Fault, fault.to_string()),
@@ -122,7 +122,7 @@ impl<'a> Steps<'a> {
     ) -> Result<String, String> {
         let seed = fault.seed.or(Some(self.seed.wrapping_add(number as u64)));
         let fault = Fault { seed, ..fault.clone() };
-        let added = patiently(async || self.gateway.add(&fault).await).await?;
+        let added = with_retries(async || self.gateway.add(&fault).await).await?;
         let name = added.fault.to_string();
         self.log.show(&format!("{name}, for {}", fault.duration));
         let remaining = Duration::from_millis(added.remaining_ms);
@@ -136,7 +136,7 @@ impl<'a> Steps<'a> {
     }
 
     async fn fail_over(&self, failover: &Failover) -> Result<String, String> {
-        let result = patiently(async || self.gateway.fail_over(failover).await).await?;
+        let result = with_retries(async || self.gateway.fail_over(failover).await).await?;
         self.log.show(&format!("{failover}: {result}"));
         Ok(result)
     }
@@ -214,8 +214,8 @@ impl<'a> Steps<'a> {
     }
 }
 
-async fn patiently<T>(request: impl AsyncFn() -> Result<T, FaultError>) -> Result<T, String> {
-    let deadline = Instant::now() + PATIENCE;
+async fn with_retries<T>(request: impl AsyncFn() -> Result<T, FaultError>) -> Result<T, String> {
+    let deadline = Instant::now() + RETRY_WINDOW;
     loop {
         match request().await {
             Err(FaultError::NotNow(_)) if Instant::now() < deadline => {

@@ -11,7 +11,7 @@ use meridian_reports::tally::Tally;
 use meridian_reports::timeline::Source;
 use meridian_system::time_text::{DurationArgument, millis};
 
-use crate::scenario::{Action, Scenario, Step};
+use crate::scenario::{Action, Scenario, ScenarioStep};
 
 /// Without a limit, the mistakes behind outages up to this length are not worth mentioning.
 const TOLERATED: Duration = Duration::from_secs(2);
@@ -98,7 +98,7 @@ fn is_within(limit: DurationArgument, operations: &[OperationRto]) -> Option<Che
 /// Returns a remark if no fault can have affected the application.
 fn untested(findings: &Findings, scenario: &Scenario, analysis: &Analysis<'_>) -> Option<String> {
     let is_used = |target: &Target| findings.timeline.has_application_in(target.region.as_str());
-    let may_affect = |step: &Step| match &step.action {
+    let may_affect = |step: &ScenarioStep| match &step.action {
         Action::Fault(fault) => fault.targets().next().is_none() || fault.targets().any(is_used),
         Action::Failover(_) => false,
         Action::Command(_) => true,

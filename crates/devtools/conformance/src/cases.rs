@@ -29,7 +29,7 @@ pub(crate) struct Case {
     pub(crate) source: Source,
     /// Keys that are shared with other cases, by the name of their placeholder.
     pub(crate) keys: BTreeMap<String, SharedKey>,
-    pub(crate) steps: Vec<Step>,
+    pub(crate) steps: Vec<CaseStep>,
 }
 
 /// Where the expected responses come from.
@@ -59,7 +59,7 @@ pub(crate) enum State {
 
 /// A request and the expected response.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Step {
+pub(crate) struct CaseStep {
     pub(crate) action: Action,
     /// Members of the request.
     pub(crate) with: Value,
@@ -232,7 +232,7 @@ fn shared_key(value: Value) -> Result<SharedKey> {
     Ok(SharedKey { parameters: Value::Object(parameters), state })
 }
 
-fn step(value: Value) -> Result<Step> {
+fn step(value: Value) -> Result<CaseStep> {
     let mut members = Members::of(value)?;
     let with = members.any("with").unwrap_or_else(|| Value::Object(Map::new()));
     let action = match (members.text("call")?, members.text("import")?) {
@@ -256,7 +256,7 @@ fn step(value: Value) -> Result<Step> {
     };
     let name = members.text("as")?;
     members.end()?;
-    Ok(Step { action, with, is_elsewhere, expected, is_awaited, name })
+    Ok(CaseStep { action, with, is_elsewhere, expected, is_awaited, name })
 }
 
 /// Refuses placeholders that no key, earlier step or variable defines.
@@ -284,7 +284,7 @@ fn check_names_in(value: &Value, known: &BTreeSet<&str>) -> Result<()> {
     }
 }
 
-impl Step {
+impl CaseStep {
     /// Returns all values that may contain placeholders.
     fn templates(&self) -> Vec<Value> {
         let mut values = vec![self.with.clone()];
@@ -305,7 +305,7 @@ impl Case {
     /// Returns whether the case needs a second Region.
     pub(crate) fn needs_other_region(&self) -> bool {
         let mut names = Vec::new();
-        for value in self.steps.iter().flat_map(Step::templates) {
+        for value in self.steps.iter().flat_map(CaseStep::templates) {
             template::names_in(&value, &mut names);
         }
         names.iter().any(|name| name == "other-region")

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use meridian_client::{Call, HttpResponse, LastingConnection, Signer};
+use meridian_client::{HttpResponse, LastingConnection, Signer, UnsignedCall};
 use meridian_model::{Clock, Region};
 use meridian_system::SystemClock;
 use serde_json::{Map, Value};
@@ -54,7 +54,7 @@ impl Remote {
         request: &Value,
         stop: &Stop,
     ) -> Result<Answer> {
-        let call = Call::new(operation, request.to_string())?;
+        let call = UnsignedCall::new(operation, request.to_string())?;
         let mut repetitions = 0;
         loop {
             stop.pause(self.next.saturating_duration_since(Instant::now())).await;
@@ -75,7 +75,7 @@ impl Remote {
         }
     }
 
-    async fn send(&mut self, call: &Call) -> Result<HttpResponse> {
+    async fn send(&mut self, call: &UnsignedCall) -> Result<HttpResponse> {
         self.silent += 1;
         let response = self.signer.call_raw(&mut self.connection, call, SystemClock.now()).await?;
         self.silent = 0;

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::cases::{Action, Case, Expected, SharedKey, State, Step};
+use crate::cases::{Action, Case, CaseStep, Expected, SharedKey, State};
 use crate::compare::{Answer, differences};
 use crate::created::Inventory;
 use crate::import;
@@ -168,7 +168,7 @@ impl Runner {
     async fn step(
         &mut self,
         number: usize,
-        step: &Step,
+        step: &CaseStep,
         scope: &Scope,
     ) -> Result<Value, Box<Difference>> {
         let operation = match &step.action {
@@ -208,7 +208,7 @@ impl Runner {
         }
     }
 
-    async fn act(&mut self, step: &Step, request: Value, scope: &Scope) -> Result<Answer> {
+    async fn act(&mut self, step: &CaseStep, request: Value, scope: &Scope) -> Result<Answer> {
         let place = usize::from(step.is_elsewhere);
         match &step.action {
             Action::Call(operation) => self.call(place, operation, request).await,

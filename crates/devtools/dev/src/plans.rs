@@ -48,7 +48,7 @@ pub(crate) async fn begin(cluster: &LocalCluster, plans: &[Terms]) -> Result<()>
 
 async fn begin_one(cluster: &LocalCluster, terms: &Terms) -> Result<()> {
     let deadline = Instant::now() + PAIRING_TIME;
-    let mut obstacle = "it has no leader".to_owned();
+    let mut blocker = "it has no leader".to_owned();
     while Instant::now() < deadline {
         if let Some(node) =
             cluster.nodes_of(&terms.owner).find(|it| it.services().node.is_leading())
@@ -56,13 +56,13 @@ async fn begin_one(cluster: &LocalCluster, terms: &Terms) -> Result<()> {
             let state = node.group().state();
             let current = state.active_plan().map(|own| &own.plan.terms);
             match next_step(node.services(), terms, current).await? {
-                Some(reason) => obstacle = reason,
+                Some(reason) => blocker = reason,
                 None => return Ok(()),
             }
         }
         sleep(POLL_INTERVAL).await;
     }
-    tracing::warn!("the loss of {} would not be taken over yet: {obstacle}", terms.owner);
+    tracing::warn!("the loss of {} would not be taken over yet: {blocker}", terms.owner);
     Ok(())
 }
 
@@ -74,7 +74,7 @@ async fn next_step(
 ) -> Result<Option<String>> {
     let failover = services.node.failover()?;
     let result = match current {
-        Some(current) if current == terms => return Ok(failover.obstacle()),
+        Some(current) if current == terms => return Ok(failover.blocker()),
         // A party of an earlier start may be missing.
         Some(_) => failover.disable(true).await,
         None => failover.enable(terms.clone(), None).await,

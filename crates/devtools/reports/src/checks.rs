@@ -40,8 +40,10 @@ impl Check {
     ) -> Self {
         let mut all = violations.into_iter().fuse();
         let mut violations: Vec<String> = all.by_ref().take(VIOLATIONS_MAX).collect();
-        violations
-            .extend(Some(all.count()).filter(|more| *more > 0).map(|it| format!("and {it} more")));
+        let more = all.count();
+        if more > 0 {
+            violations.push(format!("and {more} more"));
+        }
         let (name, evidence) = (name.into(), evidence.into());
         Self { name, evidence, violations, is_about_application: false }
     }
@@ -56,65 +58,68 @@ impl Check {
 /// Returns the checks of the requests in a history.
 #[must_use]
 pub fn of_history(history: &History) -> Vec<Check> {
-    let refused =
-        history.refusals.iter().map(|refusal| format!("refused without a reason: {refusal}"));
-    let not_linearizable =
-        history.registers.iter().filter(|(_, accesses)| !is_linearizable(accesses));
-    let torn = not_linearizable.map(|(key_id, accesses)| {
-        format!(
-            "the {} reads and writes of the description of {key_id} are not linearizable",
-            accesses.len()
-        )
-    });
-    let late = history.disabled.iter().filter_map(|(key_id, disabled)| {
-        let known_from = disabled.from + MAX_STALENESS;
-        let late = history.uses.get(key_id)?.iter().filter(|used| **used > known_from).max()?;
-        Some(format!("{key_id}, disabled at {:?}, was still used at {late:?}", disabled.from))
-    });
-    let accesses: usize = history.registers.values().map(Vec::len).sum();
-    let revoked = format!(
+    vec![
+        ciphertexts_decrypt(history),
+        revocations_hold(history),
+        reads_see_changes(history),
+        nothing_valid_is_refused(history),
+    ]
+}
+
+fn ciphertexts_decrypt(history: &History) -> Check {
+    let evidence = format!("{} ciphertexts", history.messages.len());
+    Check::new("Every ciphertext decrypts", evidence, history.undecrypted.clone())
+}
+
+fn revocations_hold(history: &History) -> Check {
+    let mut violations = Vec::new();
+    for (key_id, disabled) in &history.disabled {
+        let last_use = history.uses.get(key_id).and_then(|uses| uses.iter().max());
+        if let Some(late) = last_use.filter(|used| **used > disabled.from + MAX_STALENESS) {
+            violations.push(format!(
+                "{key_id}, disabled at {:?}, was still used at {late:?}",
+                disabled.from
+            ));
+        }
+    }
+    violations.extend(history.revived.iter().cloned());
+    let evidence = format!(
         "{} disabled keys, {} deleted access keys",
         revocations(history),
         history.deleted_access_keys
     );
-    vec![
-        Check::new(
-            "Every ciphertext decrypts",
-            format!("{} ciphertexts", history.messages.len()),
-            history.undecrypted.clone(),
-        ),
-        Check::new("Revocations hold", revoked, late.chain(history.revived.clone())),
-        Check::new(
-            "Reads in a Region see its acknowledged changes",
-            format!("{accesses} reads and writes"),
-            torn,
-        ),
-        Check::new(
-            "No valid request is refused",
-            format!("{} responses", history.answered),
-            refused,
-        ),
-    ]
+    Check::new("Revocations hold", evidence, violations)
+}
+
+fn reads_see_changes(history: &History) -> Check {
+    let mut violations = Vec::new();
+    for (key_id, accesses) in &history.registers {
+        if !is_linearizable(accesses) {
+            violations.push(format!(
+                "the {} reads and writes of the description of {key_id} are not linearizable",
+                accesses.len()
+            ));
+        }
+    }
+    let accesses: usize = history.registers.values().map(Vec::len).sum();
+    let evidence = format!("{accesses} reads and writes");
+    Check::new("Reads in a Region see its acknowledged changes", evidence, violations)
+}
+
+fn nothing_valid_is_refused(history: &History) -> Check {
+    let violations =
+        history.refusals.iter().map(|refusal| format!("refused without a reason: {refusal}"));
+    Check::new("No valid request is refused", format!("{} responses", history.answered), violations)
 }
 
 /// Checks that a Region does not act as the primary after another one has taken over. In the
 /// `excused` periods, a primary was replaced by force and cannot know it yet.
 #[must_use]
-pub fn one_primary(claims: &[(String, Span)], excused: &[Span]) -> Check {
-    let mut claims: Vec<_> = claims.iter().collect();
-    claims.sort_by_key(|(_, claim)| claim.to);
-    let is_excused =
-        |claim: &Span| excused.iter().any(|it| claim.from <= it.to && it.from <= claim.to);
-    let parts = claims.chunk_by(|(_, one), (_, next)| !is_excused(one) && !is_excused(next));
-    let violations = parts.filter_map(|part| {
-        let (former, _) = part.first()?;
-        let (new, since) = part.iter().find(|(region, _)| region != former)?;
-        let (_, late) = part.iter().find(|(region, it)| region == former && it.from > since.to)?;
-        Some(format!(
-            "{former} was still the primary at {:.1?}, after {new} had taken over",
-            late.from
-        ))
-    });
+pub fn one_primary(claims: &[Claim], excused: &[Span]) -> Check {
+    let mut by_acknowledgement: Vec<&Claim> = claims.iter().collect();
+    by_acknowledgement.sort_by_key(|(_, request)| request.to);
+    let stretches = stretches_between(&by_acknowledgement, excused);
+    let violations = stretches.into_iter().filter_map(split_brain);
     let mut evidence = format!("{} responses", claims.len());
     if !excused.is_empty() {
         evidence += ", not counting those around a failover step";
@@ -122,19 +127,44 @@ pub fn one_primary(claims: &[(String, Span)], excused: &[Span]) -> Check {
     Check::new("Only one primary acknowledges", evidence, violations)
 }
 
+/// A Region, and a request that it acknowledged although only the primary may.
+pub type Claim = (String, Span);
+
+/// Splits the claims wherever one overlaps an excused period, and leaves that one out. The primary
+/// may change freely between two stretches.
+fn stretches_between<'a>(claims: &'a [&'a Claim], excused: &[Span]) -> Vec<&'a [&'a Claim]> {
+    let overlaps = |one: &Span, other: &Span| one.from <= other.to && other.from <= one.to;
+    claims.split(|(_, request)| excused.iter().any(|period| overlaps(request, period))).collect()
+}
+
+/// Describes the violation in one stretch, if it has one.
+///
+/// The primary may move once. The first Region violates the rule only by acknowledging a request
+/// that was sent after the second one had acknowledged, since overlapping requests have no order.
+fn split_brain(claims: &[&Claim]) -> Option<String> {
+    let (former, _) = claims.first()?;
+    let (successor, takeover) = claims.iter().find(|(region, _)| region != former)?;
+    let (_, late) =
+        claims.iter().find(|(region, request)| region == former && request.from > takeover.to)?;
+    Some(format!(
+        "{former} was still the primary at {:.1?}, after {successor} had taken over",
+        late.from
+    ))
+}
+
 /// Returns whether there is an order of all accesses that agrees with their times and in which each
 /// read returns the last written value (Herlihy and Wing, "Linearizability: a correctness condition
 /// for concurrent objects", 1990).
 #[must_use]
 pub fn is_linearizable(accesses: &[Access]) -> bool {
-    let mut events: Vec<_> = accesses
-        .iter()
-        .filter_map(|access| Some((access.action, access.asked, effective_by(access, accesses)?)))
-        .enumerate()
-        .flat_map(|(number, (action, asked, answered))| {
-            [(asked, number, Event::Call(action)), (answered, number, Event::Response(action))]
-        })
-        .collect();
+    let mut events = Vec::new();
+    for (number, access) in accesses.iter().enumerate() {
+        if let Some(answered) = effective_by(access, accesses) {
+            events.push((access.asked, number, Event::Call(access.action)));
+            events.push((answered, number, Event::Response(access.action)));
+        }
+    }
+    // At the same time, calls come first, so that the accesses count as concurrent.
     events.sort_by_key(|(at, _, event)| (*at, matches!(event, Event::Response(_))));
     let events: Vec<_> = events.into_iter().map(|(_, number, event)| (number, event)).collect();
     events.is_empty()

@@ -5,7 +5,7 @@ use meridian_model::{KmsRequest, Operation, Request, Response, ServiceError, Tim
 
 use crate::connection::{HttpResponse, TransportError};
 use crate::members::Members;
-use crate::signer::{Call, Signer};
+use crate::signer::{Signer, UnsignedCall};
 use crate::transport::Transport;
 
 /// Reasons for a failed call.
@@ -129,7 +129,7 @@ impl Signer {
         decode: impl FnOnce(Operation, &[u8]) -> Result<T, ServiceError>,
     ) -> Result<T, CallError> {
         let operation = request.operation();
-        let response = self.call_raw(transport, &Call::from(request), now).await?;
+        let response = self.call_raw(transport, &UnsignedCall::from(request), now).await?;
         if let Some(refusal) = response.refusal() {
             return Err(CallError::Refused { operation, refusal });
         }
@@ -144,7 +144,7 @@ impl Signer {
     pub async fn call_raw(
         &self,
         transport: impl Transport,
-        call: &Call,
+        call: &UnsignedCall,
         now: Timestamp,
     ) -> Result<HttpResponse, CallError> {
         let request = self.sign(call, now).map_err(|error| CallError::Sign {

@@ -32,7 +32,7 @@ pub use endpoint::{Endpoint, Stream, authorities};
 pub use members::{Members, MissingMember};
 pub use pool::Pool;
 pub use proxy::Route;
-pub use signer::{Call, Signer};
+pub use signer::{Signer, UnsignedCall};
 pub use single::{StreamedResponse, send_once};
 pub use transport::Transport;
 pub use url::{Url, UrlError};

@@ -48,7 +48,7 @@ impl Signer {
     ///
     /// # Errors
     /// If the access key ID contains characters that a header cannot contain.
-    pub fn sign(&self, call: &Call, now: Timestamp) -> Result<OutgoingRequest> {
+    pub fn sign(&self, call: &UnsignedCall, now: Timestamp) -> Result<OutgoingRequest> {
         let headers = [
             (CONTENT_TYPE, HeaderValue::from_static("application/x-amz-json-1.1")),
             (sigv4::TARGET, call.target.clone()),
@@ -90,12 +90,12 @@ impl Signer {
 
 /// An operation and its body, which can be signed any number of times.
 #[derive(Clone)]
-pub struct Call {
+pub struct UnsignedCall {
     target: HeaderValue,
     body: Bytes,
 }
 
-impl Call {
+impl UnsignedCall {
     /// Creates a call from the name of an operation and a body that need not be valid.
     ///
     /// # Errors
@@ -112,7 +112,7 @@ impl Call {
     }
 }
 
-impl From<&Request> for Call {
+impl From<&Request> for UnsignedCall {
     fn from(request: &Request) -> Self {
         Self::new(request.operation().name(), request.to_json())
             .expect("operations are named in ASCII")

@@ -11,7 +11,7 @@ use meridian_api_types::admin::{PromotedKeys, RegionStatus};
 use meridian_model::Region;
 use serde::Serialize;
 
-use crate::cluster::Cluster;
+use crate::cluster::ClusterSurvey;
 use crate::promotion::{Promotion, PromotionError, PromotionEvent, Signer, promote};
 
 /// Time for which the next step waits for the messages of the last one.
@@ -37,7 +37,7 @@ pub struct Admission {
 
 /// Returns the admissions that `only`, or all restored Regions, wait for, in their order.
 #[must_use]
-pub fn plan_admissions(cluster: &Cluster, only: Option<&Region>) -> Vec<Admission> {
+pub fn plan_admissions(cluster: &ClusterSurvey, only: Option<&Region>) -> Vec<Admission> {
     let mut plan = Vec::new();
     let mut moved_homes = BTreeSet::new();
     let selected =
@@ -70,7 +70,10 @@ pub fn plan_admissions(cluster: &Cluster, only: Option<&Region>) -> Vec<Admissio
 
 /// Returns the Regions that have not admitted `restored`. One that was restored later, and waits
 /// for the state of `restored`, accepts it by itself.
-fn admitting_regions<'a>(cluster: &Cluster, restored: &'a RegionStatus) -> BTreeSet<&'a Region> {
+fn admitting_regions<'a>(
+    cluster: &ClusterSurvey,
+    restored: &'a RegionStatus,
+) -> BTreeSet<&'a Region> {
     let waits = |peer: &Region| {
         cluster.statuses.get(peer).is_none_or(|it| it.recovery.awaited.contains(&restored.region))
     };
@@ -86,7 +89,7 @@ fn must_take_home(status: &RegionStatus, restored: &Region) -> bool {
 /// Executes a plan, and waits until the restored Regions have the state of the others. Returns what
 /// was done, and reports each admission to `progress`.
 pub async fn admit(
-    cluster: &Cluster,
+    cluster: &ClusterSurvey,
     mut plan: Vec<Admission>,
     signer: Option<Signer<'_>>,
     mut progress: impl FnMut(&Admission),
@@ -108,7 +111,7 @@ pub async fn admit(
 }
 
 async fn execute(
-    cluster: &Cluster,
+    cluster: &ClusterSurvey,
     step: &mut Admission,
     signer: Option<Signer<'_>>,
 ) -> Result<(), PromotionError> {

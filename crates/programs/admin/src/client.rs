@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::HOST;
 use http::{Method, Request as HttpRequest, StatusCode};
-use meridian_api_types::admin::{AdminRequest, Administration, Call, Refusal, Request};
+use meridian_api_types::admin::{AdminCall, AdminRequest, Administration, Refusal, Request};
 use meridian_client::{Stream, StreamedResponse, send_once};
 use meridian_model::Region;
 use rustls::ClientConfig;
@@ -79,7 +79,7 @@ impl AdminClient {
     ///
     /// # Errors
     /// [`ClientError`]. After `NoAnswer`, repeat the request only if it is idempotent.
-    pub async fn call<C: Call>(
+    pub async fn call<C: AdminCall>(
         &self,
         region: Option<&Region>,
         call: C,

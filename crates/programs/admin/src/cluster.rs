@@ -15,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The Regions, with their status at one moment.
 #[derive(Debug)]
-pub struct Cluster {
+pub struct ClusterSurvey {
     pub(crate) client: AdminClient,
     /// The Region of the node.
     pub(crate) entry: Region,
@@ -25,7 +25,7 @@ pub struct Cluster {
     pub unavailable: BTreeMap<Region, String>,
 }
 
-impl Cluster {
+impl ClusterSurvey {
     /// Asks `region`, or the first Region of the node, and through it all others.
     ///
     /// # Errors

@@ -13,7 +13,7 @@ use meridian_state::records::quorum::Action;
 use meridian_state::records::signed_promotions::Role;
 use serde::Serialize;
 
-use crate::cluster::Cluster;
+use crate::cluster::ClusterSurvey;
 use crate::promotion::{Signer, SigningError};
 
 /// Time for which the command waits until the roles have arrived.
@@ -45,7 +45,7 @@ pub struct Returned {
 #[derive(Clone, Copy, Debug)]
 pub struct FailingBack<'a> {
     /// The Regions.
-    pub cluster: &'a Cluster,
+    pub cluster: &'a ClusterSurvey,
     /// The Region that gets its roles back.
     pub to: &'a Region,
     /// The operator, if one signs.

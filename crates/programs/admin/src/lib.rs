@@ -34,7 +34,7 @@ pub use administrator::{Administrator, Download};
 pub use admission::{Admission, admit, plan_admissions};
 pub use backup::{BackupError, BackupEvent, StoredBackup, back_up};
 pub use client::{AdminClient, ClientError, NodeAddress};
-pub use cluster::Cluster;
+pub use cluster::ClusterSurvey;
 pub use fail_back::{FailingBack, Returned};
 pub use listener::{AdminListener, SOCKET_FILE_NAME};
 pub use members::{

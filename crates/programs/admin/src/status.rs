@@ -2,7 +2,7 @@
 
 use meridian_api_types::admin::calls::{GetKeySetStatus, GetNodeStatus, GetStatus, ListRegions};
 use meridian_api_types::admin::{
-    Call, KeyAccess, KeySetStatus, Listed, LostIdentity, LostKeyChange, RegionStatus, Replica,
+    AdminCall, KeyAccess, KeySetStatus, Listed, LostIdentity, LostKeyChange, RegionStatus, Replica,
     readiness_gaps,
 };
 use meridian_model::{KeyState, Region};
@@ -137,7 +137,7 @@ pub async fn lost_changes(
     Ok(LostChanges::of(&client.call(region, GetStatus).await?))
 }
 
-async fn call_each<C: Call + Clone>(
+async fn call_each<C: AdminCall + Clone>(
     client: &AdminClient,
     region: Option<&Region>,
     call: C,

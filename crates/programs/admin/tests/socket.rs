@@ -9,7 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use meridian_admin::{AdminClient, AdminListener, Administrator, ClientError, NodeAddress};
 use meridian_api_types::admin::{
-    AdminRequest, Call, Operator, PromotedKeys, Refusal, Request, Response, calls,
+    AdminCall, AdminRequest, Operator, PromotedKeys, Refusal, Request, Response, calls,
 };
 use meridian_fuzz_support::Campaign;
 use tempfile::TempDir;
@@ -75,7 +75,7 @@ fn promotion() -> AdminRequest {
 /// Any request, with the response of [`EchoAdministrator`].
 struct Echo(Request);
 
-impl Call for Echo {
+impl AdminCall for Echo {
     type Response = (String, AdminRequest);
 
     fn into_request(self) -> Request {

@@ -9,7 +9,7 @@
 //! | [`page`] | the frame around it |
 //! | [`forms`], [`listing`], [`metrics`], [`records`] | actions; lists; chart values; records |
 //! | [`ui`] | cards, tables, charts and other parts |
-//! | [`visit`] | one request of a browser: its caller, its reads and its links |
+//! | [`context`] | one request of a browser: its caller, its reads and its links |
 //! | [`client`] | signed requests, and their form as commands |
 //! | [`settings`] | the modes of a console |
 //!
@@ -17,6 +17,7 @@
 //! the state of a node.
 
 mod client;
+mod context;
 mod forms;
 mod listing;
 mod metrics;
@@ -25,7 +26,6 @@ mod pages;
 mod records;
 mod settings;
 mod ui;
-mod visit;
 mod web;
 
 pub use settings::{Access, Credentials, Entered, Operator, PATH, Refused, Sessions, Settings};

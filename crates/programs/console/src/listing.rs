@@ -5,8 +5,8 @@ use maud::{Markup, Render, html};
 use meridian_aws_protocol::documents::Time;
 
 use crate::client::{Call, Client, Failure, Kind};
+use crate::context::{Link, RequestContext};
 use crate::ui::{self, Tone, format};
-use crate::visit::{Link, Visit};
 
 /// The rows of one page.
 pub(crate) const ROWS: usize = 50;
@@ -19,8 +19,8 @@ pub(crate) fn words<'a>(table: &[(&str, &'a str)], value: &'a str) -> &'a str {
 }
 
 /// Returns the age of a time in a response.
-pub(crate) fn ago(visit: &Visit, Time(at): Time) -> Markup {
-    format::ago(at, visit.now())
+pub(crate) fn ago(context: &RequestContext, Time(at): Time) -> Markup {
+    format::ago(at, context.now())
 }
 
 /// Returns whether each word of a search is in one of some texts, in any letter case.
@@ -33,13 +33,13 @@ pub(crate) fn matches(search: Option<&str>, texts: &[&str]) -> bool {
 
 /// Returns the page of a table that the URL names, and its footer.
 pub(crate) fn paged<T>(
-    visit: &Visit,
+    context: &RequestContext,
     label: &str,
     head: impl Render,
     all: &[T],
     row: impl Fn(&T) -> Markup,
 ) -> Markup {
-    let wanted = visit.query("offset").and_then(|it| it.parse().ok()).unwrap_or(0);
+    let wanted = context.query("offset").and_then(|it| it.parse().ok()).unwrap_or(0);
     let shown = range(wanted, all.len());
     let total = format::number(format::real(all.len()));
     let text = format!("{} to {} of {total}", shown.start + 1, shown.end);
@@ -47,7 +47,7 @@ pub(crate) fn paged<T>(
     let next = (shown.end < all.len()).then(|| shown.end.to_string());
     html! {
         (ui::table(label, head, html! { @for item in &all[shown] { (row(item)) } }))
-        @if all.len() > ROWS { (ui::pager(visit, &text, previous, next)) }
+        @if all.len() > ROWS { (ui::pager(context, &text, previous, next)) }
     }
 }
 
@@ -88,25 +88,25 @@ pub(crate) fn heading(
 }
 
 /// Returns the ARN of a resource in the account and Region of the page.
-pub(crate) fn arn(visit: &Visit, service: &str, resource: &str) -> String {
-    let caller = visit.caller.as_ref();
+pub(crate) fn arn(context: &RequestContext, service: &str, resource: &str) -> String {
+    let caller = context.caller.as_ref();
     let partition = caller.and_then(|it| it.arn.split(':').nth(1)).unwrap_or("aws");
     let account = caller.map(|it| it.account.to_string()).unwrap_or_default();
-    format!("arn:{partition}:{service}:{}:{account}:{resource}", visit.region())
+    format!("arn:{partition}:{service}:{}:{account}:{resource}", context.region())
 }
 
 /// Returns the address of a resource below a list. Browsers resolve the segments `.` and `..`, so
 /// these names go into the parameter `name`.
-pub(crate) fn link_to(visit: &Visit, list: &[&str], name: &str) -> Link {
+pub(crate) fn link_to(context: &RequestContext, list: &[&str], name: &str) -> Link {
     if matches!(name, "." | "..") {
-        return visit.link(&[list, &["-"]].concat()).with("name", name);
+        return context.link(&[list, &["-"]].concat()).with("name", name);
     }
-    visit.link(&[list, &[name]].concat())
+    context.link(&[list, &[name]].concat())
 }
 
 /// Returns the name in an address that [`link_to`] has made.
-pub(crate) fn name_in<'a>(visit: &'a Visit, segment: &'a str) -> &'a str {
-    visit.query("name").filter(|_| segment == "-").unwrap_or(segment)
+pub(crate) fn name_in<'a>(context: &'a RequestContext, segment: &'a str) -> &'a str {
+    context.query("name").filter(|_| segment == "-").unwrap_or(segment)
 }
 
 /// Fails if the response to `lookup` shows that the name is taken. The operations that create alarms

@@ -9,12 +9,11 @@ use meridian_monitoring::shapes::cloudwatch;
 use meridian_monitoring::shapes::cloudwatch::{
     Dimension, GetMetricData, MetricDataResult, MetricStat, Query,
 };
-use serde_json::json;
 
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::ui::chart::{Points, Span};
 use crate::ui::{self};
-use crate::visit::Visit;
 
 /// The value of the parameter `range`, its text, and the minutes and the number of its steps.
 const RANGES: [(&str, &str, u64, u32); 4] = [
@@ -36,16 +35,16 @@ pub(crate) struct Range {
 
 impl Range {
     /// Returns the range in the URL, or else `default`: `15m`, `1h`, `24h` or `14d`.
-    pub(crate) fn of(visit: &Visit, default: &str) -> Self {
+    pub(crate) fn of(context: &RequestContext, default: &str) -> Self {
         let named = |name: &str| RANGES.into_iter().find(|range| range.0 == name);
-        let found = visit.query("range").and_then(named).or_else(|| named(default));
+        let found = context.query("range").and_then(named).or_else(|| named(default));
         let (name, text, minutes, steps) = found.unwrap_or(RANGES[1]);
-        Self { name, text, span: Span::until(visit.now(), Duration::from_mins(minutes), steps) }
+        Self { name, text, span: Span::until(context.now(), Duration::from_mins(minutes), steps) }
     }
 
     /// Returns the links to all ranges.
-    pub(crate) fn links(self, visit: &Visit) -> Markup {
-        ui::choice(visit, "Time range", ("range", self.name), &RANGES.map(|it| (it.0, it.1)))
+    pub(crate) fn links(self, context: &RequestContext) -> Markup {
+        ui::choice(context, "Time range", ("range", self.name), &RANGES.map(|it| (it.0, it.1)))
     }
 }
 
@@ -93,7 +92,7 @@ impl Metric {
 
 /// Returns the points of each metric in a Region, with one request.
 pub(crate) async fn load(
-    visit: &Visit,
+    context: &RequestContext,
     region: &Region,
     span: Span,
     metrics: &[Metric],
@@ -104,7 +103,7 @@ pub(crate) async fn load(
     let ids: Vec<String> = (0..metrics.len()).map(|index| format!("m{index}")).collect();
     let queries = metrics.iter().zip(&ids).map(|(metric, id)| metric.query(id, span.step, None));
     let results =
-        visit.read_in(region, request(span, queries.collect())).await?.metric_data_results;
+        context.read_in(region, request(span, queries.collect())).await?.metric_data_results;
     Ok(ids.iter().map(|id| points(span, results.iter().find(|result| result.id == *id))).collect())
 }
 
@@ -140,6 +139,8 @@ pub(crate) fn per_second(sums: &[Option<f64>], span: Span, now: Timestamp) -> Po
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::client::parsed;
 

@@ -6,7 +6,7 @@ use meridian_model::Timestamp;
 use meridian_system::time_text::parse_moment;
 use serde_json::Value;
 
-use crate::visit::{Link, Visit};
+use crate::context::{Link, RequestContext};
 
 /// One audit record.
 #[derive(Clone, Debug)]
@@ -55,9 +55,9 @@ impl Record {
     }
 
     /// Returns the address of the whole record. Its time makes the search short.
-    pub(crate) fn link(&self, visit: &Visit) -> Link {
+    pub(crate) fn link(&self, context: &RequestContext) -> Link {
         let id = self.text("/eventID").unwrap_or_default();
-        visit.link(&["audit", id]).with("at", self.time().as_millis())
+        context.link(&["audit", id]).with("at", self.time().as_millis())
     }
 }
 

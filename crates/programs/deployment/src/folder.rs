@@ -7,7 +7,7 @@ use figment::providers::{Format, Toml};
 use meridian_model::nodes::{operator_dns_name, operator_of_dns_name};
 use meridian_model::{NodeId, NodeName, Region};
 use meridian_pki::tls::{CertifiedPem, ClusterCa};
-use meridian_seals::Cluster;
+use meridian_seals::SealingKms;
 use meridian_system::private_files::{FileError, private_folder, read_text, write_new};
 use serde::Deserialize;
 
@@ -100,12 +100,12 @@ impl Deployment {
     ///
     /// # Errors
     /// If the name follows from the CA, whose file cannot be read.
-    pub fn cluster(&self) -> Result<Cluster> {
+    pub fn cluster(&self) -> Result<SealingKms> {
         let id = match &self.named_cluster {
             Some(name) => name.clone(),
             None => cluster_id(&read_text(&self.authority_file("ca.pem"))?),
         };
-        Ok(Cluster {
+        Ok(SealingKms {
             id,
             regions: self.nodes.iter().map(|node| node.name.region.clone()).collect(),
         })

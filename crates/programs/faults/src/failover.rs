@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Result, bail, ensure};
-use meridian_admin::{AdminClient, Cluster, FailingBack, NodeAddress, Promotion};
+use meridian_admin::{AdminClient, ClusterSurvey, FailingBack, NodeAddress, Promotion};
 use meridian_api_types::admin::PromotedKeys;
 use meridian_api_types::admin::calls::{GetKeySetStatus, GetStatus};
 use meridian_model::{KeyState, Region};
@@ -35,7 +35,7 @@ async fn promote(client: &AdminClient, region: &Region, from: &Region) -> Result
 }
 
 async fn fail_back(client: &AdminClient, to: &Region) -> Result<String> {
-    let cluster = Cluster::survey(client, Some(to)).await?;
+    let cluster = ClusterSurvey::survey(client, Some(to)).await?;
     if let Some((region, reason)) = cluster.unavailable.first_key_value() {
         bail!("{region} is not available: {reason}");
     }

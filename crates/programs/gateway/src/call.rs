@@ -22,14 +22,14 @@ pub(crate) enum Destination {
 
 /// A request, as far as the gateway understands it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Call {
+pub(crate) struct RoutingFacts {
     pub(crate) destination: Destination,
     /// `None` for a request that a node will refuse, or that is not part of the API.
     pub(crate) operation: Option<(&'static str, Work)>,
     pub(crate) is_repeatable: bool,
 }
 
-impl Call {
+impl RoutingFacts {
     pub(crate) fn of(parts: &Parts, body: &[u8]) -> Self {
         let scope = claimed_scope(parts).unwrap_or_default();
         let signed_for = scope.region.map_or(Destination::HomeFirst, Destination::Region);
@@ -44,7 +44,7 @@ impl Call {
             return Self { destination, operation: None, is_repeatable: true };
         }
         if let Some(protocol) = Protocol::of(parts) {
-            let operation = meridian_monitoring::Call::decode(protocol, parts, body)
+            let operation = meridian_monitoring::MonitoringCall::decode(protocol, parts, body)
                 .ok()
                 .map(|call| call.operation);
             let is_change =
@@ -128,7 +128,7 @@ mod tests {
 
     use super::*;
 
-    fn call(service: &str, target: &str, body: &str) -> Call {
+    fn call(service: &str, target: &str, body: &str) -> RoutingFacts {
         let mut request = http::Request::post("/");
         if !service.is_empty() {
             let signature = format!(
@@ -141,7 +141,7 @@ mod tests {
             "" => request.header("content-type", "application/x-www-form-urlencoded"),
             target => request.header("x-amz-target", format!("TrentService.{target}")),
         };
-        Call::of(&request.body(()).unwrap().into_parts().0, body.as_bytes())
+        RoutingFacts::of(&request.body(()).unwrap().into_parts().0, body.as_bytes())
     }
 
     #[test]

@@ -14,7 +14,7 @@ use crate::node::{Condition, Node, RegionNodes, Request, Undelivered};
 use crate::unserved::own_error;
 
 /// Time for which a request is repeated in a Region that has lost a node; longer than an election.
-const PATIENCE: Duration = Duration::from_secs(4);
+const RETRY_WINDOW: Duration = Duration::from_secs(4);
 /// Pause after every node has failed once.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -55,7 +55,7 @@ impl<'a, N: Node> Delivery<'a, N> {
             if let Some(answer) = self.try_nodes(&mut round).await {
                 return answer;
             }
-            let deadline = *deadline.get_or_insert_with(|| Instant::now() + PATIENCE);
+            let deadline = *deadline.get_or_insert_with(|| Instant::now() + RETRY_WINDOW);
             let may_recover = round.lacks_node || self.region.has_node(Condition::Unready);
             match (round.error.take(), round.freeze.take()) {
                 (Some(_), _) if may_recover && Instant::now() < deadline => sleep(PAUSE).await,

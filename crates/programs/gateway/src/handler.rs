@@ -17,7 +17,7 @@ use meridian_server::other_services::{is_for_kms, refusal_with_advice};
 use meridian_server::{AllowedPages, Connection, Handler, Limits, is_about_faults};
 use meridian_system::metrics::{Metrics, Reader};
 
-use crate::call::{Call, Destination};
+use crate::call::{Destination, RoutingFacts};
 use crate::control::Control;
 use crate::delivery::{Counters, Delivery, halting};
 use crate::injection::{self, Fate};
@@ -86,7 +86,7 @@ impl<N: Node> Gateway<N> {
             };
             return Some(Box::pin(control.respond(parts, &body.bytes)).await);
         }
-        let call = Call::of(parts, &body.bytes);
+        let call = RoutingFacts::of(parts, &body.bytes);
         let request =
             Request { connection, parts, body: &body.bytes, is_repeatable: call.is_repeatable };
         self.forward(&call, request).await
@@ -109,7 +109,7 @@ impl<N: Node> Gateway<N> {
         }
     }
 
-    async fn forward(&self, call: &Call, request: Request<'_>) -> Option<Answer> {
+    async fn forward(&self, call: &RoutingFacts, request: Request<'_>) -> Option<Answer> {
         let faults = self.faults();
         let region = self.region_for(&call.destination, &faults);
         let delivery = Delivery { region, request, faults: &faults, counters: &self.counters };
@@ -130,7 +130,7 @@ impl<N: Node> Gateway<N> {
     async fn forward_in_test(
         &self,
         control: &Control<N>,
-        call: &Call,
+        call: &RoutingFacts,
         delivery: &Delivery<'_, N>,
     ) -> Option<Answer> {
         let Some((operation, work)) = call.operation else { return Some(delivery.run().await) };

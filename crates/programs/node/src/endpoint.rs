@@ -184,7 +184,7 @@ impl Endpoint for RegionEndpoint {
     fn call_monitoring(
         &self,
         context: CallContext,
-        call: meridian_monitoring::Call,
+        call: meridian_monitoring::MonitoringCall,
     ) -> BoxFuture<'_, Result<serde_json::Value, ServiceError>> {
         async move { self.next()?.console.call_monitoring(self.context(context), call).await }
             .boxed()

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use meridian_consensus::SlotFacts;
 use meridian_key_stores::hsm::TokenPlace;
-use meridian_seals::{Cluster, SealFile};
+use meridian_seals::{SealFile, SealingKms};
 
 use crate::admin_handlers::NodeAdministrator;
 
@@ -36,7 +36,7 @@ impl NodeAdministrator {
         let mut known = None;
         loop {
             let path = self.seal.path().to_owned();
-            let cluster = Cluster {
+            let cluster = SealingKms {
                 id: self.replicator.cluster_id().to_owned(),
                 regions: self.services.node.cluster_regions().regions,
             };
@@ -50,7 +50,7 @@ impl NodeAdministrator {
     }
 }
 
-fn examine(path: &Path, cluster: &Cluster, known: Option<Examined>) -> Examined {
+fn examine(path: &Path, cluster: &SealingKms, known: Option<Examined>) -> Examined {
     let version = version_of(path);
     match known {
         Some(known)
@@ -73,7 +73,7 @@ fn version_of(path: &Path) -> Option<Version> {
     Some((found.ino(), found.ctime(), found.ctime_nsec()))
 }
 
-fn facts_of(file: Option<&SealFile>, cluster: &Cluster) -> SlotFacts {
+fn facts_of(file: Option<&SealFile>, cluster: &SealingKms) -> SlotFacts {
     match file {
         Some(file) => SlotFacts {
             count: u32::try_from(file.slots().len()).unwrap_or(u32::MAX),

@@ -256,7 +256,7 @@ impl Api {
     ) -> Answer {
         let started = Instant::now();
         let request_id = ids::unique_id().to_string();
-        let call = Call { api: self, connection, client, parts, request_id: &request_id };
+        let call = IncomingCall { api: self, connection, client, parts, request_id: &request_id };
         let handled =
             AssertUnwindSafe(call.handle(body)).catch_unwind().await.unwrap_or_else(|_| {
                 self.metrics.panics().inc();
@@ -292,7 +292,7 @@ impl fmt::Debug for Api {
 
 /// A request that is being handled.
 #[derive(Clone, Copy)]
-pub(crate) struct Call<'a> {
+pub(crate) struct IncomingCall<'a> {
     api: &'a Api,
     connection: &'a Connection,
     client: Client,
@@ -318,7 +318,7 @@ impl From<AuthenticationError> for ServiceError {
     }
 }
 
-impl<'a> Call<'a> {
+impl<'a> IncomingCall<'a> {
     async fn handle(self, body: BodySource) -> HandledCall<'a> {
         if let Some(protocol) = Protocol::of(self.parts) {
             Box::pin(monitoring::handle(self, protocol, body)).await

@@ -51,7 +51,7 @@ pub trait Endpoint: Send + Sync + 'static {
     fn call_monitoring(
         &self,
         context: CallContext,
-        call: meridian_monitoring::Call,
+        call: meridian_monitoring::MonitoringCall,
     ) -> BoxFuture<'_, Result<serde_json::Value, ServiceError>>;
 
     /// Returns the certificate of the key that signs notifications, if the Region has one.

@@ -8,12 +8,12 @@ use meridian_monitoring::Work;
 use meridian_system::metrics;
 
 use crate::answer::{Answer, PLAIN, document, of_monitoring};
-use crate::api::{Call, HandledCall, UNKNOWN_OPERATION};
+use crate::api::{HandledCall, IncomingCall, UNKNOWN_OPERATION};
 use crate::body::BodySource;
 use crate::endpoint::Endpoint;
 
 pub(crate) async fn handle(
-    call: Call<'_>,
+    call: IncomingCall<'_>,
     protocol: Protocol,
     body: BodySource,
 ) -> HandledCall<'_> {
@@ -23,10 +23,11 @@ pub(crate) async fn handle(
         Err(error) => return refused(call, protocol, UNKNOWN_OPERATION, None, &error.into()),
     };
     let (region, endpoint) = call.endpoint(&verified.region);
-    let request = match meridian_monitoring::Call::decode(protocol, call.parts(), &body.bytes) {
-        Ok(request) => request,
-        Err(error) => return refused(call, protocol, UNKNOWN_OPERATION, Some(region), &error),
-    };
+    let request =
+        match meridian_monitoring::MonitoringCall::decode(protocol, call.parts(), &body.bytes) {
+            Ok(request) => request,
+            Err(error) => return refused(call, protocol, UNKNOWN_OPERATION, Some(region), &error),
+        };
     let operation = request.operation;
     let signed = matches!(operation.work, Work::Change | Work::InOtherRegion)
         .then(|| call.signed_request(&body));
@@ -46,7 +47,7 @@ pub(crate) async fn handle(
 }
 
 fn refused<'a>(
-    call: Call<'a>,
+    call: IncomingCall<'a>,
     protocol: Protocol,
     operation: &'static str,
     region: Option<&'a Region>,

@@ -13,12 +13,12 @@ use meridian_model::Region;
 use meridian_system::metrics;
 
 use crate::answer;
-use crate::api::{AuthenticationError, Call, HandledCall, UNKNOWN_OPERATION};
+use crate::api::{AuthenticationError, HandledCall, IncomingCall, UNKNOWN_OPERATION};
 use crate::body::BodySource;
 use crate::endpoint::Endpoint;
 
 /// Handles one request of the query protocol.
-pub(crate) async fn handle(call: Call<'_>, body: BodySource) -> HandledCall<'_> {
+pub(crate) async fn handle(call: IncomingCall<'_>, body: BodySource) -> HandledCall<'_> {
     if !call.is_signed() {
         return handle_unsigned(call, body).await;
     }
@@ -51,7 +51,7 @@ pub(crate) async fn handle(call: Call<'_>, body: BodySource) -> HandledCall<'_> 
 
 /// Handles a request without a signature. Only `AssumeRoleWithWebIdentity` needs none. It goes to
 /// the Region where identities are changed, because no signature names another one.
-async fn handle_unsigned(call: Call<'_>, body: BodySource) -> HandledCall<'_> {
+async fn handle_unsigned(call: IncomingCall<'_>, body: BodySource) -> HandledCall<'_> {
     let form = match call.read_unsigned(body).await {
         Some(body) => parse_form(call, &body.bytes).ok().filter(is_web_identity),
         None => None,
@@ -66,7 +66,7 @@ async fn handle_unsigned(call: Call<'_>, body: BodySource) -> HandledCall<'_> {
 
 /// Handles `AssumeRoleWithWebIdentity`. The token determines the caller.
 async fn with_web_identity<'a>(
-    call: Call<'a>,
+    call: IncomingCall<'a>,
     region: &'a Region,
     endpoint: &'a dyn Endpoint,
     form: Form,
@@ -91,7 +91,7 @@ struct AuthenticatedForm {
 }
 
 async fn execute<'a>(
-    call: Call<'a>,
+    call: IncomingCall<'a>,
     region: &'a Region,
     endpoint: &'a dyn Endpoint,
     request: AuthenticatedForm,
@@ -114,7 +114,7 @@ async fn execute<'a>(
     }
 }
 
-fn parse_form(call: Call<'_>, body: &[u8]) -> Result<Form, QueryError> {
+fn parse_form(call: IncomingCall<'_>, body: &[u8]) -> Result<Form, QueryError> {
     Form::parse(&[call.parts().uri.query().unwrap_or_default().as_bytes(), body])
 }
 
@@ -123,7 +123,7 @@ fn is_web_identity(form: &Form) -> bool {
 }
 
 fn error_response<'a>(
-    call: Call<'a>,
+    call: IncomingCall<'a>,
     service: Service,
     operation: &'static str,
     region: Option<&'a Region>,

@@ -61,7 +61,7 @@ pub(crate) struct DerivedKey {
 /// The metadata is `None` for the key that encrypts.
 type KeyCache = LruCache<(KeyId, Option<Metadata>), Arc<DerivedKey>>;
 
-pub(crate) struct Cluster {
+pub(crate) struct KmsBackend {
     pool: Pool,
     signer: Signer,
     clock: Arc<dyn Clock>,
@@ -69,7 +69,7 @@ pub(crate) struct Cluster {
     keys: Mutex<KeyCache>,
 }
 
-impl Cluster {
+impl KmsBackend {
     pub(crate) fn new(
         endpoints: Vec<Endpoint>,
         signer: Signer,

@@ -17,7 +17,7 @@ use rustls::server::WebPkiClientVerifier;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::Cluster;
+use crate::cluster::KmsBackend;
 use crate::credentials::Credential;
 use crate::serving::Proxy;
 
@@ -122,7 +122,7 @@ fn tls(arguments: &ProxyArguments) -> Result<Arc<ServerConfig>> {
     Ok(Arc::new(mutual))
 }
 
-fn cluster(arguments: &ProxyArguments, clock: Arc<dyn Clock>) -> Result<Cluster> {
+fn cluster(arguments: &ProxyArguments, clock: Arc<dyn Clock>) -> Result<KmsBackend> {
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     let required =
         |name| variable(name).with_context(|| format!("no credentials: {name} is not set"));
@@ -141,5 +141,5 @@ fn cluster(arguments: &ProxyArguments, clock: Arc<dyn Clock>) -> Result<Cluster>
         signer = signer.with_session_token(&token)?;
     }
     let key_lifetime = Duration::from_millis(arguments.key_cache_ms.into());
-    Ok(Cluster::new(endpoints, signer, clock, key_lifetime))
+    Ok(KmsBackend::new(endpoints, signer, clock, key_lifetime))
 }

@@ -12,10 +12,10 @@ use meridian_key_stores::xks::api::{
 use meridian_model::key_stores::Encrypted;
 use meridian_model::{KeySpec, KeyState};
 
-use crate::cluster::{Cluster, METADATA_VERSION, Metadata, Subject};
+use crate::cluster::{KmsBackend, METADATA_VERSION, Metadata, Subject};
 use crate::refusal;
 
-pub(crate) async fn health(cluster: &Cluster, request_id: &str) -> HealthResponse {
+pub(crate) async fn health(cluster: &KmsBackend, request_id: &str) -> HealthResponse {
     let is_serving = cluster.is_serving(request_id).await;
     HealthResponse {
         xks_proxy_fleet_size: 1,
@@ -31,7 +31,7 @@ pub(crate) async fn health(cluster: &Cluster, request_id: &str) -> HealthRespons
 }
 
 pub(crate) async fn key_metadata(
-    cluster: &Cluster,
+    cluster: &KmsBackend,
     subject: Subject<'_>,
 ) -> Result<KeyMetadataResponse, ErrorResponse> {
     let key = cluster.describe(subject).await?;
@@ -48,7 +48,7 @@ pub(crate) async fn key_metadata(
 }
 
 pub(crate) async fn encrypt(
-    cluster: &Cluster,
+    cluster: &KmsBackend,
     subject: Subject<'_>,
     request: &ProxyRequest,
 ) -> Result<EncryptResponse, ErrorResponse> {
@@ -83,7 +83,7 @@ pub(crate) async fn encrypt(
 }
 
 pub(crate) async fn decrypt(
-    cluster: &Cluster,
+    cluster: &KmsBackend,
     subject: Subject<'_>,
     request: ProxyRequest,
 ) -> Result<DecryptResponse, ErrorResponse> {

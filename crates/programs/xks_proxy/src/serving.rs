@@ -13,7 +13,7 @@ use meridian_server::Protocol;
 use rustls::pki_types::{CertificateDer, ServerName};
 use serde::Serialize;
 
-use crate::cluster::{Cluster, Subject};
+use crate::cluster::{KmsBackend, Subject};
 use crate::credentials::Credential;
 use crate::{operations, refusal};
 
@@ -21,7 +21,7 @@ pub(crate) struct Proxy {
     pub(crate) credentials: Vec<Credential>,
     /// The name that clients must prove with mutual TLS.
     pub(crate) client_name: Option<ServerName<'static>>,
-    pub(crate) cluster: Cluster,
+    pub(crate) cluster: KmsBackend,
     pub(crate) clock: Arc<dyn Clock>,
 }
 

@@ -8,7 +8,7 @@ use meridian_api_types::admin::calls::{
     StoreSignedPromotion, TransferLeader, UnprotectKey, Unseal, UnsealAutomatically, UnsealShare,
 };
 use meridian_api_types::admin::{
-    AdminRequest, Administration, Call, Operator, Passphrase, PromotedKeys, Refusal, Request,
+    AdminCall, AdminRequest, Administration, Operator, Passphrase, PromotedKeys, Refusal, Request,
     Response, SignedRole, SignedRoles, Simulation,
 };
 use meridian_model::Region;
@@ -34,19 +34,24 @@ fn assert_json<T: Serialize + DeserializeOwned>(value: &T, json: &str) {
 
 /// Checks the JSON of a call, and that a node's `variant` writes what the call reads.
 #[track_caller]
-fn check<C: Call>(call: C, request: &str, variant: fn(C::Response) -> Response, response: &str) {
+fn check<C: AdminCall>(
+    call: C,
+    request: &str,
+    variant: fn(C::Response) -> Response,
+    response: &str,
+) {
     assert_json(&call.into_request(), request);
     let written = variant(serde_json::from_str(response).unwrap()).into_json().unwrap();
     assert_eq!(String::from_utf8(written).unwrap(), one_line(response));
 }
 
 #[track_caller]
-fn check_message(call: impl Call<Response = String>, request: &str) {
+fn check_message(call: impl AdminCall<Response = String>, request: &str) {
     check(call, request, Response::Message, r#""Done.""#);
 }
 
 #[track_caller]
-fn check_done(call: impl Call<Response = ()>, request: &str) {
+fn check_done(call: impl AdminCall<Response = ()>, request: &str) {
     check(call, request, |()| Response::Done, "null");
 }
 

@@ -18,7 +18,7 @@ use crate::files::{
     Companion, append_options, file_name, first_sequence, is_compressed, list_files,
     remove_companions_from, sync_directory, with_suffix,
 };
-use crate::verify::{ChainBreak, Fault, FileReader, Step};
+use crate::verify::{ChainBreak, Fault, FileReader, NextLine};
 
 /// The result of the recovery when a trail was opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -182,17 +182,17 @@ fn scan(path: &Path, node: &str) -> Result<Scan, RecoverError> {
     let start = head.sequence;
     loop {
         let fault = match reader.next(head).map_err(at(path))? {
-            Step::Record(line) => {
+            NextLine::Record(line) => {
                 head = line.head;
                 continue;
             }
-            Step::End => {
+            NextLine::End => {
                 return Ok(Scan::Intact { start, head, good_bytes: reader.offset, torn: false });
             }
-            Step::Unfinished(_) => {
+            NextLine::Unfinished(_) => {
                 return Ok(Scan::Intact { start, head, good_bytes: reader.offset, torn: true });
             }
-            Step::Fault(fault) => fault,
+            NextLine::Fault(fault) => fault,
         };
         let line = reader.line;
         let good_bytes = reader.offset;

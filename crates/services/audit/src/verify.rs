@@ -300,20 +300,22 @@ fn read_records(
         let path = reader.path.clone();
         let line = reader.line + 1;
         match reader.next(total.head).map_err(|source| read_error(&path, line, source))? {
-            Step::Record(line) => {
+            NextLine::Record(line) => {
                 visit(&line);
                 total.head = line.head;
                 total.records += 1;
             }
-            Step::Fault(fault) => return Err(broken(&path, reader.line, fault)),
-            Step::Unfinished(bytes) => return Ok(Verified { unfinished_bytes: bytes, ..total }),
-            Step::End => return Ok(total),
+            NextLine::Fault(fault) => return Err(broken(&path, reader.line, fault)),
+            NextLine::Unfinished(bytes) => {
+                return Ok(Verified { unfinished_bytes: bytes, ..total });
+            }
+            NextLine::End => return Ok(total),
         }
     }
 }
 
 /// The next line of a file, or its end.
-pub(crate) enum Step<'a> {
+pub(crate) enum NextLine<'a> {
     Record(Line<'a>),
     Fault(Fault),
     /// The file ends with this number of bytes without a line break.
@@ -358,26 +360,28 @@ impl FileReader {
     }
 
     /// Reads the next line, which must continue the chain after `head`.
-    pub(crate) fn next(&mut self, head: Head) -> io::Result<Step<'_>> {
+    pub(crate) fn next(&mut self, head: Head) -> io::Result<NextLine<'_>> {
         match self.read_line()? {
-            LineRead::End if self.buffer.is_empty() => return Ok(Step::End),
-            LineRead::End => return Ok(Step::Unfinished(self.buffer.len() as u64)),
-            LineRead::TooLong => return Ok(Step::Fault(Fault::MalformedLine)),
+            LineRead::End if self.buffer.is_empty() => return Ok(NextLine::End),
+            LineRead::End => return Ok(NextLine::Unfinished(self.buffer.len() as u64)),
+            LineRead::TooLong => return Ok(NextLine::Fault(Fault::MalformedLine)),
             LineRead::Line => {}
         }
         let text = &self.buffer[..self.buffer.len() - 1];
-        let Some(line) = Line::parse(text) else { return Ok(Step::Fault(Fault::MalformedLine)) };
+        let Some(line) = Line::parse(text) else {
+            return Ok(NextLine::Fault(Fault::MalformedLine));
+        };
         let expected = head.next(line.record);
         if line.head.sequence != expected.sequence {
-            return Ok(Step::Fault(Fault::WrongSequence {
+            return Ok(NextLine::Fault(Fault::WrongSequence {
                 expected: expected.sequence,
                 found: line.head.sequence,
             }));
         }
         if line.head.hash != expected.hash {
-            return Ok(Step::Fault(Fault::WrongHash { sequence: expected.sequence }));
+            return Ok(NextLine::Fault(Fault::WrongHash { sequence: expected.sequence }));
         }
-        Ok(Step::Record(line))
+        Ok(NextLine::Record(line))
     }
 
     /// The position that the line read last states, if it has the format of a record line. The hash

@@ -31,7 +31,7 @@ pub struct Password(pub String);
 
 /// A request of the node.
 #[derive(Serialize, Deserialize)]
-pub enum Call {
+pub enum AgentCall {
     /// Checks that the token is present, and that a login is still valid.
     Check,
     /// Logs in.
@@ -107,7 +107,7 @@ pub enum Output {
     Done,
     /// The user was logged in already, so the token has not checked the password.
     AlreadyLoggedIn,
-    /// The result of [`Call::WrappingKey`].
+    /// The result of [`AgentCall::WrappingKey`].
     WrappingKey(WrappingKey),
     /// The handle of a new key, and the key wrapped for each other token.
     Generated(u64, Vec<WrappedKey>),

@@ -10,7 +10,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
-use crate::protocol::{self, Call};
+use crate::protocol::{self, AgentCall};
 use crate::token::Token;
 
 /// Time for running calls and the logout after the node has closed the socket.
@@ -44,7 +44,7 @@ pub(crate) fn serve(socket: &UnixStream, module: &Path, label: &str, sessions: u
 }
 
 /// Reads without a buffer, in which passwords would stay.
-fn read(reader: &Mutex<&UnixStream>) -> Option<(u64, Call)> {
+fn read(reader: &Mutex<&UnixStream>) -> Option<(u64, AgentCall)> {
     let mut socket = reader.lock();
     let mut head = [0; 4];
     socket.read_exact(&mut head).ok()?;

@@ -12,7 +12,7 @@ use cryptoki::types::AuthPin;
 use parking_lot::Mutex;
 
 use crate::keys::Keys;
-use crate::protocol::{Call, Fault, Output, Password, Reply, USE_LAST_TRY};
+use crate::protocol::{AgentCall, Fault, Output, Password, Reply, USE_LAST_TRY};
 
 pub(crate) struct Token {
     module: Pkcs11,
@@ -58,7 +58,7 @@ impl Token {
         let _ = self.module.finalize(); // the process ends in any case
     }
 
-    pub(crate) fn execute(&self, call: Call) -> Reply {
+    pub(crate) fn execute(&self, call: AgentCall) -> Reply {
         let idle = self.idle.lock().pop();
         let session = idle.map_or_else(|| self.module.open_rw_session(self.slot), Ok)?;
         let reply = match self.execute_in(&session, call) {
@@ -70,32 +70,34 @@ impl Token {
         reply
     }
 
-    fn execute_in(&self, session: &Session, call: Call) -> Reply {
+    fn execute_in(&self, session: &Session, call: AgentCall) -> Reply {
         match call {
-            Call::Check => self.check(session),
-            Call::LogIn(password) => self.log_in(session, &password),
-            Call::ChangePassword(old, new) => {
+            AgentCall::Check => self.check(session),
+            AgentCall::LogIn(password) => self.log_in(session, &password),
+            AgentCall::ChangePassword(old, new) => {
                 session.set_pin(&pin(&old), &pin(&new))?;
                 Ok(Output::Done)
             }
-            Call::WrappingKey => Ok(Output::WrappingKey(self.keys.wrapping_pair(session)?.0)),
-            Call::Generate(label, others) => self.keys.generate(session, &label, &others),
-            Call::Unwrap(label, wrapped) => {
+            AgentCall::WrappingKey => Ok(Output::WrappingKey(self.keys.wrapping_pair(session)?.0)),
+            AgentCall::Generate(label, others) => self.keys.generate(session, &label, &others),
+            AgentCall::Unwrap(label, wrapped) => {
                 self.keys.unwrap(session, &label, &wrapped).map(|_| Output::Done)
             }
-            Call::Destroy(label) => {
+            AgentCall::Destroy(label) => {
                 self.keys.destroy(session, &label).and_then(|()| self.check(session))
             }
-            Call::Encrypt { text, verify } => match self.keys.encrypt(session, &text, verify) {
-                Err(Fault::Refused(_)) if self.lacks(MechanismType::AES_GCM) => {
-                    Err(Fault::Unsupported("CKM_AES_GCM".to_owned()))
+            AgentCall::Encrypt { text, verify } => {
+                match self.keys.encrypt(session, &text, verify) {
+                    Err(Fault::Refused(_)) if self.lacks(MechanismType::AES_GCM) => {
+                        Err(Fault::Unsupported("CKM_AES_GCM".to_owned()))
+                    }
+                    reply => reply,
                 }
-                reply => reply,
-            },
-            Call::Decrypt(text) => self.keys.decrypt(session, &text),
-            Call::EncryptBlocks(blocks) => self.keys.encrypt_blocks(session, &blocks),
-            Call::DecryptBlocks(blocks) => self.keys.decrypt_blocks(session, &blocks),
-            Call::Random(len) => Ok(Output::Bytes(session.generate_random_vec(len)?)),
+            }
+            AgentCall::Decrypt(text) => self.keys.decrypt(session, &text),
+            AgentCall::EncryptBlocks(blocks) => self.keys.encrypt_blocks(session, &blocks),
+            AgentCall::DecryptBlocks(blocks) => self.keys.decrypt_blocks(session, &blocks),
+            AgentCall::Random(len) => Ok(Output::Bytes(session.generate_random_vec(len)?)),
         }
     }
 

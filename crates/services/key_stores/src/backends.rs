@@ -9,7 +9,7 @@ use meridian_model::{AccountId, ServiceError};
 use meridian_state::records::key_stores::XksBackend;
 
 use crate::config::KeyStoresSection;
-use crate::hsm::Cluster;
+use crate::hsm::HsmCluster;
 use crate::xks::fault::Fault;
 use crate::xks::proxy::Proxy;
 
@@ -18,7 +18,7 @@ use crate::xks::proxy::Proxy;
 pub struct Backends {
     /// By host name in lower case.
     proxies: BTreeMap<String, Proxy>,
-    clusters: BTreeMap<String, Arc<Cluster>>,
+    clusters: BTreeMap<String, Arc<HsmCluster>>,
 }
 
 impl fmt::Debug for Backends {
@@ -42,7 +42,7 @@ impl Backends {
         }
         for cluster in &section.hsm_clusters {
             let place = format!("[[key_stores.hsm_clusters]] {}", cluster.id);
-            let loaded = Cluster::load(cluster, section.hsm_agent.as_deref());
+            let loaded = HsmCluster::load(cluster, section.hsm_agent.as_deref());
             let loaded = Arc::new(loaded.with_context(|| place.clone())?);
             let former = backends.clusters.insert(cluster.id.clone(), loaded);
             ensure!(former.is_none(), "{place}: the id occurs twice");
@@ -54,7 +54,7 @@ impl Backends {
         &self,
         account: AccountId,
         id: &str,
-    ) -> Result<Arc<Cluster>, ServiceError> {
+    ) -> Result<Arc<HsmCluster>, ServiceError> {
         let cluster = self.clusters.get(id).filter(|cluster| cluster.section.account == account);
         cluster.cloned().ok_or_else(|| ServiceError::hsm_cluster_not_found(id))
     }

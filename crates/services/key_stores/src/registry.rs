@@ -19,7 +19,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
 use crate::budget::Budget;
-use crate::hsm::{self, Cluster, HsmClient, Passwords, TokenPlace};
+use crate::hsm::{self, HsmClient, HsmCluster, Passwords, TokenPlace};
 use crate::measurements::Measurement;
 use crate::metrics::{self, Observed, StoreMetrics};
 use crate::xks::client::{Signing, XksClient};
@@ -107,7 +107,7 @@ impl KeyStores {
     ///
     /// # Errors
     /// `CloudHsmClusterNotFoundException`.
-    pub fn cluster(&self, account: AccountId, id: &str) -> Result<Arc<Cluster>, ServiceError> {
+    pub fn cluster(&self, account: AccountId, id: &str) -> Result<Arc<HsmCluster>, ServiceError> {
         self.backends.lock().cluster(account, id)
     }
 
@@ -121,7 +121,7 @@ impl KeyStores {
     ///
     /// # Errors
     /// `CloudHsmClusterInvalidConfigurationException`.
-    pub fn require_own_tokens(&self, cluster: &Cluster) -> Result<(), ServiceError> {
+    pub fn require_own_tokens(&self, cluster: &HsmCluster) -> Result<(), ServiceError> {
         if !self.seal_tokens.lock().iter().any(|token| cluster.has_token(token)) {
             return Ok(());
         }

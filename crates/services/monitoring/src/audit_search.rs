@@ -11,7 +11,7 @@ use crate::Result;
 use crate::input::Input;
 use crate::operations::Context;
 use crate::pages::Pages;
-use crate::scope::{Step, to_value};
+use crate::scope::{Reply, to_value};
 use crate::shapes::records::{Event, EventList, EventResource};
 
 const EVENTS_PER_PAGE: u32 = 50;
@@ -57,7 +57,7 @@ fn event(found: &Found) -> Option<Event> {
     })
 }
 
-pub(crate) fn lookup_events(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn lookup_events(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let with_code = |code| move |error: ServiceError| ServiceError { code, ..error };
     let terms = input.structures("LookupAttributes", 1, read_term);
     let terms = terms.map_err(with_code(ErrorCode::InvalidLookupAttributes))?;
@@ -82,7 +82,7 @@ pub(crate) fn lookup_events(context: &Context<'_>, input: &mut Input) -> Result<
         includes_internal: false,
     };
     let limit = limit.unwrap_or(EVENTS_PER_PAGE) as usize;
-    Ok(Step::Search(Box::new(Lookup { filter, positions, limit, pages: context.pages })))
+    Ok(Reply::Search(Box::new(Lookup { filter, positions, limit, pages: context.pages })))
 }
 
 fn read_term(input: &mut Input) -> Result<Term> {

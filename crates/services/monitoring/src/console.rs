@@ -8,19 +8,19 @@ use crate::Result;
 use crate::input::{Input, invalid};
 use crate::operations::Context;
 use crate::resources::arn;
-use crate::scope::{Step, TagFacts};
+use crate::scope::{Reply, TagFacts};
 use crate::shapes::{Backlog, Backlogs};
 
 /// The most sign-outs of expired sessions that one change removes.
 const EXPIRED_PER_CHANGE: usize = 100;
 
 /// Stands in the table for the operations that the service of the node executes.
-pub(crate) fn of_node(_: &Context<'_>, _: &mut Input) -> Result<Step> {
+pub(crate) fn of_node(_: &Context<'_>, _: &mut Input) -> Result<Reply> {
     Err(ServiceError::new(ErrorCode::UnknownOperation, "This operation needs a node."))
 }
 
 /// Ends the session of the console that has signed the request.
-pub(crate) fn sign_out(context: &Context<'_>, _: &mut Input) -> Result<Step> {
+pub(crate) fn sign_out(context: &Context<'_>, _: &mut Input) -> Result<Reply> {
     let session = context.console.ok_or_else(|| invalid("Only the console can sign out."))?;
     let (state, account) = (context.state, context.account);
     let name = sign_out_name(session.expires_at, &session.id);
@@ -33,12 +33,12 @@ pub(crate) fn sign_out(context: &Context<'_>, _: &mut Input) -> Result<Step> {
     if name > now && state.definition(account, Kind::SignOut, &name).is_none() {
         edits.push(Edit::Put(context.new_definition(&name, Body::SignOut)));
     }
-    Ok(Step::change(MonitoringChange { edits, ..MonitoringChange::default() }, ()))
+    Ok(Reply::change(MonitoringChange { edits, ..MonitoringChange::default() }, ()))
 }
 
 /// Lists the subscriptions for which messages wait in the state. Those about API calls wait in the
 /// audit trails instead.
-pub(crate) fn describe_deliveries(context: &Context<'_>, _: &mut Input) -> Result<Step> {
+pub(crate) fn describe_deliveries(context: &Context<'_>, _: &mut Input) -> Result<Reply> {
     context.host.allow("sns:ListSubscriptions", "*", TagFacts::default())?;
     let (state, account) = (context.state, context.account);
     let own = state.backlogs().filter(|((owner, _), _)| *owner == account);
@@ -51,5 +51,5 @@ pub(crate) fn describe_deliveries(context: &Context<'_>, _: &mut Input) -> Resul
             oldest_time: oldest.map(|row| Time(row.notification.at)),
         }
     });
-    Ok(Step::done(Backlogs { deliveries: waiting.collect() }))
+    Ok(Reply::done(Backlogs { deliveries: waiting.collect() }))
 }

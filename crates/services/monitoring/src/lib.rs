@@ -1,8 +1,8 @@
 //! The services that show and limit the use of keys: CloudTrail, Tagging, CloudWatch, SNS,
 //! EventBridge and Service Quotas.
 //!
-//! A request is decoded into a [`Call`]. Its [`Operation`] reads a [`Scope`], and returns a
-//! [`Step`]: a response, or a change that the caller commits. So no operation waits for the
+//! A request is decoded into a [`MonitoringCall`]. Its [`Operation`] reads a [`Scope`], and returns a
+//! [`Reply`]: a response, or a change that the caller commits. So no operation waits for the
 //! network, and none has an effect unless all its parameters are valid.
 //!
 //! Always true: an operation reads only the rows, records and metrics of the caller's account.
@@ -25,8 +25,8 @@ mod tagging;
 mod text;
 pub mod topics;
 
-pub use operations::{Call, Operation, Work};
-pub use scope::{Host, Scope, Settings, Step, TagFacts};
+pub use operations::{MonitoringCall, Operation, Work};
+pub use scope::{Host, Reply, Scope, Settings, TagFacts};
 
 /// The result of an operation, or of a part of one.
 type Result<T> = std::result::Result<T, meridian_model::ServiceError>;

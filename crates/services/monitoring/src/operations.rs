@@ -14,7 +14,7 @@ use serde_json::{Map, Value, json};
 
 use crate::input::Input;
 use crate::pages::Pages;
-use crate::scope::{Scope, Step, TagFacts};
+use crate::scope::{Reply, Scope, TagFacts};
 use crate::topics::subscriptions;
 use crate::{
     Result, alarms, audit_search, console, events, metrics, quotas, resources, tagging, topics,
@@ -48,7 +48,7 @@ pub struct Operation {
     pub label: &'static str,
     /// Its needs.
     pub work: Work,
-    run: fn(&Context<'_>, &mut Input) -> Result<Step>,
+    run: fn(&Context<'_>, &mut Input) -> Result<Reply>,
 }
 
 macro_rules! operations {
@@ -161,14 +161,14 @@ impl Operation {
 
 /// A decoded request. `Debug` omits the parameters, which can contain a password.
 #[derive(Clone)]
-pub struct Call {
+pub struct MonitoringCall {
     /// The operation.
     pub operation: &'static Operation,
     /// The parameters, as the JSON protocol has them.
     pub parameters: Map<String, Value>,
 }
 
-impl fmt::Debug for Call {
+impl fmt::Debug for MonitoringCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Call").field(&self.operation.name).finish()
     }
@@ -179,7 +179,7 @@ const RECORDED_BYTES_MAX: usize = 64 << 10;
 /// The same for the operations of the console, which change nothing and are frequent.
 const OWN_RECORDED_BYTES_MAX: usize = 4 << 10;
 
-impl Call {
+impl MonitoringCall {
     /// Decodes a request.
     ///
     /// # Errors
@@ -193,7 +193,7 @@ impl Call {
     ///
     /// # Errors
     /// The errors of the API.
-    pub fn run(&self, scope: Scope<'_>) -> Result<Step> {
+    pub fn run(&self, scope: Scope<'_>) -> Result<Reply> {
         let pages = Pages::of(scope.account, self.operation.name, &self.parameters);
         let mut input = Input::new(self.parameters.clone());
         let context = Context { scope, operation: self.operation, pages };

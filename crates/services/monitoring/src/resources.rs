@@ -11,7 +11,7 @@ use meridian_state::records::monitoring::{Definition, Edit, Kind};
 use crate::Result;
 use crate::input::{Input, invalid};
 use crate::operations::Context;
-use crate::scope::{Step, TagFacts};
+use crate::scope::{Reply, TagFacts};
 use crate::shapes::{Empty, Tag, TagList};
 
 const TAGS_MAX: usize = 50;
@@ -116,12 +116,12 @@ fn tagged<'a>(
     found.map(Arc::as_ref).ok_or_else(missing)
 }
 
-pub(crate) fn list_tags(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn list_tags(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let found = tagged(context, input, TagFacts::default())?;
-    Ok(Step::done(TagList { tags: tag_list(&found.tags) }))
+    Ok(Reply::done(TagList { tags: tag_list(&found.tags) }))
 }
 
-pub(crate) fn tag(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn tag(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let added = read_tags(input)?;
     let facts = TagFacts { added: Some(&added), ..TagFacts::default() };
     let mut changed = tagged(context, input, facts)?.clone();
@@ -130,13 +130,13 @@ pub(crate) fn tag(context: &Context<'_>, input: &mut Input) -> Result<Step> {
         let message = format!("A resource can have at most {TAGS_MAX} tags.");
         return Err(ServiceError::new(ErrorCode::Tag, message));
     }
-    Ok(Step::edit(Edit::Put(changed), Empty {}))
+    Ok(Reply::edit(Edit::Put(changed), Empty {}))
 }
 
-pub(crate) fn untag(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn untag(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let removed = input.texts("TagKeys", TAGS_MAX, 1..=128)?;
     let facts = TagFacts { removed: &removed, ..TagFacts::default() };
     let mut changed = tagged(context, input, facts)?.clone();
     changed.tags.retain(|key, _| !removed.contains(key));
-    Ok(Step::edit(Edit::Put(changed), Empty {}))
+    Ok(Reply::edit(Edit::Put(changed), Empty {}))
 }

@@ -98,7 +98,7 @@ pub struct Scope<'a> {
 
 /// The result of an operation.
 #[derive(Debug)]
-pub enum Step {
+pub enum Reply {
     /// The response.
     Done(Value),
     /// A change, and the response after its commit.
@@ -109,7 +109,7 @@ pub enum Step {
     Record(Vec<Sample>),
 }
 
-impl Step {
+impl Reply {
     pub(crate) fn done(response: impl Serialize) -> Self {
         Self::Done(to_value(response))
     }

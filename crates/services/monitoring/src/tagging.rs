@@ -8,7 +8,7 @@ use crate::Result;
 use crate::input::{Input, invalid};
 use crate::operations::Context;
 use crate::resources::{Tags, tag_list};
-use crate::scope::Step;
+use crate::scope::Reply;
 use crate::shapes::records::{ResourceList, TagKeyList, TagValueList, TaggedResource};
 
 const TOKEN: &str = "PaginationToken";
@@ -48,7 +48,7 @@ fn tagged_keys<'a>(
     keys.filter_map(|id| Some((id, state.tags(id).filter(|tags| !tags.is_empty())?)))
 }
 
-pub(crate) fn get_resources(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn get_resources(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let filters = input.structures("TagFilters", 50, TagFilter::read)?;
     let types = input.texts("ResourceTypeFilters", 100, 0..=256)?;
     let arns = input.texts("ResourceARNList", 100, 1..=1011)?;
@@ -74,23 +74,23 @@ pub(crate) fn get_resources(context: &Context<'_>, input: &mut Input) -> Result<
     let mappings = page
         .iter()
         .map(|(id, tags)| TaggedResource { resource_arn: arn(*id), tags: tag_list(tags) });
-    Ok(Step::done(ResourceList {
+    Ok(Reply::done(ResourceList {
         pagination_token: token.unwrap_or_default(),
         resource_tag_mapping_list: mappings.collect(),
     }))
 }
 
-pub(crate) fn get_tag_keys(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn get_tag_keys(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let keys = tagged_keys(context, None).flat_map(|(_, tags)| tags.keys());
     let (tag_keys, pagination_token) = page_of_texts(context, input, keys)?;
-    Ok(Step::done(TagKeyList { pagination_token, tag_keys }))
+    Ok(Reply::done(TagKeyList { pagination_token, tag_keys }))
 }
 
-pub(crate) fn get_tag_values(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn get_tag_values(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let key = input.required_text("Key", 1..=128)?;
     let values = tagged_keys(context, None).filter_map(|(_, tags)| tags.get(&key));
     let (tag_values, pagination_token) = page_of_texts(context, input, values)?;
-    Ok(Step::done(TagValueList { pagination_token, tag_values }))
+    Ok(Reply::done(TagValueList { pagination_token, tag_values }))
 }
 
 fn page_of_texts<'a>(

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use crate::error::SLOTS_MAX;
-use crate::{Cause, Cluster, ContentError, NewSlot, SealError, Share, Slot, SlotError, Unlock};
+use crate::{Cause, ContentError, NewSlot, SealError, SealingKms, Share, Slot, SlotError, Unlock};
 
 const FORMAT: u32 = 1;
 /// Far more than [`SLOTS_MAX`] slots need.
@@ -136,7 +136,7 @@ impl SealFile {
     /// Returns the number of slots that certainly open while all nodes of `cluster` are sealed. May
     /// ask the KMS of a slot for the name of its cluster.
     #[must_use]
-    pub fn count_independent_of(&self, cluster: &Cluster) -> usize {
+    pub fn count_independent_of(&self, cluster: &SealingKms) -> usize {
         self.slots.values().filter(|slot| slot.is_independent_of(cluster)).count()
     }
 
@@ -189,7 +189,7 @@ impl SealFile {
         name: &str,
         root_key: &RootKey,
         new: NewSlot,
-        cluster: &Cluster,
+        cluster: &SealingKms,
     ) -> Result<Vec<Share>, SealError> {
         if !is_valid_name(name) {
             return Err(SealError::InvalidName);
@@ -216,7 +216,7 @@ impl SealFile {
     pub fn without(
         mut self,
         name: &str,
-        cluster: &Cluster,
+        cluster: &SealingKms,
         open: impl FnOnce(&Self) -> Result<RootKey, Cause>,
     ) -> Result<(Self, RootKey), SealError> {
         if self.slots.remove(name).is_none() {

@@ -19,7 +19,7 @@ use crate::{Cause, SlotError};
 
 /// The cluster that a root key belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cluster {
+pub struct SealingKms {
     /// Its name.
     pub id: String,
     /// All its Regions.
@@ -79,7 +79,7 @@ impl KmsKey {
     }
 
     /// Returns whether it is certain that `wrapped` was not encrypted by `cluster`.
-    pub(crate) async fn is_outside(&self, cluster: &Cluster, wrapped: &[u8]) -> bool {
+    pub(crate) async fn is_outside(&self, cluster: &SealingKms, wrapped: &[u8]) -> bool {
         if !has_own_format(wrapped) {
             return true;
         }
@@ -169,7 +169,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_key_whose_cluster_cannot_be_asked_is_outside_only_with_other_evidence() {
-        let cluster = Cluster { id: "a".into(), regions: ["us-east-1".parse().unwrap()].into() };
+        let cluster = SealingKms { id: "a".into(), regions: ["us-east-1".parse().unwrap()].into() };
         for (region, wrapped, expected) in [
             ("us-east-1", b"MRD\x01", false),
             ("eu-west-1", b"MRD\x01", true),

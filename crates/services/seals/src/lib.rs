@@ -6,7 +6,7 @@
 //! of a slot elsewhere. All functions block the thread.
 //!
 //! Always true: a slot is added only after it was opened once. It is removed only after another one
-//! was opened that does not depend on the [`Cluster`] whose root key this is.
+//! was opened that does not depend on the [`SealingKms`] whose root key this is.
 
 mod error;
 mod file;
@@ -18,7 +18,7 @@ mod slot;
 
 pub use error::{Cause, ContentError, SealError, ShareError, SlotError};
 pub use file::{SealFile, has_slots};
-pub use kms::{Cluster, KmsKey};
+pub use kms::{KmsKey, SealingKms};
 pub use pkcs11::Token;
 pub use share::Share;
 pub use slot::{NewSlot, Slot, Unlock};

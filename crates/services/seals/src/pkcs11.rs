@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use meridian_crypto::random::random_bytes;
 use meridian_hsm_agent::protocol::{
-    Blocks, Call, Fault, IV_LEN, LONG_IV_LEN, Output, Password, TAG_LEN, Text,
+    AgentCall, Blocks, Fault, IV_LEN, LONG_IV_LEN, Output, Password, TAG_LEN, Text,
 };
 use meridian_key_stores::hsm::{Agent, AgentSetup, TokenPlace, find_program};
 use meridian_system::private_files::FileError;
@@ -57,11 +57,11 @@ impl Token {
     pub(crate) async fn encrypt(&self, key: &[u8]) -> Result<Vec<u8>, SlotError> {
         let agent = self.log_in().await?;
         let id = random_bytes()?;
-        agent.call(&Call::Generate(label(id), Vec::new())).await.map_err(SlotError::Token)?;
+        agent.call(&AgentCall::Generate(label(id), Vec::new())).await.map_err(SlotError::Token)?;
         let wrapped = wrap(&agent, id, key).await;
         if wrapped.is_err() {
             // Some tokens have room for few keys. The first error is the one to report.
-            let _ = agent.call(&Call::Destroy(label(id))).await;
+            let _ = agent.call(&AgentCall::Destroy(label(id))).await;
         }
         wrapped
     }
@@ -85,7 +85,7 @@ impl Token {
             may_use_last_try: false,
         };
         let agent = Agent::start_with(setup).map_err(SlotError::Token)?;
-        let output = agent.call(&Call::LogIn(pin)).await.map_err(SlotError::Token)?;
+        let output = agent.call(&AgentCall::LogIn(pin)).await.map_err(SlotError::Token)?;
         if matches!(output, Output::AlreadyLoggedIn) {
             tracing::warn!(
                 token = self.label,
@@ -98,12 +98,13 @@ impl Token {
 
 async fn wrap(agent: &Agent, id: KeyId, key: &[u8]) -> Result<Vec<u8>, SlotError> {
     let text = text(id, &random_bytes::<IV_LEN>()?, key);
-    match agent.call(&Call::Encrypt { text, verify: false }).await {
+    match agent.call(&AgentCall::Encrypt { text, verify: false }).await {
         Ok(Output::Encrypted(iv, ciphertext)) => Ok([&id[..], &iv, &ciphertext].concat()),
         Ok(_) => Err(invalid_reply()),
         Err(Fault::Unsupported(_)) => {
             let iv = random_bytes()?;
-            let call = Call::EncryptBlocks(Blocks { label: label(id), iv, data: key.to_vec() });
+            let call =
+                AgentCall::EncryptBlocks(Blocks { label: label(id), iv, data: key.to_vec() });
             Ok([&id[..], &iv, &call_for_bytes(agent, &call).await?].concat())
         }
         Err(fault) => Err(SlotError::Token(fault)),
@@ -111,18 +112,18 @@ async fn wrap(agent: &Agent, id: KeyId, key: &[u8]) -> Result<Vec<u8>, SlotError
 }
 
 /// Returns the call that decrypts the bytes of a slot; `None` if they have no known length.
-fn decryption_of(wrapped: &[u8]) -> Option<Call> {
+fn decryption_of(wrapped: &[u8]) -> Option<AgentCall> {
     let (id, rest) = wrapped.split_first_chunk()?;
     if let Some(iv_len @ (IV_LEN | LONG_IV_LEN)) = rest.len().checked_sub(GCM_LEN) {
         let (iv, ciphertext) = rest.split_at(iv_len);
-        return Some(Call::Decrypt(text(*id, iv, ciphertext)));
+        return Some(AgentCall::Decrypt(text(*id, iv, ciphertext)));
     }
     let (iv, ciphertext) = rest.split_first_chunk()?;
     let blocks = Blocks { label: label(*id), iv: *iv, data: ciphertext.to_vec() };
-    (ciphertext.len() == KEY_LEN).then_some(Call::DecryptBlocks(blocks))
+    (ciphertext.len() == KEY_LEN).then_some(AgentCall::DecryptBlocks(blocks))
 }
 
-async fn call_for_bytes(agent: &Agent, call: &Call) -> Result<Vec<u8>, SlotError> {
+async fn call_for_bytes(agent: &Agent, call: &AgentCall) -> Result<Vec<u8>, SlotError> {
     match agent.call(call).await.map_err(SlotError::Token)? {
         Output::Bytes(bytes) => Ok(bytes),
         _ => Err(invalid_reply()),
@@ -148,8 +149,10 @@ mod tests {
     #[test]
     fn the_length_of_a_slot_shows_its_mechanism() {
         let layout = |len| match decryption_of(&vec![0; len])? {
-            Call::Decrypt(text) => Some((len, "GCM", text.iv.len(), text.data.len())),
-            Call::DecryptBlocks(blocks) => Some((len, "CBC", blocks.iv.len(), blocks.data.len())),
+            AgentCall::Decrypt(text) => Some((len, "GCM", text.iv.len(), text.data.len())),
+            AgentCall::DecryptBlocks(blocks) => {
+                Some((len, "CBC", blocks.iv.len(), blocks.data.len()))
+            }
             _ => None,
         };
         let known: Vec<_> = (0..200).filter_map(layout).collect();

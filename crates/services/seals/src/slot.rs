@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::passphrase::spellings;
 use crate::share::{Share, short_hash};
-use crate::{Cluster, KmsKey, SlotError, Token};
+use crate::{KmsKey, SealingKms, SlotError, Token};
 
 /// Time limit for another KMS or a token.
 const TIME_MAX: Duration = Duration::from_secs(15);
@@ -120,7 +120,7 @@ impl Slot {
     }
 
     /// Returns whether the slot certainly opens while all nodes of `cluster` are sealed.
-    pub(crate) fn is_independent_of(&self, cluster: &Cluster) -> bool {
+    pub(crate) fn is_independent_of(&self, cluster: &SealingKms) -> bool {
         match &self.kind {
             Kind::File { .. } | Kind::Passphrase | Kind::Shamir { .. } | Kind::Pkcs11 { .. } => {
                 true

@@ -117,7 +117,8 @@ impl Authenticator {
             let parts = request.parts()?;
             let protocol =
                 Protocol::of(&parts).ok_or_else(ServiceError::request_unknown_to_node)?;
-            let call = meridian_monitoring::Call::decode(protocol, &parts, request.body())?;
+            let call =
+                meridian_monitoring::MonitoringCall::decode(protocol, &parts, request.body())?;
             check_direct(&caller, call.operation.name)?;
             VerifiedRequest::Monitoring(call)
         } else if service == meridian_aws_protocol::sigv4::Service::Sts {

@@ -371,7 +371,7 @@ impl NodeContext {
     #[must_use]
     pub fn protection(&self) -> Option<(Region, bool)> {
         let witness = self.state().active_plan()?.plan.terms.witness.clone();
-        Some((witness, self.failover().is_ok_and(|failover| failover.obstacle().is_none())))
+        Some((witness, self.failover().is_ok_and(|failover| failover.blocker().is_none())))
     }
 
     pub(crate) fn set_greeted(&self) {

@@ -9,7 +9,7 @@ use meridian_event_patterns::{Input, Pattern, RuleFacts};
 use meridian_model::{AccountId, Partition, ServiceError, Timestamp};
 use meridian_monitoring::metrics::MetricStore;
 use meridian_monitoring::operations::OPERATIONS;
-use meridian_monitoring::{Call, Host, Operation, Scope, Settings, Step, TagFacts};
+use meridian_monitoring::{Host, MonitoringCall, Operation, Reply, Scope, Settings, TagFacts};
 use meridian_state::RegionState;
 use serde_json::{Map, Value, json};
 
@@ -33,7 +33,7 @@ fn account() -> AccountId {
 }
 
 /// Runs a call in an empty Region. A refusal must be the fault of the client.
-fn run(call: &Call) -> Result<Value, ServiceError> {
+fn run(call: &MonitoringCall) -> Result<Value, ServiceError> {
     let scope = Scope {
         console: None,
         state: &RegionState::new("us-east-1".parse().expect("valid"), Partition::Aws),
@@ -48,8 +48,8 @@ fn run(call: &Call) -> Result<Value, ServiceError> {
     let _ = call.recorded_parameters();
     let step = call.run(scope).inspect_err(|error| assert!(error.code.status() < 500, "{error}"));
     step.map(|step| match step {
-        Step::Done(response) | Step::Change(_, response) => response,
-        Step::Search(_) | Step::Record(_) => Value::Null,
+        Reply::Done(response) | Reply::Change(_, response) => response,
+        Reply::Search(_) | Reply::Record(_) => Value::Null,
     })
 }
 
@@ -76,7 +76,7 @@ pub fn monitoring_requests(input: &[u8]) {
     };
     let Ok((parts, ())) = request.body(()).map(Request::into_parts) else { return };
     let Some(protocol) = Protocol::of(&parts) else { return };
-    let response = match meridian_monitoring::Call::decode(protocol, &parts, body)
+    let response = match meridian_monitoring::MonitoringCall::decode(protocol, &parts, body)
         .and_then(|call| run(&call))
     {
         Ok(output) => protocol.success("Operation", &output, "request"),
@@ -110,7 +110,7 @@ pub fn metric_expressions(input: &[u8]) {
         "GetMetricData",
     );
     let parameters = metric_data(&String::from_utf8_lossy(input));
-    let _ = run(&Call { operation: operation.expect("it exists"), parameters });
+    let _ = run(&MonitoringCall { operation: operation.expect("it exists"), parameters });
 }
 
 /// Gives each operation a token for its own query, with any position in it.
@@ -123,7 +123,7 @@ pub fn page_tokens(position: &[u8]) {
             }
             _ => Map::new(),
         };
-        let mut call = Call { operation, parameters };
+        let mut call = MonitoringCall { operation, parameters };
         let is_tagging =
             operation.service == meridian_aws_protocol::sigv4::MonitoringService::Tagging;
         let name = if is_tagging { "PaginationToken" } else { "NextToken" };

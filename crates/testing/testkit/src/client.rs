@@ -12,88 +12,14 @@ use meridian_identity::{CallContext, Caller, CallerSource, SignedRequest, VpcEnd
 #[allow(clippy::wildcard_imports)] // the requests and responses of the operations below
 use meridian_model::shapes::*;
 use meridian_model::{
-    AccountId, Blob, DataKeySpec, KeyId, Partition, Region, Request, Response, SecretBlob,
-    ServiceError,
+    AccountId, Blob, DataKeySpec, KeyId, KmsRequest, Partition, Region, Request, Response,
+    SecretBlob, ServiceError,
 };
 use meridian_node::endpoint::RegionEndpoint;
 use meridian_server::Endpoint;
 use meridian_service::{Services, can_change};
 
 use crate::signing::{signed_call, signed_form};
-
-/// A request whose type determines the type of its response.
-pub trait Call: Into<Request> {
-    /// The response type of the operation.
-    type Answer;
-
-    /// Returns the response in its own type, or `None` if `response` belongs to another operation.
-    fn answer(response: Response) -> Option<Self::Answer>;
-}
-
-macro_rules! calls {
-    ($($operation:ident: $request:ident -> $answer:ident;)+) => {$(
-        impl Call for $request {
-            type Answer = $answer;
-
-            fn answer(response: Response) -> Option<$answer> {
-                match response {
-                    Response::$operation(answer) => Some(answer),
-                    _ => None,
-                }
-            }
-        }
-    )+};
-}
-
-calls! {
-    CancelKeyDeletion: CancelKeyDeletionRequest -> CancelKeyDeletionResponse;
-    CreateAlias: CreateAliasRequest -> CreateAliasResponse;
-    CreateGrant: CreateGrantRequest -> CreateGrantResponse;
-    CreateKey: CreateKeyRequest -> CreateKeyResponse;
-    Decapsulate: DecapsulateRequest -> DecapsulateResponse;
-    Decrypt: DecryptRequest -> DecryptResponse;
-    DeleteAlias: DeleteAliasRequest -> DeleteAliasResponse;
-    DeriveSharedSecret: DeriveSharedSecretRequest -> DeriveSharedSecretResponse;
-    DeleteImportedKeyMaterial:
-        DeleteImportedKeyMaterialRequest -> DeleteImportedKeyMaterialResponse;
-    DescribeKey: DescribeKeyRequest -> DescribeKeyResponse;
-    DisableKey: DisableKeyRequest -> DisableKeyResponse;
-    DisableKeyRotation: DisableKeyRotationRequest -> DisableKeyRotationResponse;
-    EnableKey: EnableKeyRequest -> EnableKeyResponse;
-    EnableKeyRotation: EnableKeyRotationRequest -> EnableKeyRotationResponse;
-    Encapsulate: EncapsulateRequest -> EncapsulateResponse;
-    Encrypt: EncryptRequest -> EncryptResponse;
-    GenerateDataKey: GenerateDataKeyRequest -> GenerateDataKeyResponse;
-    GenerateDataKeyPair: GenerateDataKeyPairRequest -> GenerateDataKeyPairResponse;
-    GenerateDataKeyWithoutPlaintext:
-        GenerateDataKeyWithoutPlaintextRequest -> GenerateDataKeyWithoutPlaintextResponse;
-    GenerateMac: GenerateMacRequest -> GenerateMacResponse;
-    GenerateRandom: GenerateRandomRequest -> GenerateRandomResponse;
-    GetKeyLastUsage: GetKeyLastUsageRequest -> GetKeyLastUsageResponse;
-    GetKeyPolicy: GetKeyPolicyRequest -> GetKeyPolicyResponse;
-    GetKeyRotationStatus: GetKeyRotationStatusRequest -> GetKeyRotationStatusResponse;
-    GetPublicKey: GetPublicKeyRequest -> GetPublicKeyResponse;
-    GetParametersForImport: GetParametersForImportRequest -> GetParametersForImportResponse;
-    ImportKeyMaterial: ImportKeyMaterialRequest -> ImportKeyMaterialResponse;
-    ListAliases: ListAliasesRequest -> ListAliasesResponse;
-    ListKeyRotations: ListKeyRotationsRequest -> ListKeyRotationsResponse;
-    ListKeys: ListKeysRequest -> ListKeysResponse;
-    ListResourceTags: ListResourceTagsRequest -> ListResourceTagsResponse;
-    PutKeyPolicy: PutKeyPolicyRequest -> PutKeyPolicyResponse;
-    ReEncrypt: ReEncryptRequest -> ReEncryptResponse;
-    ReplicateKey: ReplicateKeyRequest -> ReplicateKeyResponse;
-    RevokeGrant: RevokeGrantRequest -> RevokeGrantResponse;
-    RotateKeyOnDemand: RotateKeyOnDemandRequest -> RotateKeyOnDemandResponse;
-    ScheduleKeyDeletion: ScheduleKeyDeletionRequest -> ScheduleKeyDeletionResponse;
-    Sign: SignRequest -> SignResponse;
-    TagResource: TagResourceRequest -> TagResourceResponse;
-    UntagResource: UntagResourceRequest -> UntagResourceResponse;
-    UpdateAlias: UpdateAliasRequest -> UpdateAliasResponse;
-    UpdateKeyDescription: UpdateKeyDescriptionRequest -> UpdateKeyDescriptionResponse;
-    UpdatePrimaryRegion: UpdatePrimaryRegionRequest -> UpdatePrimaryRegionResponse;
-    Verify: VerifyRequest -> VerifyResponse;
-    VerifyMac: VerifyMacRequest -> VerifyMacResponse;
-}
 
 /// The receiver of the requests.
 #[derive(Clone, Debug)]
@@ -151,9 +77,9 @@ impl Client {
     ///
     /// # Errors
     /// The error that the service returns to the client.
-    pub async fn call<C: Call>(&self, request: C) -> Result<C::Answer, ServiceError> {
+    pub async fn call<C: KmsRequest>(&self, request: C) -> Result<C::Response, ServiceError> {
         let response = self.send(request.into()).await?;
-        Ok(C::answer(response).expect("a response belongs to the operation of its request"))
+        Ok(C::select(response).expect("a response belongs to the operation of its request"))
     }
 
     /// Does the same as [`Client::call`], for a request whose operation is not known at compile

@@ -31,7 +31,7 @@ const CRATES: [(&str, Layers<'static>); 7] = [
             &["page"],
             &["forms", "listing", "metrics", "records"],
             &["ui"],
-            &["visit"],
+            &["context"],
             &["client"],
             &["settings"],
         ],

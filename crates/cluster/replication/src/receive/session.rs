@@ -90,7 +90,7 @@ impl SessionEnd {
 
 /// A completed step of the pipeline. Steps complete in the order of the received frames.
 #[derive(Clone, Copy)]
-enum Step {
+enum ReceiveStep {
     /// The proposal of an envelope has ended.
     Proposed { sequence: u64, committed_at: Timestamp, result: Result<(), ProposeError> },
     /// A heartbeat. All messages that the other Region committed before this time precede it in the
@@ -120,7 +120,7 @@ pub(crate) struct ReceiverSession<'a> {
     /// The next sequence number to be proposed.
     expected: u64,
     last_applied: u64,
-    pipeline: FuturesOrdered<BoxFuture<'a, Step>>,
+    pipeline: FuturesOrdered<BoxFuture<'a, ReceiveStep>>,
     superseded: CancellationToken,
     /// The group of the sender.
     theirs: Option<Introduced>,
@@ -218,7 +218,8 @@ impl<'a> ReceiverSession<'a> {
                 self.store_news(heartbeat.introduction.as_ref())?;
                 if heartbeat.complete_as_of_ms != 0 {
                     let as_of = Timestamp::from_millis(heartbeat.complete_as_of_ms);
-                    self.pipeline.push_back(std::future::ready(Step::CompleteAsOf(as_of)).boxed());
+                    self.pipeline
+                        .push_back(std::future::ready(ReceiveStep::CompleteAsOf(as_of)).boxed());
                 }
                 self.send(LinkFrame::new(wire::HeartbeatAck { number: heartbeat.number })).await
             }
@@ -243,7 +244,7 @@ impl<'a> ReceiverSession<'a> {
         for op in theirs.map(|theirs| self.site.news_in(theirs)).unwrap_or_default() {
             // After a failure, the next heartbeat finds the same news.
             let proposed = self.site.local.propose(Command { at: self.site.clock.now(), op });
-            self.pipeline.push_back(proposed.map(|_| Step::Stored).boxed());
+            self.pipeline.push_back(proposed.map(|_| ReceiveStep::Stored).boxed());
         }
         Ok(())
     }
@@ -268,7 +269,7 @@ impl<'a> ReceiverSession<'a> {
         let proposed = tokio::task::unconstrained(self.site.local.propose(command));
         self.pipeline.push_back(
             proposed
-                .map(move |result| Step::Proposed {
+                .map(move |result| ReceiveStep::Proposed {
                     sequence,
                     committed_at,
                     result: result.map(|_| ()),
@@ -428,7 +429,7 @@ impl<'a> ReceiverSession<'a> {
     }
 
     /// Processes `step` and all other completed steps, then acknowledges them with one frame.
-    async fn complete_steps(&mut self, step: Step) -> Result<(), SessionEnd> {
+    async fn complete_steps(&mut self, step: ReceiveStep) -> Result<(), SessionEnd> {
         let before = self.last_applied;
         let mut next = Some(step);
         while let Some(step) = next {
@@ -442,17 +443,17 @@ impl<'a> ReceiverSession<'a> {
         if self.last_applied > before { self.acknowledge().await } else { Ok(()) }
     }
 
-    fn complete_step(&mut self, step: Step) -> Result<(), SessionEnd> {
+    fn complete_step(&mut self, step: ReceiveStep) -> Result<(), SessionEnd> {
         let as_of = match step {
-            Step::CompleteAsOf(as_of) => as_of,
-            Step::Stored => return Ok(()),
-            Step::Proposed { result: Err(ProposeError::NotLeader { leader }), .. } => {
+            ReceiveStep::CompleteAsOf(as_of) => as_of,
+            ReceiveStep::Stored => return Ok(()),
+            ReceiveStep::Proposed { result: Err(ProposeError::NotLeader { leader }), .. } => {
                 return Err(SessionEnd::NotLeader(leader));
             }
-            Step::Proposed { sequence, result: Err(_), .. } => {
+            ReceiveStep::Proposed { sequence, result: Err(_), .. } => {
                 return Err(SessionEnd::Refused { reason: Reason::Unavailable, sequence });
             }
-            Step::Proposed { sequence, committed_at, result: Ok(()) } => {
+            ReceiveStep::Proposed { sequence, committed_at, result: Ok(()) } => {
                 let applied = self.site.local.state().cursor(&self.route.from).last_applied;
                 // After an admission, the cursor is beyond all messages of the former group.
                 self.check_group()?;

@@ -19,10 +19,10 @@ const VALUE_CHARS_MAX: usize = 1024;
 /// violation.
 pub(crate) struct Path<'a> {
     parent: Option<&'a Path<'a>>,
-    step: Step<'a>,
+    step: PathPart<'a>,
 }
 
-enum Step<'a> {
+enum PathPart<'a> {
     Root,
     Member(&'static str),
     Item(usize),
@@ -30,21 +30,21 @@ enum Step<'a> {
 }
 
 impl<'a> Path<'a> {
-    pub(crate) const ROOT: Path<'static> = Path { parent: None, step: Step::Root };
+    pub(crate) const ROOT: Path<'static> = Path { parent: None, step: PathPart::Root };
 
     /// The member with the wire name `name` of the structure at this path.
     pub(crate) fn member(&'a self, name: &'static str) -> Self {
-        Self { parent: Some(self), step: Step::Member(name) }
+        Self { parent: Some(self), step: PathPart::Member(name) }
     }
 
     /// The item at `index`, counted from zero, of the list at this path.
     pub(crate) fn item(&'a self, index: usize) -> Self {
-        Self { parent: Some(self), step: Step::Item(index) }
+        Self { parent: Some(self), step: PathPart::Item(index) }
     }
 
     /// The value under `key` of the map at this path.
     pub(crate) fn entry(&'a self, key: &'a str) -> Self {
-        Self { parent: Some(self), step: Step::Entry(key) }
+        Self { parent: Some(self), step: PathPart::Entry(key) }
     }
 }
 
@@ -52,12 +52,12 @@ impl<'a> Path<'a> {
 /// items counted from one.
 impl fmt::Display for Path<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(parent) = self.parent.filter(|parent| !matches!(parent.step, Step::Root)) {
+        if let Some(parent) = self.parent.filter(|parent| !matches!(parent.step, PathPart::Root)) {
             write!(f, "{parent}.")?;
         }
         match self.step {
-            Step::Root => Ok(()),
-            Step::Member(name) => {
+            PathPart::Root => Ok(()),
+            PathPart::Member(name) => {
                 let mut letters = name.chars();
                 letters
                     .next()
@@ -65,8 +65,8 @@ impl fmt::Display for Path<'_> {
                     .try_for_each(|first| f.write_char(first.to_ascii_lowercase()))?;
                 f.write_str(letters.as_str())
             }
-            Step::Item(index) => write!(f, "{}.member", index + 1),
-            Step::Entry(key) => write!(f, "{}.member", Shortened(key)),
+            PathPart::Item(index) => write!(f, "{}.member", index + 1),
+            PathPart::Entry(key) => write!(f, "{}.member", Shortened(key)),
         }
     }
 }

@@ -343,12 +343,12 @@ pub struct PlanEvent {
     /// The pairing.
     pub pairing: u64,
     /// The step.
-    pub step: Step,
+    pub step: PlanStep,
 }
 
 /// The steps that are audited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Step {
+pub enum PlanStep {
     /// The owner has entered this state.
     Entered(Phase),
     /// The witness has decided.

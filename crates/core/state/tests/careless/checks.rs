@@ -12,7 +12,7 @@ use crate::users::account;
 use crate::world::World;
 
 /// Rounds after which a dispute that the Regions have not settled is one for the operator.
-const PATIENCE: u32 = 3;
+const DISPUTE_ROUNDS_MAX: u32 = 3;
 
 fn access_keys(state: &RegionState) -> BTreeSet<AccessKeyId> {
     state.identities().access_keys_of(account(), None).map(|key| key.id.clone()).collect()
@@ -98,7 +98,9 @@ impl World {
         let is_refused = |by| by != at && self.standing(by, at) == Standing::Superseded;
         let is_disputed =
             self.groups[at].disputes().any(|it| it.kind == DisputeKind::SecondPrimary);
-        !self.serves(at) || self.all().any(is_refused) || (is_disputed && round == PATIENCE)
+        !self.serves(at)
+            || self.all().any(is_refused)
+            || (is_disputed && round == DISPUTE_ROUNDS_MAX)
     }
 
     fn follow_status(&mut self, round: u32) -> Result<(), String> {

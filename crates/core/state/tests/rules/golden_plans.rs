@@ -7,8 +7,8 @@ use meridian_state::records::command::UpdatePrimaryRegion;
 use meridian_state::records::messages::Delivered;
 use meridian_state::records::plans::{
     Case, Consent, Decision, Mandate, Mandates, Move, OwnPlan, OwnerChange, Phase, Plan,
-    PlanChange, PlanEvent, PlanMessage, SignedDecision, StandbyChange, Step, Terms, Verdict, Watch,
-    WatchPhase, WitnessChange,
+    PlanChange, PlanEvent, PlanMessage, PlanStep, SignedDecision, StandbyChange, Terms, Verdict,
+    Watch, WatchPhase, WitnessChange,
 };
 use meridian_state::records::rows::Row;
 use meridian_state::records::signed_promotions::{OperatorSignature, Role};
@@ -83,8 +83,9 @@ fn changes() -> Vec<Op> {
 }
 
 fn messages() -> impl Iterator<Item = PlanMessage> {
-    let steps = [Step::Decided(Verdict::Alone), Step::TakeoverBegan(true), Step::TakeoverEnded];
-    let steps = PHASES.map(Step::Entered).into_iter().chain(steps);
+    let steps =
+        [PlanStep::Decided(Verdict::Alone), PlanStep::TakeoverBegan(true), PlanStep::TakeoverEnded];
+    let steps = PHASES.map(PlanStep::Entered).into_iter().chain(steps);
     let event = |step| PlanMessage::Event(PlanEvent { terms: plan(US).terms, pairing: 8, step });
     let others = [
         PlanMessage::Pair { serial: 7, pairing: 8, sum: 9 },

@@ -34,7 +34,7 @@ pub(super) async fn measure(cluster: &SimulatedCluster, keys: &[KeyId]) -> Resul
     let without = changes(&client, owner, key_id, "changes without a plan").await;
     let failover = cluster.leader(owner)?.services().node.failover()?;
     failover.enable(terms.clone(), None).await?;
-    cluster.wait_until("the pairing", CASE_MAX, || failover.obstacle().is_none()).await?;
+    cluster.wait_until("the pairing", CASE_MAX, || failover.blocker().is_none()).await?;
     let with = changes(&client, owner, key_id, "changes with a plan").await;
 
     cluster.links().disconnect(owner);

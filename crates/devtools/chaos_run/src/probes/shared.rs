@@ -30,8 +30,13 @@ const LAG_POLLS_MS: [u64; 7] = [0, 5, 10, 15, 25, 45, 80];
 const ROTATION_INTERVAL: Duration = Duration::from_secs(7);
 const ROTATIONS_MAX: u8 = 8;
 
-/// A request to set a period, with the time of its acknowledgement.
-type Write = (u32, Option<Duration>);
+/// A request to set a period. Periods differ, so the period of a key shows which write it has.
+#[derive(Clone, Copy)]
+struct Write {
+    period: u32,
+    /// `None` if there was no response, so that the write may or may not have been executed.
+    acknowledged_at: Option<Duration>,
+}
 
 /// A key, and the changes that one Region has acknowledged as its primary.
 struct Register {
@@ -94,11 +99,11 @@ impl<'a> Writer<'a> {
         let client = self.all.iter_mut().find(|client| client.region.as_str() == primary);
         let client = client.ok_or_else(|| Failed::Unknown(format!("{primary} is not probed")))?;
         let result = client.call(setting(&key_id, period)).await.map(drop);
-        let acknowledged = result.is_ok().then(|| self.own.log.now());
+        let acknowledged_at = result.is_ok().then(|| self.own.log.now());
         self.changes.acknowledged += usize::from(result.is_ok());
         let current = self.current();
         current.primary = Some(primary);
-        current.writes.push((period, acknowledged));
+        current.writes.push(Write { period, acknowledged_at });
         result
     }
 
@@ -122,7 +127,7 @@ impl<'a> Writer<'a> {
         if current.primary.as_ref().is_none_or(|primary| primary == own.region.as_str()) {
             return;
         }
-        let mut oldest = current.writes.last().and_then(|(_, acknowledged)| *acknowledged);
+        let mut oldest = current.writes.last().and_then(|write| write.acknowledged_at);
         for pause in LAG_POLLS_MS {
             sleep(Duration::from_millis(pause)).await;
             let Ok(period) = period_in(own, &current.key_id).await else { return };
@@ -146,12 +151,18 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Returns the times of the acknowledged writes that a key with this period lacks.
-fn missing(writes: &[Write], period: Option<u32>) -> impl Iterator<Item = Duration> {
-    let known = writes.iter().rposition(|(written, _)| Some(*written) == period);
-    // A write without a response may have been executed after later ones.
-    let first = known.map_or(0, |at| if writes[at].1.is_some() { at + 1 } else { writes.len() });
-    writes[first..].iter().filter_map(|(_, acknowledged)| *acknowledged)
+/// Returns the times of the acknowledged writes that a key lacks if it shows this period. After the
+/// Regions agree, these are the lost changes from which the RPO follows.
+fn missing(writes: &[Write], shown: Option<u32>) -> impl Iterator<Item = Duration> {
+    let position = writes.iter().rposition(|write| Some(write.period) == shown);
+    let lacking = match position {
+        // The key has none of the writes.
+        None => writes,
+        Some(at) if writes[at].acknowledged_at.is_some() => &writes[at + 1..],
+        // A write without a response may have been executed last, and replaced all others.
+        Some(_) => &[],
+    };
+    lacking.iter().filter_map(|write| write.acknowledged_at)
 }
 
 fn setting(key_id: &str, period: u32) -> EnableKeyRotationRequest {
@@ -168,21 +179,25 @@ pub(super) async fn agreed_period(
     clients: &mut [Client<'_>],
     key_id: &str,
 ) -> Result<Option<u32>, String> {
-    let view = async |client: &mut Client<'_>| {
-        let view =
-            async { Ok((primary_of(client, key_id).await?, period_in(client, key_id).await?)) };
-        view.await.map_err(|failed: Failed| {
-            format!("{} does not describe a key: {failed}", client.region)
-        })
-    };
-    let views: BTreeSet<_> =
-        try_join_all(clients.iter_mut().map(view)).await?.into_iter().collect();
+    let views = clients.iter_mut().map(|client| primary_and_period(client, key_id));
+    let views: BTreeSet<_> = try_join_all(views).await?.into_iter().collect();
     match Vec::from_iter(views).as_slice() {
         [(_, period)] => Ok(*period),
         views => {
             Err(format!("the Regions show different primaries or periods of {key_id}: {views:?}"))
         }
     }
+}
+
+async fn primary_and_period(
+    client: &mut Client<'_>,
+    key_id: &str,
+) -> Result<(String, Option<u32>), String> {
+    let region = client.region.clone();
+    let explain = |failed: Failed| format!("{region} does not describe a key: {failed}");
+    let primary = primary_of(client, key_id).await.map_err(explain)?;
+    let period = period_in(client, key_id).await.map_err(explain)?;
+    Ok((primary, period))
 }
 
 /// Records when a Region acknowledges a change that only the primary may.
@@ -233,6 +248,7 @@ mod tests {
     fn changes_after_the_one_that_a_key_shows_are_missing() {
         let at = |seconds| Some(Duration::from_secs(seconds));
         let writes = [(91, at(1)), (92, None), (93, at(3)), (94, at(4)), (95, None)];
+        let writes = writes.map(|(period, acknowledged_at)| Write { period, acknowledged_at });
         for (period, expected) in [
             (None, &[1, 3, 4][..]),
             (Some(500), &[1, 3, 4]),

@@ -2,8 +2,8 @@
 
 use maud::{Markup, html};
 
+use crate::context::{FieldError, RequestContext, Values};
 use crate::ui::prose;
-use crate::visit::{Mistake, Values, Visit};
 
 #[derive(Clone, Debug)]
 enum Control {
@@ -130,9 +130,9 @@ impl Field {
 
     /// Returns a field that shows the values of the parameter `_<name>`, which `Action::link_for`
     /// sets. It names the rows that an action is about.
-    pub(crate) fn fixed(visit: &Visit, name: &'static str, label: &str) -> Self {
+    pub(crate) fn fixed(context: &RequestContext, name: &'static str, label: &str) -> Self {
         Self::new(name, label, Control::Fixed)
-            .values(visit.query_all(&format!("_{name}")))
+            .values(context.query_all(&format!("_{name}")))
             .required()
     }
 
@@ -190,7 +190,7 @@ impl Field {
         !matches!(self.control, Control::Fixed | Control::Hidden | Control::Title)
     }
 
-    pub(super) fn check(&self, values: &Values) -> Result<(), Mistake> {
+    pub(super) fn check(&self, values: &Values) -> Result<(), FieldError> {
         let is_used =
             |(other, used): &(&str, Vec<String>)| used.iter().any(|it| it == values.text(other));
         let is_empty = values.text(self.name).is_empty() && values.file(self.name).is_none();
@@ -201,30 +201,30 @@ impl Field {
             }
             Some(_) | None => return Ok(()),
         };
-        Err(Mistake::new(self.name, message))
+        Err(FieldError::new(self.name, message))
     }
 
     /// Returns the field with its initial values, for a form that is not that of an action. The
     /// mistake may be about another field.
-    pub(crate) fn standing_alone(&self, mistake: Option<&Mistake>) -> Markup {
+    pub(crate) fn standing_alone(&self, field_error: Option<&FieldError>) -> Markup {
         let mut values = Values::default();
         self.initial.iter().for_each(|value| values.add(self.name, value));
-        let mistake = mistake.filter(|it| it.field == self.name);
-        self.render(&values, mistake.map(|it| it.message.as_str()))
+        let field_error = field_error.filter(|it| it.field == self.name);
+        self.render(&values, field_error.map(|it| it.message.as_str()))
     }
 
     /// Returns the field with its values, and with the message of a mistake.
-    pub(super) fn render(&self, values: &Values, mistake: Option<&str>) -> Markup {
+    pub(super) fn render(&self, values: &Values, field_error: Option<&str>) -> Markup {
         let (other, used) =
             self.condition.as_ref().map(|(other, used)| (other, used.join(" "))).unzip();
         html! {
             div.field data-if=[other] data-is=[used] hidden[matches!(self.control, Control::Hidden)]
                 {
-                (self.control(values, mistake.is_some()))
-                @if !self.hint.is_empty() || mistake.is_some() {
+                (self.control(values, field_error.is_some()))
+                @if !self.hint.is_empty() || field_error.is_some() {
                     div id={ "about-" (self.name) } {
                         @if !self.hint.is_empty() { p.hint { (prose(&self.hint)) } }
-                        @if let Some(message) = mistake { p.mistake role="alert" { (message) } }
+                        @if let Some(message) = field_error { p.field_error role="alert" { (message) } }
                     }
                 }
             }

@@ -13,13 +13,13 @@ use maud::{Markup, Render, html};
 pub(crate) use plan::{Done, Download, Plan};
 
 use crate::client::{Failure, Kind};
+use crate::context::{ACTION, FieldError, Link, RequestContext, Values};
 use crate::ui::{Tone, prose};
-use crate::visit::{ACTION, Link, Mistake, Values, Visit};
 
 const CHANGED: &str = "Somebody has changed this since you opened the form, so nothing was done. \
                        Cancel to see that change, or submit again to overrule it.";
 
-type Planner = Box<dyn Fn(&Visit, &Values) -> Result<Plan, Mistake> + Send + Sync>;
+type Planner = Box<dyn Fn(&RequestContext, &Values) -> Result<Plan, FieldError> + Send + Sync>;
 
 /// Something that a person can do on a page.
 #[must_use]
@@ -37,7 +37,7 @@ pub(crate) struct Action {
     /// True if the initial values of the fields must not change while the form is open.
     is_watching: bool,
     /// The reason why the Region makes no changes.
-    obstacle: Option<String>,
+    blocker: Option<String>,
     /// The reason why this action is not possible.
     refusal: Option<String>,
     review: Review,
@@ -64,26 +64,26 @@ impl Action {
     /// Returns an action. `plan` also gets incomplete values, to show their command: it should
     /// leave checks to the API, and fail only if it cannot make a call of them.
     pub(crate) fn new(
-        visit: &Visit,
+        context: &RequestContext,
         name: &'static str,
         title: &str,
-        plan: impl Fn(&Visit, &Values) -> Result<Plan, Mistake> + Send + Sync + 'static,
+        plan: impl Fn(&RequestContext, &Values) -> Result<Plan, FieldError> + Send + Sync + 'static,
     ) -> Self {
         Self {
             name,
             title: title.to_owned(),
             plan: Box::new(plan),
-            opened: visit.here().with(ACTION, name),
+            opened: context.here().with(ACTION, name),
             text: None,
             fields: Vec::new(),
             has_last_field: false,
             submit: title.to_owned(),
             is_dangerous: false,
             is_watching: false,
-            obstacle: visit
-                .obstacle
+            blocker: context
+                .blocker
                 .as_ref()
-                .map(|_| format!("{} makes no changes now.", visit.region())),
+                .map(|_| format!("{} makes no changes now.", context.region())),
             refusal: None,
             review: Review::NotNeeded,
         }
@@ -131,11 +131,11 @@ impl Action {
 
     /// Allows the action while the Region of the page makes no changes.
     pub(crate) fn even_without_leader(self) -> Self {
-        Self { obstacle: None, ..self }
+        Self { blocker: None, ..self }
     }
 
     /// Makes the form show a review before it is executed, such as a difference or a dry run. The
-    /// page makes it from `visit.submitted(name)`. Values that change afterwards are reviewed
+    /// page makes it from `context.submitted(name)`. Values that change afterwards are reviewed
     /// again.
     pub(crate) fn reviewed(self, review: Option<Markup>) -> Self {
         Self { review: review.map_or(Review::Pending, Review::Ready), ..self }
@@ -148,7 +148,7 @@ impl Action {
 
     /// Returns the reason why the action is disabled.
     pub(crate) fn reason(&self) -> Option<&str> {
-        self.refusal.as_deref().or(self.obstacle.as_deref())
+        self.refusal.as_deref().or(self.blocker.as_deref())
     }
 
     /// Returns a button with the title, or a disabled one with the reason.
@@ -218,18 +218,21 @@ impl Action {
     }
 
     /// Checks a submitted form, and executes its plan.
-    pub(crate) async fn execute(&self, visit: &Visit, values: &Values) -> Submitted {
+    pub(crate) async fn execute(&self, context: &RequestContext, values: &Values) -> Submitted {
         let again = Shown::of(values.clone());
         if self.reason().is_some() || values.is_set(dialog::PREVIEW) {
             return Submitted::Again(again);
         }
         let checked = self.fields.iter().try_for_each(|field| field.check(values));
-        let plan = match checked.and_then(|()| (self.plan)(visit, values)) {
+        let plan = match checked.and_then(|()| (self.plan)(context, values)) {
             Ok(plan) => plan,
-            Err(mistake) => return Submitted::Again(Shown { mistake: Some(mistake), ..again }),
+            Err(field_error) => {
+                return Submitted::Again(Shown { field_error: Some(field_error), ..again });
+            }
         };
         if values.text(dialog::BASIS) != self.basis() {
-            let mut shown = Shown { mistake: Some(Mistake::new(dialog::BASIS, CHANGED)), ..again };
+            let mut shown =
+                Shown { field_error: Some(FieldError::new(dialog::BASIS, CHANGED)), ..again };
             shown.values.set(dialog::BASIS, &self.basis());
             return Submitted::Again(shown);
         }
@@ -246,7 +249,9 @@ impl Action {
             Ok(Done::Download(file)) => Submitted::Download(file),
             Ok(Done::Show(result)) => Submitted::Again(Shown { result: Some(result), ..again }),
             Err(failure) => Submitted::Again(match field_of(&self.fields, &failure) {
-                Some(name) => Shown { mistake: Some(Mistake::new(name, failure.message)), ..again },
+                Some(name) => {
+                    Shown { field_error: Some(FieldError::new(name, failure.message)), ..again }
+                }
                 None => Shown { failure: Some(failure), ..again },
             }),
         }

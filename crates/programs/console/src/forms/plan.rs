@@ -5,8 +5,8 @@ use futures::future::BoxFuture;
 use maud::Markup;
 
 use crate::client::{Call, Failure, Kind};
+use crate::context::{Link, RequestContext};
 use crate::ui::Tone;
-use crate::visit::{Link, Visit};
 
 /// The work of a form. Nothing happens until it is run, so a plan is also made to show its
 /// commands.
@@ -41,7 +41,7 @@ impl Done {
 }
 
 impl Plan {
-    /// Returns a plan with any work. It makes its calls with a clone of `visit.client`. In a
+    /// Returns a plan with any work. It makes its calls with a clone of `context.client`. In a
     /// shell, each of its commands runs only if those before it have succeeded.
     pub(crate) fn new(
         mut commands: Vec<String>,
@@ -62,8 +62,8 @@ impl Plan {
     }
 
     /// Returns a plan that makes some calls in turn, and stops at the first failure.
-    pub(crate) fn calls(visit: &Visit, calls: Vec<Call>, done: Done) -> Self {
-        let client = visit.client.clone();
+    pub(crate) fn calls(context: &RequestContext, calls: Vec<Call>, done: Done) -> Self {
+        let client = context.client.clone();
         let commands = calls.iter().map(|call| client.command(call)).collect();
         Self::new(commands, async move {
             for (made, call) in calls.iter().enumerate() {
@@ -74,8 +74,8 @@ impl Plan {
     }
 
     /// Returns a plan that makes one call, and returns to this page with a notice.
-    pub(crate) fn call(visit: &Visit, call: Call, notice: impl Into<String>) -> Self {
-        Self::calls(visit, vec![call], Done::at(visit.here(), notice))
+    pub(crate) fn call(context: &RequestContext, call: Call, notice: impl Into<String>) -> Self {
+        Self::calls(context, vec![call], Done::at(context.here(), notice))
     }
 
     /// Returns a plan whose commands an operator must run elsewhere.

@@ -2,10 +2,10 @@
 
 use maud::{DOCTYPE, Markup, html};
 
+use crate::context::RequestContext;
 use crate::page::Page;
 use crate::settings::Access;
 use crate::ui::{self, Tone, format, icon, verbatim};
-use crate::visit::Visit;
 
 /// The first segment of a page, its title and its icon.
 type Entry = (&'static str, &'static str, &'static str);
@@ -46,7 +46,7 @@ impl Frame {
     /// Returns the document of a page. `form` is its open form, and `dialog` its open dialog.
     pub(crate) fn around(
         &self,
-        visit: &Visit,
+        context: &RequestContext,
         page: &Page,
         form: Option<Markup>,
         dialog: Option<Markup>,
@@ -54,16 +54,16 @@ impl Frame {
         let body = html! {
             div.frame inert[dialog.is_some()] {
                 a.skip href="#content" { "Skip to the content" }
-                (sidebar(visit, page))
+                (sidebar(context, page))
                 div {
-                    (top_bar(visit))
+                    (top_bar(context))
                     main #content tabindex="-1" data-live[page.is_live] {
                         @if let Some((tone, text)) = &self.notice {
                             div.card role="status" data-notice {
                                 (ui::notice(*tone, text, "", None))
                             }
                         }
-                        @if let Some(text) = &visit.obstacle {
+                        @if let Some(text) = &context.blocker {
                             div.card data-obstacle { (ui::notice(Tone::Bad, text, "", None)) }
                         }
                         (page.content)
@@ -111,13 +111,13 @@ pub(crate) fn bare(frame: &Frame, title: &str, content: &Markup) -> Markup {
     frame.document(title, &body)
 }
 
-fn sidebar(visit: &Visit, page: &Page) -> Markup {
-    let current = visit.segments.first().map_or("", String::as_str);
+fn sidebar(context: &RequestContext, page: &Page) -> Markup {
+    let current = context.segments.first().map_or("", String::as_str);
     let entry = |(segment, title, name): &Entry| {
         let problems = page.problems.iter().find(|it| it.0 == *segment && it.1 > 0);
         html! {
             li {
-                a href=(visit.link(&[segment]))
+                a href=(context.link(&[segment]))
                     aria-current=[(current == *segment).then_some("page")] {
                     (icon(name)) (title)
                     @if let Some((_, count)) = problems {
@@ -127,12 +127,12 @@ fn sidebar(visit: &Visit, page: &Page) -> Markup {
             }
         }
     };
-    let sees_cluster = visit.caller.as_ref().is_none_or(|caller| caller.sees_cluster);
+    let sees_cluster = context.caller.as_ref().is_none_or(|caller| caller.sees_cluster);
     html! {
         nav.side aria-label="Pages" {
-            a.brand href=(visit.link(&[])) { (icon("logo")) "Meridian" }
+            a.brand href=(context.link(&[])) { (icon("logo")) "Meridian" }
             ul { (entry(&("", "Overview", "home"))) }
-            @if visit.has_api() {
+            @if context.has_api() {
                 p { "Key management" }
                 ul { @for it in &KEYS { (entry(it)) } }
                 p { "Monitoring" }
@@ -142,43 +142,43 @@ fn sidebar(visit: &Visit, page: &Page) -> Markup {
                 p { "Cluster" }
                 ul {
                     @for it in &CLUSTER { (entry(it)) }
-                    @if visit.settings().has_faults { (entry(&("faults", "Faults", "cut"))) }
+                    @if context.settings().has_faults { (entry(&("faults", "Faults", "cut"))) }
                 }
             }
-            @if let Some(caller) = &visit.caller {
-                p.version { "Served by " (visit.region()) ", node " (caller.node) }
+            @if let Some(caller) = &context.caller {
+                p.version { "Served by " (context.region()) ", node " (caller.node) }
             }
         }
     }
 }
 
-fn top_bar(visit: &Visit) -> Markup {
+fn top_bar(context: &RequestContext) -> Markup {
     html! {
         header.top {
-            @if visit.has_api() {
-                form.search role="search" action=(visit.link(&["search"]).path()) {
+            @if context.has_api() {
+                form.search role="search" action=(context.link(&["search"]).path()) {
                     (icon("search"))
-                    input type="hidden" name="region" value=(visit.region());
+                    input type="hidden" name="region" value=(context.region());
                     input name="q" aria-label="Search" autocomplete="off"
                         placeholder="Search keys, aliases, ARNs and request IDs";
                     kbd { "/" }
                 }
             }
             span.push {}
-            @if visit.is_for_development() { (ui::badge(Tone::Plain, "Development")) }
-            (region_menu(visit))
-            (user_menu(visit))
+            @if context.is_for_development() { (ui::badge(Tone::Plain, "Development")) }
+            (region_menu(context))
+            (user_menu(context))
         }
     }
 }
 
-fn region_menu(visit: &Visit) -> Markup {
+fn region_menu(context: &RequestContext) -> Markup {
     // A resource belongs to its Region, so the other one opens at the list.
-    let section: Vec<&str> = visit.segments.iter().take(1).map(String::as_str).collect();
+    let section: Vec<&str> = context.segments.iter().take(1).map(String::as_str).collect();
     let items = html! {
-        @for region in visit.regions() {
-            @if let Some(link) = visit.link_in(&region, &section) {
-                a href=(link) aria-current=[(region == *visit.region()).then_some("true")] {
+        @for region in context.regions() {
+            @if let Some(link) = context.link_in(&region, &section) {
+                a href=(link) aria-current=[(region == *context.region()).then_some("true")] {
                     (region)
                 }
             } @else {
@@ -186,20 +186,20 @@ fn region_menu(visit: &Visit) -> Markup {
             }
         }
     };
-    ui::menu(html! { (icon("globe")) span.unseen { "Region " } (visit.region()) }, items)
+    ui::menu(html! { (icon("globe")) span.unseen { "Region " } (context.region()) }, items)
 }
 
-fn user_menu(visit: &Visit) -> Markup {
-    let name = match &visit.caller {
+fn user_menu(context: &RequestContext) -> Markup {
+    let name = match &context.caller {
         Some(caller) => caller.entity_arn.rsplit(['/', ':']).next().unwrap_or_default(),
-        None if visit.has_api() => "Account",
+        None if context.has_api() => "Account",
         None => "Operator",
     };
     let post = |segment: &str, name: &str, value: &str, text: &str| {
         html! {
-            form method="post" action=(visit.link(&[segment])) {
-                input type="hidden" name="_token" value=(visit.form_token);
-                input type="hidden" name="back" value=(visit.here());
+            form method="post" action=(context.link(&[segment])) {
+                input type="hidden" name="_token" value=(context.form_token);
+                input type="hidden" name="back" value=(context.here());
                 button name=(name) value=(value) { (text) }
             }
         }
@@ -208,7 +208,7 @@ fn user_menu(visit: &Visit) -> Markup {
         details.menu.user {
             summary {
                 b { (name) }
-                @if let Some(caller) = &visit.caller {
+                @if let Some(caller) = &context.caller {
                     span.muted { (format::account(caller.account)) }
                 }
             }
@@ -216,9 +216,9 @@ fn user_menu(visit: &Visit) -> Markup {
                 (post("scheme", "scheme", "system", "System scheme"))
                 (post("scheme", "scheme", "light", "Light scheme"))
                 (post("scheme", "scheme", "dark", "Dark scheme"))
-                @match visit.settings().access {
+                @match context.settings().access {
                     Access::Development(None) => {},
-                    Access::Development(Some(_)) => a href=(visit.link(&["switch"])) {
+                    Access::Development(Some(_)) => a href=(context.link(&["switch"])) {
                         "Switch user or role"
                     },
                     Access::SignIn(_) | Access::DangerPlainSignIn(_) | Access::Link(_) => {

@@ -6,9 +6,9 @@ pub(crate) use frame::{Frame, bare};
 use maud::{Markup, html};
 
 use crate::client::Failure;
+use crate::context::{Link, RequestContext};
 use crate::forms::Action;
 use crate::ui::{self, format};
-use crate::visit::{Link, Visit};
 
 /// The answer to a request.
 pub(crate) enum Reply {
@@ -77,8 +77,8 @@ impl From<Page> for Reply {
 }
 
 /// Returns the time of a live page, and the button that pauses it.
-pub(crate) fn updated(visit: &Visit) -> Markup {
-    let time = format::time_as(visit.now(), &format::clock_with_seconds(visit.now()));
+pub(crate) fn updated(context: &RequestContext) -> Markup {
+    let time = format::time_as(context.now(), &format::clock_with_seconds(context.now()));
     html! {
         span.muted.small data-updated { "Updated " (time) " UTC" }
         button.button type="button" data-pause aria-pressed="false" { (ui::icon("pause")) "Pause" }

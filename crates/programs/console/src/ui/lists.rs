@@ -2,8 +2,8 @@
 
 use maud::{Markup, Render, html};
 
+use crate::context::{Link, RequestContext};
 use crate::ui::icon;
-use crate::visit::{Link, Visit};
 
 /// The parameter with the position of a page. A new filter or order removes it.
 const OFFSET: &str = "offset";
@@ -18,13 +18,13 @@ pub(crate) fn table(label: &str, head: impl Render, rows: impl Render) -> Markup
 }
 
 /// Returns a `th` that sets the parameter `sort` to `name`, or to `-name` if it has that value.
-pub(crate) fn sortable(visit: &Visit, title: &str, name: &str) -> Markup {
-    let (direction, next) = match visit.query("sort") {
+pub(crate) fn sortable(context: &RequestContext, title: &str, name: &str) -> Markup {
+    let (direction, next) = match context.query("sort") {
         Some(sort) if sort == name => (Some("ascending"), format!("-{name}")),
         Some(sort) if sort.strip_prefix('-') == Some(name) => (Some("descending"), name.to_owned()),
         Some(_) | None => (None, name.to_owned()),
     };
-    let link = visit.here().without(OFFSET).with("sort", next);
+    let link = context.here().without(OFFSET).with("sort", next);
     html! { th aria-sort=[direction] { a.sort href=(link) { (title) (icon("down")) } } }
 }
 
@@ -41,7 +41,7 @@ pub(crate) fn tabs(label: &str, tabs: impl IntoIterator<Item = (Markup, Link, bo
 
 /// Returns links that set a parameter, each with its value and its text.
 pub(crate) fn choice(
-    visit: &Visit,
+    context: &RequestContext,
     label: &str,
     (parameter, current): (&str, &str),
     options: &[(&str, &str)],
@@ -49,7 +49,7 @@ pub(crate) fn choice(
     html! {
         nav.choice aria-label=(label) {
             @for (value, text) in options {
-                a href=(visit.here().without(OFFSET).with(parameter, value))
+                a href=(context.here().without(OFFSET).with(parameter, value))
                     aria-current=[(*value == current).then_some("true")] { (text) }
             }
         }
@@ -100,18 +100,18 @@ impl Filter {
     }
 }
 
-fn unfiltered(visit: &Visit, filters: &[Filter]) -> Link {
-    filters.iter().fold(visit.here().without(OFFSET), |link, filter| link.without(filter.name))
+fn unfiltered(context: &RequestContext, filters: &[Filter]) -> Link {
+    filters.iter().fold(context.here().without(OFFSET), |link, filter| link.without(filter.name))
 }
 
 /// Returns the form of some filters, for the top of a card. It keeps the other parameters.
-pub(crate) fn filters(visit: &Visit, filters: &[Filter]) -> Markup {
-    let rest = unfiltered(visit, filters);
+pub(crate) fn filters(context: &RequestContext, filters: &[Filter]) -> Markup {
+    let rest = unfiltered(context, filters);
     html! {
         form.filters method="get" action=(rest.path()) data-filters {
             @for (name, value) in rest.query() { input type="hidden" name=(name) value=(value); }
             @for filter in filters {
-                (filter.control(visit.query(filter.name).unwrap_or_default()))
+                (filter.control(context.query(filter.name).unwrap_or_default()))
             }
             button.button { "Filter" }
         }
@@ -119,8 +119,8 @@ pub(crate) fn filters(visit: &Visit, filters: &[Filter]) -> Markup {
 }
 
 /// Returns the content of a card in which nothing matches; `None` if no filter is set.
-pub(crate) fn no_match(visit: &Visit, filters: &[Filter]) -> Option<Markup> {
-    let set = filters.iter().filter_map(|it| Some((it.label, visit.query(it.name)?)));
+pub(crate) fn no_match(context: &RequestContext, filters: &[Filter]) -> Option<Markup> {
+    let set = filters.iter().filter_map(|it| Some((it.label, context.query(it.name)?)));
     let set: Vec<String> = set.map(|(label, value)| format!("{label}: {value}")).collect();
     (!set.is_empty()).then(|| {
         html! {
@@ -128,7 +128,7 @@ pub(crate) fn no_match(visit: &Visit, filters: &[Filter]) -> Option<Markup> {
                 (icon("search"))
                 p { "Nothing matches these filters." }
                 p { @for filter in &set { code.tag { (filter) } " " } }
-                a.button href=(unfiltered(visit, filters)) { "Clear filters" }
+                a.button href=(unfiltered(context, filters)) { "Clear filters" }
             }
         }
     })
@@ -136,12 +136,12 @@ pub(crate) fn no_match(visit: &Visit, filters: &[Filter]) -> Option<Markup> {
 
 /// Returns the footer of a table with its links to other pages. These set the parameter `offset`.
 pub(crate) fn pager(
-    visit: &Visit,
+    context: &RequestContext,
     text: &str,
     previous: Option<String>,
     next: Option<String>,
 ) -> Markup {
-    let link = |offset: String| visit.here().with(OFFSET, offset);
+    let link = |offset: String| context.here().with(OFFSET, offset);
     html! {
         footer {
             span { (text) }

@@ -154,7 +154,7 @@ pub(crate) const fn series_class(index: usize) -> &'static str {
     ["s1", "s2", "s3", "s4", "s5", "s6", "s7", "s8"][index % 8]
 }
 
-/// Returns the class with the colour of a Region. `regions` is from `Visit::regions`.
+/// Returns the class with the colour of a Region. `regions` is from `RequestContext::regions`.
 pub(crate) fn region_class(regions: &[Region], region: &Region) -> &'static str {
     series_class(regions.iter().position(|it| it == region).unwrap_or_default())
 }

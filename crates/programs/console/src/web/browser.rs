@@ -10,7 +10,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use meridian_server::{CLIENT_HEADER, Client, is_local};
 use percent_encoding::percent_decode_str;
 
-use crate::visit::Values;
+use crate::context::Values;
 
 /// The longest value of one cookie. Browsers keep 4,096 bytes with the name.
 const COOKIE_BYTES: usize = 3_800;

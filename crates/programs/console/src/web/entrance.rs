@@ -8,15 +8,15 @@ use meridian_identity::credentials::DEV_ACCESS_KEY;
 use meridian_model::Region;
 use meridian_server::answer::Answer;
 
+use crate::context::RequestContext;
 use crate::settings::{Access, Credentials, Refused, Sessions, Settings};
 use crate::ui::Tone;
-use crate::visit::Visit;
 use crate::web::browser::Browser;
 use crate::web::response::{redirect, with_cookies};
 use crate::web::{Shared, is_same, random_code};
 
 pub(super) enum Entry {
-    Admitted(Box<Visit>),
+    Admitted(Box<RequestContext>),
     /// The browser gets this instead of the page.
     Stopped(Box<Answer>),
 }
@@ -52,12 +52,12 @@ pub(super) fn of_administrator() -> Credentials {
 }
 
 pub(super) fn admitted(
-    mut visit: Visit,
+    mut context: RequestContext,
     viewer: String,
     credentials: Option<Credentials>,
 ) -> Entry {
-    visit.client.credentials = credentials;
-    Entry::Admitted(Box::new(Visit { viewer, ..visit }))
+    context.client.credentials = credentials;
+    Entry::Admitted(Box::new(RequestContext { viewer, ..context }))
 }
 
 impl Shared {
@@ -84,40 +84,46 @@ impl Shared {
         Err((StatusCode::FORBIDDEN, message.to_owned()))
     }
 
-    pub(super) async fn enter(&self, browser: &Browser, visit: Visit) -> Entry {
-        let name = session_cookie(&self.settings, visit.region());
+    pub(super) async fn enter(&self, browser: &Browser, context: RequestContext) -> Entry {
+        let name = session_cookie(&self.settings, context.region());
         match &self.settings.access {
             Access::Development(sessions) => {
-                as_developer(browser, visit, sessions.as_deref(), &name)
+                as_developer(browser, context, sessions.as_deref(), &name)
             }
             Access::SignIn(sessions) | Access::DangerPlainSignIn(sessions) => {
-                self.with_session(browser, visit, &**sessions, &name).await
+                self.with_session(browser, context, &**sessions, &name).await
             }
-            Access::Link(code) => self.as_operator(browser, visit, code, &name),
+            Access::Link(code) => self.as_operator(browser, context, code, &name),
         }
     }
 
-    fn as_operator(&self, browser: &Browser, visit: Visit, code: &str, name: &str) -> Entry {
+    fn as_operator(
+        &self,
+        browser: &Browser,
+        context: RequestContext,
+        code: &str,
+        name: &str,
+    ) -> Entry {
         let mut link = self.link.lock();
         let has = |value: &str| browser.cookie(name).is_some_and(|cookie| is_same(&cookie, value));
         let message = match &*link {
-            OperatorLink::Unused if visit.query("code").is_some_and(|it| is_same(it, code)) => {
+            OperatorLink::Unused if context.query("code").is_some_and(|it| is_same(it, code)) => {
                 let value = random_code();
                 let answer =
                     with_cookies(redirect(crate::settings::PATH), browser.set_cookie(name, &value));
                 *link = OperatorLink::Opened(value);
                 return answer.into();
             }
-            OperatorLink::Opened(value) if has(value) && is_sign_out(&visit) => {
+            OperatorLink::Opened(value) if has(value) && is_sign_out(&context) => {
                 *link = OperatorLink::Ended;
                 let answer = browser.go(crate::settings::PATH, Tone::Good, "You are signed out.");
                 return with_cookies(answer, browser.set_cookie(name, "")).into();
             }
-            OperatorLink::Opened(value) if has(value) && visit.query("code").is_some() => {
+            OperatorLink::Opened(value) if has(value) && context.query("code").is_some() => {
                 return redirect(crate::settings::PATH).into();
             }
             OperatorLink::Opened(value) if has(value) => {
-                return admitted(visit, String::new(), None);
+                return admitted(context, String::new(), None);
             }
             OperatorLink::Unused => {
                 "Open the link that `meridian console` has printed at this start."
@@ -131,33 +137,33 @@ impl Shared {
     }
 }
 
-pub(super) fn is_sign_out(visit: &Visit) -> bool {
-    visit.posted.is_some() && visit.segments == ["sign-out"]
+pub(super) fn is_sign_out(context: &RequestContext) -> bool {
+    context.posted.is_some() && context.segments == ["sign-out"]
 }
 
 /// Admits a browser as the administrator, or as the principal that it has switched to.
 fn as_developer(
     browser: &Browser,
-    visit: Visit,
+    context: RequestContext,
     sessions: Option<&dyn Sessions>,
     name: &str,
 ) -> Entry {
     let decoded = browser.cookie(name).and_then(|value| URL_SAFE_NO_PAD.decode(value).ok());
     let arn = decoded
         .and_then(|arn| String::from_utf8(arn).ok())
-        .filter(|_| visit.segments != ["switch"]);
+        .filter(|_| context.segments != ["switch"]);
     let Some((arn, sessions)) = arn.zip(sessions) else {
-        return admitted(visit, String::new(), Some(of_administrator()));
+        return admitted(context, String::new(), Some(of_administrator()));
     };
-    match sessions.danger_act_as(visit.region(), &arn) {
-        Ok(credentials) => admitted(visit, arn, Some(credentials)),
+    match sessions.danger_act_as(context.region(), &arn) {
+        Ok(credentials) => admitted(context, arn, Some(credentials)),
         Err(refused) => {
             let reason = match refused {
-                Refused::Credentials => format!("{} does not know {arn}.", visit.region()),
+                Refused::Credentials => format!("{} does not know {arn}.", context.region()),
                 Refused::Sealed | Refused::Unavailable(_) => refused.to_string(),
             };
             let notice = format!("{reason} You are the administrator again.");
-            let answer = browser.go(&visit.here().to_string(), Tone::Warn, &notice);
+            let answer = browser.go(&context.here().to_string(), Tone::Warn, &notice);
             with_cookies(answer, browser.set_cookie(name, "")).into()
         }
     }

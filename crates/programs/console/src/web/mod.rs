@@ -30,9 +30,9 @@ use self::browser::Browser;
 use self::entrance::{Entry, OperatorLink};
 use self::submitted::SubmittedForms;
 use crate::client::{Client, Transport};
+use crate::context::{DISMISS, Dismissed, Memory, RequestContext, Values};
 use crate::pages::Examples;
 use crate::settings::Settings;
-use crate::visit::{DISMISS, Dismissed, Memory, Values, Visit};
 
 /// The longest form with its files.
 const FORM_BYTES_MAX: usize = 256 << 10;
@@ -135,9 +135,9 @@ impl Shared {
                            the last sign-in. Go back, reload the page, and submit it again.";
             return browser.refusal(StatusCode::FORBIDDEN, "The form was refused", message);
         }
-        let visit = self.visit(api, browser, region, form_token, posted);
-        let answer = match self.enter(browser, visit).await {
-            Entry::Admitted(visit) => self.serve(browser, *visit).await,
+        let context = self.context(api, browser, region, form_token, posted);
+        let answer = match self.enter(browser, context).await {
+            Entry::Admitted(context) => self.serve(browser, *context).await,
             Entry::Stopped(answer) => *answer,
         };
         response::with_cookies(answer, new_cookie)
@@ -153,14 +153,14 @@ impl Shared {
     }
 
     /// Returns a visit that has no credentials yet.
-    fn visit(
+    fn context(
         &self,
         transport: Arc<dyn Transport>,
         browser: &Browser,
         region: Region,
         form_token: String,
         posted: Option<Values>,
-    ) -> Visit {
+    ) -> RequestContext {
         let client = Client {
             settings: Arc::clone(&self.settings),
             transport,
@@ -169,7 +169,7 @@ impl Shared {
             headers: browser.passed_headers(),
             origin: browser.origin(),
         };
-        Visit {
+        RequestContext {
             client,
             segments: browser.segments(),
             parameters: browser.parameters(),
@@ -180,7 +180,7 @@ impl Shared {
             memory: Arc::clone(&self.memory),
             deadline: tokio::time::Instant::now(),
             caller: None,
-            obstacle: None,
+            blocker: None,
             dismissed: Dismissed::parse(&browser.cookie(DISMISS).unwrap_or_default()),
         }
     }

@@ -5,56 +5,56 @@ use maud::html;
 use meridian_server::answer::Answer;
 
 use crate::client::{Failure, Kind};
+use crate::context::{DISMISS, RequestContext};
 use crate::forms::{Action, Shown, Submitted};
 use crate::page::{Page, Reply};
 use crate::settings::Access;
 use crate::ui::{self, Card, Width};
-use crate::visit::{DISMISS, Visit};
 use crate::web::browser::Browser;
 use crate::web::response::{SCHEME, download, redirect, with_cookies};
 use crate::web::{Shared, switch};
 
 impl Shared {
-    pub(super) async fn serve(&self, browser: &Browser, visit: Visit) -> Answer {
-        let is_switch = visit.segments == ["switch"]
+    pub(super) async fn serve(&self, browser: &Browser, context: RequestContext) -> Answer {
+        let is_switch = context.segments == ["switch"]
             && matches!(self.settings.access, Access::Development(Some(_)));
-        match &visit.posted {
-            Some(values) if visit.segments == ["scheme"] => {
+        match &context.posted {
+            Some(values) if context.segments == ["scheme"] => {
                 let scheme = ["light", "dark"].into_iter().find(|it| *it == values.text(SCHEME));
                 let cookies = browser.set_cookie(SCHEME, scheme.unwrap_or_default());
                 return with_cookies(redirect(values.text("back")), cookies);
             }
-            Some(values) if visit.segments == [DISMISS] => {
-                let codes = visit.dismissed.cookie_with(values.text(DISMISS));
+            Some(values) if context.segments == [DISMISS] => {
+                let codes = context.dismissed.cookie_with(values.text(DISMISS));
                 let cookies = browser.set_cookie(DISMISS, &codes);
                 return with_cookies(redirect(values.text("back")), cookies);
             }
             Some(values) if is_switch => {
-                return switch::switch(browser, &visit, values.text("principal"));
+                return switch::switch(browser, &context, values.text("principal"));
             }
             Some(_) | None => {}
         }
-        let visit = visit.begin().await;
+        let context = context.begin().await;
         let outcome = if is_switch {
-            switch::page(&visit).await.map(Reply::from)
+            switch::page(&context).await.map(Reply::from)
         } else {
-            crate::pages::route(&visit, &self.examples).await
+            crate::pages::route(&context, &self.examples).await
         };
         match outcome {
-            Ok(Reply::Page(page)) => self.show_once(browser, &visit, &page).await,
+            Ok(Reply::Page(page)) => self.show_once(browser, &context, &page).await,
             Ok(Reply::Redirect(link)) => redirect(&link.to_string()),
-            Err(failure) => failed(browser, &visit, &failure),
+            Err(failure) => failed(browser, &context, &failure),
         }
     }
 
-    async fn show_once(&self, browser: &Browser, visit: &Visit, page: &Page) -> Answer {
-        let Some(values) = &visit.posted else { return show(browser, visit, page).await };
+    async fn show_once(&self, browser: &Browser, context: &RequestContext, page: &Page) -> Answer {
+        let Some(values) = &context.posted else { return show(browser, context, page).await };
         if !self.submitted.begin(values) {
             let notice =
                 "This form was submitted before, and has not acted again. Check its result.";
-            return browser.go(&visit.here().to_string(), ui::Tone::Warn, notice);
+            return browser.go(&context.here().to_string(), ui::Tone::Warn, notice);
         }
-        let answer = show(browser, visit, page).await;
+        let answer = show(browser, context, page).await;
         if !answer.status().is_redirection() {
             self.submitted.forget(values);
         }
@@ -63,18 +63,18 @@ impl Shared {
 }
 
 /// Executes the submitted form of a page, or shows the page.
-async fn show(browser: &Browser, visit: &Visit, page: &Page) -> Answer {
-    let open = page.actions.iter().chain(&page.form).find(|action| visit.is_open(action.name));
-    let submitted = match (&visit.posted, open) {
+async fn show(browser: &Browser, context: &RequestContext, page: &Page) -> Answer {
+    let open = page.actions.iter().chain(&page.form).find(|action| context.is_open(action.name));
+    let submitted = match (&context.posted, open) {
         (None, _) => None,
         (Some(_), None) => {
             return failed(
                 browser,
-                visit,
+                context,
                 &Failure::new(Kind::Refused, "This action is not possible any more."),
             );
         }
-        (Some(values), Some(action)) => match action.execute(visit, values).await {
+        (Some(values), Some(action)) => match action.execute(context, values).await {
             Submitted::Go(link, tone, notice) => {
                 return browser.go(&link.to_string(), tone, &notice);
             }
@@ -82,49 +82,49 @@ async fn show(browser: &Browser, visit: &Visit, page: &Page) -> Answer {
             Submitted::Again(shown) => Some(shown),
         },
     };
-    let render = |action: &Action, how: fn(&Action, &Visit, &Shown) -> maud::Markup| match submitted
-        .as_ref()
-        .filter(|_| visit.is_open(action.name))
-    {
-        Some(shown) => how(action, visit, shown),
-        None => how(action, visit, &action.opening()),
+    let render = |action: &Action, how: fn(&Action, &RequestContext, &Shown) -> maud::Markup| {
+        match submitted.as_ref().filter(|_| context.is_open(action.name)) {
+            Some(shown) => how(action, context, shown),
+            None => how(action, context, &action.opening()),
+        }
     };
     let form = page.form.as_ref().map(|action| render(action, Action::card));
-    let dialog = page.actions.iter().find(|action| visit.is_open(action.name));
+    let dialog = page.actions.iter().find(|action| context.is_open(action.name));
     let dialog = dialog.map(|action| render(action, Action::dialog));
     let has_failed = submitted.as_ref().is_some_and(Shown::has_failed);
     let status = if has_failed { StatusCode::UNPROCESSABLE_ENTITY } else { StatusCode::OK };
-    browser.page(status, browser.frame().around(visit, page, form, dialog))
+    browser.page(status, browser.frame().around(context, page, form, dialog))
 }
 
 /// Returns the page about a failure, in the normal frame.
-fn failed(browser: &Browser, visit: &Visit, failure: &Failure) -> Answer {
+fn failed(browser: &Browser, context: &RequestContext, failure: &Failure) -> Answer {
     let (status, title) = match failure.kind {
         Kind::Denied => (StatusCode::FORBIDDEN, "No permission"),
         Kind::NotFound => (StatusCode::NOT_FOUND, "Not found"),
         Kind::Refused => (StatusCode::BAD_REQUEST, "Not possible"),
         Kind::Unavailable => (StatusCode::SERVICE_UNAVAILABLE, "No answer"),
     };
-    let sentence = match visit.posted {
+    let sentence = match context.posted {
         Some(_) => "Nothing was changed. Go back to get your input again.".to_owned(),
-        None => format!("This page cannot be shown in {}.", visit.region()),
+        None => format!("This page cannot be shown in {}.", context.region()),
     };
-    let has_list = visit.segments.len() > 1 && *failure != Failure::no_such_page();
-    let list: Vec<&str> = visit.segments.iter().take(has_list.into()).map(String::as_str).collect();
+    let has_list = context.segments.len() > 1 && *failure != Failure::no_such_page();
+    let list: Vec<&str> =
+        context.segments.iter().take(has_list.into()).map(String::as_str).collect();
     let cause = html! {
         (ui::missing(failure))
         footer {
             @if let Some(id) = &failure.request_id {
                 span { "Request " (ui::identifier(id, "the request ID")) }
             }
-            a.push href=(visit.link(&list)) {
+            a.push href=(context.link(&list)) {
                 (if has_list { "Back to the list" } else { "Back to the overview" })
             }
         }
     };
     let content =
         html! { (ui::heading(title, sentence, "")) (Card::new("Cause", Width::Full).with(cause)) };
-    let is_live = failure.kind == Kind::Unavailable && visit.posted.is_none();
+    let is_live = failure.kind == Kind::Unavailable && context.posted.is_none();
     let page = Page { is_live, ..Page::new(title, content) };
-    browser.page(status, browser.frame().around(visit, &page, None, None))
+    browser.page(status, browser.frame().around(context, &page, None, None))
 }

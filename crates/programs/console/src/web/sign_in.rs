@@ -9,10 +9,10 @@ use meridian_monitoring::shapes::SignOut;
 use meridian_server::answer::Answer;
 
 use crate::client::Call;
+use crate::context::{RequestContext, Values};
 use crate::page::bare;
 use crate::settings::{Entered, Refused, Sessions};
 use crate::ui::{self, Tone};
-use crate::visit::{Values, Visit};
 use crate::web::Shared;
 use crate::web::browser::Browser;
 use crate::web::entrance::{Entry, admitted, is_sign_out};
@@ -25,33 +25,33 @@ impl Shared {
     pub(super) async fn with_session(
         &self,
         browser: &Browser,
-        mut visit: Visit,
+        mut context: RequestContext,
         sessions: &dyn Sessions,
         cookie: &str,
     ) -> Entry {
-        if let Some(values) = visit.posted.as_ref().filter(|it| it.is_set("_sign-in")) {
-            return self.sign_in(browser, &visit, values, sessions, cookie).await.into();
+        if let Some(values) = context.posted.as_ref().filter(|it| it.is_set("_sign-in")) {
+            return self.sign_in(browser, &context, values, sessions, cookie).await.into();
         }
         let Some(token) = browser.cookie(cookie) else {
-            return form(browser, &visit, StatusCode::UNAUTHORIZED, None).into();
+            return form(browser, &context, StatusCode::UNAUTHORIZED, None).into();
         };
-        match sessions.resume(visit.region(), &token) {
-            Ok(credentials) if is_sign_out(&visit) => {
-                visit.client.credentials = Some(credentials);
-                let ended = visit.client.send(&Call::of(SignOut {})).await;
-                signed_out(browser, &visit, cookie, ended.err().map(|it| it.message)).into()
+        match sessions.resume(context.region(), &token) {
+            Ok(credentials) if is_sign_out(&context) => {
+                context.client.credentials = Some(credentials);
+                let ended = context.client.send(&Call::of(SignOut {})).await;
+                signed_out(browser, &context, cookie, ended.err().map(|it| it.message)).into()
             }
             Ok(credentials) => {
-                admitted(visit, credentials.key.access_key_id.clone(), Some(credentials))
+                admitted(context, credentials.key.access_key_id.clone(), Some(credentials))
             }
-            Err(refused) if is_sign_out(&visit) => {
+            Err(refused) if is_sign_out(&context) => {
                 let failure = (refused != Refused::Credentials).then(|| refused.to_string());
-                signed_out(browser, &visit, cookie, failure).into()
+                signed_out(browser, &context, cookie, failure).into()
             }
             Err(Refused::Credentials) => {
-                let lost = if visit.posted.is_some() { " Nothing was changed." } else { "" };
+                let lost = if context.posted.is_some() { " Nothing was changed." } else { "" };
                 let message = format!("Your session has ended.{lost}");
-                form(browser, &visit, StatusCode::UNAUTHORIZED, Some(&message)).into()
+                form(browser, &context, StatusCode::UNAUTHORIZED, Some(&message)).into()
             }
             Err(refused @ (Refused::Sealed | Refused::Unavailable(_))) => {
                 let status = StatusCode::SERVICE_UNAVAILABLE;
@@ -63,7 +63,7 @@ impl Shared {
     async fn sign_in(
         &self,
         browser: &Browser,
-        visit: &Visit,
+        context: &RequestContext,
         values: &Values,
         sessions: &dyn Sessions,
         cookie: &str,
@@ -71,7 +71,7 @@ impl Shared {
         let address = browser.client.address;
         if !self.attempts.take(address, Instant::now()) {
             let message = "Too many attempts have failed. Try again in a minute.";
-            return form(browser, visit, StatusCode::TOO_MANY_REQUESTS, Some(message));
+            return form(browser, context, StatusCode::TOO_MANY_REQUESTS, Some(message));
         }
         let entered = Entered {
             access_key_id: values.text(ACCESS_KEY).trim(),
@@ -80,7 +80,7 @@ impl Shared {
             address,
             user_agent: browser.header(&USER_AGENT),
         };
-        let opened = sessions.open(visit.region(), entered).await;
+        let opened = sessions.open(context.region(), entered).await;
         if !matches!(opened, Err(Refused::Credentials)) {
             self.attempts.give_back(address);
         }
@@ -88,23 +88,28 @@ impl Shared {
             Ok(session) => {
                 let cookies =
                     browser.set_cookie(cookie, session.token.as_deref().unwrap_or_default());
-                return with_cookies(redirect(&destination(visit)), cookies);
+                return with_cookies(redirect(&destination(context)), cookies);
             }
             Err(Refused::Credentials) => StatusCode::UNAUTHORIZED,
             Err(Refused::Sealed | Refused::Unavailable(_)) => StatusCode::SERVICE_UNAVAILABLE,
         };
-        form(browser, visit, status, opened.err().map(|it| it.to_string()).as_deref())
+        form(browser, context, status, opened.err().map(|it| it.to_string()).as_deref())
     }
 }
 
 /// Returns the page to show after the sign-in. Two addresses take only forms.
-fn destination(visit: &Visit) -> String {
+fn destination(context: &RequestContext) -> String {
     let is_page =
-        ["sign-out", "scheme", crate::visit::DISMISS].iter().all(|it| visit.segments != [*it]);
-    if is_page { visit.here() } else { visit.link(&[]) }.to_string()
+        ["sign-out", "scheme", crate::context::DISMISS].iter().all(|it| context.segments != [*it]);
+    if is_page { context.here() } else { context.link(&[]) }.to_string()
 }
 
-fn signed_out(browser: &Browser, visit: &Visit, cookie: &str, failure: Option<String>) -> Answer {
+fn signed_out(
+    browser: &Browser,
+    context: &RequestContext,
+    cookie: &str,
+    failure: Option<String>,
+) -> Answer {
     let (tone, notice) = match failure {
         None => (Tone::Good, "You are signed out.".to_owned()),
         Some(reason) => (
@@ -115,12 +120,17 @@ fn signed_out(browser: &Browser, visit: &Visit, cookie: &str, failure: Option<St
             ),
         ),
     };
-    with_cookies(browser.go(&destination(visit), tone, &notice), browser.set_cookie(cookie, ""))
+    with_cookies(browser.go(&destination(context), tone, &notice), browser.set_cookie(cookie, ""))
 }
 
-fn form(browser: &Browser, visit: &Visit, status: StatusCode, problem: Option<&str>) -> Answer {
+fn form(
+    browser: &Browser,
+    context: &RequestContext,
+    status: StatusCode,
+    problem: Option<&str>,
+) -> Answer {
     // A text with the length of a secret is probably one, in the wrong field.
-    let access_key = visit.posted.as_ref().map(|values| values.text(ACCESS_KEY));
+    let access_key = context.posted.as_ref().map(|values| values.text(ACCESS_KEY));
     let access_key = access_key.filter(|text| text.trim().len() < 40);
     let field = |name: &str, label: &str, kind: &str, complete: &str, value: Option<&str>| {
         html! {
@@ -135,8 +145,8 @@ fn form(browser: &Browser, visit: &Visit, status: StatusCode, problem: Option<&s
         @if let Some(problem) = problem {
             div.problem role="alert" { (ui::notice(Tone::Bad, problem, "", None)) }
         }
-        form.form method="post" action=(destination(visit)) data-sign-in {
-            input type="hidden" name="_token" value=(visit.form_token);
+        form.form method="post" action=(destination(context)) data-sign-in {
+            input type="hidden" name="_token" value=(context.form_token);
             input type="hidden" name="_sign-in" value="1";
             (field(ACCESS_KEY, "Access key ID", "text", "username", access_key))
             (field("secret", "Secret access key", "password", "current-password", None))
@@ -145,9 +155,9 @@ fn form(browser: &Browser, visit: &Visit, status: StatusCode, problem: Option<&s
             button.button.main { "Sign in" }
             p.hint { "The session has the permissions of these credentials, and lasts one hour." }
             // A browser keeps the cookie from a request that another site has caused.
-            p.hint { a href=(destination(visit)) { "Already signed in? Continue" } }
+            p.hint { a href=(destination(context)) { "Already signed in? Continue" } }
         }
     };
     browser
-        .page(status, bare(&browser.frame(), &format!("Sign in to {}", visit.region()), &content))
+        .page(status, bare(&browser.frame(), &format!("Sign in to {}", context.region()), &content))
 }

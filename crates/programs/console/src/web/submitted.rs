@@ -6,7 +6,7 @@ use lru::LruCache;
 use parking_lot::{Mutex, MutexGuard};
 use sha2::{Digest as _, Sha256};
 
-use crate::visit::Values;
+use crate::context::Values;
 
 const FORMS_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("not zero");
 

@@ -7,27 +7,27 @@ use meridian_server::answer::Answer;
 
 use crate::client::Failure;
 use crate::client::iam::{Entity, ITEMS_MAX};
+use crate::context::{Items, RequestContext};
 use crate::page::Page;
 use crate::ui::{self, Card, Tone, Width};
-use crate::visit::{Items, Visit};
 use crate::web::browser::Browser;
 use crate::web::entrance::session_cookie;
 use crate::web::response::with_cookies;
 
-pub(super) fn switch(browser: &Browser, visit: &Visit, arn: &str) -> Answer {
+pub(super) fn switch(browser: &Browser, context: &RequestContext, arn: &str) -> Answer {
     let notice = format!("You are {} now.", if arn.is_empty() { "the administrator" } else { arn });
-    let cookie = session_cookie(visit.settings(), visit.region());
-    let answer = browser.go(&visit.link(&[]).to_string(), Tone::Info, &notice);
+    let cookie = session_cookie(context.settings(), context.region());
+    let answer = browser.go(&context.link(&[]).to_string(), Tone::Info, &notice);
     with_cookies(answer, browser.set_cookie(&cookie, &URL_SAFE_NO_PAD.encode(arn)))
 }
 
-pub(super) async fn page(visit: &Visit) -> Result<Page, Failure> {
-    let list = |entity: Entity| visit.read_all(move |marker| entity.list(ITEMS_MAX, marker));
+pub(super) async fn page(context: &RequestContext) -> Result<Page, Failure> {
+    let list = |entity: Entity| context.read_all(move |marker| entity.list(ITEMS_MAX, marker));
     let (users, roles) = tokio::try_join!(list(Entity::User), list(Entity::Role))?;
     let identities = [&users, &roles].into_iter().flat_map(|Items { items, .. }| items);
     let form = html! {
-        form.form method="post" action=(visit.here()) {
-            input type="hidden" name="_token" value=(visit.form_token);
+        form.form method="post" action=(context.here()) {
+            input type="hidden" name="_token" value=(context.form_token);
             div.field {
                 label for="principal" { "User or role" }
                 select #principal name="principal" {

@@ -109,7 +109,7 @@ impl Endpoint for TestEndpoint {
     fn call_monitoring(
         &self,
         _: CallContext,
-        call: meridian_monitoring::Call,
+        call: meridian_monitoring::MonitoringCall,
     ) -> BoxFuture<'_, Result<serde_json::Value, ServiceError>> {
         Box::pin(std::future::ready(Ok(call.parameters.into())))
     }

@@ -17,7 +17,7 @@ use crate::admin::{
 };
 
 /// A request with a known type of response.
-pub trait Call {
+pub trait AdminCall {
     /// The result of the request.
     type Response: DeserializeOwned;
 
@@ -29,7 +29,7 @@ pub trait Call {
 #[derive(Clone, Copy, Debug)]
 pub struct ListRegions;
 
-impl Call for ListRegions {
+impl AdminCall for ListRegions {
     type Response = Vec<Region>;
 
     fn into_request(self) -> Request {
@@ -41,7 +41,7 @@ impl Call for ListRegions {
 #[derive(Clone, Copy, Debug)]
 pub struct GetNodeStatus;
 
-impl Call for GetNodeStatus {
+impl AdminCall for GetNodeStatus {
     type Response = NodeStatus;
 
     fn into_request(self) -> Request {
@@ -53,7 +53,7 @@ impl Call for GetNodeStatus {
 #[derive(Clone, Copy, Debug)]
 pub struct ListVpcEndpoints;
 
-impl Call for ListVpcEndpoints {
+impl AdminCall for ListVpcEndpoints {
     type Response = Vec<VpcEndpoint>;
 
     fn into_request(self) -> Request {
@@ -65,7 +65,7 @@ impl Call for ListVpcEndpoints {
 #[derive(Clone, Debug)]
 pub struct Unseal(pub Passphrase);
 
-impl Call for Unseal {
+impl AdminCall for Unseal {
     type Response = String;
 
     fn into_request(self) -> Request {
@@ -77,7 +77,7 @@ impl Call for Unseal {
 #[derive(Clone, Debug)]
 pub struct UnsealShare(pub Passphrase);
 
-impl Call for UnsealShare {
+impl AdminCall for UnsealShare {
     type Response = String;
 
     fn into_request(self) -> Request {
@@ -89,7 +89,7 @@ impl Call for UnsealShare {
 #[derive(Clone, Copy, Debug)]
 pub struct UnsealAutomatically;
 
-impl Call for UnsealAutomatically {
+impl AdminCall for UnsealAutomatically {
     type Response = String;
 
     fn into_request(self) -> Request {
@@ -101,7 +101,7 @@ impl Call for UnsealAutomatically {
 #[derive(Clone, Copy, Debug)]
 pub struct Seal;
 
-impl Call for Seal {
+impl AdminCall for Seal {
     type Response = String;
 
     fn into_request(self) -> Request {
@@ -113,7 +113,7 @@ impl Call for Seal {
 #[derive(Clone, Copy, Debug)]
 pub struct Reload;
 
-impl Call for Reload {
+impl AdminCall for Reload {
     type Response = String;
 
     fn into_request(self) -> Request {
@@ -125,7 +125,7 @@ impl Call for Reload {
 #[derive(Clone, Copy, Debug)]
 pub struct StopRegion;
 
-impl Call for StopRegion {
+impl AdminCall for StopRegion {
     type Response = String;
 
     fn into_request(self) -> Request {
@@ -137,7 +137,7 @@ impl Call for StopRegion {
 #[derive(Clone, Copy, Debug)]
 pub struct StartRegion;
 
-impl Call for StartRegion {
+impl AdminCall for StartRegion {
     type Response = String;
 
     fn into_request(self) -> Request {
@@ -149,7 +149,7 @@ impl Call for StartRegion {
 #[derive(Clone, Copy, Debug)]
 pub struct GetStatus;
 
-impl Call for GetStatus {
+impl AdminCall for GetStatus {
     type Response = RegionStatus;
 
     fn into_request(self) -> Request {
@@ -164,7 +164,7 @@ pub struct GetKeySetStatus {
     pub key_id: String,
 }
 
-impl Call for GetKeySetStatus {
+impl AdminCall for GetKeySetStatus {
     type Response = KeySetStatus;
 
     fn into_request(self) -> Request {
@@ -179,7 +179,7 @@ pub struct TransferLeader {
     pub to: Option<u64>,
 }
 
-impl Call for TransferLeader {
+impl AdminCall for TransferLeader {
     type Response = Leader;
 
     fn into_request(self) -> Request {
@@ -192,7 +192,7 @@ impl Call for TransferLeader {
 #[derive(Clone, Debug)]
 pub struct Simulate(pub Simulation);
 
-impl Call for Simulate {
+impl AdminCall for Simulate {
     type Response = Simulated;
 
     fn into_request(self) -> Request {
@@ -204,7 +204,7 @@ impl Call for Simulate {
 #[derive(Clone, Copy, Debug)]
 pub struct CheckPolicies;
 
-impl Call for CheckPolicies {
+impl AdminCall for CheckPolicies {
     type Response = PolicyCheck;
 
     fn into_request(self) -> Request {
@@ -223,7 +223,7 @@ pub struct Promote {
     pub dry_run: bool,
 }
 
-impl Call for Promote {
+impl AdminCall for Promote {
     type Response = PromotedPage;
 
     fn into_request(self) -> Request {
@@ -236,7 +236,7 @@ impl Call for Promote {
 #[derive(Clone, Debug)]
 pub struct StoreSignedPromotion(pub SignedRoles);
 
-impl Call for StoreSignedPromotion {
+impl AdminCall for StoreSignedPromotion {
     type Response = usize;
 
     fn into_request(self) -> Request {
@@ -248,7 +248,7 @@ impl Call for StoreSignedPromotion {
 #[derive(Clone, Copy, Debug)]
 pub struct MoveIdentityHome;
 
-impl Call for MoveIdentityHome {
+impl AdminCall for MoveIdentityHome {
     type Response = IdentityHome;
 
     fn into_request(self) -> Request {
@@ -263,7 +263,7 @@ pub struct RemoveRegion {
     pub lost: Region,
 }
 
-impl Call for RemoveRegion {
+impl AdminCall for RemoveRegion {
     type Response = Removal;
 
     fn into_request(self) -> Request {
@@ -276,7 +276,7 @@ impl Call for RemoveRegion {
 #[derive(Clone, Copy, Debug)]
 pub struct RenewSessionKeys;
 
-impl Call for RenewSessionKeys {
+impl AdminCall for RenewSessionKeys {
     type Response = RenewedSessionKeys;
 
     fn into_request(self) -> Request {
@@ -293,7 +293,7 @@ pub struct AddNode {
     pub address: String,
 }
 
-impl Call for AddNode {
+impl AdminCall for AddNode {
     type Response = Joining;
 
     fn into_request(self) -> Request {
@@ -309,7 +309,7 @@ pub struct RemoveNode {
     pub node: u64,
 }
 
-impl Call for RemoveNode {
+impl AdminCall for RemoveNode {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -327,7 +327,7 @@ pub struct RecordBackup {
     pub node: u64,
 }
 
-impl Call for RecordBackup {
+impl AdminCall for RecordBackup {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -345,7 +345,7 @@ pub struct AdmitRegion {
     pub ticket: String,
 }
 
-impl Call for AdmitRegion {
+impl AdminCall for AdmitRegion {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -358,7 +358,7 @@ impl Call for AdmitRegion {
 #[derive(Clone, Debug)]
 pub struct ApproveAction(pub SignedAction);
 
-impl Call for ApproveAction {
+impl AdminCall for ApproveAction {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -373,7 +373,7 @@ pub struct SetQuorum {
     pub size: u8,
 }
 
-impl Call for SetQuorum {
+impl AdminCall for SetQuorum {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -388,7 +388,7 @@ pub struct ProtectKey {
     pub key_id: String,
 }
 
-impl Call for ProtectKey {
+impl AdminCall for ProtectKey {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -403,7 +403,7 @@ pub struct UnprotectKey {
     pub key_id: String,
 }
 
-impl Call for UnprotectKey {
+impl AdminCall for UnprotectKey {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -415,7 +415,7 @@ impl Call for UnprotectKey {
 #[derive(Clone, Copy, Debug)]
 pub struct Restart;
 
-impl Call for Restart {
+impl AdminCall for Restart {
     type Response = String;
 
     fn into_request(self) -> Request {
@@ -430,7 +430,7 @@ pub struct WithdrawApprovals {
     pub action: String,
 }
 
-impl Call for WithdrawApprovals {
+impl AdminCall for WithdrawApprovals {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -443,7 +443,7 @@ impl Call for WithdrawApprovals {
 #[derive(Clone, Copy, Debug)]
 pub struct EndSessions;
 
-impl Call for EndSessions {
+impl AdminCall for EndSessions {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -458,7 +458,7 @@ pub struct AcknowledgeMissingChanges {
     pub through: u64,
 }
 
-impl Call for AcknowledgeMissingChanges {
+impl AdminCall for AcknowledgeMissingChanges {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -471,7 +471,7 @@ impl Call for AcknowledgeMissingChanges {
 #[derive(Clone, Copy, Debug)]
 pub struct Resume;
 
-impl Call for Resume {
+impl AdminCall for Resume {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -492,7 +492,7 @@ pub struct FailBack {
     pub approval: Option<SignedAction>,
 }
 
-impl Call for FailBack {
+impl AdminCall for FailBack {
     type Response = PromotedPage;
 
     fn into_request(self) -> Request {
@@ -510,7 +510,7 @@ pub struct HandOverIdentityHome {
     pub signed: Option<SignedRoles>,
 }
 
-impl Call for HandOverIdentityHome {
+impl AdminCall for HandOverIdentityHome {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -526,7 +526,7 @@ pub struct ResetKeyPolicy {
     pub key_id: String,
 }
 
-impl Call for ResetKeyPolicy {
+impl AdminCall for ResetKeyPolicy {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -542,7 +542,7 @@ pub struct SetRecoveryKey {
     pub key: String,
 }
 
-impl Call for SetRecoveryKey {
+impl AdminCall for SetRecoveryKey {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -560,7 +560,7 @@ pub struct SetKeyStorePin {
     pub pin: Passphrase,
 }
 
-impl Call for SetKeyStorePin {
+impl AdminCall for SetKeyStorePin {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -578,7 +578,7 @@ pub struct EnableFailover {
     pub signed: Option<OperatorSignature>,
 }
 
-impl Call for EnableFailover {
+impl AdminCall for EnableFailover {
     type Response = ();
 
     fn into_request(self) -> Request {
@@ -594,7 +594,7 @@ pub struct DisableFailover {
     pub force: bool,
 }
 
-impl Call for DisableFailover {
+impl AdminCall for DisableFailover {
     type Response = ();
 
     fn into_request(self) -> Request {

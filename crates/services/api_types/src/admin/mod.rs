@@ -24,7 +24,7 @@ mod response;
 mod status;
 
 pub use administration::{Administration, Operator};
-pub use calls::Call;
+pub use calls::AdminCall;
 pub use failover::{
     IdentityHome, LostIdentity, LostKeyChange, PromotedKey, PromotedKeys, PromotedPage, Removal,
     SIGNED_ROLES_MAX, SignedRole, SignedRoles, Signing,

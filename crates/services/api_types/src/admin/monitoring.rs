@@ -6,7 +6,7 @@ use meridian_audit::search::Filter;
 use meridian_model::{AccountId, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::admin::{Administration, Call, Request};
+use crate::admin::{AdminCall, Administration, Request};
 
 /// Searches the audit trails of all nodes of the Region. A key may also be named by an alias.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,7 +35,7 @@ pub struct AuditPage {
     pub last_use: Option<(String, Timestamp)>,
 }
 
-impl Call for SearchAudit {
+impl AdminCall for SearchAudit {
     type Response = AuditPage;
 
     fn into_request(self) -> Request {
@@ -67,7 +67,7 @@ pub enum ManageQuotas {
     },
 }
 
-impl Call for ManageQuotas {
+impl AdminCall for ManageQuotas {
     type Response = Quotas;
 
     fn into_request(self) -> Request {

@@ -13,7 +13,8 @@ pub struct FailoverStatus {
     /// True if the standby would take over if this Region were lost now.
     pub is_protected: bool,
     /// The reason why it would not.
-    pub obstacle: Option<String>,
+    #[serde(rename = "obstacle")]
+    pub blocker: Option<String>,
     /// The plan of this Region.
     pub plan: Option<PlanStatus>,
     /// The Regions whose standby this one is.
@@ -47,7 +48,8 @@ pub struct StandbyStatus {
     /// The time since the last heartbeat of the owner, in milliseconds.
     pub silence_ms: u64,
     /// The reason why no takeover would begin now.
-    pub obstacle: Option<String>,
+    #[serde(rename = "obstacle")]
+    pub blocker: Option<String>,
     /// The roles that a takeover leaves to an operator: key IDs, and `identities`.
     pub skipped_roles: Listed<String>,
     /// The number of takeovers under this plan.

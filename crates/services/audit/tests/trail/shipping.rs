@@ -82,8 +82,8 @@ async fn retention_waits_for_marks_and_marks_survive_a_restart() {
 async fn a_file_is_offered_uncompressed_only_after_its_compression_has_failed() {
     let directory = tempfile::tempdir().unwrap();
     let config = TrailConfig { compress: true, ..maintained(directory.path(), 0) };
-    let obstacle = directory.path().join("audit-00000000000000000001.jsonl.gz.new");
-    std::fs::create_dir(obstacle).unwrap();
+    let blocker = directory.path().join("audit-00000000000000000001.jsonl.gz.new");
+    std::fs::create_dir(blocker).unwrap();
     let trail = Trail::open(config).unwrap();
     record(&trail, "0").await.unwrap();
     record(&trail, "1").await.unwrap();

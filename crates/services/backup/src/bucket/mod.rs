@@ -17,7 +17,7 @@ use meridian_client::{
 };
 use sha2::{Digest, Sha256};
 
-use self::request::{Call, Target, Upload};
+use self::request::{BucketRequest, Target, Upload};
 pub use self::section::BucketSection;
 use crate::{BucketError, Cause, Parts, StoreError};
 
@@ -59,7 +59,8 @@ impl Bucket {
         let mut names = Vec::new();
         let mut token: Option<String> = None;
         for _ in 0..PAGES_MAX {
-            let response = self.send(Call::list(&self.object(start), token.as_deref())).await?;
+            let response =
+                self.send(BucketRequest::list(&self.object(start), token.as_deref())).await?;
             let page = response::page(&response.body)?;
             let own = page.objects.iter().filter_map(|it| it.strip_prefix(&self.section.prefix));
             names.extend(own.map(str::to_owned));
@@ -74,11 +75,11 @@ impl Bucket {
     /// Uploads a backup, and returns the SHA-256 of its bytes.
     pub(crate) async fn put(&self, name: &str, parts: Parts) -> Result<[u8; 32], StoreError> {
         let object = self.object(name);
-        let response = self.send(Call::create_upload(&object)).await?;
+        let response = self.send(BucketRequest::create_upload(&object)).await?;
         let upload = Upload { object, id: response::upload_id(&response.body)? };
         let uploaded = self.upload(&upload, parts).await;
         if uploaded.is_err() {
-            let _ = self.send(Call::abort(&upload)).await; // the first error is the cause
+            let _ = self.send(BucketRequest::abort(&upload)).await; // the first error is the cause
         }
         uploaded
     }
@@ -112,12 +113,12 @@ impl Bucket {
             }
         }
         etags.push(self.upload_part(upload, etags.len() + 1, buffer.freeze()).await?);
-        self.complete(&Call::complete(upload, &etags)).await?;
+        self.complete(&BucketRequest::complete(upload, &etags)).await?;
         Ok(hash.finalize().into())
     }
 
     /// The body of a response with the status 200 can be an error.
-    async fn complete(&self, call: &Call) -> Result<(), BucketError> {
+    async fn complete(&self, call: &BucketRequest) -> Result<(), BucketError> {
         let attempt = || async {
             let response = self.send_once(call.clone()).await?;
             response::is_completion(&response.body).then_some(()).ok_or_else(|| refusal(&response))
@@ -139,7 +140,7 @@ impl Bucket {
         if number > PARTS_MAX {
             return Err(BucketError::TooLarge);
         }
-        let response = self.send(Call::upload_part(upload, number, bytes)).await?;
+        let response = self.send(BucketRequest::upload_part(upload, number, bytes)).await?;
         let etag = response.etag.as_ref().and_then(|etag| etag.to_str().ok());
         etag.map(str::to_owned).ok_or(BucketError::InvalidResponse("ETag"))
     }
@@ -152,7 +153,8 @@ impl Bucket {
         length: usize,
     ) -> Result<(Bytes, bool), BucketError> {
         // One more byte shows whether another part follows.
-        let response = self.send(Call::read(&self.object(name), offset, offset + length)).await?;
+        let response =
+            self.send(BucketRequest::read(&self.object(name), offset, offset + length)).await?;
         if response.status != StatusCode::PARTIAL_CONTENT || response.body.len() <= length {
             return Ok((response.body, false));
         }
@@ -161,7 +163,7 @@ impl Bucket {
 
     /// Removes an object, if another node has not removed it.
     pub(crate) async fn remove(&self, name: &str) -> Result<(), BucketError> {
-        match self.send(Call::remove(&self.object(name))).await {
+        match self.send(BucketRequest::remove(&self.object(name))).await {
             // Unlike S3, Google Cloud Storage reports a missing object.
             Ok(_) | Err(BucketError::Refused { status: 404, .. }) => Ok(()),
             Err(error) => Err(error),
@@ -172,11 +174,11 @@ impl Bucket {
         format!("{}{name}", self.section.prefix)
     }
 
-    async fn send(&self, call: Call) -> Result<HttpResponse, BucketError> {
+    async fn send(&self, call: BucketRequest) -> Result<HttpResponse, BucketError> {
         with_retries(|| self.send_once(call.clone())).await
     }
 
-    async fn send_once(&self, call: Call) -> Result<HttpResponse, BucketError> {
+    async fn send_once(&self, call: BucketRequest) -> Result<HttpResponse, BucketError> {
         let key = self.credentials.access_key().await?;
         let section = Arc::clone(&self.section);
         // The hashes of a part would delay the clients of this thread.
@@ -207,7 +209,7 @@ async fn with_retries<T, F: Future<Output = Result<T, BucketError>>>(
 
 fn prepare(
     section: &BucketSection,
-    call: Call,
+    call: BucketRequest,
     key: AccessKey,
 ) -> Result<(Endpoint, OutgoingRequest), BucketError> {
     let server = section.server()?;

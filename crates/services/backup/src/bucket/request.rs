@@ -26,7 +26,7 @@ const IN_PATH: &AsciiSet = &IN_QUERY.remove(b'/');
 
 /// A request without its bucket and signature.
 #[derive(Clone, Default)]
-pub(super) struct Call {
+pub(super) struct BucketRequest {
     method: Method,
     /// The encoded name of the object, and the query.
     resource: String,
@@ -47,7 +47,7 @@ pub(super) struct Upload {
     pub(super) id: String,
 }
 
-impl Call {
+impl BucketRequest {
     /// Does not ask for `encoding-type=url`, in which `+` is a space for some stores only.
     pub(super) fn list(prefix: &str, token: Option<&str>) -> Self {
         let token = token.map(|token| format!("&continuation-token={}", encoded(token)));
@@ -152,7 +152,7 @@ fn encoded(value: &str) -> String {
 mod tests {
     use super::*;
 
-    fn signed(call: Call, token: &str) -> Result<OutgoingRequest, Cause> {
+    fn signed(call: BucketRequest, token: &str) -> Result<OutgoingRequest, Cause> {
         let target = Target { host: "s3.example.com", region: "auto", bucket: "backups" };
         let session_token = Some(token.to_owned());
         let key = AccessKey { access_key_id: "id".into(), secret: "secret".into(), session_token };
@@ -162,7 +162,8 @@ mod tests {
     #[test]
     fn a_part_has_a_signed_checksum_and_no_secret_in_its_url() {
         let upload = Upload { object: "kms ä+/a_1".into(), id: "a+b/=".into() };
-        let request = signed(Call::upload_part(&upload, 2, "abc".into()), "token").unwrap();
+        let request =
+            signed(BucketRequest::upload_part(&upload, 2, "abc".into()), "token").unwrap();
         let uri = "/backups/kms%20%C3%A4%2B/a_1?partNumber=2&uploadId=a%2Bb%2F%3D";
         assert_eq!(request.uri(), uri);
         // RFC 1321, appendix A.5.
@@ -175,7 +176,7 @@ mod tests {
 
     #[test]
     fn an_invalid_token_is_not_quoted() {
-        let error = signed(Call::remove("a"), "hidden\ntoken").unwrap_err();
+        let error = signed(BucketRequest::remove("a"), "hidden\ntoken").unwrap_err();
         assert!(!format!("{error} {error:?}").contains("hidden"));
     }
 }

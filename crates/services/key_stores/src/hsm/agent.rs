@@ -15,14 +15,14 @@ use std::{env, io, thread};
 
 use anyhow::Context;
 use bytes::{Buf, BytesMut};
-use meridian_hsm_agent::protocol::{self, Call, Fault, Reply};
+use meridian_hsm_agent::protocol::{self, AgentCall, Fault, Reply};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 use crate::config::HsmSection;
-use crate::hsm::Cluster;
+use crate::hsm::HsmCluster;
 
 const PROGRAM: &str = "meridian-hsm-agent";
 
@@ -103,7 +103,7 @@ struct Waiting {
 
 impl Agent {
     pub(super) fn start(
-        cluster: &Cluster,
+        cluster: &HsmCluster,
         hsm: &HsmSection,
         may_use_last_try: bool,
     ) -> Result<Self, Fault> {
@@ -144,15 +144,15 @@ impl Agent {
     ///
     /// # Errors
     /// The fault of the token or of the agent.
-    pub async fn call(&self, call: &Call) -> Reply {
+    pub async fn call(&self, call: &AgentCall) -> Reply {
         let Ok(Ok(session)) =
             timeout(self.timeout, Arc::clone(&self.sessions).acquire_owned()).await
         else {
             return Err(Fault::NoSession);
         };
         let limit = match call {
-            Call::WrappingKey => SLOW_CALL,
-            Call::Generate(_, others) if !others.is_empty() => SLOW_CALL,
+            AgentCall::WrappingKey => SLOW_CALL,
+            AgentCall::Generate(_, others) if !others.is_empty() => SLOW_CALL,
             _ => self.timeout,
         };
         let (reply, replied) = oneshot::channel();

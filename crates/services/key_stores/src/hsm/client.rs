@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use meridian_crypto::{SecretBytes, random};
-use meridian_hsm_agent::protocol::{Call, Fault, IV_LEN, LONG_IV_LEN, Output, TAG_LEN, Text};
+use meridian_hsm_agent::protocol::{AgentCall, Fault, IV_LEN, LONG_IV_LEN, Output, TAG_LEN, Text};
 use meridian_model::ServiceError;
 use meridian_model::key_stores::{BackingKeyUse, BackingKeys, Encrypted, Pending};
 use tokio::sync::watch;
@@ -14,12 +14,12 @@ use tokio::task::JoinSet;
 use crate::config::HsmSection;
 use crate::hsm::agent::Agent;
 use crate::hsm::supervisor::{Status, Supervisor};
-use crate::hsm::{Cluster, Passwords, service_error, unreachable_cluster};
+use crate::hsm::{HsmCluster, Passwords, service_error, unreachable_cluster};
 use crate::metrics::StoreMetrics;
 
 /// The client of one key store.
 pub struct HsmClient {
-    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) cluster: Arc<HsmCluster>,
     hsms: Vec<Hsm>,
 }
 
@@ -42,7 +42,11 @@ impl Hsm {
     }
 
     /// Makes a call. `read` returns `None` for a result that is not valid.
-    async fn call<T>(&self, call: &Call, read: impl Fn(Output) -> Option<T>) -> Result<T, Fault> {
+    async fn call<T>(
+        &self,
+        call: &AgentCall,
+        read: impl Fn(Output) -> Option<T>,
+    ) -> Result<T, Fault> {
         read(self.agent().await?.call(call).await?).ok_or(Fault::InvalidData)
     }
 }
@@ -50,7 +54,7 @@ impl Hsm {
 impl HsmClient {
     /// Starts an agent for each token. They run as long as `tasks`.
     pub(crate) fn start(
-        cluster: Arc<Cluster>,
+        cluster: Arc<HsmCluster>,
         passwords: Passwords,
         metrics: &Arc<StoreMetrics>,
         tasks: &mut JoinSet<()>,
@@ -82,7 +86,7 @@ impl HsmClient {
     /// Those of cryptographic operations.
     pub async fn random(&self, len: u32) -> Result<SecretBytes, ServiceError> {
         let read = |output| bytes(output, len as usize);
-        self.call_any(&Call::Random(len), read).await.map(SecretBytes::take)
+        self.call_any(&AgentCall::Random(len), read).await.map(SecretBytes::take)
     }
 
     /// Creates a key in all active HSMs. Returns its handle in the first one.
@@ -91,7 +95,7 @@ impl HsmClient {
     /// If HSMs in fewer than two zones are active, or one of them fails. The key is then removed
     /// from those that work.
     pub async fn create_key(&self, label: &str) -> Result<u64, ServiceError> {
-        let checks = join_all(self.hsms.iter().map(|hsm| hsm.call(&Call::Check, Some))).await;
+        let checks = join_all(self.hsms.iter().map(|hsm| hsm.call(&AgentCall::Check, Some))).await;
         let mut active = Vec::new();
         for (hsm, check) in self.hsms.iter().zip(checks) {
             match check {
@@ -123,7 +127,7 @@ impl HsmClient {
         for hsm in others {
             let read =
                 |output| if let Output::WrappingKey(key) = output { Some(key) } else { None };
-            wrapping_keys.push(self.call(hsm, &Call::WrappingKey, read).await?);
+            wrapping_keys.push(self.call(hsm, &AgentCall::WrappingKey, read).await?);
         }
         let read = |output| match output {
             Output::Generated(handle, copies) if copies.len() == others.len() => {
@@ -131,14 +135,14 @@ impl HsmClient {
             }
             _ => None,
         };
-        let generate = Call::Generate(test.label.clone(), wrapping_keys);
+        let generate = AgentCall::Generate(test.label.clone(), wrapping_keys);
         let (handle, copies) = self.call(first, &generate, read).await?;
-        let encrypt = Call::Encrypt { text: test.clone(), verify: true };
+        let encrypt = AgentCall::Encrypt { text: test.clone(), verify: true };
         let len = test.data.len();
         let (iv, data) = self.call(first, &encrypt, |output| ciphertext(output, len)).await?;
-        let decrypt = Call::Decrypt(Text { iv, data, ..test.clone() });
+        let decrypt = AgentCall::Decrypt(Text { iv, data, ..test.clone() });
         for (hsm, copy) in others.iter().zip(copies) {
-            self.call(hsm, &Call::Unwrap(test.label.clone(), copy), Some).await?;
+            self.call(hsm, &AgentCall::Unwrap(test.label.clone(), copy), Some).await?;
             let read = |output| bytes(output, len).filter(|plaintext| *plaintext == test.data);
             self.call(hsm, &decrypt, read).await?;
         }
@@ -147,7 +151,7 @@ impl HsmClient {
 
     /// Destroys a key in all active HSMs. Returns whether no HSM has it any more.
     pub async fn destroy_key(&self, label: &str) -> bool {
-        let call = Call::Destroy(label.to_owned());
+        let call = AgentCall::Destroy(label.to_owned());
         let replies = join_all(self.hsms.iter().map(|hsm| self.call(hsm, &call, Some))).await;
         !replies.is_empty() && replies.iter().all(Result::is_ok)
     }
@@ -156,7 +160,7 @@ impl HsmClient {
     async fn call<T>(
         &self,
         hsm: &Hsm,
-        call: &Call,
+        call: &AgentCall,
         read: impl Fn(Output) -> Option<T>,
     ) -> Result<T, Fault> {
         let result = hsm.call(call, read).await;
@@ -172,7 +176,7 @@ impl HsmClient {
     /// Tries one HSM after the other, the least busy one first.
     async fn call_any<T>(
         &self,
-        call: &Call,
+        call: &AgentCall,
         read: impl Fn(Output) -> Option<T>,
     ) -> Result<T, ServiceError> {
         let mut hsms: Vec<&Hsm> = self.hsms.iter().collect();
@@ -200,7 +204,7 @@ impl BackingKeys for HsmClient {
             let (len, associated_data) = (data.len(), usage.associated_data);
             let text = Text { label: usage.key, iv: new_iv()?, associated_data, data };
             let verify = self.cluster.section.verify_ciphertexts.unwrap_or(true);
-            let call = Call::Encrypt { text, verify };
+            let call = AgentCall::Encrypt { text, verify };
             let (iv, mut ciphertext) =
                 self.call_any(&call, |output| ciphertext(output, len)).await?;
             let tag = ciphertext.split_off(len);
@@ -217,7 +221,7 @@ impl BackingKeys for HsmClient {
             let (len, associated_data) = (ciphertext.len(), usage.associated_data);
             let text =
                 Text { label: usage.key, iv, associated_data, data: [ciphertext, tag].concat() };
-            self.call_any(&Call::Decrypt(text), |output| bytes(output, len)).await
+            self.call_any(&AgentCall::Decrypt(text), |output| bytes(output, len)).await
         })
     }
 }

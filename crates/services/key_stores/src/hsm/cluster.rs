@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
-use meridian_hsm_agent::protocol::{Call, Fault};
+use meridian_hsm_agent::protocol::{AgentCall, Fault};
 use meridian_model::ServiceError;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -31,13 +31,13 @@ pub struct TokenPlace {
 
 /// A cluster whose settings are checked.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Cluster {
+pub struct HsmCluster {
     pub(crate) section: ClusterSection,
     pub(super) program: PathBuf,
     trust_anchor: CertificateDer<'static>,
 }
 
-impl Cluster {
+impl HsmCluster {
     pub(crate) fn load(section: &ClusterSection, program: Option<&Path>) -> Result<Self> {
         ensure!(
             is_cluster_id(&section.id)
@@ -101,7 +101,7 @@ impl Cluster {
     /// # Errors
     /// `CloudHsmClusterInvalidConfigurationException`.
     pub async fn probe(&self) -> Result<(), ServiceError> {
-        let check = async |hsm| Agent::start(self, hsm, false)?.call(&Call::Check).await;
+        let check = async |hsm| Agent::start(self, hsm, false)?.call(&AgentCall::Check).await;
         let replies = join_all(self.section.hsms.iter().map(check)).await;
         let present =
             self.section.hsms.iter().zip(replies).filter_map(|(hsm, reply)| match reply {

@@ -12,7 +12,7 @@ mod supervisor;
 
 pub use agent::{Agent, AgentSetup, find_program};
 pub use client::HsmClient;
-pub use cluster::{Cluster, TokenPlace};
+pub use cluster::{HsmCluster, TokenPlace};
 use meridian_hsm_agent::protocol::Fault;
 use meridian_model::{ErrorCode, ServiceError};
 pub use passwords::{Login, Passwords, RotationError};

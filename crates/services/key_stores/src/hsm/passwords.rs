@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use meridian_crypto::SecretBytes;
-use meridian_hsm_agent::protocol::{Call, Fault, Output, Password};
+use meridian_hsm_agent::protocol::{AgentCall, Fault, Output, Password};
 use meridian_model::{ConnectionErrorCodeType as Code, ServiceError};
 use meridian_state::records::key_stores::HsmBackend;
 
 use crate::Unseal;
 use crate::config::HsmSection;
-use crate::hsm::Cluster;
+use crate::hsm::HsmCluster;
 use crate::hsm::agent::Agent;
 
 /// The passwords that the tokens of a cluster can have.
@@ -46,7 +46,7 @@ impl Passwords {
     /// that the token has. Only a login that somebody has requested uses the last try.
     pub(super) async fn log_in(
         &self,
-        cluster: &Cluster,
+        cluster: &HsmCluster,
         hsm: &HsmSection,
         is_requested: bool,
     ) -> Result<(Agent, TokenPassword), Fault> {
@@ -57,7 +57,7 @@ impl Passwords {
         }
         let agent = Agent::start(cluster, hsm, is_requested)?;
         for (secret, candidate) in candidates {
-            match agent.call(&Call::LogIn(password(secret))).await {
+            match agent.call(&AgentCall::LogIn(password(secret))).await {
                 Err(Fault::WrongPassword) => {}
                 // The next password is first only for a token that is known to have it.
                 Ok(Output::AlreadyLoggedIn) if candidate == TokenPassword::Current => {
@@ -87,7 +87,7 @@ pub enum RotationError {
 
 /// The logins of the leader while it connects a key store.
 pub struct Login<'a> {
-    cluster: &'a Cluster,
+    cluster: &'a HsmCluster,
     /// Each token that is present, its agent, and whether it has the new password.
     tokens: Vec<(&'a HsmSection, Agent, bool)>,
 }
@@ -97,7 +97,7 @@ impl<'a> Login<'a> {
     ///
     /// # Errors
     /// If no token is present, or one refuses the login.
-    pub async fn begin(cluster: &'a Cluster, passwords: &Passwords) -> Result<Self, Code> {
+    pub async fn begin(cluster: &'a HsmCluster, passwords: &Passwords) -> Result<Self, Code> {
         let hsms = &cluster.section.hsms;
         let logins = join_all(hsms.iter().map(|hsm| passwords.log_in(cluster, hsm, true))).await;
         let mut tokens = Vec::new();
@@ -127,7 +127,7 @@ impl<'a> Login<'a> {
         let (next, _) =
             passwords.next.as_ref().ok_or(RotationError::Failed(Code::InternalError))?;
         let Self { cluster, tokens } = self;
-        let change = Call::ChangePassword(password(&passwords.current), password(next));
+        let change = AgentCall::ChangePassword(password(&passwords.current), password(next));
         let is_complete = tokens.len() == cluster.section.hsms.len();
         let mut rotated = Vec::new();
         let mut is_refused = false;
@@ -146,7 +146,7 @@ impl<'a> Login<'a> {
         if !is_refused {
             return Ok((!is_complete).then_some(labels));
         }
-        let undo = Call::ChangePassword(password(next), password(&passwords.current));
+        let undo = AgentCall::ChangePassword(password(next), password(&passwords.current));
         let undo_all = async || {
             join_all(rotated.iter().map(|(_, agent)| agent.call(&undo)))
                 .await
@@ -163,10 +163,10 @@ impl<'a> Login<'a> {
 
 /// Returns an agent of the token, and whether the token has the new password now.
 async fn change_password(
-    cluster: &Cluster,
+    cluster: &HsmCluster,
     hsm: &HsmSection,
     agent: Agent,
-    change: &Call,
+    change: &AgentCall,
     passwords: &Passwords,
 ) -> Result<(Agent, bool), RotationError> {
     let result = match agent.call(change).await.inspect_err(|fault| cluster.log(hsm, fault)) {

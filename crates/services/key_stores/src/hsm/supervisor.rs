@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_hsm_agent::protocol::{Call, Fault};
+use meridian_hsm_agent::protocol::{AgentCall, Fault};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::HsmSection;
 use crate::hsm::agent::Agent;
-use crate::hsm::{Cluster, Passwords};
+use crate::hsm::{HsmCluster, Passwords};
 use crate::metrics::StoreMetrics;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -21,7 +21,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(3);
 pub(super) type Status = Option<Result<Arc<Agent>, Fault>>;
 
 pub(super) struct Supervisor {
-    pub(super) cluster: Arc<Cluster>,
+    pub(super) cluster: Arc<HsmCluster>,
     pub(super) hsm: HsmSection,
     pub(super) passwords: Arc<Passwords>,
     pub(super) metrics: Arc<StoreMetrics>,
@@ -64,7 +64,7 @@ impl Supervisor {
             if let Ok(fault) = timeout(CHECK_INTERVAL, agent.ended()).await {
                 return fault;
             }
-            match agent.call(&Call::Check).await {
+            match agent.call(&AgentCall::Check).await {
                 Ok(_) | Err(Fault::NoSession) => {}
                 Err(fault) => return fault,
             }

@@ -60,7 +60,7 @@ pub struct XksClient {
 }
 
 /// One request to the proxy.
-struct Call {
+struct ProxyCall {
     api: Api,
     key: Option<String>,
     /// The KMS operation, for metrics.
@@ -68,7 +68,7 @@ struct Call {
     request: ProxyRequest,
 }
 
-impl Call {
+impl ProxyCall {
     fn new(
         api: Api,
         key: Option<String>,
@@ -128,7 +128,7 @@ impl XksClient {
             kms_request_id: request_id.to_owned(),
             ..RequestMetadata::default()
         };
-        let call = Call::new(Api::GetHealthStatus, None, operation, metadata);
+        let call = ProxyCall::new(Api::GetHealthStatus, None, operation, metadata);
         let managers = self.call(&call, responses::health).await;
         *self.managers.lock() = managers.clone().unwrap_or_default();
         let is_serving = managers?.iter().any(|health| *health != Health::Unavailable);
@@ -150,7 +150,8 @@ impl XksClient {
         }
         let operation = Operation::CreateKey;
         let _permit = self.running.try_acquire().map_err(|_| self.metrics.throttle(operation))?;
-        let call = Call::new(Api::GetKeyMetadata, Some(key.to_owned()), operation.name(), metadata);
+        let call =
+            ProxyCall::new(Api::GetKeyMetadata, Some(key.to_owned()), operation.name(), metadata);
         let key = self.call(&call, responses::key_metadata).await;
         responses::check_key(&key.map_err(Fault::for_key_creation)?)
     }
@@ -193,7 +194,7 @@ impl XksClient {
     async fn use_key<T>(
         &self,
         operation: Operation,
-        call: Call,
+        call: ProxyCall,
         read: impl FnOnce(&[u8]) -> Result<T, Fault>,
     ) -> Result<T, ServiceError> {
         let admitted = self.breaker.lock().admit(Instant::now());
@@ -207,7 +208,7 @@ impl XksClient {
 
     async fn call<T>(
         &self,
-        call: &Call,
+        call: &ProxyCall,
         read: impl FnOnce(&[u8]) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let request = self.sign(call).ok_or(Fault::Local)?;
@@ -237,7 +238,7 @@ impl XksClient {
     }
 
     /// Fails only for paths and access key IDs that the KMS API does not accept.
-    fn sign(&self, call: &Call) -> Option<OutgoingRequest> {
+    fn sign(&self, call: &ProxyCall) -> Option<OutgoingRequest> {
         let (base, segment) = (&self.path, call.api.segment());
         let path = match &call.key {
             Some(key) => format!("{base}/keys/{key}/{segment}"),
@@ -253,7 +254,7 @@ impl XksClient {
         Some(Request::from_parts(parts, Full::new(body.into())))
     }
 
-    fn observe(&self, call: &Call, failure: Option<&Failure>, started: Instant) {
+    fn observe(&self, call: &ProxyCall, failure: Option<&Failure>, started: Instant) {
         let (now, fault) = (Instant::now(), failure.map(|(fault, _)| *fault));
         self.metrics.observe((call.operation, call.api), fault, Some(now - started));
         if self.breaker.lock().observe(fault, now) {
@@ -276,7 +277,7 @@ impl BackingKeys for XksClient {
     fn encrypt(&self, usage: BackingKeyUse, data: Vec<u8>) -> Pending<'_, Encrypted> {
         let (operation, associated_data, len) =
             (usage.operation, usage.associated_data, data.len());
-        let mut call = Call::with_key(Api::Encrypt, usage);
+        let mut call = ProxyCall::with_key(Api::Encrypt, usage);
         call.request.plaintext = Base64(data);
         call.request.ciphertext_data_integrity_value_algorithm = Some(api::SHA_256.to_owned());
         let read = move |body: &[u8]| responses::encrypted(body, &associated_data, len);
@@ -285,7 +286,7 @@ impl BackingKeys for XksClient {
 
     fn decrypt(&self, usage: BackingKeyUse, encrypted: Encrypted) -> Pending<'_, Vec<u8>> {
         let (operation, len) = (usage.operation, encrypted.ciphertext.len());
-        let mut call = Call::with_key(Api::Decrypt, usage);
+        let mut call = ProxyCall::with_key(Api::Decrypt, usage);
         call.request.encrypted = encrypted.into();
         Box::pin(self.use_key(operation, call, move |body| responses::decrypted(body, len)))
     }

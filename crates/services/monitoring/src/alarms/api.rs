@@ -18,7 +18,7 @@ use crate::input::{Input, contradiction, invalid};
 use crate::metrics::queries::{read_period, read_unit};
 use crate::operations::Context;
 use crate::resources::{Tags, read_tags};
-use crate::scope::Step;
+use crate::scope::Reply;
 use crate::shapes::cloudwatch::{
     AlarmHistory, AlarmHistoryItem, AlarmList, AlarmSettings, Metric, MetricAlarm,
 };
@@ -62,7 +62,7 @@ fn configuration_item(context: &Context<'_>, row: &Definition, kind: &str) -> Hi
     )
 }
 
-pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let name = input.required_text("AlarmName", 1..=255)?;
     if name.chars().any(char::is_control) {
         return Err(ServiceError::validation("An AlarmName must not have control characters."));
@@ -92,23 +92,23 @@ pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Step> {
         None => (Definition { tags, ..context.new_definition(&name, body) }, "Create"),
     };
     let history = vec![configuration_item(context, &row, kind)];
-    Ok(Step::change(MonitoringChange { history, ..Edit::Put(row).into() }, ()))
+    Ok(Reply::change(MonitoringChange { history, ..Edit::Put(row).into() }, ()))
 }
 
-pub(crate) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let mut change = MonitoringChange::default();
     for (row, _) in open_all(context, &read_names(input)?)? {
         change.edits.push(Edit::Delete(row.account, Kind::Alarm, row.name.clone()));
         change.history.push(configuration_item(context, row, "Delete"));
     }
-    Ok(Step::change(change, ()))
+    Ok(Reply::change(change, ()))
 }
 
-pub(crate) fn enable_actions(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn enable_actions(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     set_actions(context, input, true)
 }
 
-pub(crate) fn disable_actions(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn disable_actions(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     set_actions(context, input, false)
 }
 
@@ -116,17 +116,17 @@ fn set_actions(
     context: &Context<'_>,
     input: &mut Input,
     has_actions_enabled: bool,
-) -> Result<Step> {
+) -> Result<Reply> {
     let mut change = MonitoringChange::default();
     for (row, alarm) in open_all(context, &read_names(input)?)? {
         let changed = Alarm { has_actions_enabled, configured_at: context.now, ..alarm.clone() };
         change.edits.push(Edit::Put(row.with(Body::Alarm(changed))));
         change.history.push(configuration_item(context, row, "Update"));
     }
-    Ok(Step::change(change, ()))
+    Ok(Reply::change(change, ()))
 }
 
-pub(crate) fn set_state(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn set_state(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let name = input.required_text("AlarmName", 1..=255)?;
     let new = AlarmState {
         value: input.required("StateValue", read_state)?,
@@ -149,7 +149,7 @@ pub(crate) fn set_state(context: &Context<'_>, input: &mut Input) -> Result<Step
         let (state, settings) = (context.state, &AlarmSettings::of(alarm.1)?);
         Transition { state, alarm, settings, new }.add_to(&mut change, &mut Router::new(state));
     }
-    Ok(Step::change(change, ()))
+    Ok(Reply::change(change, ()))
 }
 
 fn description(context: &Context<'_>, (row, alarm): Stored<'_>) -> MetricAlarm {
@@ -167,7 +167,7 @@ fn description(context: &Context<'_>, (row, alarm): Stored<'_>) -> MetricAlarm {
     }
 }
 
-pub(crate) fn describe(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn describe(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let names = read_names(input)?;
     let prefix = input.text("AlarmNamePrefix", 1..=255)?.unwrap_or_default();
     let value = read_state(input, "StateValue")?;
@@ -199,10 +199,10 @@ pub(crate) fn describe(context: &Context<'_>, input: &mut Input) -> Result<Step>
     });
     let (page, next_token) = context.pages.cut(found, limit, |(row, _)| row.name.clone());
     let metric_alarms = page.into_iter().map(|alarm| description(context, alarm)).collect();
-    Ok(Step::done(AlarmList { metric_alarms, composite_alarms: Some(Vec::new()), next_token }))
+    Ok(Reply::done(AlarmList { metric_alarms, composite_alarms: Some(Vec::new()), next_token }))
 }
 
-pub(crate) fn describe_for_metric(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn describe_for_metric(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let metric = Metric::read(input)?;
     let statistic = input.text("Statistic", 1..=64)?;
     let extended = input.text("ExtendedStatistic", 1..=64)?;
@@ -220,10 +220,10 @@ pub(crate) fn describe_for_metric(context: &Context<'_>, input: &mut Input) -> R
     let all = context.state.definitions(context.account, Kind::Alarm, "").filter_map(stored);
     let found = all.filter(|(_, alarm)| AlarmSettings::of(alarm).is_ok_and(is_wanted));
     let metric_alarms = found.map(|alarm| description(context, alarm)).collect();
-    Ok(Step::done(AlarmList { metric_alarms, ..AlarmList::default() }))
+    Ok(Reply::done(AlarmList { metric_alarms, ..AlarmList::default() }))
 }
 
-pub(crate) fn describe_history(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn describe_history(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let name = input.text("AlarmName", 1..=255)?;
     let kind =
         input.choice("HistoryItemType", &["ConfigurationUpdate", "StateUpdate", "Action"])?;
@@ -256,5 +256,5 @@ pub(crate) fn describe_history(context: &Context<'_>, input: &mut Input) -> Resu
         history_summary: item.summary.clone(),
         history_data: item.data.clone(),
     });
-    Ok(Step::done(AlarmHistory { alarm_history_items: items.collect(), next_token: token }))
+    Ok(Reply::done(AlarmHistory { alarm_history_items: items.collect(), next_token: token }))
 }

@@ -12,7 +12,7 @@ use crate::Result;
 use crate::input::{Input, invalid, unsupported};
 use crate::operations::Context;
 use crate::resources::{Tags, is_name, read_tags};
-use crate::scope::Step;
+use crate::scope::Reply;
 use crate::shapes::events::{self, EventBus, EventBusList, PatternResult, RuleArn, RuleList};
 
 const BUS: &str = "default";
@@ -79,7 +79,7 @@ fn parse_pattern(text: &str) -> Result<Pattern> {
         .map_err(|error| ServiceError::new(ErrorCode::InvalidEventPattern, error.to_string()))
 }
 
-pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let name = read_name(input, "Name")?;
     read_bus(context, input, "EventBusName")?;
     let tags = read_tags(input)?;
@@ -101,7 +101,7 @@ pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Step> {
         Some((row, _)) => row.with(body),
         None => Definition { tags, ..context.new_definition(&name, body) },
     };
-    Ok(Step::edit(Edit::Put(row), RuleArn { rule_arn: context.arn(Kind::Rule, &name) }))
+    Ok(Reply::edit(Edit::Put(row), RuleArn { rule_arn: context.arn(Kind::Rule, &name) }))
 }
 
 fn description(context: &Context<'_>, (row, rule): Stored<'_>) -> events::Rule {
@@ -122,12 +122,12 @@ fn bus(context: &Context<'_>) -> EventBus {
     EventBus { name: BUS.to_owned(), arn: bus_arn(context) }
 }
 
-pub(crate) fn describe(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn describe(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let rule = description(context, open(context, input, "Name")?);
-    Ok(Step::done(events::Rule { created_by: Some(context.account.to_string()), ..rule }))
+    Ok(Reply::done(events::Rule { created_by: Some(context.account.to_string()), ..rule }))
 }
 
-pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let prefix = input.text("NamePrefix", 1..=64)?.unwrap_or_default();
     read_bus(context, input, "EventBusName")?;
     let limit = input.integer("Limit", 1..=PER_PAGE)?.unwrap_or(PER_PAGE);
@@ -137,10 +137,10 @@ pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let rules = rules.take_while(|row| row.name.starts_with(&prefix)).filter_map(stored);
     let (page, token) = context.pages.cut(rules, limit, |(row, _)| row.name.clone());
     let rules: Vec<_> = page.into_iter().map(|rule| description(context, rule)).collect();
-    Ok(Step::done(RuleList { rules, next_token: token }))
+    Ok(Reply::done(RuleList { rules, next_token: token }))
 }
 
-pub(crate) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let name = read_name(input, "Name")?;
     read_bus(context, input, "EventBusName")?;
     // It matters only for the rules that services of AWS manage.
@@ -149,22 +149,22 @@ pub(crate) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     if found.is_some_and(|(_, rule)| !rule.targets.is_empty()) {
         return Err(invalid("Rule can't be deleted since it has targets."));
     }
-    Ok(Step::edit(Edit::Delete(context.account, Kind::Rule, name), ()))
+    Ok(Reply::edit(Edit::Delete(context.account, Kind::Rule, name), ()))
 }
 
-pub(crate) fn enable(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn enable(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let (row, rule) = open(context, input, "Name")?;
     let state = if rule.state == RuleState::Disabled { RuleState::Enabled } else { rule.state };
-    Ok(Step::edit(Edit::Put(row.with(Body::Rule(Rule { state, ..rule.clone() }))), ()))
+    Ok(Reply::edit(Edit::Put(row.with(Body::Rule(Rule { state, ..rule.clone() }))), ()))
 }
 
-pub(crate) fn disable(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn disable(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let (row, rule) = open(context, input, "Name")?;
     let disabled = Rule { state: RuleState::Disabled, ..rule.clone() };
-    Ok(Step::edit(Edit::Put(row.with(Body::Rule(disabled))), ()))
+    Ok(Reply::edit(Edit::Put(row.with(Body::Rule(disabled))), ()))
 }
 
-pub(crate) fn test_pattern(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn test_pattern(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let pattern = input.required_text("EventPattern", 1..=4096)?;
     let event = input.required_text("Event", 1..=256 << 10)?;
     context.allow("*")?;
@@ -176,20 +176,20 @@ pub(crate) fn test_pattern(context: &Context<'_>, input: &mut Input) -> Result<S
             "Parameter Event is not valid. It must be JSON with the field {missing}."
         )));
     }
-    Ok(Step::done(PatternResult { result: pattern.matches(&event) }))
+    Ok(Reply::done(PatternResult { result: pattern.matches(&event) }))
 }
 
-pub(crate) fn describe_bus(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn describe_bus(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     read_bus(context, input, "Name")?;
     context.allow(&bus_arn(context))?;
-    Ok(Step::done(bus(context)))
+    Ok(Reply::done(bus(context)))
 }
 
-pub(crate) fn list_buses(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn list_buses(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let prefix = input.text("NamePrefix", 1..=256)?.unwrap_or_default();
     input.integer("Limit", 1..=PER_PAGE)?;
     context.pages.position::<()>(input, "NextToken")?;
     context.allow("*")?;
     let event_buses = Vec::from_iter(BUS.starts_with(&prefix).then(|| bus(context)));
-    Ok(Step::done(EventBusList { event_buses }))
+    Ok(Reply::done(EventBusList { event_buses }))
 }

@@ -11,7 +11,7 @@ use crate::events::rules::{PER_PAGE, open, read_name};
 use crate::input::{Input, invalid, unsupported};
 use crate::operations::Context;
 use crate::resources::name_in;
-use crate::scope::Step;
+use crate::scope::Reply;
 use crate::shapes::events::{
     InputTransformer, ListedTarget, RetryPolicy, Target, TargetFailures, TargetList,
 };
@@ -78,7 +78,7 @@ impl Target {
     }
 }
 
-pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let (row, rule) = open(context, input, "Rule")?;
     let targets = input.structures("Targets", 100, |target| Target::read(context, target))?;
     if targets.is_empty() {
@@ -91,23 +91,26 @@ pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Step> {
         let message = format!("A rule can have at most {TARGETS_PER_RULE} targets.");
         return Err(ServiceError::new(ErrorCode::LimitExceeded, message));
     }
-    Ok(Step::edit(Edit::Put(row.with(Body::Rule(rule))), TargetFailures::default()))
+    Ok(Reply::edit(Edit::Put(row.with(Body::Rule(rule))), TargetFailures::default()))
 }
 
-pub(crate) fn remove(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn remove(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let (row, rule) = open(context, input, "Rule")?;
     let ids = input.texts("Ids", 100, 1..=64)?;
     input.flag("Force")?;
     let mut rule = rule.clone();
     rule.targets.retain(|id, _| !ids.contains(id));
-    Ok(Step::edit(Edit::Put(row.with(Body::Rule(rule))), TargetFailures::default()))
+    Ok(Reply::edit(Edit::Put(row.with(Body::Rule(rule))), TargetFailures::default()))
 }
 
-pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let (_, rule) = open(context, input, "Rule")?;
     let limit = input.integer("Limit", 1..=PER_PAGE)?.unwrap_or(PER_PAGE);
     let first: String = context.pages.position(input, "NextToken")?.unwrap_or_default();
     let (page, token) = context.pages.cut(rule.targets.range(first..), limit, |(id, _)| *id);
     let targets = page.iter().filter_map(|(_, text)| serde_json::from_str::<Target>(text).ok());
-    Ok(Step::done(TargetList { targets: targets.map(Target::listed).collect(), next_token: token }))
+    Ok(Reply::done(TargetList {
+        targets: targets.map(Target::listed).collect(),
+        next_token: token,
+    }))
 }

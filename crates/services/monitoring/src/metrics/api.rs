@@ -15,7 +15,7 @@ use crate::metrics::series::{
     ACTIVE_MINUTES, KEPT_MINUTES, Sample, Series, SeriesId, minute_of, start_of,
 };
 use crate::operations::Context;
-use crate::scope::Step;
+use crate::scope::Reply;
 use crate::shapes::cloudwatch::{Datapoint, Datapoints, Dimension, Metric, MetricList};
 
 const METRICS_PER_PAGE: u32 = 500;
@@ -40,7 +40,7 @@ pub(super) fn kept_minutes(context: &Context<'_>, minutes: &Range<u64>, period: 
         ..minutes.end.min(now + FUTURE_MINUTES + 1)
 }
 
-pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let namespace = input.text("Namespace", 1..=255)?;
     let name = input.text("MetricName", 1..=255)?;
     let dimensions = input.structures("Dimensions", 10, |filter| {
@@ -88,7 +88,7 @@ pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
         ));
     }
     let (page, token) = context.pages.cut(found.range(first..), METRICS_PER_PAGE, |(id, _)| **id);
-    Ok(Step::done(MetricList {
+    Ok(Reply::done(MetricList {
         metrics: page.iter().map(|(_, series)| describe(series)).collect(),
         next_token: token,
         owning_accounts: has_owners.then(|| vec![context.account.to_string(); page.len()]),
@@ -101,7 +101,7 @@ fn describe(series: &Series) -> Metric {
     Metric { namespace, metric_name: name, dimensions: dimensions.collect() }
 }
 
-pub(crate) fn get_statistics(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn get_statistics(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let metric = Metric::read(input)?;
     let minutes = read_minutes(input)?;
     let period = u64::from(input.required("Period", read_period)? / 60);
@@ -136,7 +136,7 @@ pub(crate) fn get_statistics(context: &Context<'_>, input: &mut Input) -> Result
                 .then(|| Entries(extended.iter().filter_map(of).collect())),
         }
     });
-    Ok(Step::done(Datapoints { label: metric.metric_name, datapoints: points.collect() }))
+    Ok(Reply::done(Datapoints { label: metric.metric_name, datapoints: points.collect() }))
 }
 
 fn read_statistics(
@@ -154,7 +154,7 @@ fn read_statistics(
     input.texts(name, 10, 1..=64)?.into_iter().map(read).collect()
 }
 
-pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     context.allow("*")?;
     if !context.settings.is_for_development {
         return Err(unsupported("Outside of `meridian dev`, PutMetricData"));
@@ -165,7 +165,7 @@ pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     }
     let samples =
         input.structures("MetricData", 1_000, |datum| read_datum(context, &namespace, datum))?;
-    Ok(Step::Record(samples))
+    Ok(Reply::Record(samples))
 }
 
 fn read_datum(context: &Context<'_>, namespace: &str, input: &mut Input) -> Result<Sample> {

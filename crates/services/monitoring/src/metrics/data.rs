@@ -12,7 +12,7 @@ use crate::metrics::queries::{Line, Queries};
 use crate::metrics::reader::{self, Wanted, Window};
 use crate::metrics::series::start_of;
 use crate::operations::Context;
-use crate::scope::Step;
+use crate::scope::Reply;
 use crate::shapes::cloudwatch::{MetricData, MetricDataResult, Query};
 
 const QUERIES_MAX: usize = 500;
@@ -31,7 +31,7 @@ struct Position {
     first: Option<(usize, u64)>,
 }
 
-pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let queries = input.structures("MetricDataQueries", QUERIES_MAX, Query::read)?;
     if queries.is_empty() {
         return Err(invalid("The parameter MetricDataQueries must not be empty."));
@@ -73,7 +73,7 @@ pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Step> {
             [page.partition_point(|it| it.0 < index)..page.partition_point(|it| it.0 <= index)];
         result(query, line, own, is_partial(index))
     });
-    Ok(Step::done(MetricData {
+    Ok(Reply::done(MetricData {
         metric_data_results: results.collect(),
         next_token: next.as_ref().map(|next| context.pages.token(next)),
         messages: Vec::new(),

@@ -8,7 +8,7 @@ use crate::Result;
 use crate::input::Input;
 use crate::operations::Context;
 use crate::quotas::table::{QUOTAS, Quota, QuotaKind, units};
-use crate::scope::Step;
+use crate::scope::Reply;
 use crate::shapes::quotas::{
     OneQuota, QuotaList, QuotaPeriod, Service, ServiceList, ServiceQuota, UsageMetric,
 };
@@ -79,22 +79,22 @@ fn describe(context: &Context<'_>, quota: &Quota, is_default: bool) -> ServiceQu
     }
 }
 
-pub(crate) fn list_services(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn list_services(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     input.integer("MaxResults", 1..=PER_PAGE)?;
     context.pages.position::<()>(input, "NextToken")?;
     context.allow("*")?;
-    Ok(Step::done(ServiceList { services: vec![service()] }))
+    Ok(Reply::done(ServiceList { services: vec![service()] }))
 }
 
-pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Step> {
-    Ok(Step::done(OneQuota { quota: describe(context, read_quota(context, input)?, false) }))
+pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
+    Ok(Reply::done(OneQuota { quota: describe(context, read_quota(context, input)?, false) }))
 }
 
-pub(crate) fn get_default(context: &Context<'_>, input: &mut Input) -> Result<Step> {
-    Ok(Step::done(OneQuota { quota: describe(context, read_quota(context, input)?, true) }))
+pub(crate) fn get_default(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
+    Ok(Reply::done(OneQuota { quota: describe(context, read_quota(context, input)?, true) }))
 }
 
-pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let code = input.text("QuotaCode", 1..=128)?;
     let is_of_accounts = read_level(input, "QuotaAppliedAtLevel")?;
     let is_wanted =
@@ -102,7 +102,7 @@ pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     page(context, input, is_wanted, false)
 }
 
-pub(crate) fn list_defaults(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn list_defaults(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     page(context, input, |_| true, true)
 }
 
@@ -111,7 +111,7 @@ fn page(
     input: &mut Input,
     is_wanted: impl Fn(&Quota) -> bool,
     is_default: bool,
-) -> Result<Step> {
+) -> Result<Reply> {
     let service = input.required_text("ServiceCode", 1..=63)?;
     let limit = input.integer("MaxResults", 1..=PER_PAGE)?.unwrap_or(PER_PAGE);
     let first = context.pages.position(input, "NextToken")?.unwrap_or(0);
@@ -121,5 +121,5 @@ fn page(
     let (page, token) = context.pages.cut(quotas, limit, |(index, _)| *index);
     let quotas: Vec<_> =
         page.iter().map(|(_, quota)| describe(context, quota, is_default)).collect();
-    Ok(Step::done(QuotaList { quotas, next_token: token }))
+    Ok(Reply::done(QuotaList { quotas, next_token: token }))
 }

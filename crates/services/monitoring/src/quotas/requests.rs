@@ -15,7 +15,7 @@ use crate::input::{Input, invalid};
 use crate::operations::Context;
 use crate::quotas::api::{PER_PAGE, check_service, not_found, read_level, read_quota, service};
 use crate::quotas::table::{Quota, QuotaKind, thousandths, units};
-use crate::scope::Step;
+use crate::scope::Reply;
 use crate::shapes::quotas::{OneQuotaChange, QuotaChange, QuotaChangeList};
 
 const VALUE_MAX: f64 = 1e10;
@@ -156,7 +156,7 @@ fn describe(context: &Context<'_>, (row, request): Requested<'_>) -> QuotaChange
     }
 }
 
-pub(crate) fn request_increase(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn request_increase(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let desired = input.required("DesiredValue", Input::number)?;
     // There are no support cases.
     input.flag("SupportCaseAllowed")?;
@@ -189,31 +189,31 @@ pub(crate) fn request_increase(context: &Context<'_>, input: &mut Input) -> Resu
         let oldest = decided.min_by_key(|(row, _)| row.created_at).map(|(row, _)| row.name.clone());
         change.edits.extend(oldest.map(|id| Edit::Delete(context.account, Kind::QuotaRequest, id)));
     }
-    Ok(Step::change(change, OneQuotaChange { requested_quota: response }))
+    Ok(Reply::change(change, OneQuotaChange { requested_quota: response }))
 }
 
-pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let id = input.required_text("RequestId", 1..=128)?;
     context.allow("*")?;
     let found =
         context.state.definition(context.account, Kind::QuotaRequest, &id).and_then(requested);
     let found = found.ok_or_else(|| not_found(format!("There is no request {id}.")))?;
-    Ok(Step::done(OneQuotaChange { requested_quota: describe(context, found) }))
+    Ok(Reply::done(OneQuotaChange { requested_quota: describe(context, found) }))
 }
 
-pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let service = input.text("ServiceCode", 1..=63)?;
     context.allow("*")?;
     service.as_deref().map_or(Ok(()), check_service)?;
     page(context, input, None)
 }
 
-pub(crate) fn list_by_quota(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn list_by_quota(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let quota = read_quota(context, input)?;
     page(context, input, Some(quota.code))
 }
 
-fn page(context: &Context<'_>, input: &mut Input, code: Option<&str>) -> Result<Step> {
+fn page(context: &Context<'_>, input: &mut Input, code: Option<&str>) -> Result<Reply> {
     let wanted = input.choice("Status", STATES)?;
     let is_of_accounts = read_level(input, "QuotaRequestedAtLevel")?;
     let limit = input.integer("MaxResults", 1..=PER_PAGE)?.unwrap_or(PER_PAGE);
@@ -227,5 +227,5 @@ fn page(context: &Context<'_>, input: &mut Input, code: Option<&str>) -> Result<
     found.sort_by_cached_key(|it| Reverse(position(it)));
     let (page, token) = context.pages.cut(found.into_iter(), limit, position);
     let requests: Vec<_> = page.into_iter().map(|it| describe(context, it)).collect();
-    Ok(Step::done(QuotaChangeList { requested_quotas: requests, next_token: token }))
+    Ok(Reply::done(QuotaChangeList { requested_quotas: requests, next_token: token }))
 }

@@ -16,7 +16,7 @@ use crate::Result;
 use crate::input::{Input, invalid, unsupported};
 use crate::operations::Context;
 use crate::resources::{Tags, is_name, name_in, read_tags};
-use crate::scope::Step;
+use crate::scope::Reply;
 use crate::shapes::sns::{AttributeMap, Published, Topic, TopicList};
 use crate::topics::notification;
 
@@ -104,7 +104,7 @@ fn check_policy(text: &str) -> Result<()> {
     Ok(())
 }
 
-pub(crate) fn create(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn create(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let name = input.required_text("Name", 1..=256)?;
     if !is_name(&name, "-_") {
         return Err(invalid("Invalid parameter: Topic Name"));
@@ -118,7 +118,7 @@ pub(crate) fn create(context: &Context<'_>, input: &mut Input) -> Result<Step> {
     let response = Topic { topic_arn: context.arn(Kind::Topic, &name) };
     let Some(former) = former else {
         let row = Definition { tags, ..context.new_definition(&name, Body::Topic(attributes)) };
-        return Ok(Step::edit(Edit::Put(row), response));
+        return Ok(Reply::edit(Edit::Put(row), response));
     };
     let has_attributes = matches!(&former.body, Body::Topic(own)
         if attributes.iter().all(|(name, value)| own.get(name) == Some(value)));
@@ -127,27 +127,27 @@ pub(crate) fn create(context: &Context<'_>, input: &mut Input) -> Result<Step> {
             "Invalid parameter: Topic already exists with different attributes or tags",
         ));
     }
-    Ok(Step::change(MonitoringChange::default(), response))
+    Ok(Reply::change(MonitoringChange::default(), response))
 }
 
-pub(crate) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let arn = input.required_text("TopicArn", 1..=1011)?;
     let name = own_name(context, "TopicArn", &arn)?;
     context.open(Kind::Topic, name, &Tags::new())?;
-    Ok(Step::edit(Edit::Delete(context.account, Kind::Topic, name.to_owned()), ()))
+    Ok(Reply::edit(Edit::Delete(context.account, Kind::Topic, name.to_owned()), ()))
 }
 
-pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let first: String = context.pages.position(input, "NextToken")?.unwrap_or_default();
     context.allow(&context.arn(Kind::Topic, "*"))?;
     let topics = context.state.definitions(context.account, Kind::Topic, &first);
     let (page, token) = context.pages.cut(topics, PER_PAGE, |row| row.name.clone());
     let topics: Vec<_> =
         page.iter().map(|row| Topic { topic_arn: context.arn(Kind::Topic, &row.name) }).collect();
-    Ok(Step::done(TopicList { topics, next_token: token }))
+    Ok(Reply::done(TopicList { topics, next_token: token }))
 }
 
-pub(crate) fn get_attributes(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn get_attributes(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let (row, own) = open(context, input)?;
     let (arn, owner) = (context.arn(Kind::Topic, &row.name), context.account.to_string());
     let confirmed = context.state.subscriptions_of(context.account, &row.name).count();
@@ -161,7 +161,7 @@ pub(crate) fn get_attributes(context: &Context<'_>, input: &mut Input) -> Result
         ("SubscriptionsDeleted", "0".to_owned()),
     ];
     let all = defaults.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(own.clone());
-    Ok(Step::done(AttributeMap { attributes: Entries(all.collect()) }))
+    Ok(Reply::done(AttributeMap { attributes: Entries(all.collect()) }))
 }
 
 /// Returns the policy that SNS gives a new topic. Like Meridian, it leaves access to the account.
@@ -188,15 +188,15 @@ fn default_policy(arn: &str, owner: &str) -> String {
         .to_string()
 }
 
-pub(crate) fn set_attribute(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn set_attribute(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let (row, attributes) = open(context, input)?;
     let (name, value) = read_attribute(input)?;
     let mut attributes = attributes.clone();
     set(&mut attributes, name, value)?;
-    Ok(Step::edit(Edit::Put(row.with(Body::Topic(attributes))), ()))
+    Ok(Reply::edit(Edit::Put(row.with(Body::Topic(attributes))), ()))
 }
 
-pub(crate) fn publish(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn publish(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let arn = input.text("TopicArn", 1..=1011)?.xor(input.text("TargetArn", 1..=1011)?);
     let arn = arn.ok_or_else(|| {
         invalid("Invalid parameter: TopicArn or TargetArn Reason: give one of them")
@@ -222,7 +222,7 @@ pub(crate) fn publish(context: &Context<'_>, input: &mut Input) -> Result<Step> 
         )));
     }
     let change = MonitoringChange { notifications: vec![message], ..MonitoringChange::default() };
-    Ok(Step::change(change, Published { message_id: id }))
+    Ok(Reply::change(change, Published { message_id: id }))
 }
 
 /// Returns the text of a message that has one for each protocol. HTTP and HTTPS get the same.

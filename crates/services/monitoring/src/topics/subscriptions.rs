@@ -12,7 +12,7 @@ use crate::Result;
 use crate::input::{Input, invalid, unsupported};
 use crate::operations::Context;
 use crate::resources::Tags;
-use crate::scope::Step;
+use crate::scope::Reply;
 use crate::shapes::sns::{self, AttributeMap, Subscribed, SubscriptionList};
 use crate::text::stable_id;
 use crate::topics::api::{Attributes, PER_PAGE, open, own_name, read_attribute, read_attributes};
@@ -70,7 +70,7 @@ fn read_endpoint(
     Ok((shown, password.map(|password| SecretBytes::copy_from(password.as_bytes()))))
 }
 
-pub(crate) fn subscribe(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn subscribe(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let (topic, _) = open(context, input)?;
     let (url, password) = read_endpoint(context, input)?;
     input.flag("ReturnSubscriptionArn")?;
@@ -108,7 +108,7 @@ pub(crate) fn subscribe(context: &Context<'_>, input: &mut Input) -> Result<Step
         Some((row, _)) => row.with(body),
         None => context.new_definition(&name, body),
     };
-    Ok(Step::edit(Edit::Put(row), Subscribed { subscription_arn: arn }))
+    Ok(Reply::edit(Edit::Put(row), Subscribed { subscription_arn: arn }))
 }
 
 /// Takes `SubscriptionArn`, and returns its name if the caller is allowed for the topic.
@@ -129,9 +129,9 @@ fn open_subscription<'a>(context: &Context<'a>, input: &mut Input) -> Result<Sto
         .ok_or_else(|| ServiceError::new(ErrorCode::NotFound, "Subscription does not exist"))
 }
 
-pub(crate) fn unsubscribe(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn unsubscribe(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let name = read_name(context, input)?;
-    Ok(Step::edit(Edit::Delete(context.account, Kind::Subscription, name), ()))
+    Ok(Reply::edit(Edit::Delete(context.account, Kind::Subscription, name), ()))
 }
 
 fn summary(context: &Context<'_>, (row, subscription): Stored<'_>) -> sns::Subscription {
@@ -144,7 +144,7 @@ fn summary(context: &Context<'_>, (row, subscription): Stored<'_>) -> sns::Subsc
     }
 }
 
-pub(crate) fn get_attributes(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn get_attributes(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let (row, subscription) = open_subscription(context, input)?;
     let summary = summary(context, (row, subscription));
     let fixed = [
@@ -163,33 +163,33 @@ pub(crate) fn get_attributes(context: &Context<'_>, input: &mut Input) -> Result
         .into_iter()
         .map(|(name, value)| (name.to_owned(), value))
         .chain(subscription.attributes.clone());
-    Ok(Step::done(AttributeMap { attributes: Entries(all.collect()) }))
+    Ok(Reply::done(AttributeMap { attributes: Entries(all.collect()) }))
 }
 
-pub(crate) fn set_attribute(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn set_attribute(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let (row, subscription) = open_subscription(context, input)?;
     let (name, value) = read_attribute(input)?;
     let mut changed = subscription.clone();
     set(&mut changed.attributes, name, &value)?;
-    Ok(Step::edit(Edit::Put(row.with(Body::Subscription(changed))), ()))
+    Ok(Reply::edit(Edit::Put(row.with(Body::Subscription(changed))), ()))
 }
 
-pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     context.allow(&context.arn(Kind::Topic, "*"))?;
     page(context, input, "")
 }
 
-pub(crate) fn list_by_topic(context: &Context<'_>, input: &mut Input) -> Result<Step> {
+pub(crate) fn list_by_topic(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let (topic, _) = open(context, input)?;
     page(context, input, &format!("{}:", topic.name))
 }
 
-fn page(context: &Context<'_>, input: &mut Input, prefix: &str) -> Result<Step> {
+fn page(context: &Context<'_>, input: &mut Input, prefix: &str) -> Result<Reply> {
     let first: String = context.pages.position(input, "NextToken")?.unwrap_or_default();
     let rows =
         context.state.definitions(context.account, Kind::Subscription, first.as_str().max(prefix));
     let rows = rows.take_while(|row| row.name.starts_with(prefix)).filter_map(stored);
     let (page, token) = context.pages.cut(rows, PER_PAGE, |(row, _)| row.name.clone());
     let subscriptions: Vec<_> = page.into_iter().map(|stored| summary(context, stored)).collect();
-    Ok(Step::done(SubscriptionList { subscriptions, next_token: token }))
+    Ok(Reply::done(SubscriptionList { subscriptions, next_token: token }))
 }

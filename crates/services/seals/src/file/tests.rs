@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::*;
 
-fn cluster() -> Cluster {
-    Cluster { id: "own".to_owned(), regions: ["us-east-1".parse().unwrap()].into() }
+fn cluster() -> SealingKms {
+    SealingKms { id: "own".to_owned(), regions: ["us-east-1".parse().unwrap()].into() }
 }
 
 fn file_with(root_key: &RootKey, name: &str, new: NewSlot) -> (SealFile, Vec<Share>) {

@@ -138,17 +138,17 @@ impl Admin {
             weaker_regions: self.weaker_regions(),
             other_settings: self.monitoring.nodes_with_other_settings(),
             other_recovery_key: if are_files_equal { Vec::new() } else { with_unknown_key },
-            no_takeover: self.obstacle_of_plan(),
+            no_takeover: self.plan_blocker(),
             blocked_links: links.into_iter().filter(is_blocked).map(|link| link.peer).collect(),
         }
     }
 
     /// Returns the reason why a plan that is wanted would not work now.
-    fn obstacle_of_plan(&self) -> Option<String> {
+    fn plan_blocker(&self) -> Option<String> {
         let failover = self.node.failover().ok()?;
         let is_wanted =
             self.node.state().active_plan().is_some() || failover.delay_of_first_plan().is_some();
-        failover.obstacle().filter(|_| is_wanted)
+        failover.blocker().filter(|_| is_wanted)
     }
 
     fn advice(&self) -> Vec<String> {

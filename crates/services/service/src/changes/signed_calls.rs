@@ -25,7 +25,7 @@ pub(crate) enum VerifiedRequest {
     /// A request to IAM.
     Identities(Form),
     /// A request to one of the services for monitoring.
-    Monitoring(meridian_monitoring::Call),
+    Monitoring(meridian_monitoring::MonitoringCall),
 }
 
 /// The parts of a call that follow its message. A released node ignores those that it does not

@@ -18,7 +18,7 @@ use meridian_audit::search::Filter;
 use meridian_identity::CallContext;
 use meridian_model::{ErrorCode, ServiceError, Timestamp};
 use meridian_monitoring::audit_search::HISTORY_DAYS;
-use meridian_monitoring::{Call, TagFacts, Work};
+use meridian_monitoring::{MonitoringCall, TagFacts, Work};
 use meridian_policy::action;
 use serde_json::Value;
 pub use sign_in::{SignIn, SignInError};
@@ -70,7 +70,7 @@ impl ConsoleBackend {
     pub async fn call_monitoring(
         &self,
         context: CallContext,
-        call: Call,
+        call: MonitoringCall,
     ) -> Result<Value, ServiceError> {
         match call.operation.work {
             Work::OfNode | Work::InOtherRegion => {
@@ -89,7 +89,7 @@ impl ConsoleBackend {
     async fn execute_on_node(
         &self,
         context: &CallContext,
-        call: &Call,
+        call: &MonitoringCall,
     ) -> Result<Value, ServiceError> {
         // They succeed without a permission, and must not let anyone fill the audit trail.
         let needs_no_permission = [DescribeCaller::NAME, CheckPermissions::NAME];
@@ -229,7 +229,7 @@ fn names_foreign_alias(term: &meridian_audit::search::Term, account: &str) -> bo
     owner != account && name.contains("alias/")
 }
 
-fn decode<R: Request>(call: &Call) -> Result<R, ServiceError> {
+fn decode<R: Request>(call: &MonitoringCall) -> Result<R, ServiceError> {
     serde_json::from_value(Value::Object(call.parameters.clone())).map_err(|error| {
         let reason: String = error.to_string().chars().take(300).collect();
         ServiceError::validation(format!("The parameters are invalid: {reason}."))

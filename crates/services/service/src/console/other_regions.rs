@@ -10,7 +10,7 @@ use meridian_api_types::console::{ReadInRegion, Request as _};
 use meridian_aws_protocol::sigv4::Service as SignedService;
 use meridian_identity::CallContext;
 use meridian_model::{ErrorCode, Operation, Region, Request, ServiceError};
-use meridian_monitoring::Call;
+use meridian_monitoring::MonitoringCall;
 use serde_json::Value;
 
 use super::decode;
@@ -113,7 +113,7 @@ impl ConsoleBackend {
             let service = SignedService::ALL.into_iter().find(|it| it.as_str() == service);
             if let Some(SignedService::Monitoring(service)) = service {
                 let operation = meridian_monitoring::Operation::find(service, &operation);
-                let call = Call { operation: operation.ok_or_else(unknown)?, parameters };
+                let call = MonitoringCall { operation: operation.ok_or_else(unknown)?, parameters };
                 return Ok(self.call_monitoring(context, call).await?.to_string().into_bytes());
             }
             let operation = Operation::from_name(&operation);

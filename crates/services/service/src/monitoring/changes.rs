@@ -7,7 +7,7 @@ use meridian_model::{AccountId, ErrorCode, ServiceError};
 use meridian_monitoring::metrics::series::MERIDIAN;
 use meridian_monitoring::metrics::{Cell, Series, minute_of};
 use meridian_monitoring::topics::Signer;
-use meridian_monitoring::{Call, Step};
+use meridian_monitoring::{MonitoringCall, Reply};
 use meridian_state::records::monitoring::{
     Edit, Kind, MONITORING_FORMAT, MonitoringChange, NotificationKey, topic_of,
 };
@@ -46,7 +46,7 @@ impl Monitoring {
     pub(crate) async fn change_monitoring_as_leader(
         &self,
         context: &CallContext,
-        call: &Call,
+        call: &MonitoringCall,
     ) -> LeaderReply {
         if !self.node.is_leader() {
             return LeaderReply::NotLeader;
@@ -74,12 +74,16 @@ impl Monitoring {
         }
     }
 
-    async fn plan_and_commit(&self, context: &CallContext, call: &Call) -> Result<Value, Rejected> {
+    async fn plan_and_commit(
+        &self,
+        context: &CallContext,
+        call: &MonitoringCall,
+    ) -> Result<Value, Rejected> {
         self.require_monitoring_format()?;
         self.node.ensure_domain_key().await?;
         match self.run_operation(context, call).await? {
             // A leader that was replaced cannot know that nothing has to change.
-            Step::Change(change, response) if *change == MonitoringChange::default() => {
+            Reply::Change(change, response) if *change == MonitoringChange::default() => {
                 let is_current = self.node.group().read_barrier(read_deadline()).await.is_ok();
                 if is_current && self.node.is_leader() {
                     Ok(response)
@@ -87,15 +91,15 @@ impl Monitoring {
                     Err(Rejected::NotLeader)
                 }
             }
-            Step::Change(change, response) => {
+            Reply::Change(change, response) => {
                 let key = self.first_notification_key(&change).await?;
                 self.commit_monitoring(MonitoringChange { key, ..*change }).await.map(|()| response)
             }
-            Step::Record(samples) => {
+            Reply::Record(samples) => {
                 self.node.blocking(self, |service| service.local.store.add(samples)).await?;
                 Ok(Value::Null)
             }
-            Step::Done(_) | Step::Search(_) => Err(ServiceError::internal().into()),
+            Reply::Done(_) | Reply::Search(_) => Err(ServiceError::internal().into()),
         }
     }
 

@@ -20,7 +20,7 @@ use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
 use meridian_identity::{CallContext, VpcEndpoint};
 use meridian_key_stores::KeyStores;
 use meridian_model::{ErrorCode, NodeId, ServiceError};
-use meridian_monitoring::{Call, Host, Scope, Step, TagFacts, Work};
+use meridian_monitoring::{Host, MonitoringCall, Reply, Scope, TagFacts, Work};
 pub use questions::Questions;
 use serde_json::Value;
 
@@ -90,7 +90,7 @@ impl Monitoring {
     pub(crate) async fn call(
         &self,
         context: CallContext,
-        call: Call,
+        call: MonitoringCall,
     ) -> Result<Value, ServiceError> {
         self.execute_recorded(self.clone(), context, call, |monitoring, context, call| {
             monitoring.execute_monitoring(context, call).boxed()
@@ -103,8 +103,8 @@ impl Monitoring {
         &self,
         executor: E,
         context: CallContext,
-        call: Call,
-        execute: for<'a> fn(&'a E, &'a CallContext, &'a Call) -> Execution<'a>,
+        call: MonitoringCall,
+        execute: for<'a> fn(&'a E, &'a CallContext, &'a MonitoringCall) -> Execution<'a>,
     ) -> Result<Value, ServiceError> {
         let service = self.clone();
         let task = self.node.detach(async move {
@@ -133,7 +133,7 @@ impl Monitoring {
     async fn execute_monitoring(
         &self,
         context: &CallContext,
-        call: &Call,
+        call: &MonitoringCall,
     ) -> Result<Value, ServiceError> {
         match call.operation.work {
             Work::Change => {
@@ -159,17 +159,17 @@ impl Monitoring {
             Work::OfNode | Work::InOtherRegion => return Err(ServiceError::internal()),
         }
         match self.run_operation(context, call).await? {
-            Step::Done(response) => Ok(response),
-            Step::Search(lookup) => self.look_up_events(&lookup).await,
-            Step::Change(..) | Step::Record(_) => Err(ServiceError::internal()),
+            Reply::Done(response) => Ok(response),
+            Reply::Search(lookup) => self.look_up_events(&lookup).await,
+            Reply::Change(..) | Reply::Record(_) => Err(ServiceError::internal()),
         }
     }
 
     async fn run_operation(
         &self,
         context: &CallContext,
-        call: &Call,
-    ) -> Result<Step, ServiceError> {
+        call: &MonitoringCall,
+    ) -> Result<Reply, ServiceError> {
         let (context, call) = (context.clone(), call.clone());
         let run = move |service: &Self| {
             call.run(Scope {
@@ -190,7 +190,7 @@ impl Monitoring {
     async fn record_monitoring(
         &self,
         context: &CallContext,
-        call: &Call,
+        call: &MonitoringCall,
         outcome: &Result<Value, ServiceError>,
     ) -> Result<(), ServiceError> {
         let error = outcome.as_ref().err();

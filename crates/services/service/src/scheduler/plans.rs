@@ -5,7 +5,7 @@ use std::time::Duration;
 use meridian_audit::{AuditRecord, JsonText, Trail, TrailError, UserIdentity};
 use meridian_failover::Failover;
 use meridian_model::{Region, Timestamp};
-use meridian_state::records::plans::{Phase, PlanEvent, Step, Terms, Verdict};
+use meridian_state::records::plans::{Phase, PlanEvent, PlanStep, Terms, Verdict};
 
 use crate::audit::{EVENT_SOURCE, operators_account, own_record};
 use crate::scheduler::Scheduler;
@@ -47,7 +47,7 @@ pub async fn record_plan_event(
 ) -> Result<(), TrailError> {
     let Terms { owner, standby, witness, .. } = terms;
     let (name, outcome) = describe(*step);
-    if matches!(step, Step::TakeoverBegan(_) | Step::Entered(Phase::Replaced)) {
+    if matches!(step, PlanStep::TakeoverBegan(_) | PlanStep::Entered(Phase::Replaced)) {
         tracing::warn!(%owner, %standby, pairing, "the standby takes over");
     } else {
         tracing::info!(%owner, %standby, pairing, outcome, "automatic failover: {name}");
@@ -67,18 +67,18 @@ pub async fn record_plan_event(
 }
 
 /// Returns the name of the event, and its outcome.
-const fn describe(step: Step) -> (&'static str, &'static str) {
+const fn describe(step: PlanStep) -> (&'static str, &'static str) {
     const STATE: &str = "ChangeFailoverState";
     match step {
-        Step::Entered(Phase::Alone) => (STATE, "alone"),
-        Step::Entered(Phase::Paired) => (STATE, "paired"),
-        Step::Entered(Phase::Replaced) => (STATE, "replaced"),
-        Step::Entered(Phase::Returning) => (STATE, "returning"),
-        Step::Entered(Phase::Disabled | Phase::Restored) => (STATE, "disabled"),
-        Step::Decided(Verdict::Alone) => ("DecideFailover", "alone"),
-        Step::Decided(Verdict::Replaced) => ("DecideFailover", "replaced"),
-        Step::TakeoverBegan(true) => ("BeginTakeover", "keys and identities"),
-        Step::TakeoverBegan(false) => ("BeginTakeover", "keys"),
-        Step::TakeoverEnded => ("EndTakeover", "complete"),
+        PlanStep::Entered(Phase::Alone) => (STATE, "alone"),
+        PlanStep::Entered(Phase::Paired) => (STATE, "paired"),
+        PlanStep::Entered(Phase::Replaced) => (STATE, "replaced"),
+        PlanStep::Entered(Phase::Returning) => (STATE, "returning"),
+        PlanStep::Entered(Phase::Disabled | Phase::Restored) => (STATE, "disabled"),
+        PlanStep::Decided(Verdict::Alone) => ("DecideFailover", "alone"),
+        PlanStep::Decided(Verdict::Replaced) => ("DecideFailover", "replaced"),
+        PlanStep::TakeoverBegan(true) => ("BeginTakeover", "keys and identities"),
+        PlanStep::TakeoverBegan(false) => ("BeginTakeover", "keys"),
+        PlanStep::TakeoverEnded => ("EndTakeover", "complete"),
     }
 }

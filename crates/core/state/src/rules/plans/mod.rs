@@ -23,7 +23,7 @@ use meridian_model::{ErrorCode, Region, ServiceError};
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::plans::{
-    OwnPlan, Phase, PlanChange, PlanEvent, PlanId, PlanMessage, Step, Terms, WatchPhase,
+    OwnPlan, Phase, PlanChange, PlanEvent, PlanId, PlanMessage, PlanStep, Terms, WatchPhase,
 };
 use crate::records::rows::{Change, Row, RowId};
 
@@ -75,7 +75,7 @@ pub(crate) fn end_plans_with(draft: &mut Draft<'_>, region: &Region) {
         draft.changes.push(Change::Delete(RowId::Case(region.clone())));
     }
     if let Some(own) = state.active_plan().filter(|own| own.plan.terms.standby == *region) {
-        record(draft, &own.plan.terms, own.pairing, Step::Entered(Phase::Disabled));
+        record(draft, &own.plan.terms, own.pairing, PlanStep::Entered(Phase::Disabled));
         end_in_doubt(draft, own, Phase::Disabled);
     }
 }
@@ -97,7 +97,7 @@ fn end_in_doubt(draft: &mut Draft<'_>, own: &OwnPlan, phase: Phase) {
     draft.put(Row::OwnPlan(Arc::new(OwnPlan { phase, is_in_doubt: true, ..own.clone() })));
 }
 
-fn record(draft: &mut Draft<'_>, terms: &Terms, pairing: u64, step: Step) {
+fn record(draft: &mut Draft<'_>, terms: &Terms, pairing: u64, step: PlanStep) {
     let here = draft.state.region().clone();
     draft.send(&here, PlanMessage::Event(PlanEvent { terms: terms.clone(), pairing, step }).into());
 }

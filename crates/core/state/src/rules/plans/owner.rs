@@ -6,7 +6,7 @@ use meridian_model::{ErrorCode, Region, ServiceError};
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::plans::{
-    Consent, Decision, Move, OwnPlan, OwnerChange, Phase, Plan, PlanMessage, Step, Verdict,
+    Consent, Decision, Move, OwnPlan, OwnerChange, Phase, Plan, PlanMessage, PlanStep, Verdict,
 };
 use crate::records::rows::Row;
 use crate::records::signed_promotions::Role;
@@ -143,7 +143,7 @@ fn finish_return(draft: &mut Draft<'_>, own: &OwnPlan, pairing: u64) {
 /// Stores another phase, records it, and closes the mandates that it ends.
 fn enter(draft: &mut Draft<'_>, own: OwnPlan) {
     let state = draft.state;
-    record(draft, &own.plan.terms, own.pairing, Step::Entered(own.phase));
+    record(draft, &own.plan.terms, own.pairing, PlanStep::Entered(own.phase));
     if let Some(pairing) = own.closed_pairing().filter(|_| own.was_signed) {
         mandates::close(draft, state.region(), pairing);
         state.other_regions().for_each(|to| mandates::send_closed(draft, &own, to));

@@ -8,7 +8,7 @@ use meridian_model::{KeyId, OriginType, Region, ServiceError};
 use crate::draft::Draft;
 use crate::records::keys::KeyRecord;
 use crate::records::plans::{
-    Mandate, Plan, PlanId, SignedDecision, StandbyChange, Step, Verdict, Watch, WatchPhase,
+    Mandate, Plan, PlanId, PlanStep, SignedDecision, StandbyChange, Verdict, Watch, WatchPhase,
 };
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::records::signed_promotions::Role;
@@ -176,7 +176,7 @@ fn take_over(draft: &mut Draft<'_>, signed: &SignedDecision) -> Result<(), Servi
     if let Some(known) = home {
         home::take_by_force(draft, known);
     }
-    record(draft, &decision.terms, decision.pairing, Step::TakeoverBegan(home.is_some()));
+    record(draft, &decision.terms, decision.pairing, PlanStep::TakeoverBegan(home.is_some()));
     let phase = WatchPhase::TakingOver(None);
     put(draft, Watch { phase, takeovers: watch.takeovers + 1, ..watch.clone() });
     Ok(())
@@ -199,7 +199,7 @@ fn take_over_page(draft: &mut Draft<'_>, owner: &Region) {
             return put(draft, Watch { phase, ..watch.clone() });
         }
     }
-    record(draft, &watch.plan.terms, watch.pairing, Step::TakeoverEnded);
+    record(draft, &watch.plan.terms, watch.pairing, PlanStep::TakeoverEnded);
     put(draft, Watch { phase: WatchPhase::TookOver, ..watch.clone() });
 }
 

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use crate::draft::Draft;
-use crate::records::plans::{Case, Step, Verdict, WitnessChange};
+use crate::records::plans::{Case, PlanStep, Verdict, WitnessChange};
 use crate::records::rows::Row;
 use crate::rules::plans::record;
 
@@ -23,8 +23,10 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &WitnessChange) {
         }
         WitnessChange::Decide(id, pairing, verdict) => {
             let case = state.case(id).filter(|it| it.pairing == *pairing && it.verdict.is_none());
-            case.inspect(|case| record(draft, &case.plan.terms, *pairing, Step::Decided(*verdict)))
-                .map(|case| Case { verdict: Some(*verdict), ..case.clone() })
+            case.inspect(|case| {
+                record(draft, &case.plan.terms, *pairing, PlanStep::Decided(*verdict))
+            })
+            .map(|case| Case { verdict: Some(*verdict), ..case.clone() })
         }
     };
     if let Some(case) = changed {

@@ -3,8 +3,8 @@
 use maud::{Markup, html};
 use meridian_api_types::admin::{Simulated, SimulatedDecision, Simulation};
 
+use crate::context::RequestContext;
 use crate::ui::{self, Tone, format};
-use crate::visit::Visit;
 
 /// The most rows of a table of reasons.
 const REASONS_MAX: usize = 50;
@@ -53,7 +53,11 @@ fn capitalized(text: &str) -> String {
 }
 
 /// Returns the content of the card with the decision.
-pub(super) fn content(visit: &Visit, simulation: &Simulation, answer: &Simulated) -> Markup {
+pub(super) fn content(
+    context: &RequestContext,
+    simulation: &Simulation,
+    answer: &Simulated,
+) -> Markup {
     let (tone, word, verb) = if answer.allowed {
         (Tone::Good, "Allowed.", "may")
     } else {
@@ -69,13 +73,13 @@ pub(super) fn content(visit: &Visit, simulation: &Simulation, answer: &Simulated
         @for warning in &answer.warnings {
             (ui::notice(Tone::Warn, "Note:", &format!("{warning}."), None))
         }
-        div.decisions { @for decision in &answer.decisions { (about_resource(visit, decision)) } }
-        (ui::commands(&[command(visit, simulation)]))
+        div.decisions { @for decision in &answer.decisions { (about_resource(context, decision)) } }
+        (ui::commands(&[command(context, simulation)]))
         footer { "The command needs the connection of an operator." }
     }
 }
 
-fn about_resource(visit: &Visit, decision: &SimulatedDecision) -> Markup {
+fn about_resource(context: &RequestContext, decision: &SimulatedDecision) -> Markup {
     let (deciding, mut others): (Vec<_>, Vec<_>) =
         reasons(decision).into_iter().partition(|it| it.decides(decision));
     others.sort_by_key(|it| !it.applies);
@@ -83,7 +87,7 @@ fn about_resource(visit: &Visit, decision: &SimulatedDecision) -> Markup {
     html! {
         div.decided {
             @if let Some(id) = key {
-                a href=(visit.link(&["keys", id, "policy"])) { code { (decision.resource) } }
+                a href=(context.link(&["keys", id, "policy"])) { code { (decision.resource) } }
             } @else if decision.resource == "*" {
                 "The action is about the account, not about a key."
             } @else { code { (decision.resource) } }
@@ -127,18 +131,18 @@ fn table(label: &str, reasons: &[Reason<'_>]) -> Markup {
     }
 }
 
-fn command(visit: &Visit, simulation: &Simulation) -> String {
-    let Simulation { principal, action, key, alias, grant, context, .. } = simulation;
+fn command(context: &RequestContext, simulation: &Simulation) -> String {
+    let Simulation { principal, action, key, alias, grant, context: conditions, .. } = simulation;
     let pairs =
-        context.iter().flat_map(|(key, all)| all.iter().map(move |it| format!("{key}={it}")));
+        conditions.iter().flat_map(|(key, all)| all.iter().map(move |it| format!("{key}={it}")));
     let pairs: Vec<String> = pairs.collect();
-    let mut words = vec!["policy", "simulate", "--region", visit.region().as_str()];
+    let mut words = vec!["policy", "simulate", "--region", context.region().as_str()];
     words.extend(["--principal", principal, "--action", action]);
     for (option, value) in [("--key-id", key), ("--alias", alias), ("--grant", grant)] {
         words.extend(value.iter().flat_map(|value| [option, value]));
     }
     words.extend(pairs.iter().flat_map(|pair| ["--context", pair]));
-    visit.operator_command(&words)
+    context.operator_command(&words)
 }
 
 #[cfg(test)]

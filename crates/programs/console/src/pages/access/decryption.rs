@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::client::Failure;
 use crate::client::iam::{self, Document, Entity, Identity, ManagedPolicy};
-use crate::visit::Visit;
+use crate::context::RequestContext;
 
 /// A pattern that matches both of these IDs is taken to match all.
 const SAMPLE_IDS: [&str; 2] =
@@ -24,16 +24,16 @@ pub(super) struct Broad {
 }
 
 /// Returns the policies, and whether the account has more identities than were read.
-pub(super) async fn load(visit: &Visit) -> Result<(Vec<Broad>, bool), Failure> {
-    let caller = visit.caller()?;
+pub(super) async fn load(context: &RequestContext) -> Result<(Vec<Broad>, bool), Failure> {
+    let caller = context.caller()?;
     let partition = caller.arn.split(':').nth(1).unwrap_or_default();
-    let prefix = format!("arn:{partition}:kms:{}:{}:key/", visit.region(), caller.account);
-    let read = |entity: Entity| visit.read_all(move |marker| entity.details(marker));
+    let prefix = format!("arn:{partition}:kms:{}:{}:key/", context.region(), caller.account);
+    let read = |entity: Entity| context.read_all(move |marker| entity.details(marker));
     let (users, groups, roles, managed) = tokio::try_join!(
         read(Entity::User),
         read(Entity::Group),
         read(Entity::Role),
-        visit.read_all(iam::managed_policies)
+        context.read_all(iam::managed_policies)
     )?;
     let is_partial =
         users.is_partial || groups.is_partial || roles.is_partial || managed.is_partial;

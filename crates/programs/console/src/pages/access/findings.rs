@@ -5,9 +5,9 @@ use meridian_api_types::console::{Finding, FoundKeys, KeyOrder, SearchKeys};
 
 use super::decryption::{self, Broad};
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::pages::keys::{self, Column};
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::Visit;
 
 /// The most keys of a card. The list of keys has all.
 const KEYS_SHOWN: usize = 5;
@@ -56,20 +56,20 @@ const UNROTATED: AboutKeys = AboutKeys {
     needs: "kms:DescribeKey and kms:GetKeyRotationStatus",
 };
 
-pub(super) async fn cards(visit: &Visit) -> Markup {
+pub(super) async fn cards(context: &RequestContext) -> Markup {
     let (public, broad, doomed, unrotated) = tokio::join!(
-        PUBLIC.load(visit),
-        decryption::load(visit),
-        DOOMED.load(visit),
-        UNROTATED.load(visit),
+        PUBLIC.load(context),
+        decryption::load(context),
+        DOOMED.load(context),
+        UNROTATED.load(context),
     );
     let decryption = Card::new("Decryption allowed on all keys", Width::Full)
         .note("These IAM policies apply to each key whose policy leaves the decision to IAM.");
     html! {
-        (PUBLIC.card(visit, &public))
-        (decryption.of(&broad, |(all, is_partial)| policies(visit, all, *is_partial)))
-        (DOOMED.card(visit, &doomed))
-        (UNROTATED.card(visit, &unrotated))
+        (PUBLIC.card(context, &public))
+        (decryption.of(&broad, |(all, is_partial)| policies(context, all, *is_partial)))
+        (DOOMED.card(context, &doomed))
+        (UNROTATED.card(context, &unrotated))
     }
 }
 
@@ -78,7 +78,7 @@ fn none(text: &str) -> Markup {
 }
 
 impl AboutKeys {
-    async fn load(&self, visit: &Visit) -> Result<FoundKeys, Failure> {
+    async fn load(&self, context: &RequestContext) -> Result<FoundKeys, Failure> {
         let request = SearchKeys {
             finding: Some(self.finding),
             is_managed: Some(false),
@@ -86,17 +86,17 @@ impl AboutKeys {
             limit: Some(KEYS_SHOWN),
             ..SearchKeys::default()
         };
-        visit.read(request).await
+        context.read(request).await
     }
 
-    fn card(&self, visit: &Visit, found: &Result<FoundKeys, Failure>) -> Markup {
-        let all = visit.link(&["keys"]).with("finding", format!("{:?}", self.finding));
+    fn card(&self, context: &RequestContext, found: &Result<FoundKeys, Failure>) -> Markup {
+        let all = context.link(&["keys"]).with("finding", format!("{:?}", self.finding));
         let columns = [Column::Alias, Column::Id, Column::State, self.last_column];
         Card::new(self.title, Width::Full).note(self.note).of(found, |found| {
             let count = format::count(found.keys.len(), "key");
             html! {
                 @if found.keys.is_empty() { (none("None found")) } @else {
-                    div.finding { (keys::table(visit, self.title, &found.keys, &columns)) }
+                    div.finding { (keys::table(context, self.title, &found.keys, &columns)) }
                 }
                 footer {
                     @if found.has_more { (ui::state(self.tone, format!("More than {count}"))) }
@@ -109,13 +109,13 @@ impl AboutKeys {
     }
 }
 
-fn policies(visit: &Visit, all: &[Broad], is_partial: bool) -> Markup {
+fn policies(context: &RequestContext, all: &[Broad], is_partial: bool) -> Markup {
     let head = html! { th { "Policy" } th { "Held by" } th { "Limits" } th { "Kind" } };
     let rows = html! {
         @for policy in all.iter().take(POLICIES_SHOWN) {
             tr {
                 td.clip { (policy.name) }
-                td.wrap { p { (holders(visit, policy)) } }
+                td.wrap { p { (holders(context, policy)) } }
                 td {
                     @if policy.is_limited { (ui::badge(Tone::Plain, "Conditions or exceptions")) }
                     @else { (ui::badge(Tone::Warn, "None")) }
@@ -136,13 +136,13 @@ fn policies(visit: &Visit, all: &[Broad], is_partial: bool) -> Markup {
     }
 }
 
-fn holders(visit: &Visit, policy: &Broad) -> Markup {
+fn holders(context: &RequestContext, policy: &Broad) -> Markup {
     let more = policy.holders.len().saturating_sub(HOLDERS_SHOWN);
     html! {
         @for (index, (entity, name)) in policy.holders.iter().take(HOLDERS_SHOWN).enumerate() {
             @let text = format!("{}/{name}", entity.noun());
             @if index > 0 { ", " }
-            @if let Some(link) = entity.link(visit, name) { a href=(link) { (text) } }
+            @if let Some(link) = entity.link(context, name) { a href=(link) { (text) } }
             @else { (text) }
         }
         @if more > 0 { span.muted { " and " (more) " more" } }

@@ -10,24 +10,24 @@ use meridian_api_types::console::ExplainAccess;
 
 use self::question::Question;
 use crate::client::iam::Entity;
+use crate::context::RequestContext;
 use crate::page::{Outcome, Page};
 use crate::pages::identities;
 use crate::ui::{self, Card, Width};
-use crate::visit::Visit;
 
 /// The most users, and the most roles, that the form suggests.
 const SUGGESTIONS_MAX: usize = 200;
 const SIMULATE: &str = "iam:SimulatePrincipalPolicy";
 
-pub(super) async fn page(visit: &Visit) -> Outcome {
-    let is_findings = visit.query("tab") == Some("findings");
-    let cards = if is_findings { findings::cards(visit).await } else { check(visit).await };
-    let link = visit.link(&["access"]);
+pub(super) async fn page(context: &RequestContext) -> Outcome {
+    let is_findings = context.query("tab") == Some("findings");
+    let cards = if is_findings { findings::cards(context).await } else { check(context).await };
+    let link = context.link(&["access"]);
     let tabs = [
         (html! { "Check a request" }, link.clone(), !is_findings),
         (html! { "Findings" }, link.with("tab", "findings"), is_findings),
     ];
-    let sentence = format!("The decisions of policies and grants in {}.", visit.region());
+    let sentence = format!("The decisions of policies and grants in {}.", context.region());
     let content = html! {
         (ui::heading("Access check", sentence, ""))
         (ui::tabs("Parts of the access check", tabs))
@@ -36,30 +36,30 @@ pub(super) async fn page(visit: &Visit) -> Outcome {
     Ok(Page::new("Access check", content).into())
 }
 
-async fn check(visit: &Visit) -> Markup {
-    let question = Question::of(visit);
+async fn check(context: &RequestContext) -> Markup {
+    let question = Question::of(context);
     let simulation = question.is_asked.then(|| question.simulation()).transpose();
     let asked = simulation.as_ref().ok().and_then(Option::as_ref);
-    let explain = async { Some(visit.read(ExplainAccess { simulation: asked?.clone() }).await) };
-    let suggest = |entity| identities::first_arns(visit, entity, SUGGESTIONS_MAX);
+    let explain = async { Some(context.read(ExplainAccess { simulation: asked?.clone() }).await) };
+    let suggest = |entity| identities::first_arns(context, entity, SUGGESTIONS_MAX);
     let any_principal = question.any_principal();
     let wanted = [(SIMULATE, any_principal.as_str())];
     let (answer, users, roles, permissions) = tokio::join!(
         explain,
         suggest(Entity::User),
         suggest(Entity::Role),
-        visit.permissions(&wanted),
+        context.permissions(&wanted),
     );
-    let refused = answer.as_ref().and_then(|it| question::mistake_of(it.as_ref().err()?));
-    let mistake = simulation.as_ref().err().or(refused.as_ref());
-    let result = match (asked.zip(answer.as_ref()), mistake) {
+    let refused = answer.as_ref().and_then(|it| question::field_error_of(it.as_ref().err()?));
+    let field_error = simulation.as_ref().err().or(refused.as_ref());
+    let result = match (asked.zip(answer.as_ref()), field_error) {
         (_, Some(_)) => ui::empty("shield", "Correct the request to see the decision.", "", &[]),
         (None, None) => ui::empty("shield", INTRODUCTION, "", &[]),
         (Some((_, Err(failure))), None) => ui::missing(failure),
-        (Some((simulation, Ok(answer))), None) => decision::content(visit, simulation, answer),
+        (Some((simulation, Ok(answer))), None) => decision::content(context, simulation, answer),
     };
     let refusal = permissions.missing(SIMULATE);
-    let form = question.form(visit, [users, roles].concat(), mistake, refusal.as_deref());
+    let form = question.form(context, [users, roles].concat(), field_error, refusal.as_deref());
     html! {
         (Card::new("Request", Width::Five).with(form))
         (Card::new("Decision", Width::Seven).with(result))

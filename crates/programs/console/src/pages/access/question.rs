@@ -7,9 +7,9 @@ use meridian_api_types::admin::Simulation;
 use meridian_policy::action::{IN_ACCOUNT, NAMES, ON_ALIAS};
 
 use crate::client::{Failure, Kind};
+use crate::context::{FieldError, RequestContext};
 use crate::forms::Field;
 use crate::pages::keys::kept_parameters;
-use crate::visit::{Mistake, Visit};
 
 /// The texts of the form.
 #[derive(Clone, Debug, Default)]
@@ -28,15 +28,15 @@ pub(super) struct Question<'a> {
 }
 
 impl<'a> Question<'a> {
-    pub(super) fn of(visit: &'a Visit) -> Self {
-        let text = |name| visit.query(name).unwrap_or_default().trim();
-        let caller = visit.caller.as_ref().map_or("", |it| &it.entity_arn);
-        let action = visit.query("permission").unwrap_or("Decrypt").trim_start_matches("kms:");
-        let has = |name| visit.query(name).is_some();
+    pub(super) fn of(context: &'a RequestContext) -> Self {
+        let text = |name| context.query(name).unwrap_or_default().trim();
+        let caller = context.caller.as_ref().map_or("", |it| &it.entity_arn);
+        let action = context.query("permission").unwrap_or("Decrypt").trim_start_matches("kms:");
+        let has = |name| context.query(name).is_some();
         Self {
             is_asked: has("permission") || has("principal") && has("key"),
             caller,
-            principal: visit.query("principal").map_or(caller, str::trim),
+            principal: context.query("principal").map_or(caller, str::trim),
             action: NAMES.iter().find(|it| it.eq_ignore_ascii_case(action)).unwrap_or(&action),
             key: text("key"),
             alias: text("alias"),
@@ -46,10 +46,10 @@ impl<'a> Question<'a> {
     }
 
     /// Returns the request, with only the resources that its action has.
-    pub(super) fn simulation(&self) -> Result<Simulation, Mistake> {
+    pub(super) fn simulation(&self) -> Result<Simulation, FieldError> {
         let needed = |field, text: &str, is_needed: bool| {
             if is_needed && text.is_empty() {
-                return Err(Mistake::new(field, format!("kms:{} needs this.", self.action)));
+                return Err(FieldError::new(field, format!("kms:{} needs this.", self.action)));
             }
             Ok(is_needed.then(|| text.to_owned()))
         };
@@ -88,12 +88,12 @@ impl<'a> Question<'a> {
     /// Returns the form. `refusal` is the reason why the caller cannot check any request.
     pub(super) fn form(
         &self,
-        visit: &Visit,
+        context: &RequestContext,
         arns: Vec<String>,
-        mistake: Option<&Mistake>,
+        field_error: Option<&FieldError>,
         refusal: Option<&str>,
     ) -> Markup {
-        let target = visit.link(&["access"]);
+        let target = context.link(&["access"]);
         let mut names: Vec<String> = NAMES.iter().map(|name| format!("kms:{name}")).collect();
         names.sort_unstable();
         let usual = [
@@ -117,10 +117,10 @@ impl<'a> Question<'a> {
         html! {
             form.form method="get" action=(target.path()) {
                 (kept_parameters(&target))
-                @for field in &usual { (field.standing_alone(mistake)) }
+                @for field in &usual { (field.standing_alone(field_error)) }
                 details.more-fields open[needs_more] {
                     summary { "Alias or grant" }
-                    @for field in &rare { (field.standing_alone(mistake)) }
+                    @for field in &rare { (field.standing_alone(field_error)) }
                 }
                 div.row {
                     button.button.main disabled[refusal.is_some()] { "Check access" }
@@ -132,10 +132,10 @@ impl<'a> Question<'a> {
 }
 
 /// Returns the values of lines such as `KEY=VALUE`. The same key again adds a value.
-fn context(text: &str) -> Result<BTreeMap<String, Vec<String>>, Mistake> {
+fn context(text: &str) -> Result<BTreeMap<String, Vec<String>>, FieldError> {
     let mut values: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (line, number) in text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty()) {
-        let malformed = || Mistake::new("context", format!("Line {number} is not KEY=VALUE."));
+        let malformed = || FieldError::new("context", format!("Line {number} is not KEY=VALUE."));
         let (key, value) = line.split_once('=').ok_or_else(malformed)?;
         values.entry(key.trim().to_owned()).or_default().push(value.trim().to_owned());
     }
@@ -143,7 +143,7 @@ fn context(text: &str) -> Result<BTreeMap<String, Vec<String>>, Mistake> {
 }
 
 /// Returns a refusal as the mistake of a field; `None` if it is about no field.
-pub(super) fn mistake_of(failure: &Failure) -> Option<Mistake> {
+pub(super) fn field_error_of(failure: &Failure) -> Option<FieldError> {
     let fields = [
         ("condition key", "context"),
         ("no such key", "key"),
@@ -154,7 +154,7 @@ pub(super) fn mistake_of(failure: &Failure) -> Option<Mistake> {
     let is_of_iam = matches!(failure.code.as_str(), "NoSuchEntity" | "InvalidInput");
     let field = is_of_iam.then_some("principal").or(named.map(|(_, field)| field))?;
     let is_of_input = matches!(failure.kind, Kind::Refused | Kind::NotFound);
-    is_of_input.then(|| Mistake::new(field, &failure.message))
+    is_of_input.then(|| FieldError::new(field, &failure.message))
 }
 
 #[cfg(test)]

@@ -6,10 +6,10 @@ use meridian_monitoring::shapes::cloudwatch::Query;
 
 use super::alarm::Alarm;
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::pages::metrics::series;
 use crate::ui::chart::{Chart, Points, Span};
 use crate::ui::{Card, Width, format};
-use crate::visit::Visit;
 
 /// Returns the last periods of an alarm. With other steps, a sum would not fit its threshold.
 fn span(alarm: &Alarm, now: Timestamp) -> Span {
@@ -24,9 +24,9 @@ fn queries(alarm: &Alarm) -> Vec<Query> {
     }
 }
 
-pub(super) async fn load(visit: &Visit, alarm: &Alarm) -> Result<Points, Failure> {
-    let span = span(alarm, visit.now());
-    let response = visit.read(crate::metrics::request(span, queries(alarm))).await?;
+pub(super) async fn load(context: &RequestContext, alarm: &Alarm) -> Result<Points, Failure> {
+    let span = span(alarm, context.now());
+    let response = context.read(crate::metrics::request(span, queries(alarm))).await?;
     let mut points = crate::metrics::points(span, response.metric_data_results.first());
     // An expression counts a value that has not arrived yet as 0.
     if let Some(present) = points.last_mut().filter(|_| alarm.metric().is_none()) {
@@ -37,14 +37,14 @@ pub(super) async fn load(visit: &Visit, alarm: &Alarm) -> Result<Points, Failure
 
 /// Returns the card with the chart. `fired` has the times at which the alarm began, newest first.
 pub(super) fn card(
-    visit: &Visit,
+    context: &RequestContext,
     alarm: &Alarm,
     points: &Result<Points, Failure>,
     fired: &[Timestamp],
 ) -> Markup {
-    let span = span(alarm, visit.now());
+    let span = span(alarm, context.now());
     let [step, all] = [span.step, span.step * (span.steps - 1)].map(format::duration);
-    let link = alarm.metric().map(|metric| series::link(visit, &metric));
+    let link = alarm.metric().map(|metric| series::link(context, &metric));
     let card = Card::new("Value and threshold", Width::Seven)
         .note(format!("for each {step}, last {all}"))
         .links(html! { @if let Some(link) = link { a href=(link) { "Open in Metrics" } } });

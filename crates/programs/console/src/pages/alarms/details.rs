@@ -11,6 +11,7 @@ use serde_json::Value;
 use super::alarm::{ACTIONS, Alarm, MISSING_DATA, STATES};
 use super::{PUT, chart, form};
 use crate::client::{Call, Failure, Kind};
+use crate::context::{Permissions, RequestContext};
 use crate::forms::{Action, Done, Plan};
 use crate::listing;
 use crate::listing::ROWS;
@@ -18,65 +19,64 @@ use crate::page::{self, Page};
 use crate::pages::events::topics::{self, Choices};
 use crate::pages::metrics::series;
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::{Permissions, Visit};
 
 const DELETE: &str = "cloudwatch:DeleteAlarms";
 const ENABLE: &str = "cloudwatch:EnableAlarmActions";
 const DISABLE: &str = "cloudwatch:DisableAlarmActions";
 
-pub(super) async fn page(visit: &Visit, name: &str) -> Result<Page, Failure> {
-    let arn = super::arn(visit, name);
+pub(super) async fn page(context: &RequestContext, name: &str) -> Result<Page, Failure> {
+    let arn = super::arn(context, name);
     let wanted = [PUT, DELETE, ENABLE, DISABLE].map(|action| (action, arn.as_str()));
     let of_history = DescribeAlarmHistory {
         alarm_name: name.into(),
         max_records: ROWS,
-        next_token: visit.query("offset").map(str::to_owned),
+        next_token: context.query("offset").map(str::to_owned),
     };
     let with_values = async {
-        let alarm = load(visit, name).await?;
-        Ok::<_, Failure>((chart::load(visit, &alarm).await, alarm))
+        let alarm = load(context, name).await?;
+        Ok::<_, Failure>((chart::load(context, &alarm).await, alarm))
     };
     let (loaded, history, permissions, topics) = tokio::join!(
         with_values,
-        visit.read(of_history),
-        visit.permissions(&wanted),
-        Choices::load(visit, "edit"),
+        context.read(of_history),
+        context.permissions(&wanted),
+        Choices::load(context, "edit"),
     );
     let (points, alarm) = loaded?;
-    let edit = form::edit(visit, &alarm, &topics).unless(permissions.missing(PUT));
-    let [enable, disable, delete] = actions(visit, name, &permissions);
+    let edit = form::edit(context, &alarm, &topics).unless(permissions.missing(PUT));
+    let [enable, disable, delete] = actions(context, name, &permissions);
     let menu = html! {
         @if alarm.notifies() { (disable.link("Switch notifications off")) }
         @else { (enable.link("Switch notifications on")) }
         (delete.link("Delete"))
     };
     let buttons =
-        html! { (page::updated(visit)) (ui::menu("Alarm actions", menu)) (edit.main_button()) };
-    let way = html! { a href=(visit.link(&["alarms"])) { "Alarms" } " / Alarm" };
+        html! { (page::updated(context)) (ui::menu("Alarm actions", menu)) (edit.main_button()) };
+    let way = html! { a href=(context.link(&["alarms"])) { "Alarms" } " / Alarm" };
     let fired = history.as_ref().map(beginnings).unwrap_or_default();
     let content = html! {
         (listing::heading(way, (name, alarm.badge()), &arn, buttons))
         (notices(&alarm))
-        (chart::card(visit, &alarm, &points, &fired))
-        (Card::new("Details", Width::Five).with(facts(visit, &alarm)))
-        (Card::new("History", Width::Full).note("last 30 days").of(&history, |it| table(visit, it)))
+        (chart::card(context, &alarm, &points, &fired))
+        (Card::new("Details", Width::Five).with(facts(context, &alarm)))
+        (Card::new("History", Width::Full).note("last 30 days").of(&history, |it| table(context, it)))
     };
     Ok(Page::new(name, content).actions([edit, enable, disable, delete]).live())
 }
 
-async fn load(visit: &Visit, name: &str) -> Result<Alarm, Failure> {
-    let found = visit.read(form::lookup(name)).await?.metric_alarms.into_iter().next();
+async fn load(context: &RequestContext, name: &str) -> Result<Alarm, Failure> {
+    let found = context.read(form::lookup(name)).await?.metric_alarms.into_iter().next();
     found.map(Alarm).ok_or_else(|| Failure::new(Kind::NotFound, "There is no such alarm."))
 }
 
-fn actions(visit: &Visit, name: &str, permissions: &Permissions) -> [Action; 3] {
+fn actions(context: &RequestContext, name: &str, permissions: &Permissions) -> [Action; 3] {
     let names = || vec![name.to_owned()];
     let action = |id, title, permission: &'static str, call: Call, notice: &'static str| {
-        let next = if permission == DELETE { visit.link(&["alarms"]) } else { visit.here() };
-        let plan = move |visit: &Visit, _: &_| {
-            Ok(Plan::calls(visit, vec![call.clone()], Done::at(next.clone(), notice)))
+        let next = if permission == DELETE { context.link(&["alarms"]) } else { context.here() };
+        let plan = move |context: &RequestContext, _: &_| {
+            Ok(Plan::calls(context, vec![call.clone()], Done::at(next.clone(), notice)))
         };
-        Action::new(visit, id, title, plan).unless(permissions.missing(permission))
+        Action::new(context, id, title, plan).unless(permissions.missing(permission))
     };
     [
         action(
@@ -122,14 +122,14 @@ fn notices(alarm: &Alarm) -> Markup {
     ui::notices("Problems", &all.into_iter().flatten().collect::<Vec<_>>())
 }
 
-fn facts(visit: &Visit, alarm: &Alarm) -> Markup {
+fn facts(context: &RequestContext, alarm: &Alarm) -> Markup {
     let metric = alarm.metric();
     let missing = alarm.0.settings.treat_missing_data.as_deref().unwrap_or("missing");
     let description = alarm.0.settings.alarm_description.as_ref().filter(|it| !it.is_empty());
     let expressions = alarm.queries().iter().filter_map(|query| query.expression.as_deref());
     let expressions: Vec<&str> = expressions.collect();
     let of_state = html! {
-        (listing::ago(visit, alarm.0.state_updated_timestamp))
+        (listing::ago(context, alarm.0.state_updated_timestamp))
         @if alarm.state() != "ALARM" { span.muted { " · " (alarm.0.state_reason) } }
     };
     let own = [
@@ -145,7 +145,8 @@ fn facts(visit: &Visit, alarm: &Alarm) -> Markup {
         ("State changed", Some(of_state)),
     ];
     let notified = ACTIONS.into_iter().zip(alarm.topics()).map(|((_, label), arns)| {
-        let links = html! { p { "Notifies" @for arn in arns { " " (topics::link(visit, arn)) } } };
+        let links =
+            html! { p { "Notifies" @for arn in arns { " " (topics::link(context, arn)) } } };
         (label, (!arns.is_empty()).then_some(links))
     });
     listing::known_facts(own.into_iter().chain(notified))
@@ -161,14 +162,14 @@ fn beginnings(history: &AlarmHistory) -> Vec<Timestamp> {
     fired.map(|item| item.timestamp.0).collect()
 }
 
-fn table(visit: &Visit, history: &AlarmHistory) -> Markup {
+fn table(context: &RequestContext, history: &AlarmHistory) -> Markup {
     let all = &history.alarm_history_items;
     if all.is_empty() {
         return ui::empty("clock", "Nothing has happened in the last 30 days.", "", &[]);
     }
     let head = html! { th { "Time" } th { "Event" } th { "Details" } };
-    let first = visit.query("offset").map(|_| visit.here().without("offset"));
-    let next = history.next_token.as_ref().map(|token| visit.here().with("offset", token));
+    let first = context.query("offset").map(|_| context.here().without("offset"));
+    let next = history.next_token.as_ref().map(|token| context.here().with("offset", token));
     html! {
         (ui::table("History of the alarm", head, html! { @for item in all { (row(item)) } }))
         @if first.is_some() || next.is_some() {

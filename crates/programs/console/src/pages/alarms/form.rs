@@ -6,53 +6,53 @@ use meridian_monitoring::shapes::cloudwatch::{
 
 use super::alarm::{ACTIONS, Alarm, COMPARISONS, MISSING_DATA};
 use crate::client::{ApiRequest, Call, without_empty};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::listing;
 use crate::listing::NAME_TAKEN;
 use crate::metrics::Metric;
 use crate::pages::events::topics::Choices;
 use crate::pages::metrics::series;
-use crate::visit::{Mistake, Values, Visit};
 
 const STATISTICS: [&str; 5] = ["Sum", "Average", "Minimum", "Maximum", "SampleCount"];
 
 /// Stands for an empty field. It is `null` in JSON, so a request leaves it out.
 const NO_THRESHOLD: f64 = f64::NAN;
 
-pub(super) fn create(visit: &Visit, topics: &Choices) -> Action {
-    let metric = series::in_url(visit, "_").unwrap_or(Metric::new("Meridian", "Errors", "Sum"));
+pub(super) fn create(context: &RequestContext, topics: &Choices) -> Action {
+    let metric = series::in_url(context, "_").unwrap_or(Metric::new("Meridian", "Errors", "Sum"));
     let settings = AlarmSettings { threshold: NO_THRESHOLD, ..watching(&metric, Some(300)) };
     let draft = MetricAlarm { settings, ..MetricAlarm::default() };
-    let plan = |visit: &Visit, values: &Values| {
-        Ok(creation(visit, values, settings_in(values, &AlarmSettings::default())?))
+    let plan = |context: &RequestContext, values: &Values| {
+        Ok(creation(context, values, settings_in(values, &AlarmSettings::default())?))
     };
-    Action::new(visit, "create", "Create alarm", plan)
+    Action::new(context, "create", "Create alarm", plan)
         .fields([Field::text("AlarmName", "Name").required().for_errors(&[NAME_TAKEN])])
         .fields(fields(&Alarm(draft), topics))
 }
 
-pub(super) fn edit(visit: &Visit, alarm: &Alarm, topics: &Choices) -> Action {
+pub(super) fn edit(context: &RequestContext, alarm: &Alarm, topics: &Choices) -> Action {
     let former = alarm.clone();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let call = Call::of(PutMetricAlarm {
             alarm_name: former.name().to_owned(),
             actions_enabled: Some(former.notifies()),
             settings: settings_in(values, &former.0.settings)?,
         });
-        Ok(Plan::call(visit, call, "The alarm is changed."))
+        Ok(Plan::call(context, call, "The alarm is changed."))
     };
-    Action::new(visit, "edit", "Edit alarm", plan)
+    Action::new(context, "edit", "Edit alarm", plan)
         .fields(fields(alarm, topics))
         .asking_after_changes()
         .submit("Save")
 }
 
 /// Returns the plan that creates an alarm, unless one has its name.
-pub(super) fn creation(visit: &Visit, values: &Values, settings: AlarmSettings) -> Plan {
+pub(super) fn creation(context: &RequestContext, values: &Values, settings: AlarmSettings) -> Plan {
     let name = values.text("AlarmName").trim();
     let lookup = lookup(name).call();
-    let done = Done::at(super::link(visit, name), "The alarm is created.");
-    let client = visit.client.clone();
+    let done = Done::at(super::link(context, name), "The alarm is created.");
+    let client = context.client.clone();
     let call =
         Call::of(PutMetricAlarm { alarm_name: name.to_owned(), actions_enabled: None, settings });
     Plan::new(vec![client.command(&call)], async move {
@@ -159,11 +159,12 @@ fn condition_fields(alarm: &Alarm) -> [Field; 6] {
 
 /// Returns the parameters of `PutMetricAlarm`. That replaces all settings, so those without a
 /// field are taken from the former alarm.
-fn settings_in(values: &Values, former: &AlarmSettings) -> Result<AlarmSettings, Mistake> {
+fn settings_in(values: &Values, former: &AlarmSettings) -> Result<AlarmSettings, FieldError> {
     let watched = if values.text("kind") == "queries" {
         let queries = serde_json::from_str::<Vec<Query>>(values.text("Metrics"));
-        let mistake = |error| Mistake::new("Metrics", format!("This is no list in JSON: {error}."));
-        AlarmSettings { metrics: Some(queries.map_err(mistake)?), ..AlarmSettings::default() }
+        let field_error =
+            |error| FieldError::new("Metrics", format!("This is no list in JSON: {error}."));
+        AlarmSettings { metrics: Some(queries.map_err(field_error)?), ..AlarmSettings::default() }
     } else {
         of_metric(values, former)?
     };
@@ -184,17 +185,18 @@ fn settings_in(values: &Values, former: &AlarmSettings) -> Result<AlarmSettings,
     })
 }
 
-fn of_metric(values: &Values, former: &AlarmSettings) -> Result<AlarmSettings, Mistake> {
+fn of_metric(values: &Values, former: &AlarmSettings) -> Result<AlarmSettings, FieldError> {
     let [namespace, name, statistic] =
         ["Namespace", "MetricName", "Statistic"].map(|name| values.text(name).trim());
     let mut metric = Metric::new(namespace, name, statistic);
     for line in values.lines("Dimensions") {
-        let mistake = || Mistake::new("Dimensions", "Each line must have the form Name=Value.");
-        let (name, value) = line.split_once('=').ok_or_else(mistake)?;
+        let field_error =
+            || FieldError::new("Dimensions", "Each line must have the form Name=Value.");
+        let (name, value) = line.split_once('=').ok_or_else(field_error)?;
         metric = metric.with(name.trim(), value.trim());
     }
     if !STATISTICS.contains(&statistic) && !statistic.starts_with('p') {
-        return Err(Mistake::new("Statistic", "This is not a statistic."));
+        return Err(FieldError::new("Statistic", "This is not a statistic."));
     }
     // With the unit of another metric, the alarm would never have data.
     let unit = former.unit.clone().filter(|_| former.metric_name.as_deref() == Some(name));
@@ -215,7 +217,7 @@ mod tests {
             unit: Some("Count".into()),
             ..AlarmSettings::default()
         };
-        settings_in(&values, &former).map_err(|mistake| mistake.field)
+        settings_in(&values, &former).map_err(|field_error| field_error.field)
     }
 
     #[test]

@@ -7,48 +7,48 @@ use super::alarm::{Alarm, STATES};
 use super::form;
 use super::presets::{self, PRESETS};
 use crate::client::Failure;
+use crate::context::{Items, RequestContext};
 use crate::forms::Action;
 use crate::listing;
 use crate::page::{self, Page};
 use crate::pages::events::topics::{self, Choices};
 use crate::ui::{self, Card, Filter, Width};
-use crate::visit::{Items, Visit};
 
-pub(super) async fn page(visit: &Visit) -> Page {
-    let preset = presets::named(visit.query("_preset").unwrap_or_default());
+pub(super) async fn page(context: &RequestContext) -> Page {
+    let preset = presets::named(context.query("_preset").unwrap_or_default());
     let (alarms, refusal, topics, subjects) = tokio::join!(
-        load(visit),
-        super::refusal_to_create(visit),
-        Choices::load(visit, "create"),
-        presets::subjects(visit, preset),
+        load(context),
+        super::refusal_to_create(context),
+        Choices::load(context, "create"),
+        presets::subjects(context, preset),
     );
     let create = match preset {
-        Some(preset) => preset.action(visit, subjects, &topics),
-        None => form::create(visit, &topics),
+        Some(preset) => preset.action(context, subjects, &topics),
+        None => form::create(context, &topics),
     };
     let create = create.unless(refusal);
     let filters = [Filter::text("q", "Name or metric"), Filter::list("state", "State", STATES)];
-    let sentence = format!("The leader of {} evaluates them once a minute.", visit.region());
+    let sentence = format!("The leader of {} evaluates them once a minute.", context.region());
     let card = html! {
-        (ui::filters(visit, &filters))
-        (alarms.as_ref().map_or_else(ui::missing, |it| table(visit, it, &filters, &create)))
+        (ui::filters(context, &filters))
+        (alarms.as_ref().map_or_else(ui::missing, |it| table(context, it, &filters, &create)))
     };
     let content = html! {
-        (ui::heading("Alarms", sentence, html! { (page::updated(visit)) (create.main_button()) }))
+        (ui::heading("Alarms", sentence, html! { (page::updated(context)) (create.main_button()) }))
         (Card::new("Alarms", Width::Full).with(card))
         (Card::new("Recommended alarms", Width::Full).with(recommended(&create)))
     };
     Page::new("Alarms", content).actions([create]).live()
 }
 
-async fn load(visit: &Visit) -> Result<Items<MetricAlarm>, Failure> {
-    let state = visit.query("state").filter(|state| STATES.iter().any(|it| it.0 == *state));
+async fn load(context: &RequestContext) -> Result<Items<MetricAlarm>, Failure> {
+    let state = context.query("state").filter(|state| STATES.iter().any(|it| it.0 == *state));
     let request = |next_token| DescribeAlarms {
         state_value: state.map(str::to_owned),
         next_token,
         ..DescribeAlarms::default()
     };
-    visit.read_all(request).await
+    context.read_all(request).await
 }
 
 /// Sorts by the column in the URL; the most urgent alarms come first without one.
@@ -63,45 +63,50 @@ fn sort(alarms: &mut [Alarm], order: &str) {
     }
 }
 
-fn table(visit: &Visit, found: &Items<MetricAlarm>, filters: &[Filter], create: &Action) -> Markup {
+fn table(
+    context: &RequestContext,
+    found: &Items<MetricAlarm>,
+    filters: &[Filter],
+    create: &Action,
+) -> Markup {
     let mut alarms: Vec<Alarm> = found.items.iter().cloned().map(Alarm).collect();
     alarms.retain(|it| {
         let description = it.0.settings.alarm_description.as_deref().unwrap_or_default();
         let texts = [it.name(), description, &it.subject()];
-        listing::matches(visit.query("q"), &texts)
+        listing::matches(context.query("q"), &texts)
     });
-    sort(&mut alarms, visit.query("sort").unwrap_or_default());
+    sort(&mut alarms, context.query("sort").unwrap_or_default());
     let head = html! {
-        (ui::sortable(visit, "Name", "name"))
-        (ui::sortable(visit, "State", "state"))
-        (ui::sortable(visit, "Changed", "since"))
+        (ui::sortable(context, "Name", "name"))
+        (ui::sortable(context, "State", "state"))
+        (ui::sortable(context, "Changed", "since"))
         th { "Condition" } th { "Notifies" }
     };
     html! {
         @if found.is_partial { (listing::partial(found.items.len(), "alarm", "Choose a state.")) }
         @if alarms.is_empty() {
-            (ui::no_match(visit, filters).unwrap_or_else(|| nothing(visit, create)))
+            (ui::no_match(context, filters).unwrap_or_else(|| nothing(context, create)))
         } @else {
-            (listing::paged(visit, "Alarms", head, &alarms, |alarm| row(visit, alarm)))
+            (listing::paged(context, "Alarms", head, &alarms, |alarm| row(context, alarm)))
         }
     }
 }
 
-fn nothing(visit: &Visit, create: &Action) -> Markup {
-    let sentence = format!("No alarms in {} yet.", visit.region());
-    ui::empty("bell", &sentence, create.button(), &[visit.client.command(&presets::example())])
+fn nothing(context: &RequestContext, create: &Action) -> Markup {
+    let sentence = format!("No alarms in {} yet.", context.region());
+    ui::empty("bell", &sentence, create.button(), &[context.client.command(&presets::example())])
 }
 
-fn row(visit: &Visit, alarm: &Alarm) -> Markup {
+fn row(context: &RequestContext, alarm: &Alarm) -> Markup {
     let arns = alarm.topics().into_iter().flatten().map(String::as_str);
     let mut names: Vec<&str> = arns.map(topics::name).collect();
     names.sort_unstable();
     names.dedup();
     html! {
         tr data-key=(alarm.name()) {
-            td.clip { a href=(super::link(visit, alarm.name())) { (alarm.name()) } }
+            td.clip { a href=(super::link(context, alarm.name())) { (alarm.name()) } }
             td { (alarm.badge()) }
-            td.muted { (listing::ago(visit, alarm.0.state_updated_timestamp)) }
+            td.muted { (listing::ago(context, alarm.0.state_updated_timestamp)) }
             td.wrap { (alarm.condition()) }
             td.clip {
                 @if !alarm.notifies() { (ui::state(ui::Tone::Plain, "Switched off")) }

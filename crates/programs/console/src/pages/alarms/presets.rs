@@ -10,13 +10,13 @@ use meridian_monitoring::shapes::cloudwatch::{AlarmSettings, ListMetrics, PutMet
 
 use super::form;
 use crate::client::{Call, Failure};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Field};
 use crate::listing::NAME_TAKEN;
 use crate::metrics::Metric;
 use crate::pages::events::topics::Choices;
 use crate::pages::metrics::series::{self, EXPIRATION, SECONDS_PER_DAY};
 use crate::pages::quotas::usage;
-use crate::visit::{Mistake, Values, Visit};
 
 const KMS: &str = "AWS/KMS";
 
@@ -154,7 +154,7 @@ impl Subject {
 
 /// Returns the subjects for the form of a preset.
 pub(super) async fn subjects(
-    visit: &Visit,
+    context: &RequestContext,
     preset: Option<&Preset>,
 ) -> Result<Vec<Subject>, Failure> {
     let listed = async |name: &str| {
@@ -163,30 +163,30 @@ pub(super) async fn subjects(
             metric_name: Some(name.into()),
             ..ListMetrics::default()
         };
-        let listed = series::list(visit, filter).await?;
+        let listed = series::list(context, filter).await?;
         Ok(listed.metrics.into_iter().map(Subject::of).collect())
     };
-    match (preset.map(|it| it.watched), visit.query("_subject")) {
+    match (preset.map(|it| it.watched), context.query("_subject")) {
         (None | Some(Watched::Attempts), _) => Ok(Vec::new()),
         (Some(Watched::Material), Some(key)) => {
             Ok(vec![Subject::of(Metric::new(KMS, EXPIRATION, "").with("KeyId", key))])
         }
         (Some(Watched::Material), None) => listed(EXPIRATION).await,
         (Some(Watched::StoreSeries(name)), _) => listed(name).await,
-        (Some(Watched::StoreErrors(kind)), _) => stores(visit, kind).await,
+        (Some(Watched::StoreErrors(kind)), _) => stores(context, kind).await,
         (Some(Watched::Quota), _) => {
             let subject = |quota: usage::Quota| {
                 let text = quota.name + if quota.is_rate { ", per second" } else { "" };
                 Some(Subject { value: quota.code, text, metric: quota.metric? })
             };
-            Ok(usage::quotas(visit).await?.into_iter().filter_map(subject).collect())
+            Ok(usage::quotas(context).await?.into_iter().filter_map(subject).collect())
         }
     }
 }
 
-async fn stores(visit: &Visit, kind: &str) -> Result<Vec<Subject>, Failure> {
+async fn stores(context: &RequestContext, kind: &str) -> Result<Vec<Subject>, Failure> {
     let request = |marker| DescribeCustomKeyStoresRequest { marker, ..Default::default() };
-    let stores = visit.read_all(request).await?.items;
+    let stores = context.read_all(request).await?.items;
     let subject = |store: &CustomKeyStoresListEntry| {
         let id = &store.custom_key_store_id;
         let metric = Metric::new(KMS, "XksProxyErrors", "").with("CustomKeyStoreId", id);
@@ -202,13 +202,13 @@ async fn stores(visit: &Visit, kind: &str) -> Result<Vec<Subject>, Failure> {
 impl Preset {
     pub(super) fn action(
         &'static self,
-        visit: &Visit,
+        context: &RequestContext,
         subjects: Result<Vec<Subject>, Failure>,
         topics: &Choices,
     ) -> Action {
         let failure = subjects.as_ref().err().map(|failure| failure.message.clone());
         let subjects = subjects.unwrap_or_default();
-        let given = visit.query("_subject").unwrap_or_default();
+        let given = context.query("_subject").unwrap_or_default();
         let name = [self.name, given].join("-");
         let fields = [
             self.subject_field(&subjects, given),
@@ -220,19 +220,19 @@ impl Preset {
             topics.boxes("AlarmActions", "Topics to notify", &[]),
         ];
         let absence = self.absence().filter(|_| subjects.is_empty()).map(str::to_owned);
-        let plan = move |visit: &Visit, values: &Values| {
+        let plan = move |context: &RequestContext, values: &Values| {
             let threshold = values.number("Threshold")?.unwrap_or_default();
             let settings = AlarmSettings {
                 alarm_description: Some(self.purpose.into()),
                 alarm_actions: form::chosen(values, "AlarmActions"),
                 ..self.settings(&self.metric(&subjects, values)?, threshold)
             };
-            Ok(form::creation(visit, values, settings))
+            Ok(form::creation(context, values, settings))
         };
-        Action::new(visit, "create", "Create alarm", plan)
+        Action::new(context, "create", "Create alarm", plan)
             .text(html! { p { b { (self.title) "." } " " (self.purpose) } })
             .fields(fields)
-            .unless(failure.or(absence).filter(|_| visit.is_open("create")))
+            .unless(failure.or(absence).filter(|_| context.is_open("create")))
     }
 
     /// Returns the explanation for a form without subjects; `None` if it needs none.
@@ -263,16 +263,16 @@ impl Preset {
         }
     }
 
-    fn metric(&self, subjects: &[Subject], values: &Values) -> Result<Metric, Mistake> {
+    fn metric(&self, subjects: &[Subject], values: &Values) -> Result<Metric, FieldError> {
         if self.watched != Watched::Attempts {
             let found = subjects.iter().find(|it| it.value == values.text("subject"));
             let metric = found.map(|subject| subject.metric.clone());
-            return metric.ok_or_else(|| Mistake::new("subject", "Choose one of the list."));
+            return metric.ok_or_else(|| FieldError::new("subject", "Choose one of the list."));
         }
         match values.optional("subject").map(str::parse::<KeyId>) {
             None => Ok(attempts()),
             Some(Ok(key)) => Ok(attempts().with("KeyId", key)),
-            Some(Err(_)) => Err(Mistake::new("subject", "This is not the ID of a key.")),
+            Some(Err(_)) => Err(FieldError::new("subject", "This is not the ID of a key.")),
         }
     }
 

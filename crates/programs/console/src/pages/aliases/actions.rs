@@ -8,10 +8,10 @@ use meridian_api_types::console::{FoundKey, FoundKeys, SearchKeys};
 use meridian_model::{CreateAliasRequest, DeleteAliasRequest, KeyState, UpdateAliasRequest};
 
 use crate::client::Call;
+use crate::context::{RequestContext, Values};
 use crate::forms::{Action, Field, Plan};
 use crate::listing;
 use crate::pages::keys;
-use crate::visit::{Values, Visit};
 
 pub(super) const NAME: &str = "AliasName";
 /// The field with the key that the alias has named when the list was shown.
@@ -28,44 +28,44 @@ pub(super) struct Actions {
 }
 
 impl Actions {
-    pub(super) async fn load(visit: &Visit) -> Self {
-        let any_alias = listing::arn(visit, "kms", "alias/*");
+    pub(super) async fn load(context: &RequestContext) -> Self {
+        let any_alias = listing::arn(context, "kms", "alias/*");
         let wanted = [CREATE, UPDATE, DELETE].map(|action| (action, any_alias.as_str()));
         let (candidates, permissions, of_update, of_deletion) = tokio::join!(
-            candidates(visit),
-            visit.permissions(&wanted),
-            refusal(visit, "retarget", UPDATE),
-            refusal(visit, "delete", DELETE),
+            candidates(context),
+            context.permissions(&wanted),
+            refusal(context, "retarget", UPDATE),
+            refusal(context, "delete", DELETE),
         );
         let target = |label| target_field(label, candidates.as_ref());
         Self {
-            create: create(visit, target("Key")).unless(permissions.missing(CREATE)),
-            retarget: retarget(visit, target("New key"))
+            create: create(context, target("Key")).unless(permissions.missing(CREATE)),
+            retarget: retarget(context, target("New key"))
                 .unless(permissions.missing(UPDATE).or(of_update)),
-            delete: delete(visit).unless(permissions.missing(DELETE).or(of_deletion)),
+            delete: delete(context).unless(permissions.missing(DELETE).or(of_deletion)),
         }
     }
 }
 
 /// Returns the keys to choose from, if a dialog needs them and one page has them all.
-async fn candidates(visit: &Visit) -> Option<FoundKeys> {
-    if !visit.is_open("create") && !visit.is_open("retarget") {
+async fn candidates(context: &RequestContext) -> Option<FoundKeys> {
+    if !context.is_open("create") && !context.is_open("retarget") {
         return None;
     }
     let request = SearchKeys { is_managed: Some(false), ..SearchKeys::default() };
-    visit.read(request).await.ok().filter(|found| !found.has_more)
+    context.read(request).await.ok().filter(|found| !found.has_more)
 }
 
 /// Returns the reason why the alias of an open dialog cannot be changed.
-async fn refusal(visit: &Visit, action: &str, permission: &str) -> Option<String> {
-    let alias = visit.query(&format!("_{NAME}")).filter(|_| visit.is_open(action))?;
-    let key = visit.query(&format!("_{PRESENT}"))?;
-    let own = visit.aliases_in(visit.region(), key).await;
+async fn refusal(context: &RequestContext, action: &str, permission: &str) -> Option<String> {
+    let alias = context.query(&format!("_{NAME}")).filter(|_| context.is_open(action))?;
+    let key = context.query(&format!("_{PRESENT}"))?;
+    let own = context.aliases_in(context.region(), key).await;
     if own.is_ok_and(|own| own.iter().all(|name| name != alias)) {
         return Some("This is not an alias of that key any more.".to_owned());
     }
-    let arn = listing::arn(visit, "kms", alias);
-    visit.permissions(&[(permission, &arn), (permission, key)]).await.missing(permission)
+    let arn = listing::arn(context, "kms", alias);
+    context.permissions(&[(permission, &arn), (permission, key)]).await.missing(permission)
 }
 
 fn target_field(label: &str, candidates: Option<&FoundKeys>) -> Field {
@@ -104,7 +104,7 @@ pub(super) fn example() -> Call {
     .shown_as(TARGET, "\"$KEY_ID\"")
 }
 
-fn create(visit: &Visit, target: Field) -> Action {
+fn create(context: &RequestContext, target: Field) -> Action {
     let name = Field::text(NAME, "Name")
         .required()
         .hint("Letters, digits, `/`, `_` and `-`. The prefix `alias/` is added.")
@@ -113,49 +113,49 @@ fn create(visit: &Visit, target: Field) -> Action {
             "InvalidAliasNameException",
             "NotAuthorizedException",
         ]);
-    Action::new(visit, "create", "Create alias", |visit, values| {
+    Action::new(context, "create", "Create alias", |context, values| {
         let name = whole_name(values);
         let call = Call::of(CreateAliasRequest {
             alias_name: name.clone(),
             target_key_id: values.text(TARGET).trim().into(),
         });
-        Ok(Plan::call(visit, call, format!("Created `{name}`.")))
+        Ok(Plan::call(context, call, format!("Created `{name}`.")))
     })
     .fields([name, target])
 }
 
-fn fixed(visit: &Visit) -> [Field; 2] {
-    [Field::fixed(visit, NAME, "Alias"), Field::fixed(visit, PRESENT, "Present key")]
+fn fixed(context: &RequestContext) -> [Field; 2] {
+    [Field::fixed(context, NAME, "Alias"), Field::fixed(context, PRESENT, "Present key")]
 }
 
-fn retarget(visit: &Visit, target: Field) -> Action {
-    Action::new(visit, "retarget", "Change target", |visit, values| {
+fn retarget(context: &RequestContext, target: Field) -> Action {
+    Action::new(context, "retarget", "Change target", |context, values| {
         let name = values.text(NAME);
         let call = Call::of(UpdateAliasRequest {
             alias_name: name.into(),
             target_key_id: values.text(TARGET).trim().into(),
         });
-        Ok(Plan::call(visit, call, format!("`{name}` names the new key.")))
+        Ok(Plan::call(context, call, format!("`{name}` names the new key.")))
     })
     .text(html! { p {
         "Requests with this alias go to the new key, which must have the same type and usage. "
         "Existing ciphertexts still need the present key. Policies with conditions on the alias "
         "then apply to the new key."
     } })
-    .fields(fixed(visit))
+    .fields(fixed(context))
     .fields([target])
 }
 
-fn delete(visit: &Visit) -> Action {
-    Action::new(visit, "delete", "Delete alias", |visit, values| {
+fn delete(context: &RequestContext) -> Action {
+    Action::new(context, "delete", "Delete alias", |context, values| {
         let name = values.text(NAME);
         let call = Call::of(DeleteAliasRequest { alias_name: name.into() });
-        Ok(Plan::call(visit, call, format!("Deleted `{name}`.")))
+        Ok(Plan::call(context, call, format!("Deleted `{name}`.")))
     })
     .text(html! { p {
         "Requests with this alias will fail, and policies with conditions on it no longer apply "
         "to the key. The key itself stays."
     } })
-    .fields(fixed(visit))
+    .fields(fixed(context))
     .dangerous()
 }

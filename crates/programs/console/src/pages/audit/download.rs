@@ -6,21 +6,21 @@ use meridian_api_types::console::SearchAudit;
 
 use super::query;
 use crate::client::{ApiRequest, Client, Failure};
+use crate::context::{FieldError, RequestContext};
 use crate::forms::{Action, Done, Download, Plan};
 use crate::ui::format;
-use crate::visit::{Mistake, Visit};
 
 const RECORDS_MAX: usize = 10_000;
 const RECORDS_PER_CALL: usize = 500;
 const CALLS_MAX: usize = 40;
 const BYTES_MAX: usize = 16 << 20;
 
-pub(super) fn action(visit: &Visit) -> Action {
-    let plan = |visit: &Visit, _: &_| {
-        let search = query::search(visit).map_err(|it| Mistake::new("", it.message))?;
-        let name = format!("audit-{}-{}", visit.region(), format::date(visit.now()));
-        let command = query::command(visit, &search, RECORDS_MAX, Some(&name)).line;
-        let client = visit.client.clone();
+pub(super) fn action(context: &RequestContext) -> Action {
+    let plan = |context: &RequestContext, _: &_| {
+        let search = query::search(context).map_err(|it| FieldError::new("", it.message))?;
+        let name = format!("audit-{}-{}", context.region(), format::date(context.now()));
+        let command = query::command(context, &search, RECORDS_MAX, Some(&name)).line;
+        let client = context.client.clone();
         Ok(Plan::new(vec![command], async move {
             Ok(Done::Download(collect(&client, search).await?.named(&name)))
         }))
@@ -35,7 +35,7 @@ pub(super) fn action(visit: &Visit) -> Action {
             "get the older ones. The name also lists the nodes whose records are missing."
         }
     };
-    Action::new(visit, "download", "Download records", plan)
+    Action::new(context, "download", "Download records", plan)
         .text(text)
         .submit("Save file")
         .even_without_leader()

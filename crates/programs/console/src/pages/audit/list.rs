@@ -7,11 +7,11 @@ use meridian_api_types::console::SearchAudit;
 use super::download;
 use super::query::{self, KINDS, Offset};
 use crate::client::{Failure, Kind};
+use crate::context::RequestContext;
 use crate::listing::{self, ROWS};
 use crate::page::Page;
 use crate::records::{self, Record};
 use crate::ui::{self, Card, Filter, Tone, Width, format};
-use crate::visit::Visit;
 
 /// The most calls for one page. Each searches a limited part of the trails.
 const CALLS_MAX: usize = 4;
@@ -26,46 +26,46 @@ const FILTERS: [Filter; 7] = [
     Filter::text("until", "Until"),
 ];
 
-pub(super) async fn page(visit: &Visit) -> Page {
-    let search = query::search(visit);
+pub(super) async fn page(context: &RequestContext) -> Page {
+    let search = query::search(context);
     let found = match &search {
-        Ok(search) => find(visit, search, visit.query("offset").and_then(Offset::parse)).await,
+        Ok(search) => find(context, search, context.query("offset").and_then(Offset::parse)).await,
         Err(failure) => Err(failure.clone()),
     };
     let refusal = found.as_ref().err().filter(|it| it.kind != Kind::Unavailable);
-    let download = download::action(visit).unless(refusal.map(|it| match it.kind {
+    let download = download::action(context).unless(refusal.map(|it| match it.kind {
         Kind::Denied => it.message.clone(),
         Kind::NotFound | Kind::Refused | Kind::Unavailable => "Correct the filters.".to_owned(),
     }));
-    let sentence = format!("The calls of this account in {}, for 90 days.", visit.region());
+    let sentence = format!("The calls of this account in {}, for 90 days.", context.region());
     let buttons = html! {
-        (ui::choice(visit, "Calls to show", ("show", query::kind(visit)), &KINDS))
+        (ui::choice(context, "Calls to show", ("show", query::kind(context)), &KINDS))
         (download.button())
     };
     let results = html! {
-        (ui::filters(visit, &FILTERS))
+        (ui::filters(context, &FILTERS))
         p.muted.hint { (ui::prose(
             "Names must be complete. Times are ages such as `1h` or `30d`, or in UTC, such as \
              `2026-01-31 12:00`."
         )) }
-        (found.as_ref().map_or_else(ui::missing, |page| results(visit, page)))
+        (found.as_ref().map_or_else(ui::missing, |page| results(context, page)))
     };
     let content = html! {
         (ui::heading("Audit trail", sentence, buttons))
         (Card::new("Records", Width::Full).note("newest first").with(results))
-        @if let Ok(search) = &search { (command_card(visit, search)) }
+        @if let Ok(search) = &search { (command_card(context, search)) }
     };
     Page::new("Audit trail", content).actions([download])
 }
 
 /// Returns the first page that has records, or the place at which the search has paused.
 pub(super) async fn find(
-    visit: &Visit,
+    context: &RequestContext,
     search: &SearchAudit,
     offset: Option<Offset>,
 ) -> Result<AuditPage, Failure> {
     let ask =
-        |positions| visit.read(SearchAudit { positions, limit: Some(ROWS), ..search.clone() });
+        |positions| context.read(SearchAudit { positions, limit: Some(ROWS), ..search.clone() });
     let (positions, missing) = offset.map(|it| (it.positions, it.missing)).unzip();
     let mut page = ask(positions).await?;
     for _ in 1..CALLS_MAX {
@@ -81,12 +81,12 @@ pub(super) async fn find(
     Ok(page)
 }
 
-pub(super) fn command_card(visit: &Visit, search: &SearchAudit) -> Markup {
-    let command = query::command(visit, search, ROWS, None);
+pub(super) fn command_card(context: &RequestContext, search: &SearchAudit) -> Markup {
+    let command = query::command(context, search, ROWS, None);
     Card::new("Command line", Width::Full).note(command.note).with(ui::commands(&[command.line]))
 }
 
-fn results(visit: &Visit, page: &AuditPage) -> Markup {
+fn results(context: &RequestContext, page: &AuditPage) -> Markup {
     let records = Record::all(page);
     let head = html! {
         th { "Time, UTC" } th { "Operation" } th { "Principal" } th { "Key" }
@@ -95,33 +95,33 @@ fn results(visit: &Visit, page: &AuditPage) -> Markup {
     html! {
         (records::incomplete(page))
         @if !records.is_empty() {
-            (ui::table("Audit records", head, html! { @for it in &records { (row(visit, it)) } }))
+            (ui::table("Audit records", head, html! { @for it in &records { (row(context, it)) } }))
         } @else if !page.positions.is_empty() {
             (ui::empty("search", "Nothing matches so far. Older records may.", "", &[]))
         } @else {
-            (ui::no_match(visit, &FILTERS).unwrap_or_else(|| nothing(visit)))
+            (ui::no_match(context, &FILTERS).unwrap_or_else(|| nothing(context)))
         }
-        (footer(visit, page))
+        (footer(context, page))
     }
 }
 
-fn nothing(visit: &Visit) -> Markup {
-    let kind = query::kind(visit);
+fn nothing(context: &RequestContext) -> Markup {
+    let kind = query::kind(context);
     let what = if kind == "all" { "calls" } else { kind };
-    let all = visit.link(&["audit"]).with("show", "all");
+    let all = context.link(&["audit"]).with("show", "all");
     let link = html! { @if kind != "all" { a.button href=(all) { "Show all calls" } } };
-    ui::empty("list", &format!("No {what} in {} yet.", visit.region()), link, &[])
+    ui::empty("list", &format!("No {what} in {} yet.", context.region()), link, &[])
 }
 
-fn row(visit: &Visit, record: &Record) -> Markup {
+fn row(context: &RequestContext, record: &Record) -> Markup {
     let at = record.time();
     let time = format!("{} {}", format::date(at), format::clock_with_seconds(at));
     html! {
         tr data-key=[record.text("/eventID")] {
             td.muted { (format::time_as(at, &time)) }
-            td { a href=(record.link(visit)) { (record.operation()) } }
+            td { a href=(record.link(context)) { (record.operation()) } }
             td.clip { (record.caller()) }
-            td { (key_link(visit, record)) }
+            td { (key_link(context, record)) }
             td.clip.muted { (record.text("/sourceIPAddress").unwrap_or_default()) }
             td { (outcome(record)) }
         }
@@ -129,13 +129,13 @@ fn row(visit: &Visit, record: &Record) -> Markup {
 }
 
 /// Returns the key of a record, as a link if it belongs to this account and Region.
-pub(super) fn key_link(visit: &Visit, record: &Record) -> Markup {
+pub(super) fn key_link(context: &RequestContext, record: &Record) -> Markup {
     let Some(id) = record.key_id() else { return html! { span.muted { "None" } } };
-    let own = listing::arn(visit, "kms", &format!("key/{id}"));
+    let own = listing::arn(context, "kms", &format!("key/{id}"));
     let resources = record.0["resources"].as_array().map_or(&[][..], Vec::as_slice);
     html! {
         @if resources.iter().any(|it| it["ARN"] == own) {
-            a href=(visit.link(&["keys", id])) { code { (id) } }
+            a href=(context.link(&["keys", id])) { code { (id) } }
         } @else { code { (id) } }
     }
 }
@@ -144,18 +144,18 @@ pub(super) fn outcome(record: &Record) -> Markup {
     record.error().map_or_else(|| ui::state(Tone::Good, "Success"), |it| ui::state(Tone::Bad, it))
 }
 
-fn footer(visit: &Visit, page: &AuditPage) -> Markup {
+fn footer(context: &RequestContext, page: &AuditPage) -> Markup {
     let missing = page.missing.keys().copied().collect();
     let next = Offset { positions: page.positions.clone(), missing };
     html! {
         footer {
             span { (format::count(page.records.len(), "record")) }
             span.push {}
-            @if visit.query("offset").is_some() {
-                a href=(visit.here().without("offset")) { "Newest" }
+            @if context.query("offset").is_some() {
+                a href=(context.here().without("offset")) { "Newest" }
             }
             @if !next.positions.is_empty() {
-                a href=(visit.here().with("offset", next)) rel="next" { "Older" }
+                a href=(context.here().with("offset", next)) rel="next" { "Older" }
             }
         }
     }

@@ -6,13 +6,13 @@ mod query;
 mod record;
 
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::page::Outcome;
-use crate::visit::Visit;
 
-pub(super) async fn page(visit: &Visit, rest: &[&str]) -> Outcome {
+pub(super) async fn page(context: &RequestContext, rest: &[&str]) -> Outcome {
     match rest {
-        [] => Ok(list::page(visit).await.into()),
-        [id] => Ok(record::page(visit, id).await?.into()),
+        [] => Ok(list::page(context).await.into()),
+        [id] => Ok(record::page(context, id).await?.into()),
         _ => Err(Failure::no_such_page()),
     }
 }

@@ -9,7 +9,7 @@ use meridian_model::{KeyId, Operation, Timestamp};
 use meridian_system::time_text::{iso_seconds, parse_moment};
 
 use crate::client::{Failure, Kind, command_line};
-use crate::visit::Visit;
+use crate::context::RequestContext;
 
 /// The values of the parameter `show`, with their texts.
 pub(super) const KINDS: [(&str, &str); 3] =
@@ -17,27 +17,27 @@ pub(super) const KINDS: [(&str, &str); 3] =
 
 /// Returns the calls to show. Without a filter these are the changes, because reads, also those
 /// of the console, would hide them.
-pub(super) fn kind(visit: &Visit) -> &str {
+pub(super) fn kind(context: &RequestContext) -> &str {
     let names = ["key", "principal", "operation", "error", "request"];
-    let is_filtered = names.iter().any(|name| visit.query(name).is_some());
-    let chosen = visit.query("show").filter(|show| KINDS.iter().any(|it| it.0 == *show));
+    let is_filtered = names.iter().any(|name| context.query(name).is_some());
+    let chosen = context.query("show").filter(|show| KINDS.iter().any(|it| it.0 == *show));
     chosen.unwrap_or(if is_filtered { "all" } else { "changes" })
 }
 
 /// Returns the search of the page, from its beginning.
-pub(super) fn search(visit: &Visit) -> Result<SearchAudit, Failure> {
-    let text = |name| visit.query(name).map(str::trim).filter(|text| !text.is_empty());
-    let caller = visit.caller.as_ref().map_or("", |caller| &caller.entity_arn);
+pub(super) fn search(context: &RequestContext) -> Result<SearchAudit, Failure> {
+    let text = |name| context.query(name).map(str::trim).filter(|text| !text.is_empty());
+    let caller = context.caller.as_ref().map_or("", |caller| &caller.entity_arn);
     let terms = [
         text("key").map(|text| Term::Key(key(text))),
         text("principal").map(|text| Term::Principal(principal(text, caller))),
         text("operation").map(|text| Term::EventName(operation(text))),
         text("error").map(|text| Term::ErrorCode(text.to_owned())),
         text("request").map(|text| Term::RequestId(text.to_owned())),
-        (kind(visit) == "changes").then_some(Term::ReadOnly(false)),
-        (kind(visit) == "errors" && text("error").is_none()).then_some(Term::Failed),
+        (kind(context) == "changes").then_some(Term::ReadOnly(false)),
+        (kind(context) == "errors" && text("error").is_none()).then_some(Term::Failed),
     ];
-    let (since, until) = times(text("since"), text("until"), visit.now())?;
+    let (since, until) = times(text("since"), text("until"), context.now())?;
     let terms = terms.into_iter().flatten().collect();
     Ok(SearchAudit { since, until, terms, ..SearchAudit::default() })
 }
@@ -99,17 +99,17 @@ pub(super) struct Command {
 /// Returns a command of the AWS CLI if `LookupEvents` can do the search, or else one of operators.
 /// With `file`, it writes the whole records to a file whose name begins so.
 pub(super) fn command(
-    visit: &Visit,
+    context: &RequestContext,
     search: &SearchAudit,
     limit: usize,
     file: Option<&str>,
 ) -> Command {
-    let region = visit.region().as_str();
+    let region = context.region().as_str();
     let saving = |options: &str, ending: &str| {
         file.map(|name| format!(" {options} > {name}.{ending}")).unwrap_or_default()
     };
     if let Some(options) = lookup_options(search) {
-        let origin = &visit.client.origin;
+        let origin = &context.client.origin;
         let limit = limit.to_string();
         let start = ["aws", "cloudtrail", "lookup-events", "--region", region, "--endpoint-url"];
         let words = start.into_iter().chain([origin, "--max-items", &limit]);
@@ -118,7 +118,7 @@ pub(super) fn command(
         let lines = "--query 'Events[].[CloudTrailEvent] || `[]`' --output text";
         return Command { line: line + &saving(lines, "jsonl"), note: "" };
     }
-    let account = visit.caller.iter().map(|caller| format!("--account={}", caller.account));
+    let account = context.caller.iter().map(|caller| format!("--account={}", caller.account));
     let options: Vec<String> =
         account.chain(operator_options(search)).chain([format!("--limit={limit}")]).collect();
     let start = ["audit", "search", "--region", region].into_iter();
@@ -128,7 +128,7 @@ pub(super) fn command(
     } else {
         "For operators, because the AWS CLI lacks these filters."
     };
-    Command { line: visit.operator_command(&words) + &saving("--json", "json"), note }
+    Command { line: context.operator_command(&words) + &saving("--json", "json"), note }
 }
 
 fn time_options(search: &SearchAudit, names: [&str; 2]) -> Vec<String> {

@@ -10,25 +10,25 @@ use meridian_model::Timestamp;
 
 use super::list::{command_card, find, key_link, outcome};
 use crate::client::{Failure, Kind};
+use crate::context::RequestContext;
 use crate::listing;
 use crate::page::Page;
 use crate::records::Record;
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::Visit;
 
-pub(super) async fn page(visit: &Visit, id: &str) -> Result<Page, Failure> {
-    let at = visit.query("at").and_then(|at| at.parse::<u64>().ok()).map(Timestamp::from_millis);
+pub(super) async fn page(context: &RequestContext, id: &str) -> Result<Page, Failure> {
+    let at = context.query("at").and_then(|at| at.parse::<u64>().ok()).map(Timestamp::from_millis);
     let search = SearchAudit {
         since: at,
         until: at.map(|at| at.plus(Duration::from_secs(1))),
         terms: vec![Term::EventId(id.to_owned())],
         ..SearchAudit::default()
     };
-    let found = find(visit, &search, None).await?;
+    let found = find(context, &search, None).await?;
     let record = Record::all(&found).into_iter().next().ok_or_else(|| absence(&found))?;
     let node = found.records.first().map(|(node, _)| *node).unwrap_or_default();
     let json = format!("{:#}", record.0);
-    let trail = html! { a href=(visit.link(&["audit"])) { "Audit trail" } " / Record" };
+    let trail = html! { a href=(context.link(&["audit"])) { "Audit trail" } " / Record" };
     let error = record.error().map(|code| {
         let message = record.text("/errorMessage").unwrap_or_default();
         ui::notice(Tone::Bad, &format!("{code}:"), message, None)
@@ -42,12 +42,12 @@ pub(super) async fn page(visit: &Visit, id: &str) -> Result<Page, Failure> {
             }
         }
         (ui::notices("Error", error.as_slice()))
-        (Card::new("Call", Width::Half).with(call(visit, &record, node)))
-        (Card::new("Caller", Width::Half).with(caller(visit, &record)))
+        (Card::new("Call", Width::Half).with(call(context, &record, node)))
+        (Card::new("Caller", Width::Half).with(caller(context, &record)))
         (Card::new("Whole record", Width::Full)
             .links(ui::copy(&json, "the record"))
             .with(ui::code_block("The record as JSON", &json)))
-        (command_card(visit, &search))
+        (command_card(context, &search))
     };
     Ok(Page::new(record.operation(), content))
 }
@@ -68,13 +68,13 @@ fn absence(page: &AuditPage) -> Failure {
     Failure::new(Kind::NotFound, message)
 }
 
-fn call(visit: &Visit, record: &Record, node: u64) -> Markup {
+fn call(context: &RequestContext, record: &Record, node: u64) -> Markup {
     let at = record.time();
     let time = format!("{} {} UTC", format::date(at), format::clock_with_seconds(at));
     let kind = if record.0["readOnly"] == true { "Read" } else { "Change" };
     let request = record.text("/requestID").map(|id| ui::identifier(id, "the request ID"));
     let key = record.key_id().map(|id| {
-        html! { p { (key_link(visit, record)) " " (related(visit, "key", id, "Its records")) } }
+        html! { p { (key_link(context, record)) " " (related(context, "key", id, "Its records")) } }
     });
     listing::known_facts([
         ("Time", Some(format::time_as(at, &time))),
@@ -82,15 +82,15 @@ fn call(visit: &Visit, record: &Record, node: u64) -> Markup {
         ("Kind", Some(html! { (kind) })),
         ("Key", key),
         ("Request ID", request),
-        ("Recorded by", Some(html! { (visit.region()) ", node " (node) })),
+        ("Recorded by", Some(html! { (context.region()) ", node " (node) })),
     ])
 }
 
-fn caller(visit: &Visit, record: &Record) -> Markup {
+fn caller(context: &RequestContext, record: &Record) -> Markup {
     let text = |path| record.text(path).map(|it| html! { (it) });
     let code = |path| record.text(path).map(|it| html! { code { (it) } });
     let others =
-        record.text("/userIdentity/arn").map(|it| related(visit, "principal", it, "Its calls"));
+        record.text("/userIdentity/arn").map(|it| related(context, "principal", it, "Its calls"));
     let through = record.0.get("sessionCredentialFromConsole").map(|_| html! { "The console" });
     let name = html! { p { (record.caller()) @if let Some(link) = others { " " (link) } } };
     listing::known_facts([
@@ -103,6 +103,6 @@ fn caller(visit: &Visit, record: &Record) -> Markup {
     ])
 }
 
-fn related(visit: &Visit, filter: &str, value: &str, text: &str) -> Markup {
-    html! { a.related href=(visit.link(&["audit"]).with(filter, value)) { (text) } }
+fn related(context: &RequestContext, filter: &str, value: &str, text: &str) -> Markup {
+    html! { a.related href=(context.link(&["audit"]).with(filter, value)) { (text) } }
 }

@@ -5,7 +5,7 @@ use meridian_model::{Region, Timestamp};
 use serde_json::json;
 
 use super::survey::{Seen, Survey};
-use crate::visit::Known;
+use crate::context::Known;
 
 pub(crate) const NOW: Timestamp = Timestamp::from_millis(1_000_000_000);
 

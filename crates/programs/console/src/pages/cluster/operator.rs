@@ -4,28 +4,28 @@ use maud::{Markup, html};
 use meridian_model::Region;
 
 use crate::client::command_line;
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::Action;
 use crate::settings::Operator;
 use crate::ui::{self, Tone};
-use crate::visit::{Mistake, Values, Visit};
 
 /// Returns the connection of the operator, if its node serves this Region.
-pub(crate) fn in_region<'a>(visit: &'a Visit, region: &Region) -> Option<&'a Operator> {
-    visit.operator().filter(|_| visit.settings().regions.contains(region))
+pub(crate) fn in_region<'a>(context: &'a RequestContext, region: &Region) -> Option<&'a Operator> {
+    context.operator().filter(|_| context.settings().regions.contains(region))
 }
 
 /// Returns a command for a Region. It has the options of the connection only if this reaches it.
-pub(crate) fn command(visit: &Visit, region: &Region, words: &[&str]) -> String {
+pub(crate) fn command(context: &RequestContext, region: &Region, words: &[&str]) -> String {
     let words = [words, &["--region", region.as_str()]].concat();
-    match in_region(visit, region) {
-        Some(_) => visit.operator_command(&words),
+    match in_region(context, region) {
+        Some(_) => context.operator_command(&words),
         None => command_line(["meridian"].iter().chain(&words)),
     }
 }
 
 /// Returns the Region in a field.
-pub(crate) fn region_in(values: &Values, field: &str) -> Result<Region, Mistake> {
-    values.text(field).parse().map_err(|_| Mistake::new(field, "Choose a Region."))
+pub(crate) fn region_in(values: &Values, field: &str) -> Result<Region, FieldError> {
+    values.text(field).parse().map_err(|_| FieldError::new(field, "Choose a Region."))
 }
 
 /// Completes an action of operators with its explanation. Unless this console `can_run` it, the

@@ -8,12 +8,11 @@ use meridian_api_types::admin::RegionStatus;
 use meridian_model::{Region, Timestamp};
 
 use super::health::{self, Flow, roles};
-use super::replication;
 use super::survey::{Seen, Survey};
-use super::{names, sentence};
+use super::{names, replication, sentence};
+use crate::context::{ACTION, DISMISS, Dismissed, RequestContext};
 use crate::page::Page;
 use crate::ui::{self, Tone, format};
-use crate::visit::{ACTION, DISMISS, Dismissed, Visit};
 
 /// The most problems in one card.
 const SHOWN_MAX: usize = 6;
@@ -42,15 +41,15 @@ impl Next {
         }
     }
 
-    fn link(&self, visit: &Visit) -> Option<Markup> {
-        let page = visit.link(&[self.segment()]);
+    fn link(&self, context: &RequestContext) -> Option<Markup> {
+        let page = context.link(&[self.segment()]);
         // The page Faults has these forms too.
-        let forms = if visit.segments == ["faults"] { visit.here() } else { page.clone() };
+        let forms = if context.segments == ["faults"] { context.here() } else { page.clone() };
         let (link, text) = match self {
             Self::Promote(from) => (forms.with(ACTION, "promote").with("_from", from), "Promote"),
             Self::FailBack(to) => (forms.with(ACTION, "fail-back").with("_to", to), "Fail back"),
             Self::Nodes | Self::Links | Self::LostChanges | Self::Recovery
-                if visit.segments == [self.segment()] =>
+                if context.segments == [self.segment()] =>
             {
                 return None;
             }
@@ -84,11 +83,15 @@ impl Problem {
 pub(crate) struct Problems(Vec<Problem>);
 
 impl Problems {
-    pub(crate) fn of(visit: &Visit, survey: &Survey) -> Self {
+    pub(crate) fn of(context: &RequestContext, survey: &Survey) -> Self {
         // Every cluster for development has risks, such as the lack of a backup.
-        let mut problems = Self::find(survey, !visit.is_for_development());
-        problems.0.retain(|it| it.code.as_ref().is_none_or(|code| !visit.dismissed.contains(code)));
-        if let Some(problem) = of_connection(survey, visit.region()).filter(|_| !visit.has_api()) {
+        let mut problems = Self::find(survey, !context.is_for_development());
+        problems
+            .0
+            .retain(|it| it.code.as_ref().is_none_or(|code| !context.dismissed.contains(code)));
+        if let Some(problem) =
+            of_connection(survey, context.region()).filter(|_| !context.has_api())
+        {
             problems.0.insert(0, problem);
         }
         problems
@@ -128,9 +131,9 @@ impl Problems {
     }
 
     /// Returns a card with the worst problems; nothing if there are none.
-    pub(crate) fn worst(&self, visit: &Visit) -> Markup {
+    pub(crate) fn worst(&self, context: &RequestContext) -> Markup {
         let shown = self.0.iter().take(SHOWN_MAX);
-        let mut notices: Vec<Markup> = shown.map(|problem| notice(visit, problem)).collect();
+        let mut notices: Vec<Markup> = shown.map(|problem| notice(context, problem)).collect();
         if self.0.len() > SHOWN_MAX {
             let more = format!("And {} more.", self.0.len() - SHOWN_MAX);
             let places = "The pages Regions, Replication and Recovery list them all.";
@@ -140,12 +143,12 @@ impl Problems {
     }
 
     /// Returns a card with the problems of the present page, and the Regions that need a recovery.
-    pub(crate) fn of_page(&self, visit: &Visit) -> Markup {
+    pub(crate) fn of_page(&self, context: &RequestContext) -> Markup {
         let is_shown = |problem: &&Problem| {
-            visit.segments == [problem.next.segment()]
+            context.segments == [problem.next.segment()]
                 || problem.tone == Tone::Bad && problem.next.segment() == "recovery"
         };
-        let notices = self.0.iter().filter(is_shown).map(|problem| notice(visit, problem));
+        let notices = self.0.iter().filter(is_shown).map(|problem| notice(context, problem));
         ui::notices("Problems", &notices.collect::<Vec<_>>())
     }
 
@@ -159,13 +162,13 @@ impl Problems {
     }
 }
 
-fn notice(visit: &Visit, problem: &Problem) -> Markup {
+fn notice(context: &RequestContext, problem: &Problem) -> Markup {
     let links = html! {
-        @if let Some(link) = problem.next.link(visit) { (link) }
+        @if let Some(link) = problem.next.link(context) { (link) }
         @if let Some(code) = &problem.code {
-            form.dismiss method="post" action=(visit.link(&[DISMISS])) {
-                input type="hidden" name="_token" value=(visit.form_token);
-                input type="hidden" name="back" value=(visit.here());
+            form.dismiss method="post" action=(context.link(&[DISMISS])) {
+                input type="hidden" name="_token" value=(context.form_token);
+                input type="hidden" name="back" value=(context.here());
                 button.link name=(DISMISS) value=(code) { "Dismiss" }
             }
         }
@@ -232,7 +235,7 @@ fn way_on(survey: &Survey, lost: &Region) -> (String, Next) {
 fn promise(standby: &RegionStatus, lost: &Region) -> Option<String> {
     let watch = standby.failover.as_ref()?.standby_for.iter().find(|it| it.region == *lost)?;
     let region = &standby.region;
-    match (watch.state.as_str(), &watch.obstacle) {
+    match (watch.state.as_str(), &watch.blocker) {
         ("taking over", _) => Some(format!("Its standby {region} is taking over.")),
         ("joined", None) => Some(format!("Its standby {region} takes over if that lasts.")),
         (_, Some(_) | None) => None,

@@ -10,36 +10,37 @@ use super::problems::Problems;
 use super::survey::{Seen, Survey};
 use super::{dash, health, operator, or_dash};
 use crate::client::Failure;
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::page::{self, Outcome};
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::{Mistake, Values, Visit};
 
-pub(crate) async fn page(visit: &Visit) -> Outcome {
-    let (survey, listed) = tokio::join!(Survey::load(visit), endpoints(visit));
+pub(crate) async fn page(context: &RequestContext) -> Outcome {
+    let (survey, listed) = tokio::join!(Survey::load(context), endpoints(context));
     let survey = survey?;
-    let problems = Problems::of(visit, &survey);
-    let transfer = transfer(visit);
+    let problems = Problems::of(context, &survey);
+    let transfer = transfer(context);
     // A status from the Region proves that the caller may see its configuration.
-    let own = survey.of(visit.region()).filter(|_| visit.has_api());
+    let own = survey.of(context.region()).filter(|_| context.has_api());
     let endpoints = own.and_then(|seen| seen.answer.as_ref().err().cloned()).map_or(listed, Err);
     let content = html! {
-        (ui::heading("Regions", problems.summary(&survey), page::updated(visit)))
-        (problems.of_page(visit))
+        (ui::heading("Regions", problems.summary(&survey), page::updated(context)))
+        (problems.of_page(context))
         @for seen in &survey.regions { (region_card(&survey, seen, &transfer)) }
         (Card::new("Private endpoints", Width::Full)
-            .note(format!("of this node in {}", visit.region()))
+            .note(format!("of this node in {}", context.region()))
             .of(&endpoints, |endpoints| endpoint_table(endpoints)))
     };
     Ok(problems.page("Regions", content).actions([transfer]).into())
 }
 
-async fn endpoints(visit: &Visit) -> Result<Vec<VpcEndpoint>, Failure> {
-    let Some(operator) = visit.operator().filter(|_| !visit.has_api()) else {
-        return Ok(visit.settings().private_endpoints.clone());
+async fn endpoints(context: &RequestContext) -> Result<Vec<VpcEndpoint>, Failure> {
+    let Some(operator) = context.operator().filter(|_| !context.has_api()) else {
+        return Ok(context.settings().private_endpoints.clone());
     };
-    let listing = async { Ok(operator.client.call(Some(visit.region()), ListVpcEndpoints).await?) };
-    visit.in_time(visit.region(), listing).await
+    let listing =
+        async { Ok(operator.client.call(Some(context.region()), ListVpcEndpoints).await?) };
+    context.in_time(context.region(), listing).await
 }
 
 fn region_card(survey: &Survey, seen: &Seen, transfer: &Action) -> Markup {
@@ -145,26 +146,26 @@ fn parse_node(text: &str) -> Option<(Region, u64)> {
     region.parse().ok().zip(node.parse().ok())
 }
 
-fn transfer(visit: &Visit) -> Action {
-    let chosen = visit.query("_node").and_then(parse_node);
-    let can_run = chosen.is_some_and(|(region, _)| operator::in_region(visit, &region).is_some());
-    let action = Action::new(visit, "transfer", "Transfer leadership", plan_transfer)
-        .fields([Field::fixed(visit, "node", "New leader")])
+fn transfer(context: &RequestContext) -> Action {
+    let chosen = context.query("_node").and_then(parse_node);
+    let can_run = chosen.is_some_and(|(region, _)| operator::in_region(context, &region).is_some());
+    let action = Action::new(context, "transfer", "Transfer leadership", plan_transfer)
+        .fields([Field::fixed(context, "node", "New leader")])
         .submit("Transfer");
     let text = "The leader hands over to this node. Changes wait for a moment, and none is lost.";
     operator::explained(action, can_run, text)
 }
 
-fn plan_transfer(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
+fn plan_transfer(context: &RequestContext, values: &Values) -> Result<Plan, FieldError> {
     let (region, node) = parse_node(values.text("node"))
-        .ok_or_else(|| Mistake::new("node", "This is not a node, such as us-east-1/2."))?;
+        .ok_or_else(|| FieldError::new("node", "This is not a node, such as us-east-1/2."))?;
     let words = ["member", "transfer-leader", "--to", &node.to_string()];
-    let commands = vec![operator::command(visit, &region, &words)];
-    let Some(operator) = operator::in_region(visit, &region) else {
+    let commands = vec![operator::command(context, &region, &words)];
+    let Some(operator) = operator::in_region(context, &region) else {
         return Ok(Plan::only_commands(commands));
     };
     let client = operator.client.clone();
-    let here = visit.here();
+    let here = context.here();
     Ok(Plan::new(commands, async move {
         client.call(Some(&region), TransferLeader { to: Some(node) }).await?;
         Ok(Done::at(here, format!("Node {node} leads {region} now.")))

@@ -10,20 +10,20 @@ use super::health::Flow;
 use super::problems::Problems;
 use super::survey::Survey;
 use super::{names, or_dash, sentence};
+use crate::context::RequestContext;
 use crate::page::{self, Outcome};
 use crate::ui::{self, Card, Width, format};
-use crate::visit::Visit;
 
 /// The most rows of a list of changes.
 const ROWS_MAX: usize = 50;
 
-pub(crate) async fn page(visit: &Visit) -> Outcome {
-    let survey = Survey::load(visit).await?;
-    let problems = Problems::of(visit, &survey);
+pub(crate) async fn page(context: &RequestContext) -> Outcome {
+    let survey = Survey::load(context).await?;
+    let problems = Problems::of(context, &survey);
     let sentence = "Each Region sends the changes of shared keys and of identities to the others.";
     let content = html! {
-        (ui::heading("Replication", sentence, page::updated(visit)))
-        (problems.of_page(visit))
+        (ui::heading("Replication", sentence, page::updated(context)))
+        (problems.of_page(context))
         (Card::new("Links", Width::Full).note("each direction").with(links(&survey)))
         (Card::new("Pending changes", Width::Full)
             .note("that other Regions have not confirmed")

@@ -8,9 +8,9 @@ use meridian_api_types::console::DescribeCluster;
 use meridian_model::{Region, Timestamp};
 
 use crate::client::{Failure, Kind};
+use crate::context::{Known, RequestContext};
 use crate::settings::Operator;
 use crate::ui;
-use crate::visit::{Known, Visit};
 
 /// The answer of one Region.
 #[derive(Clone, Debug)]
@@ -49,23 +49,23 @@ pub(crate) struct Survey {
 
 impl Survey {
     /// Asks each Region once. Fails only if the caller may not see the cluster.
-    pub(crate) async fn load(visit: &Visit) -> Result<Self, Failure> {
-        if !is_allowed(visit) {
+    pub(crate) async fn load(context: &RequestContext) -> Result<Self, Failure> {
+        if !is_allowed(context) {
             let message = "You need meridian:DescribeCluster, and an account in \
                            `[console] cluster_accounts`.";
             return Err(Failure::new(Kind::Denied, message));
         }
-        let known = visit.regions();
-        let mut regions = join_all(known.iter().map(|region| ask(visit, region))).await;
+        let known = context.regions();
+        let mut regions = join_all(known.iter().map(|region| ask(context, region))).await;
         // An operator learns of the other Regions from the links.
         let links = regions.iter().filter_map(Seen::last).flat_map(|status| &status.links);
         let mut others: Vec<Region> = links.map(|link| link.peer.clone()).collect();
         others.retain(|region| !known.contains(region));
         others.sort();
         others.dedup();
-        regions.extend(join_all(others.iter().map(|region| ask(visit, region))).await);
+        regions.extend(join_all(others.iter().map(|region| ask(context, region))).await);
         regions.sort_by(|one, other| one.region.cmp(&other.region));
-        Ok(Self { now: visit.now(), regions })
+        Ok(Self { now: context.now(), regions })
     }
 
     pub(crate) fn names(&self) -> Vec<Region> {
@@ -122,30 +122,30 @@ impl Survey {
 }
 
 /// Returns whether the caller may see the cluster. If that is unknown, each Region decides.
-pub(crate) fn is_allowed(visit: &Visit) -> bool {
-    visit.caller.as_ref().is_none_or(|caller| caller.sees_cluster)
+pub(crate) fn is_allowed(context: &RequestContext) -> bool {
+    context.caller.as_ref().is_none_or(|caller| caller.sees_cluster)
 }
 
-async fn ask(visit: &Visit, region: &Region) -> Seen {
-    let answer = match visit.operator().filter(|_| !visit.has_api()) {
-        Some(operator) => visit.in_time(region, ask_as_operator(visit, operator, region)).await,
-        None => visit.read_in(region, DescribeCluster {}).await,
+async fn ask(context: &RequestContext, region: &Region) -> Seen {
+    let answer = match context.operator().filter(|_| !context.has_api()) {
+        Some(operator) => context.in_time(region, ask_as_operator(context, operator, region)).await,
+        None => context.read_in(region, DescribeCluster {}).await,
     };
     Seen {
         region: region.clone(),
-        answer: visit.or_last(region, format!("status {region}"), answer),
+        answer: context.or_last(region, format!("status {region}"), answer),
     }
 }
 
 async fn ask_as_operator(
-    visit: &Visit,
+    context: &RequestContext,
     Operator { client, .. }: &Operator,
     region: &Region,
 ) -> Result<RegionStatus, Failure> {
-    if visit.settings().regions.contains(region) {
+    if context.settings().regions.contains(region) {
         return Ok(client.call(Some(region), GetStatus).await?);
     }
-    Ok(client.relayed_by(visit.region().clone()).call(Some(region), GetStatus).await?)
+    Ok(client.relayed_by(context.region().clone()).call(Some(region), GetStatus).await?)
 }
 
 #[cfg(test)]

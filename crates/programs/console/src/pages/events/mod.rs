@@ -12,10 +12,9 @@ pub(super) mod topics;
 use maud::{Markup, Render, html};
 
 use crate::client::Failure;
-use crate::listing;
+use crate::context::RequestContext;
 use crate::page::Outcome;
-use crate::ui;
-use crate::visit::Visit;
+use crate::{listing, ui};
 
 const TABS: [(&[&str], &str); 5] = [
     (&["events"], "Rules"),
@@ -25,28 +24,28 @@ const TABS: [(&[&str], &str); 5] = [
     (&["events", "test"], "Pattern test"),
 ];
 
-pub(super) async fn page(visit: &Visit, rest: &[&str]) -> Outcome {
+pub(super) async fn page(context: &RequestContext, rest: &[&str]) -> Outcome {
     let page = match rest {
-        [] => rules::page(visit).await,
-        ["rules", name] => rule::page(visit, listing::name_in(visit, name)).await?,
-        ["topics"] => topics::page(visit).await,
-        ["topics", name] => topic::page(visit, name).await?,
-        ["topics", topic, id] => subscription::page(visit, topic, id).await?,
-        ["subscriptions"] => subscriptions::page(visit).await,
-        ["deliveries"] => subscriptions::waiting_page(visit).await,
-        ["test"] => patterns::page(visit).await,
+        [] => rules::page(context).await,
+        ["rules", name] => rule::page(context, listing::name_in(context, name)).await?,
+        ["topics"] => topics::page(context).await,
+        ["topics", name] => topic::page(context, name).await?,
+        ["topics", topic, id] => subscription::page(context, topic, id).await?,
+        ["subscriptions"] => subscriptions::page(context).await,
+        ["deliveries"] => subscriptions::waiting_page(context).await,
+        ["test"] => patterns::page(context).await,
         _ => return Err(Failure::no_such_page()),
     };
     Ok(page.into())
 }
 
 /// Returns the title and the tabs of the lists.
-fn heading(visit: &Visit, buttons: impl Render) -> Markup {
+fn heading(context: &RequestContext, buttons: impl Render) -> Markup {
     let sentence = format!(
         "Rules and alarms in {} send messages to topics, and topics to their webhooks.",
-        visit.region()
+        context.region()
     );
     let tabs =
-        TABS.map(|(path, title)| (html! { (title) }, visit.link(path), visit.segments == path));
+        TABS.map(|(path, title)| (html! { (title) }, context.link(path), context.segments == path));
     html! { (ui::heading("Events", sentence, buttons)) (ui::tabs("Parts of events", tabs)) }
 }

@@ -6,11 +6,11 @@ use meridian_system::time_text::iso_seconds;
 use serde_json::{Value, json};
 
 use crate::client::ApiRequest;
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::listing;
 use crate::page::Page;
 use crate::ui::{self, Tone};
-use crate::visit::{Mistake, Values, Visit};
 
 const TEST: &str = "events:TestEventPattern";
 const API_CALL: &str = "AWS API Call via CloudTrail";
@@ -73,8 +73,8 @@ pub(super) fn field(pattern: &str) -> Field {
         .for_errors(&["InvalidEventPatternException"])
 }
 
-fn example(visit: &Visit, kind: &str) -> Value {
-    let key = listing::arn(visit, "kms", &format!("key/{EXAMPLE_KEY}"));
+fn example(context: &RequestContext, kind: &str) -> Value {
+    let key = listing::arn(context, "kms", &format!("key/{EXAMPLE_KEY}"));
     let (source, resources, detail) = match kind {
         API_CALL => {
             let detail = json!({
@@ -91,7 +91,7 @@ fn example(visit: &Visit, kind: &str) -> Value {
                 "state": {"value": "ALARM"},
                 "previousState": {"value": "OK"},
             });
-            ("aws.cloudwatch", vec![listing::arn(visit, "cloudwatch", "alarm:example")], detail)
+            ("aws.cloudwatch", vec![listing::arn(context, "cloudwatch", "alarm:example")], detail)
         }
         _ => ("aws.kms", vec![key], json!({"key-id": EXAMPLE_KEY})),
     };
@@ -100,20 +100,20 @@ fn example(visit: &Visit, kind: &str) -> Value {
         "id": "example",
         "detail-type": kind,
         "source": source,
-        "account": visit.caller.as_ref().map(|caller| caller.account.to_string()),
-        "time": iso_seconds(visit.now()),
-        "region": visit.region(),
+        "account": context.caller.as_ref().map(|caller| caller.account.to_string()),
+        "time": iso_seconds(context.now()),
+        "region": context.region(),
         "resources": resources,
         "detail": detail,
     })
 }
 
-pub(super) async fn page(visit: &Visit) -> Page {
+pub(super) async fn page(context: &RequestContext) -> Page {
     let of_rule = async {
-        let name = visit.query("rule")?;
-        Some(visit.read(DescribeRule { name: name.into() }).await)
+        let name = context.query("rule")?;
+        Some(context.read(DescribeRule { name: name.into() }).await)
     };
-    let (rule, permissions) = tokio::join!(of_rule, visit.permissions(&[(TEST, "*")]));
+    let (rule, permissions) = tokio::join!(of_rule, context.permissions(&[(TEST, "*")]));
     let (pattern, failure) = match rule {
         Some(Ok(rule)) => (rule.event_pattern, None),
         Some(Err(failure)) => (String::new(), Some(failure)),
@@ -123,28 +123,28 @@ pub(super) async fn page(visit: &Visit) -> Page {
         failure.map(|it| ui::notice(Tone::Warn, "The rule is missing.", &it.message, None));
     let events = EXAMPLES.into_iter().chain([["own", "Your own event", "Any event, as JSON"]]);
     let own = Field::lines("Event", "Event as JSON", 14)
-        .value(format!("{:#}", example(visit, DELETION)))
+        .value(format!("{:#}", example(context, DELETION)))
         .required()
         .only_if("example", &["own"])
         .for_errors(&["ValidationException"]);
-    let form = Action::new(visit, "test", "Test a pattern", plan)
+    let form = Action::new(context, "test", "Test a pattern", plan)
         .text(html! { p { "The test sends no message. The examples have only the main members." } })
         .fields([field(&pattern), Field::radios("example", "Event", events), own])
         .submit("Test")
         .even_without_leader()
         .unless(permissions.missing(TEST));
-    let content = html! { (super::heading(visit, "")) (ui::notices("Rule", notice.as_slice())) };
+    let content = html! { (super::heading(context, "")) (ui::notices("Rule", notice.as_slice())) };
     Page::new("Pattern test", content).form(form, html! {})
 }
 
-fn plan(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
+fn plan(context: &RequestContext, values: &Values) -> Result<Plan, FieldError> {
     let event = match EXAMPLES.iter().find(|[name, ..]| *name == values.text("example")) {
-        Some([.., kind]) => example(visit, kind),
+        Some([.., kind]) => example(context, kind),
         None => serde_json::from_str(values.text("Event"))
-            .map_err(|error| Mistake::new("Event", format!("This is not JSON: {error}.")))?,
+            .map_err(|error| FieldError::new("Event", format!("This is not JSON: {error}.")))?,
     };
     let event_pattern = values.text("EventPattern").to_owned();
-    let client = visit.client.clone();
+    let client = context.client.clone();
     let call = TestEventPattern { event_pattern, event: event.to_string() }.call();
     Ok(Plan::new(vec![client.command(&call)], async move {
         Ok(Done::Show(result(client.send(&call).await?.result, &event)))

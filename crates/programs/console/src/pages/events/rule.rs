@@ -10,55 +10,56 @@ use super::rules::{self, PUT, WITH_READS};
 use super::topics::Choices;
 use super::{patterns, targets};
 use crate::client::{Call, Failure};
+use crate::context::{Permissions, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::listing;
 use crate::page::Page;
 use crate::ui::{self, Card, Width, format};
-use crate::visit::{Permissions, Values, Visit};
 
 const ENABLE: &str = "events:EnableRule";
 const DISABLE: &str = "events:DisableRule";
 const DELETE: &str = "events:DeleteRule";
 
-pub(super) async fn page(visit: &Visit, name: &str) -> Result<Page, Failure> {
-    let arn = rules::arn(visit, name);
+pub(super) async fn page(context: &RequestContext, name: &str) -> Result<Page, Failure> {
+    let arn = rules::arn(context, name);
     let wanted = [PUT, ENABLE, DISABLE, DELETE, targets::ADD, targets::REMOVE];
     let wanted = wanted.map(|action| (action, arn.as_str()));
     let (rule, listed, permissions, topics) = tokio::join!(
-        visit.read(DescribeRule { name: name.into() }),
-        visit.read(ListTargetsByRule { rule: name.into() }),
-        visit.permissions(&wanted),
-        Choices::load(visit, "add-target"),
+        context.read(DescribeRule { name: name.into() }),
+        context.read(ListTargetsByRule { rule: name.into() }),
+        context.permissions(&wanted),
+        Choices::load(context, "add-target"),
     );
     let rule = rule?;
     let listed = listed.map(|response| response.targets);
-    let edit = edit(visit, &rule).unless(permissions.missing(PUT));
-    let [enable, disable] = switches(visit, &rule, &permissions);
-    let delete = delete(visit, name, listed.as_deref().unwrap_or_default(), &permissions);
-    let add = targets::add(visit, name, &listed, &topics).unless(permissions.missing(targets::ADD));
-    let remove = targets::remove(visit, name, listed.as_deref().unwrap_or_default())
+    let edit = edit(context, &rule).unless(permissions.missing(PUT));
+    let [enable, disable] = switches(context, &rule, &permissions);
+    let delete = delete(context, name, listed.as_deref().unwrap_or_default(), &permissions);
+    let add =
+        targets::add(context, name, &listed, &topics).unless(permissions.missing(targets::ADD));
+    let remove = targets::remove(context, name, listed.as_deref().unwrap_or_default())
         .unless(permissions.missing(targets::REMOVE));
     let menu = html! {
         @if rule.state == "DISABLED" { (enable.link("Enable")) }
         @else { (disable.link("Disable")) }
         (delete.link("Delete"))
     };
-    let way = html! { a href=(visit.link(&["events"])) { "Events" } " / Rule" };
+    let way = html! { a href=(context.link(&["events"])) { "Events" } " / Rule" };
     let buttons = html! { (ui::menu("Rule actions", menu)) (edit.main_button()) };
     let content = html! {
         (listing::heading(way, (name, rules::badge(&rule)), &arn, buttons))
         (Card::new("Targets", Width::Full)
             .links(add.link("Add target"))
-            .of(&listed, |listed| targets::table(visit, listed, &remove)))
-        (pattern_card(visit, &rule))
+            .of(&listed, |listed| targets::table(context, listed, &remove)))
+        (pattern_card(context, &rule))
     };
     Ok(Page::new(name, content).actions([edit, enable, disable, delete, add, remove]))
 }
 
-fn pattern_card(visit: &Visit, rule: &Rule) -> Markup {
+fn pattern_card(context: &RequestContext, rule: &Rule) -> Markup {
     let pattern = &rule.event_pattern;
     let description = rule.description.as_deref().unwrap_or_default();
-    let test = visit.link(&["events", "test"]).with("rule", &rule.name);
+    let test = context.link(&["events", "test"]).with("rule", &rule.name);
     let content = html! {
         @if !description.is_empty() { (ui::facts([("Description", html! { (description) })])) }
         (ui::code_block("The pattern", &patterns::readable(pattern)))
@@ -69,9 +70,9 @@ fn pattern_card(visit: &Visit, rule: &Rule) -> Markup {
         .with(content)
 }
 
-fn edit(visit: &Visit, rule: &Rule) -> Action {
+fn edit(context: &RequestContext, rule: &Rule) -> Action {
     let former = rule.clone();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let request = PutRule {
             name: former.name.clone(),
             role_arn: former.role_arn.clone(),
@@ -79,9 +80,9 @@ fn edit(visit: &Visit, rule: &Rule) -> Action {
             event_pattern: values.text("EventPattern").into(),
             state: values.owned("State"),
         };
-        Ok(Plan::call(visit, Call::of(request), "The rule is changed."))
+        Ok(Plan::call(context, Call::of(request), "The rule is changed."))
     };
-    Action::new(visit, "edit", "Edit rule", plan).submit("Save").asking_after_changes().fields([
+    Action::new(context, "edit", "Edit rule", plan).submit("Save").asking_after_changes().fields([
         Field::lines("Description", "Description", 2)
             .value(rule.description.as_deref().unwrap_or_default()),
         patterns::field(&rule.event_pattern),
@@ -89,10 +90,11 @@ fn edit(visit: &Visit, rule: &Rule) -> Action {
     ])
 }
 
-fn switches(visit: &Visit, rule: &Rule, permissions: &Permissions) -> [Action; 2] {
+fn switches(context: &RequestContext, rule: &Rule, permissions: &Permissions) -> [Action; 2] {
     let action = |name, title, permission: &'static str, call: Call, notice: &'static str| {
-        let plan = move |visit: &Visit, _: &_| Ok(Plan::call(visit, call.clone(), notice));
-        Action::new(visit, name, title, plan).unless(permissions.missing(permission))
+        let plan =
+            move |context: &RequestContext, _: &_| Ok(Plan::call(context, call.clone(), notice));
+        Action::new(context, name, title, plan).unless(permissions.missing(permission))
     };
     let consequences = html! {
         p { "Its targets get no events while it is disabled, and do not get these later." }
@@ -122,17 +124,22 @@ fn switches(visit: &Visit, rule: &Rule, permissions: &Permissions) -> [Action; 2
 }
 
 /// Returns the action that deletes a rule. The API demands that its targets are removed first.
-fn delete(visit: &Visit, name: &str, listed: &[ListedTarget], permissions: &Permissions) -> Action {
+fn delete(
+    context: &RequestContext,
+    name: &str,
+    listed: &[ListedTarget],
+    permissions: &Permissions,
+) -> Action {
     let ids: Vec<&str> = listed.iter().map(|target| target.id.as_str()).collect();
     let removal = (!ids.is_empty()).then(|| targets::removal(name, &ids));
     let refusal = permissions.missing(targets::REMOVE).filter(|_| removal.is_some());
     let calls: Vec<Call> =
         removal.into_iter().chain([Call::of(DeleteRule { name: name.into() })]).collect();
-    let plan = move |visit: &Visit, _: &_| {
-        let done = Done::at(visit.link(&["events"]), "The rule is deleted.");
-        Ok(Plan::calls(visit, calls.clone(), done))
+    let plan = move |context: &RequestContext, _: &_| {
+        let done = Done::at(context.link(&["events"]), "The rule is deleted.");
+        Ok(Plan::calls(context, calls.clone(), done))
     };
-    Action::new(visit, "delete", "Delete rule", plan)
+    Action::new(context, "delete", "Delete rule", plan)
         .text(html! { p {
             b { (name) } " is deleted at once, with " (format::count(ids.len(), "target"))
             ". The topics stay."

@@ -8,24 +8,24 @@ use meridian_monitoring::shapes::events::{
 use super::patterns::{self, PRESETS};
 use super::topics::Choices;
 use crate::client::{ApiRequest, Call, Failure};
+use crate::context::{FieldError, Link, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::listing;
 use crate::listing::NAME_TAKEN;
 use crate::page::Page;
 use crate::ui::{self, Card, Filter, Tone, Width};
-use crate::visit::{Link, Mistake, Values, Visit};
 
 pub(super) const PUT: &str = "events:PutRule";
 pub(super) const WITH_READS: &str = "ENABLED_WITH_ALL_CLOUDTRAIL_MANAGEMENT_EVENTS";
 const STATES: [(&str, &str); 3] =
     [("ENABLED", "Enabled"), (WITH_READS, "Enabled, also for reads"), ("DISABLED", "Disabled")];
 
-pub(super) fn arn(visit: &Visit, name: &str) -> String {
-    listing::arn(visit, "events", &format!("rule/{name}"))
+pub(super) fn arn(context: &RequestContext, name: &str) -> String {
+    listing::arn(context, "events", &format!("rule/{name}"))
 }
 
-fn link(visit: &Visit, name: &str) -> Link {
-    listing::link_to(visit, &["events", "rules"], name)
+fn link(context: &RequestContext, name: &str) -> Link {
+    listing::link_to(context, &["events", "rules"], name)
 }
 
 pub(super) fn badge(rule: &Rule) -> Markup {
@@ -39,45 +39,45 @@ pub(super) fn state_field() -> Field {
         .hint("Calls that only read, such as Decrypt, reach only rules that are enabled for reads.")
 }
 
-pub(super) async fn page(visit: &Visit) -> Page {
-    let any = arn(visit, "*");
+pub(super) async fn page(context: &RequestContext) -> Page {
+    let any = arn(context, "*");
     let wanted = [(PUT, any.as_str())];
 
     let (rules, permissions, topics) = tokio::join!(
-        visit.read_all(|next_token| ListRules { next_token }),
-        visit.permissions(&wanted),
-        Choices::load(visit, "create"),
+        context.read_all(|next_token| ListRules { next_token }),
+        context.permissions(&wanted),
+        Choices::load(context, "create"),
     );
-    let create = action(visit, &topics).unless(permissions.missing(PUT));
+    let create = action(context, &topics).unless(permissions.missing(PUT));
     let filters = [Filter::text("q", "Name or pattern"), Filter::list("state", "State", STATES)];
     let card = html! {
-        (ui::filters(visit, &filters))
-        (rules.as_ref().map_or_else(ui::missing, |it| table(visit, &it.items, &filters, &create)))
+        (ui::filters(context, &filters))
+        (rules.as_ref().map_or_else(ui::missing, |it| table(context, &it.items, &filters, &create)))
     };
     let content = html! {
-        (super::heading(visit, create.main_button()))
+        (super::heading(context, create.main_button()))
         (Card::new("Rules", Width::Full).with(card))
     };
     Page::new("Events", content).actions([create])
 }
 
-fn table(visit: &Visit, rules: &[Rule], filters: &[Filter], create: &Action) -> Markup {
+fn table(context: &RequestContext, rules: &[Rule], filters: &[Filter], create: &Action) -> Markup {
     let is_wanted = |rule: &&Rule| {
         let texts =
             [&rule.name, rule.description.as_deref().unwrap_or_default(), &rule.event_pattern];
-        listing::matches(visit.query("q"), &texts)
-            && visit.query("state").is_none_or(|state| rule.state == state)
+        listing::matches(context.query("q"), &texts)
+            && context.query("state").is_none_or(|state| rule.state == state)
     };
     let found: Vec<&Rule> = rules.iter().filter(is_wanted).collect();
     if found.is_empty() {
-        return ui::no_match(visit, filters).unwrap_or_else(|| nothing(visit, create));
+        return ui::no_match(context, filters).unwrap_or_else(|| nothing(context, create));
     }
     let head = html! { th { "Name" } th { "State" } th { "Events" } th { "Description" } };
-    listing::paged(visit, "Rules", head, &found, |rule| {
+    listing::paged(context, "Rules", head, &found, |rule| {
         let Rule { name, event_pattern: pattern, .. } = rule;
         html! {
             tr data-key=(name) {
-                td.clip { a href=(link(visit, name)) { (name) } }
+                td.clip { a href=(link(context, name)) { (name) } }
                 td { (badge(rule)) }
                 td.clip {
                     @if let Some(title) = patterns::title(pattern) { (title) }
@@ -89,16 +89,16 @@ fn table(visit: &Visit, rules: &[Rule], filters: &[Filter], create: &Action) -> 
     })
 }
 
-fn nothing(visit: &Visit, create: &Action) -> Markup {
+fn nothing(context: &RequestContext, create: &Action) -> Markup {
     let event_pattern = patterns::preset("rotation").unwrap_or_default().to_string();
     let call = Call::of(PutRule { name: "rotations".into(), event_pattern, ..PutRule::default() });
-    let sentence = format!("No rules in {} yet.", visit.region());
-    ui::empty("bolt", &sentence, create.button(), &[visit.client.command(&call)])
+    let sentence = format!("No rules in {} yet.", context.region());
+    ui::empty("bolt", &sentence, create.button(), &[context.client.command(&call)])
 }
 
-fn action(visit: &Visit, topics: &Choices) -> Action {
+fn action(context: &RequestContext, topics: &Choices) -> Action {
     let kinds = PRESETS.into_iter().chain([["own", "Your own pattern", "Any events, also calls"]]);
-    Action::new(visit, "create", "Create rule", plan).fields([
+    Action::new(context, "create", "Create rule", plan).fields([
         Field::text("Name", "Name")
             .required()
             .hint("Up to 64 letters, digits, dots, hyphens and underscores.")
@@ -111,7 +111,7 @@ fn action(visit: &Visit, topics: &Choices) -> Action {
     ])
 }
 
-fn plan(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
+fn plan(context: &RequestContext, values: &Values) -> Result<Plan, FieldError> {
     let name = values.text("Name").trim();
     let pattern = patterns::preset(values.text("preset"))
         .map_or_else(|| values.text("EventPattern").to_owned(), |it| it.to_string());
@@ -129,13 +129,13 @@ fn plan(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
     };
     let targets: Vec<Target> = values.all("Targets").zip(1..).map(target).collect();
     if targets.len() > super::targets::MOST {
-        return Err(Mistake::new("Targets", super::targets::TOO_MANY));
+        return Err(FieldError::new("Targets", super::targets::TOO_MANY));
     }
     let lookup = DescribeRule { name: name.into() }.call();
     let put = Call::of(rule);
     let add = (!targets.is_empty()).then(|| Call::of(PutTargets { rule: name.into(), targets }));
-    let client = visit.client.clone();
-    let link = link(visit, name);
+    let client = context.client.clone();
+    let link = link(context, name);
     let commands = [&put].into_iter().chain(&add).map(|call| client.command(call)).collect();
     Ok(Plan::new(commands, async move {
         listing::refuse_if_taken(&client, &lookup, |_| true).await?;

@@ -11,11 +11,11 @@ use meridian_monitoring::shapes::sns::{
 use super::subscriptions::{Backlogs, Subscription};
 use super::topics;
 use crate::client::{Call, Failure};
+use crate::context::{RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::listing;
 use crate::page::{self, Page};
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::{Values, Visit};
 
 const SET: &str = "sns:SetSubscriptionAttributes";
 const UNSUBSCRIBE: &str = "sns:Unsubscribe";
@@ -25,35 +25,35 @@ const FORMATS: [[&str; 3]; 2] = [
     ["true", "The message alone", "Without a signature"],
 ];
 
-pub(super) async fn page(visit: &Visit, topic: &str, id: &str) -> Result<Page, Failure> {
-    let topic_arn = listing::arn(visit, "sns", topic);
+pub(super) async fn page(context: &RequestContext, topic: &str, id: &str) -> Result<Page, Failure> {
+    let topic_arn = listing::arn(context, "sns", topic);
     let arn = format!("{topic_arn}:{id}");
     let wanted = [SET, UNSUBSCRIBE].map(|action| (action, topic_arn.as_str()));
     let (described, backlogs, permissions) = tokio::join!(
-        visit.read(GetSubscriptionAttributes { subscription_arn: arn.clone() }),
-        Backlogs::load(visit),
-        visit.permissions(&wanted),
+        context.read(GetSubscriptionAttributes { subscription_arn: arn.clone() }),
+        Backlogs::load(context),
+        context.permissions(&wanted),
     );
     let attributes = &described?.attributes.0;
     let attribute = |name| attributes.get(name).map_or("", String::as_str);
     let subscription = Subscription::new(attribute("SubscriptionArn"), attribute("Endpoint"));
     let backlog = backlogs.as_ref().ok().and_then(|it| it.of(&subscription));
-    let edit = edit(visit, &arn, attribute(RAW)).unless(permissions.missing(SET));
-    let remove = remove(visit, &subscription).unless(permissions.missing(UNSUBSCRIBE));
+    let edit = edit(context, &arn, attribute(RAW)).unless(permissions.missing(SET));
+    let remove = remove(context, &subscription).unless(permissions.missing(UNSUBSCRIBE));
     let way = html! {
-        a href=(visit.link(&["events", "topics"])) { "Topics" } " / " (topics::link(visit, &arn))
+        a href=(context.link(&["events", "topics"])) { "Topics" } " / " (topics::link(context, &arn))
         " / Subscription"
     };
-    let buttons = html! { (page::updated(visit)) (remove.button()) (edit.main_button()) };
+    let buttons = html! { (page::updated(context)) (remove.button()) (edit.main_button()) };
     let content = html! {
         (listing::heading(way, (&subscription.receiver, ""), &arn, buttons))
-        (Card::new("Details", Width::Full).with(facts(visit, &subscription, attributes, backlog)))
+        (Card::new("Details", Width::Full).with(facts(context, &subscription, attributes, backlog)))
     };
     Ok(Page::new("Subscription", content).actions([edit, remove]).live())
 }
 
 fn facts(
-    visit: &Visit,
+    context: &RequestContext,
     subscription: &Subscription,
     attributes: &BTreeMap<String, String>,
     backlog: Option<&Backlog>,
@@ -72,41 +72,41 @@ fn facts(
     };
     listing::known_facts([
         ("Webhook", Some(webhook)),
-        ("Topic", Some(topics::link(visit, &subscription.arn))),
+        ("Topic", Some(topics::link(context, &subscription.arn))),
         ("Format", kind.map(|[_, title, _]| html! { (title) })),
         ("Delivery policy", code("DeliveryPolicy")),
         ("Subscribed by", code("SubscriptionPrincipal")),
         ("Waiting", Some(waiting)),
         (
             "Oldest message",
-            backlog.and_then(|backlog| backlog.oldest_time).map(|at| listing::ago(visit, at)),
+            backlog.and_then(|backlog| backlog.oldest_time).map(|at| listing::ago(context, at)),
         ),
     ])
 }
 
-fn edit(visit: &Visit, arn: &str, current: &str) -> Action {
+fn edit(context: &RequestContext, arn: &str, current: &str) -> Action {
     let arn = arn.to_owned();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let call = Call::of(SetSubscriptionAttributes {
             subscription_arn: arn.clone(),
             attribute_name: RAW.into(),
             attribute_value: values.text("raw").into(),
         });
-        Ok(Plan::call(visit, call, "The format is changed."))
+        Ok(Plan::call(context, call, "The format is changed."))
     };
-    Action::new(visit, "format", "Change format", plan)
+    Action::new(context, "format", "Change format", plan)
         .fields([Field::radios("raw", "Format of the messages", FORMATS).value(current)])
         .submit("Save")
 }
 
-fn remove(visit: &Visit, subscription: &Subscription) -> Action {
+fn remove(context: &RequestContext, subscription: &Subscription) -> Action {
     let call = Call::of(Unsubscribe { subscription_arn: subscription.arn.clone() });
-    let topic = visit.link(&["events", "topics", subscription.topic()]);
-    let plan = move |visit: &Visit, _: &_| {
+    let topic = context.link(&["events", "topics", subscription.topic()]);
+    let plan = move |context: &RequestContext, _: &_| {
         let done = Done::at(topic.clone(), "The webhook is unsubscribed.");
-        Ok(Plan::calls(visit, vec![call.clone()], done))
+        Ok(Plan::calls(context, vec![call.clone()], done))
     };
-    Action::new(visit, "unsubscribe", "Unsubscribe", plan)
+    Action::new(context, "unsubscribe", "Unsubscribe", plan)
         .text(html! { p {
             b { (subscription.receiver) } " gets no more messages, nor those that are waiting."
         } })

@@ -8,10 +8,10 @@ use meridian_monitoring::shapes::{Backlog, DescribeDeliveries};
 
 use super::topics;
 use crate::client::{ApiRequest, Failure};
+use crate::context::RequestContext;
 use crate::listing;
 use crate::page::{self, Page};
 use crate::ui::{self, Card, Filter, Tone, Width, format};
-use crate::visit::Visit;
 
 const FILTERS: [Filter; 1] = [Filter::text("q", "Topic or host")];
 
@@ -45,12 +45,15 @@ fn receiver(url: &str) -> String {
 }
 
 /// Returns the subscriptions of the topic with an ARN, or of all topics.
-pub(super) async fn load(visit: &Visit, topic: Option<&str>) -> Result<Vec<Subscription>, Failure> {
+pub(super) async fn load(
+    context: &RequestContext,
+    topic: Option<&str>,
+) -> Result<Vec<Subscription>, Failure> {
     let request = |next_token| match topic {
         Some(arn) => ListSubscriptionsByTopic { topic_arn: arn.into(), next_token }.call(),
         None => ListSubscriptions { next_token }.call(),
     };
-    let listed = visit.read_all(request).await?.items;
+    let listed = context.read_all(request).await?.items;
     Ok(listed
         .iter()
         .map(|item| Subscription::new(&item.subscription_arn, &item.endpoint))
@@ -61,8 +64,8 @@ pub(super) async fn load(visit: &Visit, topic: Option<&str>) -> Result<Vec<Subsc
 pub(super) struct Backlogs(BTreeMap<String, Backlog>);
 
 impl Backlogs {
-    pub(super) async fn load(visit: &Visit) -> Result<Self, Failure> {
-        let backlogs = visit.read(DescribeDeliveries {}).await?.deliveries.into_iter();
+    pub(super) async fn load(context: &RequestContext) -> Result<Self, Failure> {
+        let backlogs = context.read(DescribeDeliveries {}).await?.deliveries.into_iter();
         Ok(Self(backlogs.map(|backlog| (backlog.subscription_arn.clone(), backlog)).collect()))
     }
 
@@ -71,34 +74,34 @@ impl Backlogs {
     }
 }
 
-pub(super) async fn page(visit: &Visit) -> Page {
-    let (listed, backlogs) = tokio::join!(load(visit, None), Backlogs::load(visit));
+pub(super) async fn page(context: &RequestContext) -> Page {
+    let (listed, backlogs) = tokio::join!(load(context, None), Backlogs::load(context));
     let found = listed.map(|mut all| {
-        all.retain(|it| listing::matches(visit.query("q"), &[it.topic(), &it.receiver, it.id()]));
+        all.retain(|it| listing::matches(context.query("q"), &[it.topic(), &it.receiver, it.id()]));
         all
     });
     let nothing = || {
-        let link = html! { a.button href=(visit.link(&["events", "topics"])) { "Choose a topic" } };
-        let sentence = format!("No webhooks in {} yet. Each belongs to a topic.", visit.region());
+        let link =
+            html! { a.button href=(context.link(&["events", "topics"])) { "Choose a topic" } };
+        let sentence = format!("No webhooks in {} yet. Each belongs to a topic.", context.region());
         ui::empty("link", &sentence, link, &[])
     };
     let card = html! {
-        (ui::filters(visit, &FILTERS))
+        (ui::filters(context, &FILTERS))
         @match &found {
             Ok(found) if found.is_empty() => {
-                (ui::no_match(visit, &FILTERS).unwrap_or_else(nothing))
+                (ui::no_match(context, &FILTERS).unwrap_or_else(nothing))
             },
-            Ok(found) => (table(visit, found, &backlogs)),
+            Ok(found) => (table(context, found, &backlogs)),
             Err(failure) => (ui::missing(failure)),
         }
     };
-    let content =
-        html! { (super::heading(visit, "")) (Card::new("Subscriptions", Width::Full).with(card)) };
+    let content = html! { (super::heading(context, "")) (Card::new("Subscriptions", Width::Full).with(card)) };
     Page::new("Subscriptions", content)
 }
 
-pub(super) async fn waiting_page(visit: &Visit) -> Page {
-    let (listed, backlogs) = tokio::join!(load(visit, None), Backlogs::load(visit));
+pub(super) async fn waiting_page(context: &RequestContext) -> Page {
+    let (listed, backlogs) = tokio::join!(load(context, None), Backlogs::load(context));
     let waiting = listed.and_then(|mut all| {
         let known = backlogs.as_ref().map_err(Failure::clone)?;
         all.retain(|it| known.of(it).is_some());
@@ -108,19 +111,19 @@ pub(super) async fn waiting_page(visit: &Visit) -> Page {
     let card = Card::new("Waiting deliveries", Width::Full).of(&waiting, |waiting| {
         html! {
             @if waiting.is_empty() { (ui::empty("ok", "No messages are waiting.", "", &[])) }
-            @else { (table(visit, waiting, &backlogs)) }
+            @else { (table(context, waiting, &backlogs)) }
             footer {
                 "A message is repeated for 24 hours, until its webhook accepts it. "
                 "Events about calls wait in the audit trails, and are not counted here."
             }
         }
     });
-    let content = html! { (super::heading(visit, page::updated(visit))) (card) };
+    let content = html! { (super::heading(context, page::updated(context))) (card) };
     Page::new("Waiting deliveries", content).live()
 }
 
 pub(super) fn table(
-    visit: &Visit,
+    context: &RequestContext,
     subscriptions: &[Subscription],
     backlogs: &Result<Backlogs, Failure>,
 ) -> Markup {
@@ -131,30 +134,30 @@ pub(super) fn table(
         }
     };
     let row = |it: &Subscription| {
-        let link = visit.link(&["events", "topics", it.topic(), it.id()]);
+        let link = context.link(&["events", "topics", it.topic(), it.id()]);
         html! {
             tr data-key=(it.arn) {
                 td.clip { a href=(link) { (it.receiver) } }
-                td.clip { (topics::link(visit, &it.arn)) }
+                td.clip { (topics::link(context, &it.arn)) }
                 td.muted { code { (it.id()) } }
-                @if let Ok(backlogs) = backlogs { (backlog_cells(visit, backlogs.of(it))) }
+                @if let Ok(backlogs) = backlogs { (backlog_cells(context, backlogs.of(it))) }
             }
         }
     };
     html! {
-        (listing::paged(visit, "Subscriptions", head, subscriptions, row))
+        (listing::paged(context, "Subscriptions", head, subscriptions, row))
         @if let Err(failure) = backlogs {
             footer { "The waiting messages are not known. " (failure.message) }
         }
     }
 }
 
-fn backlog_cells(visit: &Visit, backlog: Option<&Backlog>) -> Markup {
+fn backlog_cells(context: &RequestContext, backlog: Option<&Backlog>) -> Markup {
     html! {
         @if let Some(backlog) = backlog {
             td.number { (ui::state(Tone::Warn, format::count(backlog.messages, "message"))) }
             td.number { (format::bytes(backlog.bytes as u64)) }
-            td.number { @if let Some(at) = backlog.oldest_time { (listing::ago(visit, at)) } }
+            td.number { @if let Some(at) = backlog.oldest_time { (listing::ago(context, at)) } }
         } @else {
             td.number.muted { "None" } td {} td {}
         }

@@ -9,9 +9,9 @@ use meridian_monitoring::shapes::events::{
 
 use super::topics::{self, Choices};
 use crate::client::{Call, Failure};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Field, Plan};
 use crate::ui;
-use crate::visit::{Mistake, Values, Visit};
 
 pub(super) const ADD: &str = "events:PutTargets";
 pub(super) const REMOVE: &str = "events:RemoveTargets";
@@ -25,7 +25,7 @@ const MESSAGES: [[&str; 3]; 4] = [
     ["template", "A template with values", ""],
 ];
 
-pub(super) fn table(visit: &Visit, targets: &[ListedTarget], remove: &Action) -> Markup {
+pub(super) fn table(context: &RequestContext, targets: &[ListedTarget], remove: &Action) -> Markup {
     if targets.is_empty() {
         return ui::empty("link", "This rule has no targets, so it sends nothing.", "", &[]);
     }
@@ -34,7 +34,7 @@ pub(super) fn table(visit: &Visit, targets: &[ListedTarget], remove: &Action) ->
     let rows = html! {
         @for target in targets {
             tr {
-                td.clip { (topics::link(visit, &target.arn)) }
+                td.clip { (topics::link(context, &target.arn)) }
                 td.clip { code { (target.id) } }
                 td.wrap { (message(target)) }
                 @let row = [("Id", target.id.as_str()), ("Arn", target.arn.as_str())];
@@ -68,7 +68,7 @@ fn message(target: &ListedTarget) -> Markup {
 }
 
 pub(super) fn add(
-    visit: &Visit,
+    context: &RequestContext,
     rule: &str,
     listed: &Result<Vec<ListedTarget>, Failure>,
     topics: &Choices,
@@ -77,17 +77,17 @@ pub(super) fn add(
     let id = listed.as_ref().map_err(ToString::to_string).and_then(|it| free_id(it));
     let rule = rule.to_owned();
     let refusal = id.clone().err();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let target = Target {
             id: id.clone().unwrap_or_default(),
             arn: values.text("Arn").into(),
             ..transformation(values)?
         };
         let call = Call::of(PutTargets { rule: rule.clone(), targets: vec![target] });
-        Ok(Plan::call(visit, call, "The target is added."))
+        Ok(Plan::call(context, call, "The target is added."))
     };
     let only_for = |field: Field, kind| field.required().only_if("message", &[kind]);
-    Action::new(visit, "add-target", "Add target", plan).unless(refusal).fields([
+    Action::new(context, "add-target", "Add target", plan).unless(refusal).fields([
         topics.list("Arn", "Topic"),
         Field::radios("message", "Message", MESSAGES),
         only_for(Field::text("InputPath", "Path").hint("Such as `$.detail`."), "part"),
@@ -107,7 +107,7 @@ fn free_id(targets: &[ListedTarget]) -> Result<String, String> {
 }
 
 /// Returns the members of a target that say what its message is.
-fn transformation(values: &Values) -> Result<Target, Mistake> {
+fn transformation(values: &Values) -> Result<Target, FieldError> {
     Ok(match values.text("message") {
         "part" => Target { input_path: values.owned("InputPath"), ..Target::default() },
         "fixed" => Target { input: values.owned("Input"), ..Target::default() },
@@ -118,9 +118,9 @@ fn transformation(values: &Values) -> Result<Target, Mistake> {
             };
             let paths: Option<BTreeMap<_, _>> =
                 values.lines("InputPathsMap").into_iter().map(pair).collect();
-            let mistake = || Mistake::new("InputPathsMap", "Each line must be name=path.");
+            let field_error = || FieldError::new("InputPathsMap", "Each line must be name=path.");
             let transformer = InputTransformer {
-                input_paths_map: paths.ok_or_else(mistake)?,
+                input_paths_map: paths.ok_or_else(field_error)?,
                 input_template: values.text("InputTemplate").trim().to_owned(),
             };
             Target { input_transformer: Some(transformer), ..Target::default() }
@@ -136,22 +136,22 @@ pub(super) fn removal(rule: &str, ids: &[&str]) -> Call {
     })
 }
 
-pub(super) fn remove(visit: &Visit, rule: &str, targets: &[ListedTarget]) -> Action {
+pub(super) fn remove(context: &RequestContext, rule: &str, targets: &[ListedTarget]) -> Action {
     let rule = rule.to_owned();
     let targets = targets.to_vec();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         // A later target can have the same ID.
         if !targets
             .iter()
             .any(|target| target.id == values.text("Id") && target.arn == values.text("Arn"))
         {
-            return Err(Mistake::new("Id", "The rule has no such target any more."));
+            return Err(FieldError::new("Id", "The rule has no such target any more."));
         }
-        Ok(Plan::call(visit, removal(&rule, &[values.text("Id")]), "The target is removed."))
+        Ok(Plan::call(context, removal(&rule, &[values.text("Id")]), "The target is removed."))
     };
-    Action::new(visit, "remove-target", "Remove target", plan)
+    Action::new(context, "remove-target", "Remove target", plan)
         .text(html! { p { "Its topic stays, but gets no more events through this target." } })
-        .fields([Field::fixed(visit, "Id", "Target"), Field::fixed(visit, "Arn", "Topic")])
+        .fields([Field::fixed(context, "Id", "Target"), Field::fixed(context, "Arn", "Topic")])
         .dangerous()
 }
 

@@ -5,11 +5,11 @@ use meridian_monitoring::shapes::sns::{CreateTopic, ListTopics};
 
 use super::subscriptions::{self, Subscription};
 use crate::client::{Call, Failure};
+use crate::context::{RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::listing;
 use crate::page::Page;
 use crate::ui::{self, Card, Filter, Width};
-use crate::visit::{Values, Visit};
 
 const CREATE: &str = "sns:CreateTopic";
 const FILTERS: [Filter; 1] = [Filter::text("q", "Name")];
@@ -20,13 +20,13 @@ pub(crate) fn name(arn: &str) -> &str {
 }
 
 /// Returns the name of a topic as a link to its page.
-pub(crate) fn link(visit: &Visit, arn: &str) -> Markup {
-    html! { a href=(visit.link(&["events", "topics", name(arn)])) { (name(arn)) } }
+pub(crate) fn link(context: &RequestContext, arn: &str) -> Markup {
+    html! { a href=(context.link(&["events", "topics", name(arn)])) { (name(arn)) } }
 }
 
 /// Returns the ARNs of all topics.
-async fn load(visit: &Visit) -> Result<Vec<String>, Failure> {
-    let topics = visit.read_all(|next_token| ListTopics { next_token }).await?.items;
+async fn load(context: &RequestContext) -> Result<Vec<String>, Failure> {
+    let topics = context.read_all(|next_token| ListTopics { next_token }).await?.items;
     Ok(topics.into_iter().map(|topic| topic.topic_arn).collect())
 }
 
@@ -35,8 +35,8 @@ pub(crate) struct Choices(Result<Vec<String>, Failure>);
 
 impl Choices {
     /// Reads the topics only while the form of this action is open.
-    pub(crate) async fn load(visit: &Visit, action: &str) -> Self {
-        Self(if visit.is_open(action) { load(visit).await } else { Ok(Vec::new()) })
+    pub(crate) async fn load(context: &RequestContext, action: &str) -> Self {
+        Self(if context.is_open(action) { load(context).await } else { Ok(Vec::new()) })
     }
 
     /// Returns a box for each topic. Those in `chosen` are offered even if they are not listed, so
@@ -65,45 +65,49 @@ impl Choices {
     }
 }
 
-pub(super) async fn page(visit: &Visit) -> Page {
-    let any = listing::arn(visit, "sns", "*");
+pub(super) async fn page(context: &RequestContext) -> Page {
+    let any = listing::arn(context, "sns", "*");
     let wanted = [(CREATE, any.as_str())];
-    let (topics, subscriptions, permissions) =
-        tokio::join!(load(visit), subscriptions::load(visit, None), visit.permissions(&wanted));
-    let create = action(visit).unless(permissions.missing(CREATE));
-    let table = |topics: &Vec<String>| table(visit, topics, subscriptions.as_deref().ok(), &create);
+    let (topics, subscriptions, permissions) = tokio::join!(
+        load(context),
+        subscriptions::load(context, None),
+        context.permissions(&wanted)
+    );
+    let create = action(context).unless(permissions.missing(CREATE));
+    let table =
+        |topics: &Vec<String>| table(context, topics, subscriptions.as_deref().ok(), &create);
     let card = html! {
-        (ui::filters(visit, &FILTERS))
+        (ui::filters(context, &FILTERS))
         (topics.as_ref().map_or_else(ui::missing, table))
         @if let (Ok(_), Err(failure)) = (&topics, &subscriptions) { footer { (failure.message) } }
     };
     let content = html! {
-        (super::heading(visit, create.main_button()))
+        (super::heading(context, create.main_button()))
         (Card::new("Topics", Width::Full).with(card))
     };
     Page::new("Topics", content).actions([create])
 }
 
 fn table(
-    visit: &Visit,
+    context: &RequestContext,
     topics: &[String],
     subscriptions: Option<&[Subscription]>,
     create: &Action,
 ) -> Markup {
-    let is_wanted = |arn: &&String| listing::matches(visit.query("q"), &[name(arn)]);
+    let is_wanted = |arn: &&String| listing::matches(context.query("q"), &[name(arn)]);
     let found: Vec<&String> = topics.iter().filter(is_wanted).collect();
     if found.is_empty() {
-        let sentence = format!("No topics in {} yet.", visit.region());
-        let command = [visit.client.command(&creation("keys"))];
+        let sentence = format!("No topics in {} yet.", context.region());
+        let command = [context.client.command(&creation("keys"))];
         let nothing = || ui::empty("bell", &sentence, create.button(), &command);
-        return ui::no_match(visit, &FILTERS).unwrap_or_else(nothing);
+        return ui::no_match(context, &FILTERS).unwrap_or_else(nothing);
     }
     let head = html! { th { "Name" } th { "ARN" } th.number { "Subscriptions" } };
-    listing::paged(visit, "Topics", head, &found, |arn| {
+    listing::paged(context, "Topics", head, &found, |arn| {
         let count = |all: &[Subscription]| all.iter().filter(|it| it.topic() == name(arn)).count();
         html! {
             tr data-key=(arn) {
-                td.clip { (link(visit, arn)) }
+                td.clip { (link(context, arn)) }
                 td.muted { (ui::identifier(arn, "the ARN")) }
                 td.number {
                     @if let Some(all) = subscriptions { (count(all)) }
@@ -118,13 +122,13 @@ fn creation(name: &str) -> Call {
     Call::of(CreateTopic { name: name.into() })
 }
 
-fn action(visit: &Visit) -> Action {
-    let plan = |visit: &Visit, values: &Values| {
+fn action(context: &RequestContext) -> Action {
+    let plan = |context: &RequestContext, values: &Values| {
         let name = values.text("Name").trim();
-        let done = Done::at(visit.link(&["events", "topics", name]), "The topic is ready.");
-        Ok(Plan::calls(visit, vec![creation(name)], done))
+        let done = Done::at(context.link(&["events", "topics", name]), "The topic is ready.");
+        Ok(Plan::calls(context, vec![creation(name)], done))
     };
     let hint = "Up to 256 letters, digits, hyphens and underscores.";
-    Action::new(visit, "create", "Create topic", plan)
+    Action::new(context, "create", "Create topic", plan)
         .fields([Field::text("Name", "Name").required().hint(hint)])
 }

@@ -4,10 +4,10 @@ use maud::html;
 
 use super::example_keys;
 use super::traffic::{self, Traffic};
+use crate::context::RequestContext;
 use crate::forms::{Action, Done, Plan};
 use crate::pages::overview::Takeovers;
 use crate::ui::{self, format};
-use crate::visit::Visit;
 
 /// The things that one console keeps to show a failover. Clones share them.
 #[derive(Clone, Default)]
@@ -18,13 +18,13 @@ pub(crate) struct Examples {
 
 impl Examples {
     /// Returns the action that creates the missing example keys, and starts the traffic.
-    pub(crate) fn start(&self, visit: &Visit) -> Action {
+    pub(crate) fn start(&self, context: &RequestContext) -> Action {
         let traffic = self.traffic.clone();
-        let action = Action::new(visit, "examples", "Start the examples", move |visit, _| {
-            let client = visit.client.clone();
-            let regions = visit.regions();
+        let action = Action::new(context, "examples", "Start the examples", move |context, _| {
+            let client = context.client.clone();
+            let regions = context.regions();
             let traffic = traffic.clone();
-            let faults = visit.link(&["faults"]);
+            let faults = context.link(&["faults"]);
             Ok(Plan::new(example_keys::commands(&client, &regions), async move {
                 let key_id = example_keys::provide(&client, &regions).await?;
                 traffic.start(client, regions, key_id);
@@ -41,7 +41,7 @@ impl Examples {
             example_keys::SHARED.alias,
             format::duration(traffic::DURATION),
         );
-        let is_possible = visit.is_for_development() && visit.settings().has_faults;
+        let is_possible = context.is_for_development() && context.settings().has_faults;
         action
             .text(html! { p { (ui::prose(&text)) } })
             .submit("Start")
@@ -49,11 +49,11 @@ impl Examples {
             .even_without_leader()
     }
 
-    pub(super) fn stop(&self, visit: &Visit) -> Action {
+    pub(super) fn stop(&self, context: &RequestContext) -> Action {
         let traffic = self.traffic.clone();
-        Action::new(visit, "stop-traffic", "Stop the traffic", move |visit, _| {
+        Action::new(context, "stop-traffic", "Stop the traffic", move |context, _| {
             let traffic = traffic.clone();
-            let here = visit.here();
+            let here = context.here();
             Ok(Plan::new(Vec::new(), async move {
                 traffic.stop();
                 Ok(Done::at(here, "The traffic has stopped."))

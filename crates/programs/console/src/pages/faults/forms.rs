@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 
 use super::Examples;
 use crate::client::command_line;
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::pages::cluster::sentence;
-use crate::visit::{Mistake, Values, Visit};
 
 const DURATIONS: [(&str, &str); 5] = [
     ("30s", "30 seconds"),
@@ -30,8 +30,8 @@ const OF_LINKS: [[&str; 3]; 2] =
     [["partition", "Cut", "Its messages are lost."], ["delay", "Delay", "Its messages are late."]];
 
 /// Returns a command of `meridian fault` for the gateway of this console.
-pub(super) fn command(visit: &Visit, words: &[&str]) -> String {
-    command_line([&["meridian", "fault"], words, &["--endpoint", &visit.client.origin]].concat())
+pub(super) fn command(context: &RequestContext, words: &[&str]) -> String {
+    command_line([&["meridian", "fault"], words, &["--endpoint", &context.client.origin]].concat())
 }
 
 /// Returns a fault in the words of the form.
@@ -50,11 +50,11 @@ pub(super) fn describe(fault: &Fault) -> String {
 }
 
 /// Returns the action for the Region, the node or the two Regions in the parameter `_target`.
-pub(super) fn add(visit: &Visit, examples: &Examples) -> Action {
-    let is_link = visit.query_all("_target").len() > 1;
+pub(super) fn add(context: &RequestContext, examples: &Examples) -> Action {
+    let is_link = context.query_all("_target").len() > 1;
     let (label, kinds) = if is_link { ("Link", &OF_LINKS[..]) } else { ("Target", &OF_NODES[..]) };
     let mut fields = vec![
-        Field::fixed(visit, "target", label),
+        Field::fixed(context, "target", label),
         Field::radios("kind", "Fault", kinds.iter().copied()),
         Field::text("time", "Delay in each direction")
             .value("200ms")
@@ -66,12 +66,12 @@ pub(super) fn add(visit: &Visit, examples: &Examples) -> Action {
         fields.push(Field::flag("one-way", "Only messages from the first Region to the second"));
     }
     let traffic = examples.traffic.clone();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let fault = fault_in(values)?;
         let words = words(&fault);
-        let command = command(visit, &words.iter().map(String::as_str).collect::<Vec<_>>());
-        let client = visit.client.clone();
-        let here = visit.here();
+        let command = command(context, &words.iter().map(String::as_str).collect::<Vec<_>>());
+        let client = context.client.clone();
+        let here = context.here();
         let traffic = traffic.clone();
         Ok(Plan::new(vec![command], async move {
             client.send_to_host(Method::POST, FAULTS, &json!(fault)).await?;
@@ -79,17 +79,17 @@ pub(super) fn add(visit: &Visit, examples: &Examples) -> Action {
             Ok(Done::at(here, format!("The fault is active: {}.", describe(&fault))))
         }))
     };
-    Action::new(visit, "fault", "Add a fault", plan)
+    Action::new(context, "fault", "Add a fault", plan)
         .fields(fields)
         .submit("Add fault")
         .dangerous()
         .even_without_leader()
 }
 
-fn fault_in(values: &Values) -> Result<Fault, Mistake> {
+fn fault_in(values: &Values) -> Result<Fault, FieldError> {
     let kind = values.text("kind");
     let targets: Result<Vec<Target>, String> = values.all("target").map(str::parse).collect();
-    let targets = targets.map_err(|rule| Mistake::new("target", format!("A target {rule}.")))?;
+    let targets = targets.map_err(|rule| FieldError::new("target", format!("A target {rule}.")))?;
     let mut fault = json!({"kind": kind, "for": values.text("for")});
     if matches!(kind, "stop" | "freeze") {
         fault["target"] = json!(targets.first());
@@ -99,12 +99,12 @@ fn fault_in(values: &Values) -> Result<Fault, Mistake> {
     }
     if kind == "delay" {
         let time = values.text("time").trim();
-        let wrong = |_| Mistake::new("time", "This is not a time, such as 40ms or 2s.");
+        let wrong = |_| FieldError::new("time", "This is not a time, such as 40ms or 2s.");
         parse_duration(time).map_err(wrong)?;
         fault["time"] = json!(time);
     }
     let field = if kind == "delay" { "time" } else { "kind" };
-    let invalid = |text: String| Mistake::new(field, sentence(&text));
+    let invalid = |text: String| FieldError::new(field, sentence(&text));
     let fault: Fault = serde_json::from_value(fault).map_err(|it| invalid(it.to_string()))?;
     fault.check().map_err(|it| invalid(it.to_string()))?;
     Ok(fault)
@@ -122,26 +122,26 @@ fn words(fault: &Fault) -> Vec<String> {
 }
 
 /// Returns the action that ends the fault in the parameter `_id`, or all faults without one.
-pub(super) fn end(visit: &Visit) -> Action {
-    let is_one = visit.query("_id").is_some();
+pub(super) fn end(context: &RequestContext) -> Action {
+    let is_one = context.query("_id").is_some();
     let title = if is_one { "End the fault" } else { "End all faults" };
-    Action::new(visit, "end", title, plan_end)
+    Action::new(context, "end", title, plan_end)
         .text(html! { p { "Nodes and links work again at once. Roles stay where they are now." } })
-        .fields(is_one.then(|| Field::fixed(visit, "id", "Fault")))
+        .fields(is_one.then(|| Field::fixed(context, "id", "Fault")))
         .even_without_leader()
 }
 
-fn plan_end(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
+fn plan_end(context: &RequestContext, values: &Values) -> Result<Plan, FieldError> {
     let id = values.optional("id");
     // The ID becomes part of a path.
     if id.is_some_and(|id| !id.chars().all(|it| it.is_ascii_alphanumeric())) {
-        return Err(Mistake::new("id", "This is not the ID of a fault."));
+        return Err(FieldError::new("id", "This is not the ID of a fault."));
     }
-    let command = command(visit, &[&["clear"], id.as_slice()].concat());
+    let command = command(context, &[&["clear"], id.as_slice()].concat());
     let path = id.map_or(FAULTS.to_owned(), |id| format!("{FAULTS}/{id}"));
     let notice = if id.is_some() { "The fault has ended." } else { "All faults have ended." };
-    let client = visit.client.clone();
-    let here = visit.here();
+    let client = context.client.clone();
+    let here = context.here();
     Ok(Plan::new(vec![command], async move {
         client.send_to_host(Method::DELETE, &path, &Value::Null).await?;
         Ok(Done::at(here, notice))
@@ -152,7 +152,7 @@ fn plan_end(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
 mod tests {
     use super::*;
 
-    fn fault(kind: &str, targets: &[&str], time: &str) -> Result<Fault, Mistake> {
+    fn fault(kind: &str, targets: &[&str], time: &str) -> Result<Fault, FieldError> {
         let mut values = Values::default();
         let targets = targets.iter().map(|target| ("target", *target));
         for (name, text) in targets.chain([("kind", kind), ("for", "5m"), ("time", time)]) {

@@ -22,42 +22,42 @@ use super::cluster::problems::Problems;
 use super::cluster::survey::Survey;
 use super::recovery::{self, fail_back, promotion};
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::forms::Action;
 use crate::page::{self, Outcome};
 use crate::ui::{self, Card, Width, format};
-use crate::visit::Visit;
 
-pub(super) async fn page(visit: &Visit, examples: &Examples) -> Outcome {
-    let (survey, faults) = tokio::join!(Survey::load(visit), load(visit));
+pub(super) async fn page(context: &RequestContext, examples: &Examples) -> Outcome {
+    let (survey, faults) = tokio::join!(Survey::load(context), load(context));
     let survey = survey?;
     examples.takeovers.observe(&survey);
-    let problems = Problems::of(visit, &survey);
-    let promote = promotion::action(visit, &survey).await;
-    let fail_back = fail_back::action(visit, &survey);
-    let add = forms::add(visit, examples);
-    let end = forms::end(visit);
-    let start = examples.start(visit);
-    let stop = examples.stop(visit);
+    let problems = Problems::of(context, &survey);
+    let promote = promotion::action(context, &survey).await;
+    let fail_back = fail_back::action(context, &survey);
+    let add = forms::add(context, examples);
+    let end = forms::end(context);
+    let start = examples.start(context);
+    let stop = examples.stop(context);
     let active = faults.as_ref().map_or(&[][..], |list| &list.faults);
     let remarks = remarks(active.iter().map(|listed| &listed.fault));
     let sentence = "Choose a Region, a node or a link on the map, and watch what happens.";
     let content = html! {
-        (ui::heading("Faults", sentence, page::updated(visit)))
-        (problems.worst(visit))
-        (Card::new("Regions and links", Width::Seven).with(map::render(visit, &survey, &remarks)))
+        (ui::heading("Faults", sentence, page::updated(context)))
+        (problems.worst(context))
+        (Card::new("Regions and links", Width::Seven).with(map::render(context, &survey, &remarks)))
         (Card::new("Active faults", Width::Five)
             .links(html! { @if active.len() > 1 { (end.link("End all")) } })
-            .of(&faults, |list| active_faults(visit, list, &end)))
-        (traffic_charts::cards(visit, &examples.traffic, &start, &stop))
+            .of(&faults, |list| active_faults(context, list, &end)))
+        (traffic_charts::cards(context, &examples.traffic, &start, &stop))
         (recovery::roles_card(&survey, &promote, &fail_back))
     };
     let actions = [add, end, start, stop, promote, fail_back];
     Ok(problems.page("Faults", content).actions(actions).into())
 }
 
-async fn load(visit: &Visit) -> Result<FaultList, Failure> {
-    let listing = visit.client.send_to_host(Method::GET, FAULTS, &Value::Null);
-    serde_json::from_value(visit.in_time("the gateway", listing).await?)
+async fn load(context: &RequestContext) -> Result<FaultList, Failure> {
+    let listing = context.client.send_to_host(Method::GET, FAULTS, &Value::Null);
+    serde_json::from_value(context.in_time("the gateway", listing).await?)
         .map_err(|_| Failure::unreadable())
 }
 
@@ -82,9 +82,10 @@ fn remarks<'a>(faults: impl Iterator<Item = &'a Fault>) -> BTreeMap<Region, Mark
     faults.filter_map(remark).collect()
 }
 
-fn active_faults(visit: &Visit, list: &FaultList, end: &Action) -> Markup {
+fn active_faults(context: &RequestContext, list: &FaultList, end: &Action) -> Markup {
     if list.faults.is_empty() {
-        let command = forms::command(visit, &["add", "stop", "--target", visit.region().as_str()]);
+        let command =
+            forms::command(context, &["add", "stop", "--target", context.region().as_str()]);
         return ui::empty("cut", "No fault is active. Choose one on the map.", "", &[command]);
     }
     let head = html! {

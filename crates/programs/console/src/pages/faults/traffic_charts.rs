@@ -7,23 +7,28 @@ use maud::{Markup, html};
 use meridian_model::{Region, Timestamp};
 
 use super::traffic::{Log, REQUESTS, Round, Traffic};
+use crate::context::RequestContext;
 use crate::forms::Action;
 use crate::ui::chart::{Chart, Points, Series, Span, Style, Unit};
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::Visit;
 
 /// The rounds of all Regions in one second.
 type Second = BTreeMap<Region, Round>;
 
 /// Returns the two charts, or the offer to start the traffic.
-pub(super) fn cards(visit: &Visit, traffic: &Traffic, start: &Action, stop: &Action) -> Markup {
+pub(super) fn cards(
+    context: &RequestContext,
+    traffic: &Traffic,
+    start: &Action,
+    stop: &Action,
+) -> Markup {
     let log = traffic.log();
     if log.regions.is_empty() {
         let text = "Example keys and requests show what a fault does to an application.";
         let offer = ui::empty("play", text, start.main_button(), &[]);
         return Card::new("Example traffic", Width::Full).with(offer);
     }
-    let now = visit.settings().clock.now();
+    let now = context.settings().clock.now();
     let end = complete(&log).next_back().map_or(now, |(at, _)| *at);
     let minutes = if log.rounds.len() > 60 { 2 } else { 1 };
     let span = Span::until(end, Duration::from_secs(1), minutes * 60 + 1);

@@ -5,30 +5,30 @@ use maud::{Markup, html};
 use super::policies::{Policies, Policy};
 use crate::client::Kind;
 use crate::client::iam::{Entity, Identity};
+use crate::context::RequestContext;
 use crate::page::{Outcome, Page};
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::Visit;
 
-pub(super) async fn page(visit: &Visit, entity: Entity, name: &str) -> Outcome {
+pub(super) async fn page(context: &RequestContext, entity: Entity, name: &str) -> Outcome {
     let (response, mut policies) =
-        tokio::join!(visit.read(entity.get(name)), Policies::load(visit, entity, name),);
+        tokio::join!(context.read(entity.get(name)), Policies::load(context, entity, name),);
     let identity = response?.identity;
     let boundary =
         identity.permissions_boundary.as_ref().map(|boundary| &boundary.permissions_boundary_arn);
     policies.all.extend(boundary.map(|arn| Policy::managed(arn, "Permissions boundary")));
-    let wanted = policies.all.iter().find(|it| Some(it.id().as_str()) == visit.query("policy"));
+    let wanted = policies.all.iter().find(|it| Some(it.id().as_str()) == context.query("policy"));
     let shown = wanted.or(policies.all.first());
     let document_card = html! {
         @if let Some(policy) = shown {
             @let card = Card::new("Policy document", Width::Full).note(&policy.name);
-            (card.of(&policy.read(visit).await, |text| json_block("Policy document", text)))
+            (card.of(&policy.read(context).await, |text| json_block("Policy document", text)))
         }
     };
     let name = &identity.name;
     let content = html! {
-        (heading(visit, entity, name, &identity.arn))
+        (heading(context, entity, name, &identity.arn))
         (Card::new("Details", Width::Five).with(details(&identity, &policies)))
-        (Card::new("Policies", Width::Seven).with(table(visit, &policies, shown)))
+        (Card::new("Policies", Width::Seven).with(table(context, &policies, shown)))
         (document_card)
         @if let Some(trust) = &identity.assume_role_policy_document {
             @let card = Card::new("Trust policy", Width::Full).note("who may assume the role");
@@ -38,13 +38,13 @@ pub(super) async fn page(visit: &Visit, entity: Entity, name: &str) -> Outcome {
     Ok(Page::new(name, content).into())
 }
 
-fn heading(visit: &Visit, entity: Entity, name: &str, arn: &str) -> Markup {
-    let link = |segment| visit.link(&[segment]).with("principal", arn);
+fn heading(context: &RequestContext, entity: Entity, name: &str, arn: &str) -> Markup {
+    let link = |segment| context.link(&[segment]).with("principal", arn);
     html! {
         div.heading {
             div {
                 p.muted.small {
-                    a href=(entity.list_link(visit)) { "Identities" } " / " (entity.plural())
+                    a href=(entity.list_link(context)) { "Identities" } " / " (entity.plural())
                 }
                 h1 { (name) }
                 p.muted { (ui::identifier(arn, "the ARN")) }
@@ -79,14 +79,14 @@ fn details(identity: &Identity, policies: &Policies) -> Markup {
     ui::facts(facts.into_iter().filter_map(|(name, value)| Some((name, value?))))
 }
 
-fn table(visit: &Visit, policies: &Policies, shown: Option<&Policy>) -> Markup {
+fn table(context: &RequestContext, policies: &Policies, shown: Option<&Policy>) -> Markup {
     let head = html! { th { "Policy" } th { "Kind" } th { "Held through" } };
     let rows = html! {
         @for policy in &policies.all {
             @let is_shown = shown.is_some_and(|it| it.id() == policy.id());
             tr.shown[is_shown] {
                 td.clip {
-                    a href=(visit.here().with("policy", policy.id()))
+                    a href=(context.here().with("policy", policy.id()))
                         aria-current=[is_shown.then_some("true")] { (policy.name) }
                 }
                 td { (policy.kind()) }

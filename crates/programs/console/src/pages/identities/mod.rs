@@ -8,10 +8,10 @@ use meridian_aws_protocol::documents::Time;
 
 use crate::client::Failure;
 use crate::client::iam::{Entity, ITEMS_MAX, Identity};
+use crate::context::{Items, Link, RequestContext};
 use crate::page::{Outcome, Page};
 use crate::pages::keys::{beyond_the_end, offset};
 use crate::ui::{self, Card, Filter, Width, format};
-use crate::visit::{Items, Link, Visit};
 
 const ROWS_PER_PAGE: usize = 50;
 impl Entity {
@@ -24,9 +24,9 @@ impl Entity {
     }
 
     /// Returns the address of its page. Groups have none.
-    pub(super) fn link(self, visit: &Visit, name: &str) -> Option<Link> {
+    pub(super) fn link(self, context: &RequestContext, name: &str) -> Option<Link> {
         let list = format!("{}s", self.noun());
-        (self != Self::Group).then(|| visit.link(&["identities", &list, name]))
+        (self != Self::Group).then(|| context.link(&["identities", &list, name]))
     }
 
     /// Returns the title of its list, such as `Users`.
@@ -34,34 +34,38 @@ impl Entity {
         format!("{self:?}s")
     }
 
-    fn list_link(self, visit: &Visit) -> Link {
-        visit.link(&["identities"]).with("tab", if self == Self::Role { "roles" } else { "" })
+    fn list_link(self, context: &RequestContext) -> Link {
+        context.link(&["identities"]).with("tab", if self == Self::Role { "roles" } else { "" })
     }
 }
 
 /// Returns the ARNs of the first users or roles; none if the caller may not list them.
-pub(super) async fn first_arns(visit: &Visit, entity: Entity, most: usize) -> Vec<String> {
-    let response = visit.read(entity.list(most, None)).await.unwrap_or_default();
+pub(super) async fn first_arns(
+    context: &RequestContext,
+    entity: Entity,
+    most: usize,
+) -> Vec<String> {
+    let response = context.read(entity.list(most, None)).await.unwrap_or_default();
     response.identities.into_iter().map(|identity| identity.arn).collect()
 }
 
-pub(super) async fn page(visit: &Visit, rest: &[&str]) -> Outcome {
+pub(super) async fn page(context: &RequestContext, rest: &[&str]) -> Outcome {
     match rest {
-        [] if visit.query("tab") == Some("roles") => Ok(list(visit, Entity::Role).await.into()),
-        [] => Ok(list(visit, Entity::User).await.into()),
-        ["users", name] => identity::page(visit, Entity::User, name).await,
-        ["roles", name] => identity::page(visit, Entity::Role, name).await,
+        [] if context.query("tab") == Some("roles") => Ok(list(context, Entity::Role).await.into()),
+        [] => Ok(list(context, Entity::User).await.into()),
+        ["users", name] => identity::page(context, Entity::User, name).await,
+        ["roles", name] => identity::page(context, Entity::Role, name).await,
         [..] => Err(Failure::no_such_page()),
     }
 }
 
-async fn list(visit: &Visit, entity: Entity) -> Page {
-    let all = visit.read_all(|marker| entity.list(ITEMS_MAX, marker)).await;
+async fn list(context: &RequestContext, entity: Entity) -> Page {
+    let all = context.read_all(|marker| entity.list(ITEMS_MAX, marker)).await;
     let filters = [Filter::text("q", "Name or path")];
-    let tab = |it: Entity| (html! { (it.plural()) }, it.list_link(visit), it == entity);
+    let tab = |it: Entity| (html! { (it.plural()) }, it.list_link(context), it == entity);
     let list = html! {
-        (ui::filters(visit, &filters))
-        (all.as_ref().map_or_else(ui::missing, |all| table(visit, entity, all, &filters)))
+        (ui::filters(context, &filters))
+        (all.as_ref().map_or_else(ui::missing, |all| table(context, entity, all, &filters)))
     };
     let sentence = "The users and roles of this account. Change them with the IAM API.";
     let content = html! {
@@ -88,34 +92,39 @@ fn matching<'a>(all: &'a [Identity], wanted: &str, sort: &str) -> Vec<&'a Identi
     found
 }
 
-fn table(visit: &Visit, entity: Entity, all: &Items<Identity>, filters: &[Filter]) -> Markup {
-    let query = |name| visit.query(name).unwrap_or_default();
+fn table(
+    context: &RequestContext,
+    entity: Entity,
+    all: &Items<Identity>,
+    filters: &[Filter],
+) -> Markup {
+    let query = |name| context.query(name).unwrap_or_default();
     let found = matching(&all.items, query("q"), query("sort"));
-    let start = offset(visit);
+    let start = offset(context);
     let end = found.len().min(start + ROWS_PER_PAGE);
     let Some(shown) = found.get(start..end).filter(|it| !it.is_empty()) else {
-        let other = beyond_the_end(visit).or(ui::no_match(visit, filters));
-        return other.unwrap_or_else(|| nothing(visit, entity));
+        let other = beyond_the_end(context).or(ui::no_match(context, filters));
+        return other.unwrap_or_else(|| nothing(context, entity));
     };
     let head = html! {
-        (ui::sortable(visit, "Name", "name")) th { "ARN" }
-        (ui::sortable(visit, "Created", "created")) th { span.unseen { "Actions" } }
+        (ui::sortable(context, "Name", "name")) th { "ARN" }
+        (ui::sortable(context, "Created", "created")) th { span.unseen { "Actions" } }
     };
-    let rows = html! { @for identity in shown { (row(visit, entity, identity)) } };
+    let rows = html! { @for identity in shown { (row(context, entity, identity)) } };
     let more = if all.is_partial { " or more" } else { "" };
     let position = format!("{} {}–{end} of {}{more}", entity.plural(), start + 1, found.len());
     let previous = (start > 0).then(|| start.saturating_sub(ROWS_PER_PAGE).to_string());
     html! {
         (ui::table(&entity.plural(), head, rows))
-        (ui::pager(visit, &position, previous, (end < found.len()).then(|| end.to_string())))
+        (ui::pager(context, &position, previous, (end < found.len()).then(|| end.to_string())))
     }
 }
 
-fn row(visit: &Visit, entity: Entity, identity: &Identity) -> Markup {
+fn row(context: &RequestContext, entity: Entity, identity: &Identity) -> Markup {
     let Identity { name, arn, .. } = identity;
     html! {
         tr data-key=(arn) {
-            td.clip { a href=[entity.link(visit, name)] { (name) } }
+            td.clip { a href=[entity.link(context, name)] { (name) } }
             td { (ui::identifier(arn, "the ARN")) }
             td {
                 @if let Some(Time(at)) = identity.create_date {
@@ -123,7 +132,7 @@ fn row(visit: &Visit, entity: Entity, identity: &Identity) -> Markup {
                 }
             }
             td.actions {
-                a href=(visit.link(&["access"]).with("principal", arn)) {
+                a href=(context.link(&["access"]).with("principal", arn)) {
                     "Check access" span.unseen { " of " (name) }
                 }
             }
@@ -131,9 +140,9 @@ fn row(visit: &Visit, entity: Entity, identity: &Identity) -> Markup {
     }
 }
 
-fn nothing(visit: &Visit, entity: Entity) -> Markup {
+fn nothing(context: &RequestContext, entity: Entity) -> Markup {
     let sentence = format!("No {}s in this account yet.", entity.noun());
-    ui::empty("user", &sentence, "", &[visit.client.command(&entity.example())])
+    ui::empty("user", &sentence, "", &[context.client.command(&entity.example())])
 }
 
 #[cfg(test)]

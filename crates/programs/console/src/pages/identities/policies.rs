@@ -4,7 +4,7 @@ use futures::future::join_all;
 
 use crate::client::iam::Entity;
 use crate::client::{Failure, iam};
-use crate::visit::Visit;
+use crate::context::RequestContext;
 
 /// A policy of an identity.
 #[derive(Clone, Debug)]
@@ -46,17 +46,17 @@ impl Policy {
     }
 
     /// Reads its document; of a managed policy, that of the default version.
-    pub(super) async fn read(&self, visit: &Visit) -> Result<String, Failure> {
+    pub(super) async fn read(&self, context: &RequestContext) -> Result<String, Failure> {
         match &self.source {
-            Source::Inline(entity, owner) => Ok(visit
+            Source::Inline(entity, owner) => Ok(context
                 .read(entity.inline_policy(owner, &self.name))
                 .await?
                 .policy_document
                 .text()),
             Source::Managed(arn) => {
-                let policy = visit.read(iam::policy(arn)).await?.policy;
+                let policy = context.read(iam::policy(arn)).await?.policy;
                 let version =
-                    visit.read(iam::policy_version(arn, &policy.default_version_id)).await?;
+                    context.read(iam::policy_version(arn, &policy.default_version_id)).await?;
                 Ok(version.policy_version.document.text())
             }
         }
@@ -74,33 +74,33 @@ pub(super) struct Policies {
 }
 
 impl Policies {
-    pub(super) async fn load(visit: &Visit, entity: Entity, name: &str) -> Self {
+    pub(super) async fn load(context: &RequestContext, entity: Entity, name: &str) -> Self {
         let of_groups = async {
             match entity {
-                Entity::User => Self::of_groups(visit, name).await,
+                Entity::User => Self::of_groups(context, name).await,
                 Entity::Group | Entity::Role => Self::default(),
             }
         };
-        let (mut own, of_groups) = tokio::join!(Self::own(visit, entity, name), of_groups);
+        let (mut own, of_groups) = tokio::join!(Self::own(context, entity, name), of_groups);
         own.add(of_groups);
         own
     }
 
-    async fn of_groups(visit: &Visit, user: &str) -> Self {
+    async fn of_groups(context: &RequestContext, user: &str) -> Self {
         let mut found = Self::default();
-        let groups = found.or_empty(visit.read(iam::groups_of(user)).await).identities;
+        let groups = found.or_empty(context.read(iam::groups_of(user)).await).identities;
         found.groups = groups.into_iter().map(|group| group.name).collect();
-        let reads = found.groups.iter().map(|group| Self::own(visit, Entity::Group, group));
+        let reads = found.groups.iter().map(|group| Self::own(context, Entity::Group, group));
         for of_group in join_all(reads).await {
             found.add(of_group);
         }
         found
     }
 
-    async fn own(visit: &Visit, entity: Entity, name: &str) -> Self {
+    async fn own(context: &RequestContext, entity: Entity, name: &str) -> Self {
         let (inline, attached) = tokio::join!(
-            visit.read(entity.inline_policies(name)),
-            visit.read(entity.attached_policies(name))
+            context.read(entity.inline_policies(name)),
+            context.read(entity.attached_policies(name))
         );
         let through = match entity {
             Entity::Group => format!("Group {name}"),

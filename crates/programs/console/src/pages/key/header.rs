@@ -8,10 +8,10 @@ use meridian_model::{
 
 use super::regions::replicas::{Change, Replicas};
 use crate::client::{Call, Failure, Kind};
+use crate::context::{Link, Permissions, RequestContext};
 use crate::forms::Action;
 use crate::page::Page;
 use crate::ui::{self, Tone, format};
-use crate::visit::{Link, Permissions, Visit};
 
 /// The actions on a key about which its pages ask.
 const ACTIONS: [&str; 26] = [
@@ -65,19 +65,19 @@ pub(crate) struct Key {
 }
 
 impl Key {
-    pub(super) async fn load(visit: &Visit, id: &str) -> Result<Self, Failure> {
+    pub(super) async fn load(context: &RequestContext, id: &str) -> Result<Self, Failure> {
         if id.parse::<KeyId>().is_err() {
             return Err(Failure::new(Kind::NotFound, "The address has no valid ID of a key."));
         }
         let wanted = ACTIONS.map(|action| (action, id));
 
         let (described, aliases, permissions) = tokio::join!(
-            visit.read(DescribeKeyRequest {
+            context.read(DescribeKeyRequest {
                 key_id: id.to_owned(),
                 ..DescribeKeyRequest::default()
             }),
-            visit.aliases_in(visit.region(), id),
-            visit.permissions(&wanted),
+            context.aliases_in(context.region(), id),
+            context.permissions(&wanted),
         );
 
         let metadata = described?.key_metadata;
@@ -102,9 +102,9 @@ impl Key {
     }
 
     /// Returns the address of one of its pages, such as `policy`; `""` is the summary.
-    pub(crate) fn link(&self, visit: &Visit, tab: &str) -> Link {
+    pub(crate) fn link(&self, context: &RequestContext, tab: &str) -> Link {
         let segments = ["keys", &self.id, tab];
-        visit.link(&segments[..if tab.is_empty() { 2 } else { 3 }])
+        context.link(&segments[..if tab.is_empty() { 2 } else { 3 }])
     }
 
     /// Returns the reason why an action of [`ACTIONS`] is not possible: AWS manages the key, the
@@ -122,8 +122,13 @@ impl Key {
     }
 
     /// Returns one of its pages. `buttons` are those of the tab, and `cards` is its content.
-    pub(crate) fn page(&self, visit: &Visit, buttons: Option<Markup>, cards: impl Render) -> Page {
-        let actions = self.actions(visit);
+    pub(crate) fn page(
+        &self,
+        context: &RequestContext,
+        buttons: Option<Markup>,
+        cards: impl Render,
+    ) -> Page {
+        let actions = self.actions(context);
         let [enable, disable, cancel] = &actions;
         let deletion = self.refusal("kms:ScheduleKeyDeletion", &[]);
         let items = html! {
@@ -132,18 +137,18 @@ impl Key {
             @if self.is_doomed() { (cancel.link("Cancel deletion")) }
             @else if let Some(reason) = deletion {
                 span.unavailable { "Schedule deletion" span.reason { (reason) } }
-            } @else { a href=(self.link(visit, "delete")) { "Schedule deletion" } }
+            } @else { a href=(self.link(context, "delete")) { "Schedule deletion" } }
         };
         let content = html! {
             div.heading {
-                (self.title(visit))
+                (self.title(context))
                 div.row.push {
                     (ui::menu("Key actions", items))
                     @if let Some(buttons) = buttons { (buttons) }
                 }
             }
-            (self.tabs(visit))
-            @if self.is_doomed() { (self.deletion_notice(visit, cancel)) }
+            (self.tabs(context))
+            @if self.is_doomed() { (self.deletion_notice(context, cancel)) }
             (cards)
         };
         Page::new(self.name(), content).actions(actions)
@@ -157,11 +162,11 @@ impl Key {
         )
     }
 
-    fn title(&self, visit: &Visit) -> Markup {
+    fn title(&self, context: &RequestContext) -> Markup {
         let (list, kind) = if self.is_managed() {
-            (visit.link(&["keys"]).with("manager", "aws"), "AWS managed")
+            (context.link(&["keys"]).with("manager", "aws"), "AWS managed")
         } else {
-            (visit.link(&["keys"]), "Customer managed")
+            (context.link(&["keys"]), "Customer managed")
         };
         let set = self.metadata.multi_region_configuration.as_ref();
         let role = set.map(|set| match set.multi_region_key_type {
@@ -181,8 +186,8 @@ impl Key {
         }
     }
 
-    fn tabs(&self, visit: &Visit) -> Markup {
-        let current = visit.segments.get(2).map_or("", String::as_str);
+    fn tabs(&self, context: &RequestContext) -> Markup {
+        let current = context.segments.get(2).map_or("", String::as_str);
         let tab = |(segment, title): (&str, &str)| {
             let count = match segment {
                 "aliases" => self.aliases.as_ref().ok().map(Vec::len),
@@ -191,12 +196,12 @@ impl Key {
             };
             let title =
                 html! { (title) @if let Some(count) = count { (ui::badge(Tone::Plain, count)) } };
-            (title, self.link(visit, segment), segment == current)
+            (title, self.link(context, segment), segment == current)
         };
         ui::tabs("Parts of the key", TABS.map(tab))
     }
 
-    fn deletion_notice(&self, visit: &Visit, cancel: &Action) -> Markup {
+    fn deletion_notice(&self, context: &RequestContext, cancel: &Action) -> Markup {
         let message = match self.metadata.deletion_date {
             Some(at) => format!(
                 "The key will be deleted on {} at {} UTC.",
@@ -205,28 +210,30 @@ impl Key {
             ),
             None => "The waiting period begins when the last replica is deleted.".to_owned(),
         };
-        let details =
-            format!("Nothing that needs it in {} works until then, or afterwards.", visit.region());
+        let details = format!(
+            "Nothing that needs it in {} works until then, or afterwards.",
+            context.region()
+        );
         let notice =
             ui::notice(Tone::Bad, &message, &details, Some(cancel.link("Cancel deletion")));
         ui::notices("Deletion", &[notice])
     }
 
-    fn actions(&self, visit: &Visit) -> [Action; 3] {
-        let replicas = Replicas::of(visit, self);
+    fn actions(&self, context: &RequestContext) -> [Action; 3] {
+        let replicas = Replicas::of(context, self);
         let key_id = || self.id.clone();
         let action = |name, title, request: Request, notice: &'static str, states: &[KeyState]| {
             let operation = request.operation().name();
             let change = Change::Call(Call::of(request));
             let replicas = replicas.clone();
-            Action::new(visit, name, title, move |visit, values| {
-                Ok(replicas.plan(visit, values, change.clone(), notice.to_owned()))
+            Action::new(context, name, title, move |context, values| {
+                Ok(replicas.plan(context, values, change.clone(), notice.to_owned()))
             })
             .unless(self.refusal(&format!("kms:{operation}"), states))
         };
         let usable = [KeyState::Enabled, KeyState::Disabled, KeyState::Unavailable];
         let doomed = [KeyState::PendingDeletion, KeyState::PendingReplicaDeletion];
-        let region = visit.region();
+        let region = context.region();
         [
             action(
                 "enable",

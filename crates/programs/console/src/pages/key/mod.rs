@@ -16,21 +16,21 @@ use futures::future::BoxFuture;
 pub(super) use header::Key;
 
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::page::Outcome;
-use crate::visit::Visit;
 
-pub(super) async fn page(visit: &Visit, id: &str, rest: &[&str]) -> Outcome {
-    let key = &Key::load(visit, id).await?;
+pub(super) async fn page(context: &RequestContext, id: &str, rest: &[&str]) -> Outcome {
+    let key = &Key::load(context, id).await?;
     let page: BoxFuture<'_, Outcome> = match rest {
-        [] => summary::page(visit, key).boxed(),
-        ["policy"] => policy::page(visit, key).boxed(),
-        ["grants"] => grants::page(visit, key).boxed(),
-        ["aliases"] => aliases::page(visit, key).boxed(),
-        ["tags"] => tags::page(visit, key).boxed(),
-        ["material"] => material::page(visit, key).boxed(),
-        ["regions"] => regions::page(visit, key).boxed(),
-        ["activity"] => activity::page(visit, key).boxed(),
-        ["delete"] => deletion::page(visit, key).boxed(),
+        [] => summary::page(context, key).boxed(),
+        ["policy"] => policy::page(context, key).boxed(),
+        ["grants"] => grants::page(context, key).boxed(),
+        ["aliases"] => aliases::page(context, key).boxed(),
+        ["tags"] => tags::page(context, key).boxed(),
+        ["material"] => material::page(context, key).boxed(),
+        ["regions"] => regions::page(context, key).boxed(),
+        ["activity"] => activity::page(context, key).boxed(),
+        ["delete"] => deletion::page(context, key).boxed(),
         _ => return Err(Failure::no_such_page()),
     };
     page.await

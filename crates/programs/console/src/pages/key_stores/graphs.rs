@@ -7,10 +7,10 @@ use maud::{Markup, html};
 use meridian_monitoring::shapes::cloudwatch::{self, DimensionFilter, ListMetrics};
 
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::metrics::{self, Metric, Range};
 use crate::ui::chart::{Chart, Points, Series, Span, Style, Unit};
 use crate::ui::{self, Card, Width};
-use crate::visit::Visit;
 
 /// The most queries of GetMetricData.
 const QUERIES_MAX: usize = 500;
@@ -36,7 +36,11 @@ pub(super) struct Measured {
 }
 
 /// Reads the metrics of a key store. A query must name all dimensions, so they are listed first.
-pub(super) async fn load(visit: &Visit, id: &str, span: Span) -> Result<Vec<Measured>, Failure> {
+pub(super) async fn load(
+    context: &RequestContext,
+    id: &str,
+    span: Span,
+) -> Result<Vec<Measured>, Failure> {
     let request = |next_token| ListMetrics {
         namespace: Some("AWS/KMS".into()),
         dimensions: vec![DimensionFilter {
@@ -46,10 +50,10 @@ pub(super) async fn load(visit: &Visit, id: &str, span: Span) -> Result<Vec<Meas
         next_token,
         ..ListMetrics::default()
     };
-    let listed = visit.read_all(request).await?.items;
+    let listed = context.read_all(request).await?.items;
     let (uses, wanted): (Vec<_>, Vec<_>) =
         listed.iter().filter_map(use_of).take(QUERIES_MAX).unzip();
-    let points = metrics::load(visit, visit.region(), span, &wanted).await?;
+    let points = metrics::load(context, context.region(), span, &wanted).await?;
     let measured = |((part, name), points)| Measured { part, name, points };
     Ok(uses.into_iter().zip(points).map(measured).collect())
 }
@@ -128,7 +132,7 @@ fn has_values(points: &Points) -> bool {
 
 /// Returns the title of the graphs with the time ranges, and their cards.
 pub(super) fn cards(
-    visit: &Visit,
+    context: &RequestContext,
     range: Range,
     measured: &Result<Vec<Measured>, Failure>,
 ) -> Markup {
@@ -162,7 +166,7 @@ pub(super) fn cards(
         ),
     ];
     html! {
-        div.row { h2 { "Requests to the proxy" } div.push { (range.links(visit)) } }
+        div.row { h2 { "Requests to the proxy" } div.push { (range.links(context)) } }
         @for (index, (title, note, look, lines)) in graphs.into_iter().enumerate() {
             @let width = if index < 4 { Width::Half } else { Width::Full };
             (Card::new(title, width).note(note).with(graph(title, range, look, lines)))

@@ -12,50 +12,50 @@ use meridian_model::{
 };
 
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::forms::Action;
 use crate::page::{self, Outcome, Page};
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::Visit;
 
 const CREATE: &str = "kms:CreateCustomKeyStore";
 /// The most key stores of one response, and far more than the quota allows.
 const STORES_MAX: u32 = 1_000;
 
-pub(super) async fn page(visit: &Visit, rest: &[&str]) -> Outcome {
+pub(super) async fn page(context: &RequestContext, rest: &[&str]) -> Outcome {
     match rest {
-        [] => Ok(list(visit).await.into()),
-        [id] => store::page(visit, id).await,
+        [] => Ok(list(context).await.into()),
+        [id] => store::page(context, id).await,
         [..] => Err(Failure::no_such_page()),
     }
 }
 
-async fn list(visit: &Visit) -> Page {
+async fn list(context: &RequestContext) -> Page {
     let request = DescribeCustomKeyStoresRequest { limit: Some(STORES_MAX), ..Default::default() };
     let (stores, permissions) =
-        tokio::join!(visit.read(request), visit.permissions(&[(CREATE, "*")]));
+        tokio::join!(context.read(request), context.permissions(&[(CREATE, "*")]));
     let stores = stores.map(|it| it.custom_key_stores);
-    let [external, hsm] = [settings::create_external(visit), settings::create_hsm(visit)]
+    let [external, hsm] = [settings::create_external(context), settings::create_hsm(context)]
         .map(|action| action.unless(permissions.missing(CREATE)));
     let all = || stores.iter().flatten();
     let is_changing = all().any(connection::is_changing);
     let buttons = html! {
-        @if is_changing { (page::updated(visit)) }
+        @if is_changing { (page::updated(context)) }
         (hsm.button()) (external.main_button())
     };
-    let failures: Vec<Markup> = all().filter_map(|it| failure(visit, it)).collect();
-    let title = format!("Key stores in {}", visit.region());
+    let failures: Vec<Markup> = all().filter_map(|it| failure(context, it)).collect();
+    let title = format!("Key stores in {}", context.region());
     let sentence = "Keys in a key store also need a backing key outside of the cluster.";
     let content = html! {
         (ui::heading("Key stores", sentence, buttons))
         (ui::notices("Failed connections", &failures))
-        (Card::new(title, Width::Full).of(&stores, |it| table(visit, it, &external)))
+        (Card::new(title, Width::Full).of(&stores, |it| table(context, it, &external)))
     };
     Page { is_live: is_changing, ..Page::new("Key stores", content).actions([external, hsm]) }
 }
 
-fn failure(visit: &Visit, store: &Store) -> Option<Markup> {
+fn failure(context: &RequestContext, store: &Store) -> Option<Markup> {
     let (cause, _) = connection::cause_and_remedy(store.connection_error_code?);
-    let page = visit.link(&["key-stores", &store.custom_key_store_id]);
+    let page = context.link(&["key-stores", &store.custom_key_store_id]);
     let message = format!("{} could not connect.", store.custom_key_store_name);
     Some(ui::notice(Tone::Bad, &message, cause, Some(html! { a href=(page) { "Show remedy" } })))
 }
@@ -67,14 +67,14 @@ const fn kind(store: &Store) -> &'static str {
     }
 }
 
-fn table(visit: &Visit, stores: &[Store], create: &Action) -> Markup {
+fn table(context: &RequestContext, stores: &[Store], create: &Action) -> Markup {
     if stores.is_empty() {
         let sentence = format!(
             "No key stores in {} yet. An operator must first list the proxy or the HSMs under \
              `[key_stores]` in the configuration.",
-            visit.region()
+            context.region()
         );
-        let command = visit.client.command(&settings::example());
+        let command = context.client.command(&settings::example());
         return ui::empty("store", &sentence, create.button(), &[command]);
     }
     let titles = ["Name", "Key store ID", "Connection", "Type", "Backend", "Created"];
@@ -86,7 +86,7 @@ fn table(visit: &Visit, stores: &[Store], create: &Action) -> Markup {
             @let backend = endpoint.or(store.cloud_hsm_cluster_id.as_deref());
             tr data-key=(id) {
                 td.clip {
-                    a href=(visit.link(&["key-stores", id])) { (store.custom_key_store_name) }
+                    a href=(context.link(&["key-stores", id])) { (store.custom_key_store_name) }
                 }
                 td { (ui::identifier(id, "the key store ID")) }
                 td { (connection::badge(store)) }

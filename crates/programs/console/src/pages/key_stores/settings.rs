@@ -10,8 +10,8 @@ use meridian_model::{
 use super::Store;
 use super::proxy_file::ProxyFile;
 use crate::client::{ApiRequest, Call};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
-use crate::visit::{Mistake, Values, Visit};
 
 const NAME: &str = "CustomKeyStoreName";
 const NEW_NAME: &str = "NewCustomKeyStoreName";
@@ -52,18 +52,21 @@ pub(super) fn example() -> Call {
 }
 
 /// Returns the plan that creates a key store and opens its page.
-fn creation(visit: &Visit, call: Call<CreateCustomKeyStoreResponse>) -> Plan {
-    let visit = visit.clone();
-    Plan::new(vec![visit.client.command(&call)], async move {
-        let response = visit.client.send(&call).await?;
+fn creation(context: &RequestContext, call: Call<CreateCustomKeyStoreResponse>) -> Plan {
+    let context = context.clone();
+    Plan::new(vec![context.client.command(&call)], async move {
+        let response = context.client.send(&call).await?;
         let id = &response.custom_key_store_id;
-        Ok(Done::at(visit.link(&["key-stores", id]), "The key store exists. Connect it to use it."))
+        Ok(Done::at(
+            context.link(&["key-stores", id]),
+            "The key store exists. Connect it to use it.",
+        ))
     })
 }
 
-pub(super) fn create_external(visit: &Visit) -> Action {
+pub(super) fn create_external(context: &RequestContext) -> Action {
     let none = Proxy::default();
-    Action::new(visit, "create-external", "Create external key store", |visit, values| {
+    Action::new(context, "create-external", "Create external key store", |context, values| {
         let proxy = proxy_changes(values, &Proxy::default())?;
         let has_path = proxy.xks_proxy_uri_path.is_some();
         let call = call(CreateCustomKeyStoreRequest {
@@ -79,7 +82,7 @@ pub(super) fn create_external(visit: &Visit) -> Action {
                 .or_else(|| Some(credential("", ""))),
             ..Default::default()
         });
-        Ok(creation(visit, if has_path { call } else { call.shown_as(PATH, "\"$XKS_PATH\"") }))
+        Ok(creation(context, if has_path { call } else { call.shown_as(PATH, "\"$XKS_PATH\"") }))
     })
     .text(html! { p { "The proxy must be listed in " code { "[[key_stores.xks_proxies]]" } "." } })
     .fields([name_field(NAME)])
@@ -88,12 +91,12 @@ pub(super) fn create_external(visit: &Visit) -> Action {
     .submit("Create key store")
 }
 
-pub(super) fn create_hsm(visit: &Visit) -> Action {
+pub(super) fn create_hsm(context: &RequestContext) -> Action {
     let anchor = Field::lines(ANCHOR, "Trust anchor certificate", 6)
         .required()
         .hint("The content of the cluster's `customerCA.crt`, in PEM.")
         .for_errors(&["IncorrectTrustAnchorException"]);
-    Action::new(visit, "create-hsm", "Create HSM key store", |visit, values| {
+    Action::new(context, "create-hsm", "Create HSM key store", |context, values| {
         let request = CreateCustomKeyStoreRequest {
             custom_key_store_name: values.text(NAME).trim().into(),
             cloud_hsm_cluster_id: Some(values.text(CLUSTER).trim().into()),
@@ -101,7 +104,7 @@ pub(super) fn create_hsm(visit: &Visit) -> Action {
             key_store_password: Some(values.text(PASSWORD).into()),
             ..Default::default()
         };
-        Ok(creation(visit, call(request)))
+        Ok(creation(context, call(request)))
     })
     .text(html! { p { "The HSMs must be listed in " code { "[[key_stores.hsm_clusters]]" } "." } })
     .fields([name_field(NAME), cluster_field(), anchor])
@@ -109,7 +112,7 @@ pub(super) fn create_hsm(visit: &Visit) -> Action {
     .submit("Create key store")
 }
 
-pub(super) fn edit(visit: &Visit, store: &Store) -> Action {
+pub(super) fn edit(context: &RequestContext, store: &Store) -> Action {
     let is_disconnected = store.connection_state == ConnectionStateType::Disconnected;
     let mut fields = vec![name_field(NEW_NAME).value(&store.custom_key_store_name)];
     let locked = if let Some(proxy) = &store.xks_proxy_configuration {
@@ -124,9 +127,9 @@ pub(super) fn edit(visit: &Visit, store: &Store) -> Action {
         "its cluster or its password"
     };
     let store = store.clone();
-    Action::new(visit, "edit", "Edit key store", move |visit, values| {
+    Action::new(context, "edit", "Edit key store", move |context, values| {
         let call = Call::of(call(changes(values, &store)?));
-        Ok(Plan::call(visit, call, "The key store is changed."))
+        Ok(Plan::call(context, call, "The key store is changed."))
     })
     .text(html! { p {
         "New settings must lead to the same backing keys, or nothing can be decrypted."
@@ -200,16 +203,19 @@ fn changed<'a>(values: &'a Values, name: &str, stored: Option<&str>) -> Option<&
 }
 
 /// Returns the settings of a proxy that differ from `stored`. Typed values replace those of a file.
-fn proxy_changes(values: &Values, stored: &Proxy) -> Result<UpdateCustomKeyStoreRequest, Mistake> {
+fn proxy_changes(
+    values: &Values,
+    stored: &Proxy,
+) -> Result<UpdateCustomKeyStoreRequest, FieldError> {
     let file = values.file(FILE).map(ProxyFile::parse).transpose();
-    let file = file.map_err(|reason| Mistake::new(FILE, reason))?.unwrap_or_default();
+    let file = file.map_err(|reason| FieldError::new(FILE, reason))?.unwrap_or_default();
     let typed = |name, stored: &Option<String>| changed(values, name, stored.as_deref());
     let uploaded_path = file.path.as_deref().filter(|_| file.path != stored.uri_path);
     let id = typed(ACCESS_KEY_ID, &stored.access_key_id).or(file.access_key_id.as_deref());
     let new_credential = match (id, values.optional(SECRET).or(file.secret.as_deref())) {
         (None, None) => None,
         (Some(_), None) => {
-            return Err(Mistake::new(SECRET, "This access key ID needs its secret."));
+            return Err(FieldError::new(SECRET, "This access key ID needs its secret."));
         }
         (id, Some(secret)) => {
             let id = id.or(stored.access_key_id.as_deref()).unwrap_or_default();
@@ -240,7 +246,7 @@ fn credential(id: &str, secret: &str) -> XksProxyAuthenticationCredentialType {
 }
 
 /// Returns the parameters of an update. Unchanged ones could be refused for the state.
-fn changes(values: &Values, store: &Store) -> Result<UpdateCustomKeyStoreRequest, Mistake> {
+fn changes(values: &Values, store: &Store) -> Result<UpdateCustomKeyStoreRequest, FieldError> {
     let new_text = |name, stored| changed(values, name, stored).map(str::to_owned);
     let mut request = match &store.xks_proxy_configuration {
         Some(proxy) => proxy_changes(values, proxy)?,
@@ -254,7 +260,7 @@ fn changes(values: &Values, store: &Store) -> Result<UpdateCustomKeyStoreRequest
     };
     request.new_custom_key_store_name = new_text(NEW_NAME, Some(&store.custom_key_store_name));
     if request == UpdateCustomKeyStoreRequest::default() {
-        return Err(Mistake::new("no field", "No setting differs from the stored one."));
+        return Err(FieldError::new("no field", "No setting differs from the stored one."));
     }
     request.custom_key_store_id.clone_from(&store.custom_key_store_id);
     Ok(request)
@@ -266,7 +272,7 @@ mod tests {
 
     use super::*;
 
-    fn changes_by(typed: &[(&str, &str)], file: &Value) -> Result<Value, Mistake> {
+    fn changes_by(typed: &[(&str, &str)], file: &Value) -> Result<Value, FieldError> {
         let path = Some("/old".to_owned());
         let id = Some("OLD".to_owned());
         let stored = Proxy { uri_path: path, access_key_id: id, ..Proxy::default() };

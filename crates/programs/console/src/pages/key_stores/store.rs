@@ -10,12 +10,12 @@ use meridian_model::{
 
 use super::{Store, connection, graphs, kind, settings};
 use crate::client::{Call, Failure, Kind};
+use crate::context::{Permissions, RequestContext};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::metrics::Range;
 use crate::page::{self, Outcome, Page};
 use crate::pages::keys::{self, Column};
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::{Permissions, Visit};
 
 const CONNECT: &str = "kms:ConnectCustomKeyStore";
 const DISCONNECT: &str = "kms:DisconnectCustomKeyStore";
@@ -25,43 +25,48 @@ const CREATE_KEY: &str = "kms:CreateKey";
 /// The most keys on this page. The list of keys has all.
 const KEYS_SHOWN: usize = 6;
 
-pub(super) async fn page(visit: &Visit, id: &str) -> Outcome {
+pub(super) async fn page(context: &RequestContext, id: &str) -> Outcome {
     let unknown = || Failure::new(Kind::NotFound, "The address has no valid ID of a key store.");
     id.parse::<KeyStoreId>().map_err(|_| unknown())?;
-    let range = Range::of(visit, "1h");
+    let range = Range::of(context, "1h");
     let named = Some(id.to_owned());
     let describe =
         DescribeCustomKeyStoresRequest { custom_key_store_id: named.clone(), ..Default::default() };
     let search = SearchKeys { key_store: named, limit: Some(KEYS_SHOWN), ..SearchKeys::default() };
     let wanted = [CONNECT, DISCONNECT, UPDATE, DELETE, CREATE_KEY].map(|it| (it, "*"));
     let (described, permissions, found, measured) = tokio::join!(
-        visit.read(describe),
-        visit.permissions(&wanted),
-        visit.read(search),
-        graphs::load(visit, id, range.span),
+        context.read(describe),
+        context.permissions(&wanted),
+        context.read(search),
+        graphs::load(context, id, range.span),
     );
     let store = described?.custom_key_stores.into_iter().next().ok_or_else(unknown)?;
     let has_keys = found.as_ref().is_ok_and(|it| !it.keys.is_empty());
-    let actions = actions(visit, &store, &permissions, has_keys);
+    let actions = actions(context, &store, &permissions, has_keys);
     let create_key = |class| {
         let refusal = refusal(&store, &permissions, CREATE_KEY, &[State::Connected]);
-        let link = visit.link(&["keys", "new"]).with("store", id);
-        keys::create_button(visit, class, &link, refusal.as_deref())
+        let link = context.link(&["keys", "new"]).with("store", id);
+        keys::create_button(context, class, &link, refusal.as_deref())
     };
-    let all = html! { a href=(visit.link(&["keys"]).with("store", id)) { "All its keys" } };
+    let all = html! { a href=(context.link(&["keys"]).with("store", id)) { "All its keys" } };
     let keys = Card::new("Keys", Width::Seven).links(all);
     let content = html! {
-        (heading(visit, &store, &actions, &create_key("button main")))
+        (heading(context, &store, &actions, &create_key("button main")))
         (ui::notices("Connection", failure(&store, &actions[2]).as_slice()))
         (Card::new("Details", Width::Five).links(actions[0].link("Edit")).with(details(&store)))
-        (keys.of(&found, |it| key_table(visit, it, &create_key("button"))))
-        @if store.xks_proxy_configuration.is_some() { (graphs::cards(visit, range, &measured)) }
+        (keys.of(&found, |it| key_table(context, it, &create_key("button"))))
+        @if store.xks_proxy_configuration.is_some() { (graphs::cards(context, range, &measured)) }
     };
     let page = Page::new(&store.custom_key_store_name, content).actions(actions);
     Ok(Page { is_live: connection::is_changing(&store), ..page }.into())
 }
 
-fn heading(visit: &Visit, store: &Store, actions: &[Action; 4], create_key: &Markup) -> Markup {
+fn heading(
+    context: &RequestContext,
+    store: &Store,
+    actions: &[Action; 4],
+    create_key: &Markup,
+) -> Markup {
     let [edit, connect, disconnect, delete] = actions;
     let items = html! {
         (edit.link("Edit")) (connect.link("Connect"))
@@ -71,13 +76,13 @@ fn heading(visit: &Visit, store: &Store, actions: &[Action; 4], create_key: &Mar
         div.heading {
             div {
                 p.muted.small {
-                    a href=(visit.link(&["key-stores"])) { "Key stores" } " / " (kind(store))
+                    a href=(context.link(&["key-stores"])) { "Key stores" } " / " (kind(store))
                 }
                 div.row { h1 { (store.custom_key_store_name) } (connection::badge(store)) }
                 p.muted { (ui::identifier(&store.custom_key_store_id, "the key store ID")) }
             }
             div.row.push {
-                @if connection::is_changing(store) { (page::updated(visit)) }
+                @if connection::is_changing(store) { (page::updated(context)) }
                 (ui::menu("Key store actions", items))
                 @match store.connection_state {
                     State::Disconnected => (connect.main_button()),
@@ -124,12 +129,12 @@ fn details(store: &Store) -> Markup {
     ui::facts(facts.into_iter().filter_map(|(name, value)| Some((name, value?))))
 }
 
-fn key_table(visit: &Visit, found: &FoundKeys, create_key: &Markup) -> Markup {
+fn key_table(context: &RequestContext, found: &FoundKeys, create_key: &Markup) -> Markup {
     if found.keys.is_empty() {
         return ui::empty("key", "It has no keys that you may describe.", create_key, &[]);
     }
     html! {
-        (keys::table(visit, "Keys", &found.keys, &[Column::Alias, Column::Id, Column::State]))
+        (keys::table(context, "Keys", &found.keys, &[Column::Alias, Column::Id, Column::State]))
         footer {
             @if found.has_more { "The first " } (format::count(found.keys.len(), "key"))
         }
@@ -150,15 +155,20 @@ fn refusal(
 }
 
 /// Returns the actions that edit, connect, disconnect and delete.
-fn actions(visit: &Visit, store: &Store, permissions: &Permissions, has_keys: bool) -> [Action; 4] {
+fn actions(
+    context: &RequestContext,
+    store: &Store,
+    permissions: &Permissions,
+    has_keys: bool,
+) -> [Action; 4] {
     let id = &store.custom_key_store_id;
     let name = &store.custom_key_store_name;
 
     let simple = |action, title, call: Call, notice: &'static str| {
-        Action::new(visit, action, title, move |visit, _| {
+        Action::new(context, action, title, move |context, _| {
             // The request only begins the change, which may still fail.
-            let begun = Done::Go(visit.here(), Tone::Info, notice.to_owned());
-            Ok(Plan::calls(visit, vec![call.clone()], begun))
+            let begun = Done::Go(context.here(), Tone::Info, notice.to_owned());
+            Ok(Plan::calls(context, vec![call.clone()], begun))
         })
     };
     let refusal = |permission, states| refusal(store, permissions, permission, states);
@@ -187,9 +197,9 @@ fn actions(visit: &Visit, store: &Store, permissions: &Permissions, has_keys: bo
     .dangerous()
     .unless(refusal(DISCONNECT, &[State::Connected, State::Connecting, State::Failed]));
     let deletion = Call::of(DeleteCustomKeyStoreRequest { custom_key_store_id: id.clone() });
-    let delete = Action::new(visit, "delete", "Delete key store", move |visit, _| {
-        let done = Done::at(visit.link(&["key-stores"]), "The key store is deleted.");
-        Ok(Plan::calls(visit, vec![deletion.clone()], done))
+    let delete = Action::new(context, "delete", "Delete key store", move |context, _| {
+        let done = Done::at(context.link(&["key-stores"]), "The key store is deleted.");
+        Ok(Plan::calls(context, vec![deletion.clone()], done))
     })
     .text(html! { p {
         "The settings of " b { (name) } " are deleted. Nothing changes in its backend."
@@ -198,5 +208,10 @@ fn actions(visit: &Visit, store: &Store, permissions: &Permissions, has_keys: bo
     .dangerous()
     .unless(refusal(DELETE, &[State::Disconnected]))
     .unless(has_keys.then(|| "It has keys. They must be deleted first.".to_owned()));
-    [settings::edit(visit, store).unless(permissions.missing(UPDATE)), connect, disconnect, delete]
+    [
+        settings::edit(context, store).unless(permissions.missing(UPDATE)),
+        connect,
+        disconnect,
+        delete,
+    ]
 }

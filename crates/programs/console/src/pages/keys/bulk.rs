@@ -10,11 +10,11 @@ use meridian_model::{
 };
 
 use super::columns::{Column, name_of};
-use super::{kept_parameters, obstacle};
+use super::{blocker, kept_parameters};
 use crate::client::{Call, Client, Failure, Kind, need};
+use crate::context::{ACTION, FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::ui::{self, Tone, format};
-use crate::visit::{ACTION, Mistake, Values, Visit};
 
 /// The ID of the form of the boxes.
 const FORM: &str = "selection";
@@ -79,34 +79,34 @@ impl Change {
 }
 
 /// Returns the form of the boxes, with its buttons.
-pub(super) fn buttons(visit: &Visit) -> Markup {
-    let here = visit.here();
-    let obstacle = obstacle(visit);
+pub(super) fn buttons(context: &RequestContext) -> Markup {
+    let here = context.here();
+    let blocker = blocker(context);
     html! {
         form.row id=(FORM) method="get" action=(here.path()) {
             (kept_parameters(&here))
-            span.reason { (obstacle.as_deref().unwrap_or("Selected keys:")) }
+            span.reason { (blocker.as_deref().unwrap_or("Selected keys:")) }
             @for (name, text) in Change::ALL.map(Change::words) {
-                button.button name=(ACTION) value=(name) disabled[obstacle.is_some()] { (text) }
+                button.button name=(ACTION) value=(name) disabled[blocker.is_some()] { (text) }
             }
         }
     }
 }
 
 /// Returns the link that checks or clears the boxes of the page.
-pub(super) fn select_all(visit: &Visit) -> Markup {
+pub(super) fn select_all(context: &RequestContext) -> Markup {
     html! {
-        @if visit.query(ALL).is_some() {
-            a href=(visit.here()) aria-label="Select none" { "None" }
+        @if context.query(ALL).is_some() {
+            a href=(context.here()) aria-label="Select none" { "None" }
         } @else {
-            a href=(visit.here().with(ALL, 1)) aria-label="Select all on this page" { "All" }
+            a href=(context.here().with(ALL, 1)) aria-label="Select all on this page" { "All" }
         }
     }
 }
 
-pub(super) fn checkbox(visit: &Visit, key: &FoundKey) -> Markup {
+pub(super) fn checkbox(context: &RequestContext, key: &FoundKey) -> Markup {
     let id = key.key_id.as_str();
-    let is_selected = visit.query(ALL).is_some() || visit.query_all(SELECTED).contains(&id);
+    let is_selected = context.query(ALL).is_some() || context.query_all(SELECTED).contains(&id);
     html! {
         input type="checkbox" form=(FORM) name=(SELECTED) value=(id) checked[is_selected]
             aria-label={ "Select " (name_of(key).unwrap_or(id)) };
@@ -132,20 +132,20 @@ struct Target {
 
 impl Selection {
     /// Returns `None` if no dialog is open.
-    pub(super) async fn load(visit: &Visit) -> Option<Self> {
-        let change = Change::ALL.into_iter().find(|it| visit.is_open(it.words().0))?;
-        let ids = valid_ids(&visit.query_all(SELECTED));
+    pub(super) async fn load(context: &RequestContext) -> Option<Self> {
+        let change = Change::ALL.into_iter().find(|it| context.is_open(it.words().0))?;
+        let ids = valid_ids(&context.query_all(SELECTED));
         let permission =
             |id: &String| Permission { action: change.permission(), resource: id.clone() };
         let permissions = ids.iter().map(permission).collect();
-        let answer = visit.read(CheckPermissions { permissions }).await;
+        let answer = context.read(CheckPermissions { permissions }).await;
         // Without an answer, the requests themselves decide.
         let allowed = answer.into_iter().flat_map(|it| it.allowed).chain(std::iter::repeat(true));
         Some(Self { change, keys: ids.into_iter().zip(allowed).collect() })
     }
 
     /// Returns the action of the dialog. `listed` are the keys of the page.
-    pub(super) fn action(self, visit: &Visit, listed: &[FoundKey]) -> Action {
+    pub(super) fn action(self, context: &RequestContext, listed: &[FoundKey]) -> Action {
         let change = self.change;
         let target = |(id, is_allowed): (String, bool)| {
             let key = listed.iter().find(|it| it.key_id == id).cloned();
@@ -160,11 +160,13 @@ impl Selection {
             (_, 0) => Some("None of these keys can be changed."),
             (_, 1..) => None,
         };
-        let text = explanation(visit, change, &targets);
+        let text = explanation(context, change, &targets);
         let keys = format::count(possible, "key");
-        let planner = move |visit: &Visit, values: &Values| plan(visit, change, &targets, values);
+        let planner = move |context: &RequestContext, values: &Values| {
+            plan(context, change, &targets, values)
+        };
         let action =
-            Action::new(visit, name, title, planner).text(text).unless(reason.map(str::to_owned));
+            Action::new(context, name, title, planner).text(text).unless(reason.map(str::to_owned));
         match change {
             _ if reason.is_some() => action,
             Change::Enable => action.submit(&format!("Enable {keys}")),
@@ -216,18 +218,18 @@ impl Target {
     }
 }
 
-fn explanation(visit: &Visit, change: Change, targets: &[Target]) -> Markup {
-    let region = visit.region();
+fn explanation(context: &RequestContext, change: Change, targets: &[Target]) -> Markup {
+    let region = context.region();
     let head = html! { th { "Key" } th { "State" } th { "Last use" } };
     let rows = html! {
         @for target in targets {
             tr {
                 td.wrap {
                     (target.name())
-                    @if let Some(reason) = &target.refusal { p.mistake { "Left out. " (reason) } }
+                    @if let Some(reason) = &target.refusal { p.field_error { "Left out. " (reason) } }
                 }
                 @if let Some(key) = &target.key {
-                    (Column::State.cell(visit, key)) (Column::LastUse.cell(visit, key))
+                    (Column::State.cell(context, key)) (Column::LastUse.cell(context, key))
                 } @else { td.muted colspan="2" { "Not on this page" } }
             }
         }
@@ -246,16 +248,16 @@ fn explanation(visit: &Visit, change: Change, targets: &[Target]) -> Markup {
                 },
             }
         }
-        @if change == Change::Delete { (warnings(visit, targets)) }
+        @if change == Change::Delete { (warnings(context, targets)) }
         @if !targets.is_empty() { (ui::table("Selected keys", head, rows)) }
     }
 }
 
 /// Returns the warnings about keys that may be in use.
-fn warnings(visit: &Visit, targets: &[Target]) -> Markup {
+fn warnings(context: &RequestContext, targets: &[Target]) -> Markup {
     let changed = || targets.iter().filter(|it| it.refusal.is_none());
-    let count = |wanted| changed().filter(|it| it.is_in_use(visit.now()) == wanted).count();
-    let disable = visit.here().with(ACTION, Change::Disable.words().0);
+    let count = |wanted| changed().filter(|it| it.is_in_use(context.now()) == wanted).count();
+    let disable = context.here().with(ACTION, Change::Disable.words().0);
     let disable = changed().fold(disable, |link, target| link.and(SELECTED, &target.id));
     let warning = |message: &str| {
         let link = html! { a href=(disable) { "Disable instead" } };
@@ -277,14 +279,14 @@ fn keys(count: usize) -> String {
 }
 
 fn plan(
-    visit: &Visit,
+    context: &RequestContext,
     change: Change,
     targets: &[Target],
     values: &Values,
-) -> Result<Plan, Mistake> {
+) -> Result<Plan, FieldError> {
     let days = values.number::<u32>(WINDOW)?.filter(|_| change == Change::Delete);
     if days.is_some_and(|days| !(7..=30).contains(&days)) {
-        return Err(Mistake::new(WINDOW, "The waiting period is from 7 to 30 days."));
+        return Err(FieldError::new(WINDOW, "The waiting period is from 7 to 30 days."));
     }
     let call = move |target: &Target| {
         let key_id = target.id.clone();
@@ -297,9 +299,9 @@ fn plan(
         }
     };
     let changed = targets.iter().filter(|it| it.refusal.is_none());
-    let commands = changed.map(|it| visit.client.command(&call(it))).collect();
-    let client = visit.client.clone();
-    let here = visit.here();
+    let commands = changed.map(|it| context.client.command(&call(it))).collect();
+    let client = context.client.clone();
+    let here = context.here();
     let targets = targets.to_vec();
     Ok(Plan::of_independent(commands, async move {
         let mut results: Vec<Result<(), Failure>> = Vec::new();

@@ -5,8 +5,8 @@ use meridian_api_types::console::{FoundKey, KeyOrder, LastUse};
 use meridian_model::{KeyMetadata, KeySpec, KeyUsageType, MultiRegionKeyType, OriginType};
 
 use super::kept_parameters;
+use crate::context::RequestContext;
 use crate::ui::{self, Tone, format};
-use crate::visit::Visit;
 
 /// The parameter that names each chosen column.
 const PARAMETER: &str = "column";
@@ -96,8 +96,8 @@ impl Column {
     }
 
     /// Returns the columns that the URL names, or the usual ones.
-    pub(super) fn chosen(visit: &Visit) -> Vec<Self> {
-        let names = visit.query_all(PARAMETER);
+    pub(super) fn chosen(context: &RequestContext) -> Vec<Self> {
+        let names = context.query_all(PARAMETER);
         if names.is_empty() {
             return Self::USUAL.to_vec();
         }
@@ -110,26 +110,27 @@ impl Column {
     }
 
     /// Returns its `th`, which sorts the list if the column has an order.
-    pub(crate) fn sortable_head(self, visit: &Visit) -> Markup {
+    pub(crate) fn sortable_head(self, context: &RequestContext) -> Markup {
         let (name, title) = self.words();
-        self.order().map_or_else(|| html! { th { (title) } }, |_| ui::sortable(visit, title, name))
+        self.order()
+            .map_or_else(|| html! { th { (title) } }, |_| ui::sortable(context, title, name))
     }
 
     /// Returns its `td` for a key.
-    pub(crate) fn cell(self, visit: &Visit, key: &FoundKey) -> Markup {
+    pub(crate) fn cell(self, context: &RequestContext, key: &FoundKey) -> Markup {
         let is_long = matches!(self, Self::Alias | Self::Description);
-        html! { td.clip[is_long] { (self.value(visit, key)) } }
+        html! { td.clip[is_long] { (self.value(context, key)) } }
     }
 
-    fn value(self, visit: &Visit, key: &FoundKey) -> Markup {
+    fn value(self, context: &RequestContext, key: &FoundKey) -> Markup {
         let described = |value: &dyn Fn(&KeyMetadata) -> Markup| {
             key.metadata.as_ref().map_or_else(|| hidden("kms:DescribeKey"), value)
         };
         match self {
-            Self::Alias => aliases(visit, key),
+            Self::Alias => aliases(context, key),
             Self::Id => html! {
                 span.identifier {
-                    a href=(visit.link(&["keys", &key.key_id])) { code { (key.key_id) } }
+                    a href=(context.link(&["keys", &key.key_id])) { code { (key.key_id) } }
                     (ui::copy(&key.key_id, "the key ID"))
                 }
             },
@@ -142,7 +143,7 @@ impl Column {
             Self::Spec => described(&|it| html! { code { (it.key_spec) } }),
             Self::Usage => described(&|it| html! { (usage_words(it.key_usage)) }),
             Self::Origin => described(&|it| html! { (origin_words(it.origin)) }),
-            Self::Store => described(&|it| store(visit, it)),
+            Self::Store => described(&|it| store(context, it)),
             Self::Regionality => described(&regionality),
             Self::Tags => key.tags.as_deref().map_or_else(|| hidden("kms:ListResourceTags"), tags),
             Self::Created => {
@@ -152,7 +153,7 @@ impl Column {
             Self::LastUse => match &key.last_use {
                 None => hidden("kms:GetKeyLastUsage"),
                 Some(LastUse::Never) => html! { span.muted { "Never" } },
-                Some(LastUse::At(_, at)) => format::ago(*at, visit.now()),
+                Some(LastUse::At(_, at)) => format::ago(*at, context.now()),
             },
         }
     }
@@ -190,13 +191,13 @@ fn absent() -> Markup {
     html! { span.muted { "–" } }
 }
 
-fn aliases(visit: &Visit, key: &FoundKey) -> Markup {
+fn aliases(context: &RequestContext, key: &FoundKey) -> Markup {
     let Some(name) = name_of(key) else { return absent() };
     html! {
-        a href=(visit.link(&["keys", &key.key_id])) title=(name) { (name) }
+        a href=(context.link(&["keys", &key.key_id])) title=(name) { (name) }
         @if key.aliases.len() > 1 {
             " "
-            a.muted.small href=(visit.link(&["keys", &key.key_id, "aliases"])) {
+            a.muted.small href=(context.link(&["keys", &key.key_id, "aliases"])) {
                 "+" (key.aliases.len() - 1) " more"
             }
         }
@@ -232,8 +233,8 @@ pub(super) const fn origin_words(origin: OriginType) -> &'static str {
     }
 }
 
-fn store(visit: &Visit, key: &KeyMetadata) -> Markup {
-    let link = |id: &str| html! { a href=(visit.link(&["key-stores", id])) { code { (id) } } };
+fn store(context: &RequestContext, key: &KeyMetadata) -> Markup {
+    let link = |id: &str| html! { a href=(context.link(&["key-stores", id])) { code { (id) } } };
     key.custom_key_store_id.as_deref().map_or_else(absent, link)
 }
 
@@ -264,9 +265,9 @@ fn end(key: &KeyMetadata) -> Markup {
 }
 
 /// Returns the menu in which the columns are chosen.
-pub(super) fn menu(visit: &Visit, chosen: &[Column]) -> Markup {
+pub(super) fn menu(context: &RequestContext, chosen: &[Column]) -> Markup {
     // One column stays in the URL, because none would stand for the usual ones.
-    let rest = visit.here().with(PARAMETER, Column::Alias.words().0);
+    let rest = context.here().with(PARAMETER, Column::Alias.words().0);
     let form = html! {
         form.column-choice method="get" action=(rest.path()) {
             (kept_parameters(&rest))

@@ -14,49 +14,49 @@ pub(super) use table::{beyond_the_end, hidden_values, no_rows, pager, table};
 
 use self::bulk::Selection;
 use crate::client::Call;
+use crate::context::{Link, RequestContext};
 use crate::page::{Outcome, Page};
 use crate::ui::{self, Card, Filter, Width};
-use crate::visit::{Link, Visit};
 
-pub(super) async fn page(visit: &Visit) -> Outcome {
-    let request = query::request(visit);
+pub(super) async fn page(context: &RequestContext) -> Outcome {
+    let request = query::request(context);
     let is_managed = request.is_managed == Some(true);
     let (found, permissions, selection) = tokio::join!(
-        visit.read(request),
-        visit.permissions(&[("kms:CreateKey", "*")]),
-        Selection::load(visit),
+        context.read(request),
+        context.permissions(&[("kms:CreateKey", "*")]),
+        Selection::load(context),
     );
     let keys = found.as_ref().map_or(&[][..], |found| &found.keys);
-    let action = selection.map(|selection| selection.action(visit, keys));
+    let action = selection.map(|selection| selection.action(context, keys));
     let refusal = permissions.missing("kms:CreateKey");
     let create =
-        |class| create_button(visit, class, &visit.link(&["keys", "new"]), refusal.as_deref());
-    let filters = query::filters(visit, is_managed);
-    let columns = Column::chosen(visit);
+        |class| create_button(context, class, &context.link(&["keys", "new"]), refusal.as_deref());
+    let filters = query::filters(context, is_managed);
+    let columns = Column::chosen(context);
     let is_selectable = !is_managed && !keys.is_empty();
     let tools = html! {
-        @if is_selectable { (bulk::buttons(visit)) }
-        (columns::menu(visit, &columns))
+        @if is_selectable { (bulk::buttons(context)) }
+        (columns::menu(context, &columns))
     };
     let rows = |found: &FoundKeys| {
         html! {
             @if found.keys.is_empty() {
-                (nothing(visit, &filters, is_managed, &create("button")))
+                (nothing(context, &filters, is_managed, &create("button")))
             } @else {
-                (table::sortable(visit, &found.keys, &columns, is_selectable))
-                (pager(visit, found, "Keys"))
+                (table::sortable(context, &found.keys, &columns, is_selectable))
+                (pager(context, found, "Keys"))
             }
         }
     };
     let title = if is_managed { "AWS managed keys" } else { "Customer managed keys" };
     let list = html! {
-        div.many-filters { (ui::filters(visit, &filters)) }
+        div.many-filters { (ui::filters(context, &filters)) }
         (found.as_ref().map_or_else(ui::missing, rows))
     };
-    let sentence = format!("The keys of this account in {}.", visit.region());
+    let sentence = format!("The keys of this account in {}.", context.region());
     let content = html! {
         (ui::heading("Keys", sentence, create("button main")))
-        (manager_tabs(visit, "keys"))
+        (manager_tabs(context, "keys"))
         (Card::new(title, Width::Full).links(tools).with(list))
     };
     Ok(Page::new("Keys", content).actions(action).into())
@@ -64,13 +64,13 @@ pub(super) async fn page(visit: &Visit) -> Outcome {
 
 /// Returns the link to the creation of a key, or a disabled button with the reason.
 pub(super) fn create_button(
-    visit: &Visit,
+    context: &RequestContext,
     class: &str,
     link: &Link,
     refusal: Option<&str>,
 ) -> Markup {
     html! {
-        @if let Some(reason) = refusal.map(str::to_owned).or_else(|| obstacle(visit)) {
+        @if let Some(reason) = refusal.map(str::to_owned).or_else(|| blocker(context)) {
             span.unavailable {
                 button class=(class) type="button" disabled { "Create key" }
                 span.reason { (reason) }
@@ -81,14 +81,14 @@ pub(super) fn create_button(
     }
 }
 
-fn obstacle(visit: &Visit) -> Option<String> {
-    visit.obstacle.as_ref().map(|_| format!("{} makes no changes now.", visit.region()))
+fn blocker(context: &RequestContext) -> Option<String> {
+    context.blocker.as_ref().map(|_| format!("{} makes no changes now.", context.region()))
 }
 
 /// Returns the tabs for customer managed and AWS managed keys, on the page `segment`.
-pub(super) fn manager_tabs(visit: &Visit, segment: &str) -> Markup {
-    let link = visit.link(&[segment]);
-    let is_managed = query::is_managed(visit);
+pub(super) fn manager_tabs(context: &RequestContext, segment: &str) -> Markup {
+    let link = context.link(&[segment]);
+    let is_managed = query::is_managed(context);
     let tabs = [
         (html! { "Customer managed" }, link.clone(), !is_managed),
         (html! { "AWS managed" }, link.with("manager", "aws"), is_managed),
@@ -101,16 +101,21 @@ pub(super) fn kept_parameters(link: &Link) -> Markup {
     html! { @for (name, value) in link.query() { input type="hidden" name=(name) value=(value); } }
 }
 
-fn nothing(visit: &Visit, filters: &[Filter], is_managed: bool, create: &Markup) -> Markup {
-    let region = visit.region();
-    no_rows(visit, filters).unwrap_or_else(|| {
+fn nothing(
+    context: &RequestContext,
+    filters: &[Filter],
+    is_managed: bool,
+    create: &Markup,
+) -> Markup {
+    let region = context.region();
+    no_rows(context, filters).unwrap_or_else(|| {
         if is_managed {
             let sentence = format!(
                 "No AWS managed keys in {region} yet. One is created when its service needs it."
             );
             return ui::empty("key", &sentence, "", &[]);
         }
-        let command = visit.client.command(&Call::of(CreateKeyRequest::default()));
+        let command = context.client.command(&Call::of(CreateKeyRequest::default()));
         ui::empty("key", &format!("No keys in {region} yet."), create, &[command])
     })
 }

@@ -4,8 +4,8 @@ use meridian_api_types::console::{Finding, KeyOrder, Regionality, SearchKeys};
 use meridian_model::{KeySpec, KeyState, KeyUsageType, OriginType, WireEnum};
 
 use super::columns::{Column, origin_words, usage_words};
+use crate::context::RequestContext;
 use crate::ui::{self, Filter};
-use crate::visit::Visit;
 
 const REGIONALITIES: [(&str, &str, Regionality); 4] = [
     ("single", "Single-Region", Regionality::Single),
@@ -21,24 +21,24 @@ const FINDINGS: [(&str, &str, Finding); 4] = [
     ("Expires", "Material expires", Finding::Expires),
 ];
 
-pub(super) fn is_managed(visit: &Visit) -> bool {
-    visit.query("manager") == Some("aws")
+pub(super) fn is_managed(context: &RequestContext) -> bool {
+    context.query("manager") == Some("aws")
 }
 
 /// Returns the number of rows on earlier pages.
-pub(crate) fn offset(visit: &Visit) -> usize {
-    visit.query("offset").and_then(|it| it.parse::<u32>().ok()).map_or(0, |it| it as usize)
+pub(crate) fn offset(context: &RequestContext) -> usize {
+    context.query("offset").and_then(|it| it.parse::<u32>().ok()).map_or(0, |it| it as usize)
 }
 
 /// Returns the search for the parameters that all lists of keys have: text, manager, order, page.
-pub(crate) fn listed(visit: &Visit) -> SearchKeys {
-    let (order, is_descending) = order(visit.query("sort").unwrap_or_default());
+pub(crate) fn listed(context: &RequestContext) -> SearchKeys {
+    let (order, is_descending) = order(context.query("sort").unwrap_or_default());
     SearchKeys {
-        text: visit.query("q").map(str::to_owned),
-        is_managed: Some(is_managed(visit)),
+        text: context.query("q").map(str::to_owned),
+        is_managed: Some(is_managed(context)),
         order,
         is_descending,
-        offset: offset(visit),
+        offset: offset(context),
         ..SearchKeys::default()
     }
 }
@@ -49,8 +49,8 @@ fn order(sort: &str) -> (KeyOrder, bool) {
 }
 
 /// Returns the search for all parameters of the list.
-pub(super) fn request(visit: &Visit) -> SearchKeys {
-    let text = |name| visit.query(name).map(str::to_owned);
+pub(super) fn request(context: &RequestContext) -> SearchKeys {
+    let text = |name| context.query(name).map(str::to_owned);
     let is_usage = |kind: &String| KeyUsageType::from_wire(kind).is_some();
     SearchKeys {
         tag_key: text("tag"),
@@ -59,10 +59,10 @@ pub(super) fn request(visit: &Visit) -> SearchKeys {
         spec: text("type").filter(|it| !is_usage(it)),
         usage: text("type").filter(is_usage),
         origin: text("origin"),
-        regionality: chosen(&REGIONALITIES, visit.query("regionality")),
+        regionality: chosen(&REGIONALITIES, context.query("regionality")),
         key_store: text("store"),
-        finding: chosen(&FINDINGS, visit.query("finding")),
-        ..listed(visit)
+        finding: chosen(&FINDINGS, context.query("finding")),
+        ..listed(context)
     }
 }
 
@@ -76,7 +76,7 @@ fn options<T: WireEnum>(words: fn(T) -> &'static str) -> Vec<(&'static str, &'st
 }
 
 /// Returns the filters to show. Those that other pages link to appear only while they are set.
-pub(super) fn filters(visit: &Visit, is_managed: bool) -> Vec<Filter> {
+pub(super) fn filters(context: &RequestContext, is_managed: bool) -> Vec<Filter> {
     let symmetric = KeySpec::SymmetricDefault.as_str();
     let specs = options(KeySpec::as_str).into_iter().filter(|it| it.0 != symmetric);
     let types = [(symmetric, "Symmetric")].into_iter().chain(options(usage_words)).chain(specs);
@@ -95,7 +95,7 @@ pub(super) fn filters(visit: &Visit, is_managed: bool) -> Vec<Filter> {
         text("store", "Key store ID"),
         list("finding", "Finding", FINDINGS.map(|it| (it.0, it.1)).to_vec()),
     ];
-    let is_set = |(name, _): &(&str, Filter)| visit.query(name).is_some();
+    let is_set = |(name, _): &(&str, Filter)| context.query(name).is_some();
     let usual = usual.into_iter().filter(|it| !is_managed || is_set(it));
     let others = usual.chain(linked.into_iter().filter(is_set)).map(|(_, filter)| filter);
     [Filter::text("q", "Alias, ID or description")].into_iter().chain(others).collect()

@@ -5,11 +5,11 @@ use meridian_monitoring::shapes::cloudwatch::ListMetrics;
 
 use super::series;
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::metrics::{self, Metric, Range};
 use crate::page::{self, Page};
 use crate::ui::chart::{Chart, Points, Series, Span, Style, Unit, sparkline};
 use crate::ui::{self, Card, Width, format};
-use crate::visit::Visit;
 
 const NAMESPACE: &str = "Meridian";
 /// The most series of a chart. The others are added up.
@@ -30,8 +30,12 @@ const DIVIDED: [(&str, &str); 3] =
 struct Loaded(Vec<(Metric, Points)>);
 
 impl Loaded {
-    async fn of(visit: &Visit, span: Span, wanted: Vec<Metric>) -> Result<Self, Failure> {
-        let points = metrics::load(visit, visit.region(), span, &wanted).await?;
+    async fn of(
+        context: &RequestContext,
+        span: Span,
+        wanted: Vec<Metric>,
+    ) -> Result<Self, Failure> {
+        let points = metrics::load(context, context.region(), span, &wanted).await?;
         Ok(Self(wanted.into_iter().zip(points).collect()))
     }
 
@@ -71,33 +75,33 @@ fn figure((name, statistic): (&str, &str)) -> Metric {
     Metric::new(NAMESPACE, name, statistic)
 }
 
-pub(super) async fn page(visit: &Visit) -> Page {
-    let range = Range::of(visit, "1h");
+pub(super) async fn page(context: &RequestContext) -> Page {
+    let range = Range::of(context, "1h");
     let (listed, overall) = tokio::join!(
         series::list(
-            visit,
+            context,
             ListMetrics { namespace: Some(NAMESPACE.into()), ..ListMetrics::default() }
         ),
-        Loaded::of(visit, range.span, FIGURES.map(figure).into()),
+        Loaded::of(context, range.span, FIGURES.map(figure).into()),
     );
     let known = listed.as_ref().map_or(&[][..], |listed| &listed.metrics);
     let whole = Span { step: range.span.step * range.span.steps, steps: 1, ..range.span };
     let (divided, totals) = tokio::join!(
-        Loaded::of(visit, range.span, wanted_parts(known)),
-        Loaded::of(visit, whole, wanted_totals(known)),
+        Loaded::of(context, range.span, wanted_parts(known)),
+        Loaded::of(context, whole, wanted_totals(known)),
     );
     let step = format::duration(range.span.step);
     let counts = |title: &str, note: &str, index| {
         let card = Card::new(title, Width::Half).note(format!("for each {step}, by {note}"));
-        card.of(&overall, |it| stack(visit, range, index, it, divided.as_ref().ok()))
+        card.of(&overall, |it| stack(context, range, index, it, divided.as_ref().ok()))
     };
     let operations = listed.as_ref().and(totals.as_ref()).map_err(Failure::clone);
     let content = html! {
-        (super::heading(visit, html! { (page::updated(visit)) (range.links(visit)) }))
+        (super::heading(context, html! { (page::updated(context)) (range.links(context)) }))
         @if let (Ok(overall), Ok(totals)) = (&overall, &totals) { (stats(range, overall, totals)) }
         (Card::new("Requests per second", Width::Half)
             .note("by operation, stacked")
-            .of(&overall, |it| stack(visit, range, 0, it, divided.as_ref().ok())))
+            .of(&overall, |it| stack(context, range, 0, it, divided.as_ref().ok())))
         (Card::new("Latency", Width::Half)
             .note("on the node")
             .of(&overall, |it| latency(range, it)))
@@ -105,7 +109,7 @@ pub(super) async fn page(visit: &Visit) -> Page {
         (counts("Throttled requests", "operation", 2))
         (Card::new("Operations", Width::Full)
             .note(format!("last {}", range.text))
-            .of(&operations, |totals| table(visit, range, totals)))
+            .of(&operations, |totals| table(context, range, totals)))
     };
     Page::new("Metrics", content).live()
 }
@@ -158,7 +162,7 @@ fn sum(points: &[Option<f64>]) -> f64 {
 
 /// Returns the chart of one of [`DIVIDED`]; that of the total if its parts are not known.
 fn stack(
-    visit: &Visit,
+    context: &RequestContext,
     range: Range,
     index: usize,
     overall: &Loaded,
@@ -177,7 +181,7 @@ fn stack(
     let series = parts.into_iter().enumerate().map(|(index, (name, sums))| Series {
         name: name.to_owned(),
         class: ui::series_class(index),
-        points: if is_rate { metrics::per_second(&sums, range.span, visit.now()) } else { sums },
+        points: if is_rate { metrics::per_second(&sums, range.span, context.now()) } else { sums },
     });
     let style = if is_rate { Style::StackedAreas } else { Style::StackedBars };
     html! { (Chart::new(name, range.span, style, Unit::Number, series.collect())) }
@@ -211,7 +215,7 @@ fn latency(range: Range, overall: &Loaded) -> Markup {
     html! { (Chart::new("Latency", range.span, Style::Lines, Unit::Milliseconds, series.into())) }
 }
 
-fn table(visit: &Visit, range: Range, totals: &Loaded) -> Markup {
+fn table(context: &RequestContext, range: Range, totals: &Loaded) -> Markup {
     let mut operations = totals.parts(DIVIDED[0]);
     operations.retain(|(_, points)| sum(points) > 0.0);
     operations.sort_by(|a, b| sum(b.1).total_cmp(&sum(a.1)));
@@ -224,12 +228,12 @@ fn table(visit: &Visit, range: Range, totals: &Loaded) -> Markup {
         @for title in titles { th.number { (title) } }
         th { span.unseen { "Links" } }
     };
-    let rows = html! { @for (operation, _) in operations { (row(visit, operation, totals)) } };
+    let rows = html! { @for (operation, _) in operations { (row(context, operation, totals)) } };
     ui::table("Requests by operation", head, rows)
 }
 
-fn row(visit: &Visit, operation: &str, totals: &Loaded) -> Markup {
-    let records = visit.link(&["audit"]).with("operation", operation);
+fn row(context: &RequestContext, operation: &str, totals: &Loaded) -> Markup {
+    let records = context.link(&["audit"]).with("operation", operation);
     html! {
         tr data-key=(operation) {
             th scope="row" { (operation) }
@@ -237,7 +241,7 @@ fn row(visit: &Visit, operation: &str, totals: &Loaded) -> Markup {
                 @let metric = figure(own).with("Operation", operation);
                 td.number {
                     @if let Some(value) = value {
-                        a href=(series::link(visit, &metric)) {
+                        a href=(series::link(context, &metric)) {
                             (series::Scale::of(&metric).text(value))
                         }
                     } @else { span.muted { "0" } }

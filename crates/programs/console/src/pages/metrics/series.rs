@@ -4,10 +4,10 @@ use maud::{Markup, html};
 use meridian_monitoring::shapes::cloudwatch::{self, ListMetrics};
 
 use crate::client::Failure;
+use crate::context::{Link, RequestContext};
 use crate::metrics::Metric;
 use crate::ui::chart::{Chart, Points, Series, Span, Style, Unit};
 use crate::ui::{self, format};
-use crate::visit::{Link, Visit};
 
 pub(crate) const SECONDS_PER_DAY: f64 = 86_400.0;
 pub(crate) const EXPIRATION: &str = "SecondsUntilKeyMaterialExpiration";
@@ -20,8 +20,8 @@ pub(crate) struct Listed {
 }
 
 /// Returns the metrics that have had values, for some parameters of `ListMetrics`.
-pub(crate) async fn list(visit: &Visit, filter: ListMetrics) -> Result<Listed, Failure> {
-    let found = visit.read_all(|next_token| ListMetrics { next_token, ..filter.clone() }).await?;
+pub(crate) async fn list(context: &RequestContext, filter: ListMetrics) -> Result<Listed, Failure> {
+    let found = context.read_all(|next_token| ListMetrics { next_token, ..filter.clone() }).await?;
     let mut metrics: Vec<Metric> = found.items.iter().map(described).collect();
     metrics.sort_by(|a, b| identity(a).cmp(&identity(b)));
     Ok(Listed { metrics, is_partial: found.is_partial })
@@ -57,11 +57,11 @@ fn usual_statistic(name: &str) -> &'static str {
 }
 
 /// Returns the metric in the URL. The names of its parameters begin with `prefix`.
-pub(crate) fn in_url(visit: &Visit, prefix: &str) -> Option<Metric> {
-    let query = |name: &str| visit.query(&format!("{prefix}{name}"));
+pub(crate) fn in_url(context: &RequestContext, prefix: &str) -> Option<Metric> {
+    let query = |name: &str| context.query(&format!("{prefix}{name}"));
     let name = query("metric")?;
     let statistic = query("statistic").unwrap_or(usual_statistic(name));
-    let dimensions = visit.query_all(&format!("{prefix}dimension"));
+    let dimensions = context.query_all(&format!("{prefix}dimension"));
     let pairs = dimensions.iter().filter_map(|it| it.split_once('='));
     let metric = Metric::new(query("namespace")?, name, statistic);
     Some(pairs.fold(metric, |metric, (name, value)| metric.with(name, value)))
@@ -79,8 +79,8 @@ pub(crate) fn add_to(link: Link, prefix: &str, metric: &Metric) -> Link {
 }
 
 /// Returns the address of the chart of a metric.
-pub(crate) fn link(visit: &Visit, metric: &Metric) -> Link {
-    let page = visit.link(&["metrics"]).with("range", visit.query("range").unwrap_or_default());
+pub(crate) fn link(context: &RequestContext, metric: &Metric) -> Link {
+    let page = context.link(&["metrics"]).with("range", context.query("range").unwrap_or_default());
     add_to(page, "", metric)
 }
 

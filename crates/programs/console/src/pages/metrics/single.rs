@@ -6,13 +6,13 @@ use meridian_system::time_text::iso_seconds;
 
 use super::series::{self, Scale};
 use crate::client::Call;
+use crate::context::RequestContext;
 use crate::listing;
 use crate::metrics::{self, Metric, Range};
 use crate::page::{self, Page};
 use crate::pages::alarms;
 use crate::ui::chart::Span;
 use crate::ui::{self, Card, Width, format};
-use crate::visit::Visit;
 
 const STATISTICS: [(&str, &str); 7] = [
     ("Sum", "Sum"),
@@ -24,18 +24,18 @@ const STATISTICS: [(&str, &str); 7] = [
     ("p99", "p99"),
 ];
 
-pub(super) async fn page(visit: &Visit, metric: &Metric) -> Page {
-    let range = Range::of(visit, "1h");
+pub(super) async fn page(context: &RequestContext, metric: &Metric) -> Page {
+    let range = Range::of(context, "1h");
     let (values, refusal) = tokio::join!(
-        metrics::load(visit, visit.region(), range.span, std::slice::from_ref(metric)),
-        alarms::refusal_to_create(visit),
+        metrics::load(context, context.region(), range.span, std::slice::from_ref(metric)),
+        alarms::refusal_to_create(context),
     );
-    let create = series::add_to(alarms::creation(visit), "_", metric);
+    let create = series::add_to(alarms::creation(context), "_", metric);
     let statistic = listing::words(&STATISTICS, &metric.statistic);
     let has_percentiles = metric.name.ends_with("Latency");
     let offered: Vec<_> =
         STATISTICS.into_iter().filter(|it| has_percentiles || !it.0.starts_with('p')).collect();
-    let choice = ui::choice(visit, "Statistic", ("statistic", &metric.statistic), &offered);
+    let choice = ui::choice(context, "Statistic", ("statistic", &metric.statistic), &offered);
     let note = format!("for each {}, last {}", format::duration(range.span.step), range.text);
     let chart =
         Card::new("Values", Width::Full).note(note).links(choice).of(
@@ -51,10 +51,10 @@ pub(super) async fn page(visit: &Visit, metric: &Metric) -> Page {
         );
     let content = html! {
         div.heading {
-            (title(visit, metric))
+            (title(context, metric))
             div.row.push {
-                (page::updated(visit))
-                (range.links(visit))
+                (page::updated(context))
+                (range.links(context))
                 @if let Some(reason) = refusal {
                     span.unavailable {
                         button.button.main type="button" disabled { "Create alarm" }
@@ -65,13 +65,13 @@ pub(super) async fn page(visit: &Visit, metric: &Metric) -> Page {
         }
         (chart)
         (Card::new("Command line", Width::Full)
-            .with(ui::commands(&[visit.client.command(&statistics(metric, range.span))])))
+            .with(ui::commands(&[context.client.command(&statistics(metric, range.span))])))
     };
     Page::new(&metric.name, content).live()
 }
 
-fn title(visit: &Visit, metric: &Metric) -> Markup {
-    let all = visit.link(&["metrics"]).with("view", "all");
+fn title(context: &RequestContext, metric: &Metric) -> Markup {
+    let all = context.link(&["metrics"]).with("view", "all");
     html! {
         div {
             p.muted.small { a href=(all) { "Metrics" } " / " (metric.namespace) }

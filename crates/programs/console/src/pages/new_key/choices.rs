@@ -8,12 +8,12 @@ use meridian_model::{OriginType, Partition};
 use super::draft::{ADMINISTRATORS, ALIAS_TAKEN, Draft, USERS};
 use super::input::ALIAS_HINT;
 use super::kinds::{GENERATED, IMPORTED, PURPOSES, Source};
-use super::{Context, REVIEW, STEP};
+use super::{REVIEW, STEP, Wizard};
+use crate::context::{FieldError, Link, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::page::Page;
 use crate::pages::key::policy::principals::{Directory, accounts_field};
 use crate::ui::{Card, Tone, Width};
-use crate::visit::{Link, Mistake, Values, Visit};
 
 /// The longest address of a review. Proxies commonly refuse request lines above 8 KiB.
 const LINK_BYTES_MAX: usize = 7_000;
@@ -21,12 +21,12 @@ const LINK_BYTES_MAX: usize = 7_000;
 /// Fields with their names.
 type Fields = Vec<(&'static str, Field)>;
 
-pub(super) fn page(visit: &Visit, context: &Context, directory: &Directory) -> Page {
-    let initial = initial(visit);
+pub(super) fn page(context: &RequestContext, wizard: &Wizard, directory: &Directory) -> Page {
+    let initial = initial(context);
     let fields: Fields = [
         names(),
-        kinds(context.scope.partition),
-        places(context, initial.text("origin")),
+        kinds(wizard.scope.partition),
+        places(wizard, initial.text("origin")),
         access(directory),
     ]
     .concat();
@@ -34,46 +34,50 @@ pub(super) fn page(visit: &Visit, context: &Context, directory: &Directory) -> P
     let filled = fields.into_iter().map(|(name, field)| {
         if initial.is_set(name) { field.values(initial.all(name)) } else { field }
     });
-    let scope = context.scope.clone();
-    let sources = context.sources.clone();
-    let plan = move |visit: &Visit, values: &Values| {
+    let scope = wizard.scope.clone();
+    let sources = wizard.sources.clone();
+    let plan = move |context: &RequestContext, values: &Values| {
         let draft = Draft::of(values, &scope, &sources)?;
-        let review = review_link(visit, &names, values)?;
-        let commands = draft.commands(visit, &draft.creation(&draft.roles.policy(), false));
-        let visit = visit.clone();
+        let review = review_link(context, &names, values)?;
+        let commands = draft.commands(context, &draft.creation(&draft.roles.policy(), false));
+        let context = context.clone();
         Ok(Plan::new(commands, async move {
-            draft.check_alias(&visit).await?;
+            draft.check_alias(&context).await?;
             Ok(Done::Go(review, Tone::Info, "The key does not exist yet.".to_owned()))
         }))
     };
-    let form = Action::new(visit, "choose-key", "Choices", plan)
+    let form = Action::new(context, "choose-key", "Choices", plan)
         .fields(filled)
         .submit("Review")
-        .unless(context.permissions.missing("kms:CreateKey"));
-    let sentence = format!("In {}. The defaults suit most applications.", visit.region());
-    Page::new("Create key", super::heading(visit, &sentence)).form(form, advice())
+        .unless(wizard.permissions.missing("kms:CreateKey"));
+    let sentence = format!("In {}. The defaults suit most applications.", context.region());
+    Page::new("Create key", super::heading(context, &sentence)).form(form, advice())
 }
 
 /// Returns the choices with which the form opens: those of a review, or the defaults.
-fn initial(visit: &Visit) -> Values {
-    if visit.query(STEP).is_some() {
-        return super::choices_of(visit);
+fn initial(context: &RequestContext) -> Values {
+    if context.query(STEP).is_some() {
+        return super::choices_of(context);
     }
     let mut values = Values::default();
-    values.add("origin", visit.query("store").unwrap_or(GENERATED));
-    values.add("regions", if visit.regions().len() > 1 { "multi" } else { "single" });
+    values.add("origin", context.query("store").unwrap_or(GENERATED));
+    values.add("regions", if context.regions().len() > 1 { "multi" } else { "single" });
     values.add("deletion", "on");
     values
 }
 
-fn review_link(visit: &Visit, names: &[&str], values: &Values) -> Result<Link, Mistake> {
-    let start = visit.link(&["keys", "new"]).with(STEP, REVIEW);
+fn review_link(
+    context: &RequestContext,
+    names: &[&str],
+    values: &Values,
+) -> Result<Link, FieldError> {
+    let start = context.link(&["keys", "new"]).with(STEP, REVIEW);
     let choices = names.iter().flat_map(|name| values.all(name).map(move |value| (name, value)));
     let link = choices.fold(start, |link, (name, value)| link.and(name, value));
     if link.to_string().len() > LINK_BYTES_MAX {
         let longest = names.iter().max_by_key(|name| values.all(name).map(str::len).sum::<usize>());
         let message = "This is too long for this form. Add the rest when the key exists.";
-        return Err(Mistake::new(longest.unwrap_or(&""), message));
+        return Err(FieldError::new(longest.unwrap_or(&""), message));
     }
     Ok(link)
 }
@@ -103,16 +107,16 @@ fn kinds(partition: Partition) -> Fields {
 
 /// Returns the fields for Regions and material. An unknown key store stays chosen, so that the key
 /// never gets another origin unnoticed.
-fn places(context: &Context, chosen: &str) -> Fields {
+fn places(wizard: &Wizard, chosen: &str) -> Fields {
     let regions = [
         ["multi", "Multi-Region", "Can get replicas in other Regions."],
         ["single", "Single-Region", "Works only in this Region."],
     ];
-    let sources = &context.sources;
+    let sources = &wizard.sources;
     let is_unknown = !chosen.is_empty() && sources.iter().all(|it| it.name != chosen);
     let unknown = is_unknown.then(|| (chosen, format!("In the unknown key store {chosen}")));
     let options = sources.iter().map(|it| (it.name.as_str(), it.title.clone())).chain(unknown);
-    let hint = context.store_failure.as_ref().map_or_else(
+    let hint = wizard.store_failure.as_ref().map_or_else(
         || "A key in a key store is a symmetric single-Region key.".to_owned(),
         |failure| format!("Key stores are not listed. {failure}"),
     );

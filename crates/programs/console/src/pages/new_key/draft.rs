@@ -13,9 +13,9 @@ use meridian_policy::AccountScope;
 use super::input::{alias_name, pairs};
 use super::kinds::{PURPOSES, Purpose, Source};
 use crate::client::{ApiRequest, Call, Failure, Kind};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::pages::key::policy::principals::chosen;
 use crate::pages::key::policy::{Roles, Traits};
-use crate::visit::{Mistake, Values, Visit};
 
 /// The fields with the administrators, and with the users: the boxes, and the typed ones.
 pub(super) const ADMINISTRATORS: (&str, &str) = ("administrators", "administrator-arns");
@@ -42,10 +42,10 @@ impl Draft {
         values: &Values,
         scope: &AccountScope,
         sources: &[Source],
-    ) -> Result<Self, Mistake> {
+    ) -> Result<Self, FieldError> {
         let alias = values.is_set("alias").then(|| alias_name(values, "alias")).transpose()?;
         let purpose = PURPOSES.iter().find(|it| it.name == values.text("type"));
-        let purpose = purpose.ok_or_else(|| Mistake::new("type", "Choose a type."))?;
+        let purpose = purpose.ok_or_else(|| FieldError::new("type", "Choose a type."))?;
         let spec = values.text(purpose.name).parse().ok();
         let spec = spec.filter(|it| purpose.specs(scope.partition).contains(it));
         let spec = spec.unwrap_or(purpose.default_spec);
@@ -102,24 +102,24 @@ impl Draft {
 
     pub(super) fn commands(
         &self,
-        visit: &Visit,
+        context: &RequestContext,
         creation: &Call<CreateKeyResponse>,
     ) -> Vec<String> {
-        let create = visit.client.command(creation);
+        let create = context.client.command(creation);
         let Some(naming) = self.naming("") else { return vec![create] };
         vec![
             format!("KEY_ID=$({create} --query KeyMetadata.KeyId --output text)"),
             "echo \"$KEY_ID\"".to_owned(),
-            visit.client.command(&naming.shown_as("TargetKeyId", "\"$KEY_ID\"")),
+            context.client.command(&naming.shown_as("TargetKeyId", "\"$KEY_ID\"")),
         ]
     }
 
     /// Fails if another key is known to have the alias.
-    pub(super) async fn check_alias(&self, visit: &Visit) -> Result<(), Failure> {
+    pub(super) async fn check_alias(&self, context: &RequestContext) -> Result<(), Failure> {
         let Some(alias) = &self.alias else { return Ok(()) };
         let search =
             SearchKeys { text: Some(alias.clone()), has_alias: true, ..SearchKeys::default() };
-        let mut keys = visit.read(search).await.into_iter().flat_map(|found| found.keys);
+        let mut keys = context.read(search).await.into_iter().flat_map(|found| found.keys);
         let Some(owner) = keys.find(|key| key.aliases.contains(alias)) else { return Ok(()) };
         let message = format!("The key {} has the alias {alias} already.", owner.key_id);
         Err(Failure { code: ALIAS_TAKEN.to_owned(), ..Failure::new(Kind::Refused, message) })
@@ -131,8 +131,8 @@ fn source<'a>(
     sources: &'a [Source],
     spec: KeySpec,
     scope: &AccountScope,
-) -> Result<&'a Source, Mistake> {
-    let wrong = |message: &str| Mistake::new("origin", message);
+) -> Result<&'a Source, FieldError> {
+    let wrong = |message: &str| FieldError::new("origin", message);
     let source = sources.iter().find(|it| it.name == values.text("origin"));
     let source = source.ok_or_else(|| wrong("This key store is not known."))?;
     if !source.is_ready {
@@ -147,19 +147,22 @@ fn source<'a>(
     Ok(source)
 }
 
-fn tags(values: &Values) -> Result<BTreeMap<String, String>, Mistake> {
+fn tags(values: &Values) -> Result<BTreeMap<String, String>, FieldError> {
     let tags = pairs(values, "tags")?;
     let is_long = |text: &str, most| text.chars().count() > most;
     if tags.iter().any(|(key, value)| is_long(key, 128) || is_long(value, 256)) {
-        return Err(Mistake::new("tags", "A tag key has at most 128 characters, and a value 256."));
+        return Err(FieldError::new(
+            "tags",
+            "A tag key has at most 128 characters, and a value 256.",
+        ));
     }
     if tags.keys().any(|key| key.to_lowercase().starts_with("aws:")) {
-        return Err(Mistake::new("tags", "Tag keys that begin with aws: are reserved."));
+        return Err(FieldError::new("tags", "Tag keys that begin with aws: are reserved."));
     }
     Ok(tags)
 }
 
-fn roles(values: &Values, key: Traits) -> Result<Roles, Mistake> {
+fn roles(values: &Values, key: Traits) -> Result<Roles, FieldError> {
     let partition = key.arn.partition;
     let mut roles = Roles::new(key);
     if values.text("access") == "named" {
@@ -176,7 +179,7 @@ mod tests {
 
     use super::*;
 
-    fn draft(choices: &[(&str, &str)]) -> Result<Draft, Mistake> {
+    fn draft(choices: &[(&str, &str)]) -> Result<Draft, FieldError> {
         let mut values = Values::default();
         let defaults = [("type", "symmetric"), ("origin", "generated"), ("regions", "multi")];
         for (name, value) in choices.iter().chain(&defaults) {

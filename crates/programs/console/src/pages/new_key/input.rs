@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use meridian_model::AliasName;
 
-use crate::visit::{Mistake, Values};
+use crate::context::{FieldError, Values};
 
 pub(crate) const ALIAS_HINT: &str = "Letters, digits, `/`, `_` and `-`, with or without `alias/`.";
 
 /// Returns the alias in a field with its prefix, whether or not that was typed.
-pub(crate) fn alias_name(values: &Values, field: &str) -> Result<String, Mistake> {
+pub(crate) fn alias_name(values: &Values, field: &str) -> Result<String, FieldError> {
     let typed = values.text(field).trim();
     let name = format!("alias/{}", typed.strip_prefix("alias/").unwrap_or(typed));
     let message = match name.parse::<AliasName>() {
@@ -17,17 +17,17 @@ pub(crate) fn alias_name(values: &Values, field: &str) -> Result<String, Mistake
         Ok(_) => return Ok(name),
         Err(_) => "An alias has 1 to 250 letters, digits, slashes, underscores and hyphens.",
     };
-    Err(Mistake::new(field, message))
+    Err(FieldError::new(field, message))
 }
 
 /// Returns the pairs in a field with one `key=value` on each line.
-pub(crate) fn pairs(values: &Values, field: &str) -> Result<BTreeMap<String, String>, Mistake> {
+pub(crate) fn pairs(values: &Values, field: &str) -> Result<BTreeMap<String, String>, FieldError> {
     let mut pairs = BTreeMap::new();
     for (line, number) in values.text(field).lines().zip(1..) {
         if line.trim().is_empty() {
             continue;
         }
-        let wrong = |cause| Mistake::new(field, format!("Line {number} {cause}."));
+        let wrong = |cause| FieldError::new(field, format!("Line {number} {cause}."));
         let pair = line.split_once('=').filter(|(key, _)| !key.trim().is_empty());
         let (key, value) = pair.ok_or_else(|| wrong("is not of the form key=value"))?;
         if pairs.insert(key.trim().to_owned(), value.trim().to_owned()).is_some() {

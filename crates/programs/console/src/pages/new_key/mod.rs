@@ -14,15 +14,15 @@ use meridian_policy::AccountScope;
 
 use super::key::policy::principals::Directory;
 use crate::client::{Failure, Kind};
+use crate::context::{Permissions, RequestContext, Values};
 use crate::page::Outcome;
-use crate::visit::{Permissions, Values, Visit};
 
 /// The parameter with the step. An address that has it also has choices.
 const STEP: &str = "step";
 const REVIEW: &str = "review";
 
 /// The facts that both steps need.
-struct Context {
+struct Wizard {
     scope: AccountScope,
     sources: Vec<Source>,
     /// The reason why the key stores are not among the sources.
@@ -30,18 +30,18 @@ struct Context {
     permissions: Permissions,
 }
 
-impl Context {
-    async fn load(visit: &Visit, alias: Option<String>) -> Result<Self, Failure> {
-        let region = visit.region().clone();
-        let account = visit.caller()?.account;
+impl Wizard {
+    async fn load(context: &RequestContext, alias: Option<String>) -> Result<Self, Failure> {
+        let region = context.region().clone();
+        let account = context.caller()?.account;
         let partition = region.aws_partition();
         let arn = |resource: &str| format!("arn:{partition}:kms:{region}:{account}:{resource}");
         let alias = alias.as_deref().map(arn);
         let mut wanted = vec![("kms:CreateKey", "*")];
         wanted.extend(alias.as_deref().map(|arn| ("kms:CreateAlias", arn)));
         let (stores, permissions) = tokio::join!(
-            visit.read(DescribeCustomKeyStoresRequest::default()),
-            visit.permissions(&wanted),
+            context.read(DescribeCustomKeyStoresRequest::default()),
+            context.permissions(&wanted),
         );
         Ok(Self {
             scope: AccountScope { partition, region, account },
@@ -52,32 +52,33 @@ impl Context {
     }
 }
 
-pub(super) async fn page(visit: &Visit) -> Outcome {
-    if visit.query(STEP) != Some(REVIEW) {
-        let (context, directory) = tokio::join!(Context::load(visit, None), Directory::load(visit));
-        return Ok(choices::page(visit, &context?, &directory).into());
+pub(super) async fn page(context: &RequestContext) -> Outcome {
+    if context.query(STEP) != Some(REVIEW) {
+        let (wizard, directory) =
+            tokio::join!(Wizard::load(context, None), Directory::load(context));
+        return Ok(choices::page(context, &wizard?, &directory).into());
     }
-    let choices = choices_of(visit);
-    let context = Context::load(visit, input::alias_name(&choices, "alias").ok()).await?;
-    match Draft::of(&choices, &context.scope, &context.sources) {
-        Ok(draft) => Ok(review::page(visit, &context, &draft).into()),
-        Err(mistake) => Err(Failure::new(Kind::Refused, mistake.message)),
+    let choices = choices_of(context);
+    let wizard = Wizard::load(context, input::alias_name(&choices, "alias").ok()).await?;
+    match Draft::of(&choices, &wizard.scope, &wizard.sources) {
+        Ok(draft) => Ok(review::page(context, &wizard, &draft).into()),
+        Err(field_error) => Err(Failure::new(Kind::Refused, field_error.message)),
     }
 }
 
 /// Returns the choices in the address.
-fn choices_of(visit: &Visit) -> Values {
+fn choices_of(context: &RequestContext) -> Values {
     let mut values = Values::default();
-    for (name, value) in &visit.parameters {
+    for (name, value) in &context.parameters {
         values.add(name, value);
     }
     values
 }
 
-fn heading(visit: &Visit, sentence: &str) -> Markup {
+fn heading(context: &RequestContext, sentence: &str) -> Markup {
     html! {
         div.heading { div {
-            p.muted.small { a href=(visit.link(&["keys"])) { "Keys" } " / New" }
+            p.muted.small { a href=(context.link(&["keys"])) { "Keys" } " / New" }
             h1 { "Create key" }
             p.muted { (sentence) }
         } }

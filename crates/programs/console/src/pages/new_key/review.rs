@@ -6,8 +6,9 @@ use maud::{Markup, html};
 use meridian_model::{CreateKeyResponse, OriginType};
 
 use super::draft::Draft;
-use super::{Context, STEP};
+use super::{STEP, Wizard};
 use crate::client::{Call, Failure};
+use crate::context::{ACTION, FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::page::Page;
 use crate::pages::key::policy::actions::unknown_actions;
@@ -15,22 +16,21 @@ use crate::pages::key::policy::document::{checked, editable};
 use crate::pages::key::policy::lockout::{BYPASS, bypass_field, warnings};
 use crate::pages::key::policy::principals::principal;
 use crate::ui::{self, Card, Tone, Width};
-use crate::visit::{ACTION, Mistake, Values, Visit};
 
 const CREATE: &str = "create-key";
 
-pub(super) fn page(visit: &Visit, context: &Context, draft: &Draft) -> Page {
-    let sentence = format!("In {}. Check the choices and the policy.", visit.region());
-    let cards = html! { (super::heading(visit, &sentence)) (summary(visit, context, draft)) };
-    Page::new("Create key", cards).form(action(visit, context, draft), html! {})
+pub(super) fn page(context: &RequestContext, wizard: &Wizard, draft: &Draft) -> Page {
+    let sentence = format!("In {}. Check the choices and the policy.", context.region());
+    let cards = html! { (super::heading(context, &sentence)) (summary(context, wizard, draft)) };
+    Page::new("Create key", cards).form(action(context, wizard, draft), html! {})
 }
 
-fn summary(visit: &Visit, context: &Context, draft: &Draft) -> Markup {
+fn summary(context: &RequestContext, wizard: &Wizard, draft: &Draft) -> Markup {
     let none = || html! { span.muted { "None" } };
     let text = |text: &Option<String>| text.as_ref().map_or_else(none, |it| html! { (it) });
     let list = |names: &BTreeSet<String>| {
         html! {
-            @for name in names { div { (principal(visit, name, draft.arn.account)) } }
+            @for name in names { div { (principal(context, name, draft.arn.account)) } }
             @if names.is_empty() { span.muted { "Only through IAM policies" } }
         }
     };
@@ -53,8 +53,8 @@ fn summary(visit: &Visit, context: &Context, draft: &Draft) -> Markup {
         facts.push(("May delete", html! { (if draft.roles.may_delete { "Yes" } else { "No" }) }));
     }
     facts.push(("Users", list(&draft.roles.users)));
-    let change = html! { a href=(visit.here().with(STEP, "choices")) { "Change" } };
-    let no_alias = draft.alias.as_ref().and(context.permissions.missing("kms:CreateAlias"));
+    let change = html! { a href=(context.here().with(STEP, "choices")) { "Change" } };
+    let no_alias = draft.alias.as_ref().and(wizard.permissions.missing("kms:CreateAlias"));
     Card::new("Choices", Width::Five).links(change).with(html! {
         (ui::facts(facts))
         @if let Some(reason) = no_alias {
@@ -63,14 +63,14 @@ fn summary(visit: &Visit, context: &Context, draft: &Draft) -> Markup {
     })
 }
 
-fn action(visit: &Visit, context: &Context, draft: &Draft) -> Action {
+fn action(context: &RequestContext, wizard: &Wizard, draft: &Draft) -> Action {
     let own = draft.clone();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let policy = values.text("Policy");
-        checked(policy).map_err(|message| Mistake::new("Policy", message))?;
+        checked(policy).map_err(|message| FieldError::new("Policy", message))?;
         let creation = own.creation(policy, values.is_set(BYPASS));
-        let commands = own.commands(visit, &creation);
-        Ok(Plan::new(commands, create(visit.clone(), own.clone(), creation)))
+        let commands = own.commands(context, &creation);
+        Ok(Plan::new(commands, create(context.clone(), own.clone(), creation)))
     };
     let field = Field::code("Policy", "Key policy", 20)
         .value(editable(&draft.roles.policy()))
@@ -80,18 +80,18 @@ fn action(visit: &Visit, context: &Context, draft: &Draft) -> Action {
         )
         .for_errors(&["MalformedPolicyDocumentException"])
         .required();
-    let action = Action::new(visit, CREATE, "Policy", plan)
+    let action = Action::new(context, CREATE, "Policy", plan)
         .fields([field, bypass_field()])
         .submit("Create key")
-        .unless(context.permissions.missing("kms:CreateKey"));
-    let Some(values) = visit.submitted(CREATE) else { return action };
+        .unless(wizard.permissions.missing("kms:CreateKey"));
+    let Some(values) = context.submitted(CREATE) else { return action };
     let policy = values.text("Policy");
     let unknown = unknown_actions(policy).filter(|_| checked(policy).is_ok());
     if !values.is_set(BYPASS) {
         return if unknown.is_some() { action.reviewed(unknown) } else { action };
     }
     // Without the safety check, the warnings are the only guard.
-    let caller = visit.caller.as_ref().filter(|_| checked(policy).is_ok());
+    let caller = context.caller.as_ref().filter(|_| checked(policy).is_ok());
     let review = |caller| {
         html! { (warnings(policy, caller, &draft.arn, true)) (unknown.unwrap_or_default()) }
     };
@@ -99,18 +99,18 @@ fn action(visit: &Visit, context: &Context, draft: &Draft) -> Action {
 }
 
 async fn create(
-    visit: Visit,
+    context: RequestContext,
     draft: Draft,
     creation: Call<CreateKeyResponse>,
 ) -> Result<Done, Failure> {
-    draft.check_alias(&visit).await?;
-    let created = visit.client.send(&creation).await?;
+    draft.check_alias(&context).await?;
+    let created = context.client.send(&creation).await?;
     let id = created.key_metadata.key_id.as_str();
     if let Some(naming) = draft.naming(id)
-        && let Err(failure) = visit.client.send(&naming).await
+        && let Err(failure) = context.client.send(&naming).await
     {
         let alias = draft.alias.unwrap_or_default();
-        let form = visit.link(&["keys", id, "aliases"]).with(ACTION, "add-alias");
+        let form = context.link(&["keys", id, "aliases"]).with(ACTION, "add-alias");
         let notice = format!("The key `{id}` is created, but not its alias `{alias}`. {failure}");
         return Ok(Done::Go(form.with("_missing", alias), Tone::Warn, notice));
     }
@@ -121,5 +121,5 @@ async fn create(
     } else {
         (&["keys", id], "")
     };
-    Ok(Done::at(visit.link(segments), format!("The key is created.{next}")))
+    Ok(Done::at(context.link(segments), format!("The key is created.{next}")))
 }

@@ -8,16 +8,16 @@ use super::alarms::Alarms;
 use super::figures::{self, UNKNOWN};
 use super::usage::Usages;
 use crate::client::{Call, Failure};
+use crate::context::RequestContext;
 use crate::metrics::Range;
 use crate::page::{self, Page};
 use crate::ui::format::{self, real};
 use crate::ui::{self, Card, Tone, Width};
-use crate::visit::Visit;
 
 /// The most rows of a card.
 const ROWS: usize = 8;
 
-pub(super) async fn page(visit: &Visit, range: Range) -> Page {
+pub(super) async fn page(context: &RequestContext, range: Range) -> Page {
     let counting = SearchKeys {
         is_managed: Some(false),
         limit: Some(1),
@@ -31,27 +31,27 @@ pub(super) async fn page(visit: &Visit, range: Range) -> Page {
         ..SearchKeys::default()
     };
     let (usages, keys, deleted, expiring, alarms) = tokio::join!(
-        Usages::of_region(visit, range),
-        visit.read(counting),
-        visit.read(ending(Finding::PendingDeletion)),
-        visit.read(ending(Finding::Expires)),
-        Alarms::load(visit, vec![visit.region().clone()]),
+        Usages::of_region(context, range),
+        context.read(counting),
+        context.read(ending(Finding::PendingDeletion)),
+        context.read(ending(Finding::Expires)),
+        Alarms::load(context, vec![context.region().clone()]),
     );
     let counts = keys.map(|found| found.counts.unwrap_or_default());
     let ending = deleted.and_then(|deleted| Ok([deleted, expiring?]));
-    let sentence = format!("The keys of your account in {}, and their use.", visit.region());
-    let link = |segment, text| html! { a href=(visit.link(&[segment])) { (text) } };
+    let sentence = format!("The keys of your account in {}, and their use.", context.region());
+    let link = |segment, text| html! { a href=(context.link(&[segment])) { (text) } };
     let content = html! {
-        (ui::heading("Overview", sentence, html! { (page::updated(visit)) (range.links(visit)) }))
+        (ui::heading("Overview", sentence, html! { (page::updated(context)) (range.links(context)) }))
         (key_figure(&counts))
         (figures::of_requests(&usages, range))
-        (super::requests_card(visit, &usages, &[]))
+        (super::requests_card(context, &usages, &[]))
         (Card::new("Keys by state", Width::Five)
             .links(link("keys", "All keys"))
-            .of(&counts, |counts| states(visit, counts)))
+            .of(&counts, |counts| states(context, counts)))
         (Card::new("Coming deletions and expiries", Width::Seven)
-            .of(&ending, |found| ends(visit, found)))
-        (alarms.card(visit, Width::Five))
+            .of(&ending, |found| ends(context, found)))
+        (alarms.card(context, Width::Five))
     };
     Page::new("Overview", content).live()
 }
@@ -67,17 +67,17 @@ fn key_figure(counts: &Result<KeyCounts, Failure>) -> Markup {
     }
 }
 
-fn states(visit: &Visit, counts: &KeyCounts) -> Markup {
+fn states(context: &RequestContext, counts: &KeyCounts) -> Markup {
     if counts.by_state.is_empty() {
-        let text = format!("No keys in {} yet.", visit.region());
-        let create = html! { a.button.main href=(visit.link(&["keys", "new"])) { "Create key" } };
-        let command = visit.client.command(&Call::of(CreateKeyRequest::default()));
+        let text = format!("No keys in {} yet.", context.region());
+        let create = html! { a.button.main href=(context.link(&["keys", "new"])) { "Create key" } };
+        let command = context.client.command(&Call::of(CreateKeyRequest::default()));
         return ui::empty("key", &text, create, &[command]);
     }
     let count = |name: &&str| Some((KeyState::from_wire(name)?, *counts.by_state.get(*name)?));
     let rows = html! {
         @for (state, count) in KeyState::VALUES.iter().filter_map(count) {
-            @let link = visit.link(&["keys"]).with("state", state.as_str());
+            @let link = context.link(&["keys"]).with("state", state.as_str());
             tr {
                 td { (ui::key_state(state)) }
                 td.number { a href=(link) { (format::count(count, "key")) } }
@@ -91,7 +91,7 @@ fn states(visit: &Visit, counts: &KeyCounts) -> Markup {
 }
 
 /// Returns the coming deletions and expiries, the nearest first.
-fn ends(visit: &Visit, [deleted, expiring]: &[FoundKeys; 2]) -> Markup {
+fn ends(context: &RequestContext, [deleted, expiring]: &[FoundKeys; 2]) -> Markup {
     let mut ends: Vec<(Timestamp, &FoundKey, Markup)> = Vec::new();
     for key in &deleted.keys {
         let at = key.metadata.as_ref().and_then(|metadata| metadata.deletion_date);
@@ -109,13 +109,13 @@ fn ends(visit: &Visit, [deleted, expiring]: &[FoundKeys; 2]) -> Markup {
         @for (at, key, event) in ends.iter().take(ROWS) {
             @let name = key.aliases.first().unwrap_or(&key.key_id).trim_start_matches("alias/");
             tr {
-                td.clip { a href=(visit.link(&["keys", &key.key_id])) { (name) } }
+                td.clip { a href=(context.link(&["keys", &key.key_id])) { (name) } }
                 td { (event) }
-                td { (format::time(*at)) span.muted { " · " (format::ago(*at, visit.now())) } }
+                td { (format::time(*at)) span.muted { " · " (format::ago(*at, context.now())) } }
             }
         }
     };
-    let all = |finding: &str| visit.link(&["keys"]).with("finding", finding);
+    let all = |finding: &str| context.link(&["keys"]).with("finding", finding);
     html! {
         (ui::table("Ends", html! { th { "Key" } th { "Event" } th { "Time" } }, rows))
         @if ends.len() > ROWS || deleted.has_more || expiring.has_more {

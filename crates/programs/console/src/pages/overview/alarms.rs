@@ -6,8 +6,8 @@ use meridian_model::Region;
 use meridian_monitoring::shapes::cloudwatch::{AlarmList, DescribeAlarms, MetricAlarm};
 
 use crate::client::{Failure, Kind};
+use crate::context::RequestContext;
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::Visit;
 
 /// The most alarms that are shown for one Region.
 const ROWS: usize = 8;
@@ -16,14 +16,14 @@ const ROWS: usize = 8;
 pub(super) struct Alarms(Vec<(Region, Result<AlarmList, Failure>)>);
 
 impl Alarms {
-    pub(super) async fn load(visit: &Visit, regions: Vec<Region>) -> Self {
+    pub(super) async fn load(context: &RequestContext, regions: Vec<Region>) -> Self {
         let ask = async |region: Region| {
             let firing = DescribeAlarms {
                 state_value: Some("ALARM".into()),
                 max_records: Some(ROWS),
                 ..DescribeAlarms::default()
             };
-            let answer = visit.read_in(&region, firing).await;
+            let answer = context.read_in(&region, firing).await;
             (region, answer)
         };
         Self(join_all(regions.into_iter().map(ask)).await)
@@ -57,23 +57,23 @@ impl Alarms {
     }
 
     /// Returns the card, unless the Regions that answer have nothing to report.
-    pub(super) fn card_if_any(&self, visit: &Visit) -> Markup {
+    pub(super) fn card_if_any(&self, context: &RequestContext) -> Markup {
         let is_needed = self.firing().next().is_some() || self.refusal().is_some();
-        html! { @if is_needed { (self.card(visit, Width::Full)) } }
+        html! { @if is_needed { (self.card(context, Width::Full)) } }
     }
 
-    pub(super) fn card(&self, visit: &Visit, width: Width) -> Markup {
+    pub(super) fn card(&self, context: &RequestContext, width: Width) -> Markup {
         let failure = self.refusal().or_else(|| self.0.iter().find_map(|it| it.1.as_ref().err()));
         let content = match (self.firing().next(), failure) {
-            (Some(_), _) => self.table(visit),
+            (Some(_), _) => self.table(context),
             (None, Some(failure)) => ui::missing(failure),
             (None, None) => ui::empty("bell", "No alarm is firing.", "", &[]),
         };
-        let all = html! { a href=(visit.link(&["alarms"])) { "All alarms" } };
+        let all = html! { a href=(context.link(&["alarms"])) { "All alarms" } };
         Card::new("Firing alarms", width).links(all).with(content)
     }
 
-    fn table(&self, visit: &Visit) -> Markup {
+    fn table(&self, context: &RequestContext) -> Markup {
         let has_regions = self.0.len() > 1;
         let rows = html! {
             @for (region, alarm) in self.firing() {
@@ -81,11 +81,11 @@ impl Alarms {
                 tr {
                     td { (ui::state(Tone::Bad, "Alarm")) }
                     td.wrap {
-                        @if let Some(link) = visit.link_in(region, &["alarms"]) { a href=(link) { (name) } }
+                        @if let Some(link) = context.link_in(region, &["alarms"]) { a href=(link) { (name) } }
                         @else { (name) }
                     }
                     @if has_regions { td { (region) } }
-                    td.number { (format::ago(alarm.state_updated_timestamp.0, visit.now())) }
+                    td.number { (format::ago(alarm.state_updated_timestamp.0, context.now())) }
                 }
             }
         };

@@ -10,10 +10,10 @@ use meridian_audit::search::Term;
 use meridian_model::{ListAliasesRequest, Timestamp};
 
 use crate::client::Failure;
+use crate::context::{Known, RequestContext};
 use crate::pages::cluster::dash;
 use crate::records::{self, Record};
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::{Known, Visit};
 
 const ROWS: usize = 4;
 /// The record that follows each change of a multi-Region key.
@@ -31,31 +31,32 @@ pub(super) struct Changes {
     names: BTreeMap<String, String>,
 }
 
-pub(super) async fn load(visit: &Visit) -> Result<Known<Changes>, Failure> {
+pub(super) async fn load(context: &RequestContext) -> Result<Known<Changes>, Failure> {
     let search = SearchAudit {
-        since: Some(Timestamp::from_millis(visit.now().as_millis().saturating_sub(PERIOD_MS))),
+        since: Some(Timestamp::from_millis(context.now().as_millis().saturating_sub(PERIOD_MS))),
         terms: vec![Term::ResourceType("AWS::KMS::Key".to_owned())],
         limit: Some(3 * ROWS),
         ..SearchAudit::default()
     };
-    let name = format!("changes {}", visit.region());
-    let former = visit.last::<Changes>(name.clone()).map(|(_, changes)| changes);
+    let name = format!("changes {}", context.region());
+    let former = context.last::<Changes>(name.clone()).map(|(_, changes)| changes);
     let changes = async {
-        let page = visit.read(search).await?;
+        let page = context.read(search).await?;
         // A change of an alias has a record, so most refreshes need not ask for the names.
         let names = match former.filter(|former| former.page.records == page.records) {
             Some(former) => former.names,
-            None => names(visit, &shown(&page)).await,
+            None => names(context, &shown(&page)).await,
         };
         Ok(Changes { page, names })
     };
-    visit.or_last(visit.region(), name, changes.await)
+    context.or_last(context.region(), name, changes.await)
 }
 
-async fn names(visit: &Visit, records: &[Record]) -> BTreeMap<String, String> {
+async fn names(context: &RequestContext, records: &[Record]) -> BTreeMap<String, String> {
     let ids: BTreeSet<&str> = records.iter().filter_map(Record::key_id).collect();
     let permission = "kms:ListAliases";
-    if ids.is_empty() || visit.permissions(&[(permission, "*")]).await.missing(permission).is_some()
+    if ids.is_empty()
+        || context.permissions(&[(permission, "*")]).await.missing(permission).is_some()
     {
         return BTreeMap::new();
     }
@@ -64,7 +65,7 @@ async fn names(visit: &Visit, records: &[Record]) -> BTreeMap<String, String> {
         async move {
             let request =
                 ListAliasesRequest { key_id: Some(id.clone()), limit: Some(1), marker: None };
-            let listed = visit.read(request).await.ok()?;
+            let listed = context.read(request).await.ok()?;
             let name = listed.aliases.first()?.alias_name.strip_prefix("alias/")?;
             Some((id, name.to_owned()))
         }
@@ -72,14 +73,14 @@ async fn names(visit: &Visit, records: &[Record]) -> BTreeMap<String, String> {
     join_all(ids.into_iter().map(name_of)).await.into_iter().flatten().collect()
 }
 
-pub(super) fn card(visit: &Visit, changes: &Result<Known<Changes>, Failure>) -> Markup {
+pub(super) fn card(context: &RequestContext, changes: &Result<Known<Changes>, Failure>) -> Markup {
     Card::new("Recent changes", Width::Five)
-        .note(format!("in {}", visit.region()))
+        .note(format!("in {}", context.region()))
         .old_since(changes.as_ref().ok().and_then(|known| known.old_since))
-        .links(html! { a href=(visit.link(&["audit"])) { "Audit trail" } })
+        .links(html! { a href=(context.link(&["audit"])) { "Audit trail" } })
         .of(
             changes,
-            |known| html! { (records::incomplete(&known.value.page)) (table(visit, &known.value)) },
+            |known| html! { (records::incomplete(&known.value.page)) (table(context, &known.value)) },
         )
 }
 
@@ -93,7 +94,7 @@ fn shown(page: &AuditPage) -> Vec<Record> {
     records
 }
 
-fn table(visit: &Visit, Changes { page, names }: &Changes) -> Markup {
+fn table(context: &RequestContext, Changes { page, names }: &Changes) -> Markup {
     let records = shown(page);
     if records.is_empty() {
         return ui::empty("list", "No key was changed in the last 24 hours.", "", &[]);
@@ -104,12 +105,12 @@ fn table(visit: &Visit, Changes { page, names }: &Changes) -> Markup {
             tr {
                 td.muted { (format::time_as(record.time(), &format::clock(record.time()))) }
                 td {
-                    a.quiet href=(record.link(visit)) { (record.operation()) }
+                    a.quiet href=(record.link(context)) { (record.operation()) }
                     @if record.error().is_some() { " " (ui::badge(Tone::Bad, "Failed")) }
                 }
                 td.clip.caller {
                     @if let Some(id) = record.key_id() {
-                        a href=(visit.link(&["keys", id])) title=(id) {
+                        a href=(context.link(&["keys", id])) title=(id) {
                             @if let Some(name) = names.get(id) { (name) }
                             @else { code { (id.get(..ID_SHOWN).unwrap_or(id)) "…" } }
                         }

@@ -2,10 +2,10 @@
 
 use maud::{Markup, html};
 
+use crate::context::RequestContext;
 use crate::pages::cluster::health::{Direction, Flow};
 use crate::pages::cluster::survey::Survey;
 use crate::ui::{self, Card, Width, format};
-use crate::visit::Visit;
 
 /// The class of each colour, the milliseconds below which it is used, and its legend.
 const LEVELS: [(&str, f64, &str); 4] = [
@@ -15,11 +15,11 @@ const LEVELS: [(&str, f64, &str); 4] = [
     ("warn", f64::INFINITY, "1 s or more"),
 ];
 
-pub(super) fn card(visit: &Visit, survey: &Survey) -> Markup {
+pub(super) fn card(context: &RequestContext, survey: &Survey) -> Markup {
     let regions = survey.names();
     let card = Card::new("Replication lag", Width::Five)
         .note("p99 and median")
-        .links(html! { a href=(visit.link(&["replication"])) { "All links" } });
+        .links(html! { a href=(context.link(&["replication"])) { "All links" } });
     if regions.len() < 2 {
         return card.with(ui::empty("link", "No other Region is known.", "", &[]));
     }

@@ -21,63 +21,63 @@ use super::cluster::problems::Problems;
 use super::cluster::survey::{self, Seen, Survey};
 use super::cluster::{dash, map, or_dash};
 use super::recovery::last_backup;
+use crate::context::RequestContext;
 use crate::forms::Action;
 use crate::metrics::Range;
 use crate::page::{self, Outcome};
 use crate::ui::chart::{Chart, Style, Unit};
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::Visit;
 
-pub(super) async fn page(visit: &Visit, examples: &Examples) -> Outcome {
-    if !visit.has_api() {
-        return of_operator(visit).await;
+pub(super) async fn page(context: &RequestContext, examples: &Examples) -> Outcome {
+    if !context.has_api() {
+        return of_operator(context).await;
     }
     // A cluster for development is seldom older.
-    let range = Range::of(visit, if visit.is_for_development() { "15m" } else { "1h" });
-    if !survey::is_allowed(visit) {
-        return Ok(account::page(visit, range).await.into());
+    let range = Range::of(context, if context.is_for_development() { "15m" } else { "1h" });
+    if !survey::is_allowed(context) {
+        return Ok(account::page(context, range).await.into());
     }
     let (survey, usages, changes, alarms) = tokio::join!(
-        Survey::load(visit),
-        Usages::of_cluster(visit, range),
-        changes::load(visit),
-        Alarms::load(visit, visit.regions())
+        Survey::load(context),
+        Usages::of_cluster(context, range),
+        changes::load(context),
+        Alarms::load(context, context.regions())
     );
     let survey = survey?;
     examples.takeovers.observe(&survey);
-    let problems = Problems::of(visit, &survey);
-    let start = examples.start(visit);
+    let problems = Problems::of(context, &survey);
+    let start = examples.start(context);
     let marks = [usages.elections(), examples.takeovers.marks()].concat();
-    let buttons = html! { (page::updated(visit)) (range.links(visit)) };
+    let buttons = html! { (page::updated(context)) (range.links(context)) };
     let content = html! {
         (ui::heading("Overview", problems.summary(&survey) + &alarms.summary(), buttons))
-        (problems.worst(visit))
-        (alarms.card_if_any(visit))
+        (problems.worst(context))
+        (alarms.card_if_any(context))
         (offer(&survey, &start))
         (figures::of_requests(&usages, range))
         (figures::nodes(&survey))
-        (map_card(visit, &survey, &rates(&usages)))
-        (matrix::card(visit, &survey))
-        (requests_card(visit, &usages, &marks))
-        (lag_card(visit, &usages, &marks))
-        (regions_card(visit, &survey, Some(&usages)))
-        (changes::card(visit, &changes))
+        (map_card(context, &survey, &rates(&usages)))
+        (matrix::card(context, &survey))
+        (requests_card(context, &usages, &marks))
+        (lag_card(context, &usages, &marks))
+        (regions_card(context, &survey, Some(&usages)))
+        (changes::card(context, &changes))
     };
     Ok(problems.page("Overview", content).actions([start]).into())
 }
 
 /// Returns the page of a console without an API, and so without metrics and audit records.
-async fn of_operator(visit: &Visit) -> Outcome {
-    let survey = Survey::load(visit).await?;
-    let problems = Problems::of(visit, &survey);
+async fn of_operator(context: &RequestContext) -> Outcome {
+    let survey = Survey::load(context).await?;
+    let problems = Problems::of(context, &survey);
     let content = html! {
-        (ui::heading("Overview", problems.summary(&survey), page::updated(visit)))
-        (problems.worst(visit))
+        (ui::heading("Overview", problems.summary(&survey), page::updated(context)))
+        (problems.worst(context))
         (figures::of_status(&survey))
         (figures::nodes(&survey))
-        (map_card(visit, &survey, &BTreeMap::new()))
-        (matrix::card(visit, &survey))
-        (regions_card(visit, &survey, None))
+        (map_card(context, &survey, &BTreeMap::new()))
+        (matrix::card(context, &survey))
+        (regions_card(context, &survey, None))
     };
     Ok(problems.page("Overview", content).into())
 }
@@ -103,19 +103,27 @@ fn rates(usages: &Usages) -> BTreeMap<Region, Markup> {
     usages.fresh().filter_map(remark).collect()
 }
 
-fn map_card(visit: &Visit, survey: &Survey, remarks: &BTreeMap<Region, Markup>) -> Markup {
+fn map_card(
+    context: &RequestContext,
+    survey: &Survey,
+    remarks: &BTreeMap<Region, Markup>,
+) -> Markup {
     Card::new("Regions and links", Width::Seven)
-        .note(if visit.settings().has_faults { "choose a part to make it fail" } else { "" })
-        .links(html! { a href=(visit.link(&["regions"])) { "All nodes" } })
-        .with(map::render(visit, survey, remarks))
+        .note(if context.settings().has_faults { "choose a part to make it fail" } else { "" })
+        .links(html! { a href=(context.link(&["regions"])) { "All nodes" } })
+        .with(map::render(context, survey, remarks))
 }
 
-fn requests_card(visit: &Visit, usages: &Usages, marks: &[(Timestamp, String)]) -> Markup {
+fn requests_card(
+    context: &RequestContext,
+    usages: &Usages,
+    marks: &[(Timestamp, String)],
+) -> Markup {
     let is_stacked = usages.regions.len() > 1;
     Card::new("Requests per second", Width::Seven)
         .note(if is_stacked { "of this account, by Region, stacked" } else { "of this account" })
-        .links(html! { a href=(visit.link(&["metrics"])) { "Open in Metrics" } })
-        .of(&usages.rates(visit), |series| {
+        .links(html! { a href=(context.link(&["metrics"])) { "Open in Metrics" } })
+        .of(&usages.rates(context), |series| {
             let label = "Requests per second, by Region";
             let style = Style::StackedAreas;
             let chart = Chart::new(label, usages.span, style, Unit::Number, series.clone());
@@ -123,10 +131,10 @@ fn requests_card(visit: &Visit, usages: &Usages, marks: &[(Timestamp, String)]) 
         })
 }
 
-fn lag_card(visit: &Visit, usages: &Usages, marks: &[(Timestamp, String)]) -> Markup {
-    let title = format!("Lag from {}", visit.region());
+fn lag_card(context: &RequestContext, usages: &Usages, marks: &[(Timestamp, String)]) -> Markup {
+    let title = format!("Lag from {}", context.region());
     let card = Card::new(&title, Width::Five).note("oldest waiting message, logarithmic");
-    card.of(&usages.lags(visit), |series| {
+    card.of(&usages.lags(context), |series| {
         if series.is_empty() {
             return ui::empty("link", "There is no other Region.", "", &[]);
         }
@@ -137,18 +145,24 @@ fn lag_card(visit: &Visit, usages: &Usages, marks: &[(Timestamp, String)]) -> Ma
     })
 }
 
-fn regions_card(visit: &Visit, survey: &Survey, usages: Option<&Usages>) -> Markup {
+fn regions_card(context: &RequestContext, survey: &Survey, usages: Option<&Usages>) -> Markup {
     let head = html! {
         th { "Region" } th { "Nodes" } th { "Leader" }
         @if usages.is_some() { th.number { "p99" } }
         th.number { "Least free disk" } th.number { "Last backup" }
     };
-    let rows = html! { @for seen in &survey.regions { (region_row(visit, survey, seen, usages)) } };
+    let rows =
+        html! { @for seen in &survey.regions { (region_row(context, survey, seen, usages)) } };
     let width = if usages.is_some() { Width::Seven } else { Width::Full };
     Card::new("Regions", width).with(ui::table("Regions", head, rows))
 }
 
-fn region_row(visit: &Visit, survey: &Survey, seen: &Seen, usages: Option<&Usages>) -> Markup {
+fn region_row(
+    context: &RequestContext,
+    survey: &Survey,
+    seen: &Seen,
+    usages: Option<&Usages>,
+) -> Markup {
     let dots = survey.dots(seen);
     let in_contact = dots.iter().filter(|dot| dot.is_in_contact).count();
     let (tone, state) = survey.condition(seen);
@@ -162,7 +176,7 @@ fn region_row(visit: &Visit, survey: &Survey, seen: &Seen, usages: Option<&Usage
     };
     html! {
         tr.muted[seen.fresh().is_none()] data-key=(seen.region) {
-            td { a href=(visit.link(&["regions"])) { (survey.label(&seen.region)) } }
+            td { a href=(context.link(&["regions"])) { (survey.label(&seen.region)) } }
             td { (ui::state(tone, if tone == Tone::Bad { state } else { &nodes })) }
             td {
                 @if let Some((leader, term)) = leader {

@@ -7,10 +7,10 @@ use meridian_model::{Region, Timestamp};
 use serde_json::Value;
 
 use crate::client::Failure;
+use crate::context::{Known, RequestContext};
 use crate::metrics::{self, Metric, Range};
 use crate::ui::chart::{Points, Series, Span};
 use crate::ui::{self, format};
-use crate::visit::{Known, Visit};
 
 /// The operations whose share of the requests is shown.
 pub(super) const OPERATIONS: [&str; 5] =
@@ -37,7 +37,7 @@ pub(super) struct Usage {
 
 impl Usage {
     async fn load(
-        visit: &Visit,
+        context: &RequestContext,
         region: &Region,
         span: Span,
         peers: &[Region],
@@ -53,12 +53,12 @@ impl Usage {
         wanted.extend(OPERATIONS.map(|name| metric("Requests", "Sum").with("Operation", name)));
         let lag = |peer| metric("ReplicationLag", "Maximum").with("PeerRegion", peer);
         wanted.extend(peers.iter().map(lag));
-        let mut loaded = metrics::load(visit, region, span, &wanted).await?.into_iter();
+        let mut loaded = metrics::load(context, region, span, &wanted).await?.into_iter();
         let mut next = || loaded.next().unwrap_or_default();
         let [requests, errors, p99, median, term] = std::array::from_fn(|_| next());
         Ok(Self {
             span,
-            rate: metrics::per_second(&requests, span, visit.now()),
+            rate: metrics::per_second(&requests, span, context.now()),
             requests,
             errors,
             p99,
@@ -93,28 +93,33 @@ pub(super) struct Usages {
 
 impl Usages {
     /// Loads the metrics of all Regions, with the lag from that of the page.
-    pub(super) async fn of_cluster(visit: &Visit, range: Range) -> Self {
-        let regions = visit.regions();
+    pub(super) async fn of_cluster(context: &RequestContext, range: Range) -> Self {
+        let regions = context.regions();
         let peers: Vec<Region> =
-            regions.iter().filter(|it| *it != visit.region()).cloned().collect();
-        Self::load(visit, range, &regions, &peers).await
+            regions.iter().filter(|it| *it != context.region()).cloned().collect();
+        Self::load(context, range, &regions, &peers).await
     }
 
     /// Loads the metrics of the Region of the page.
-    pub(super) async fn of_region(visit: &Visit, range: Range) -> Self {
-        Self::load(visit, range, std::slice::from_ref(visit.region()), &[]).await
+    pub(super) async fn of_region(context: &RequestContext, range: Range) -> Self {
+        Self::load(context, range, std::slice::from_ref(context.region()), &[]).await
     }
 
-    async fn load(visit: &Visit, range: Range, regions: &[Region], peers: &[Region]) -> Self {
+    async fn load(
+        context: &RequestContext,
+        range: Range,
+        regions: &[Region],
+        peers: &[Region],
+    ) -> Self {
         let span = range.span;
         let loads = regions.iter().map(|region| async move {
-            let peers = if region == visit.region() { peers } else { &[] };
-            let answer = Usage::load(visit, region, span, peers).await;
+            let peers = if region == context.region() { peers } else { &[] };
+            let answer = Usage::load(context, region, span, peers).await;
             let name = format!("usage {region} {} {}", range.name, peers.len());
-            let known = visit.or_last(region, name, answer);
+            let known = context.or_last(region, name, answer);
             (region.clone(), known.map(|it| Known { value: it.value.moved_to(span), ..it }))
         });
-        let (regions, unserved) = tokio::join!(join_all(loads), unserved(visit, span, regions));
+        let (regions, unserved) = tokio::join!(join_all(loads), unserved(context, span, regions));
         Self { span, regions, unserved }
     }
 
@@ -151,20 +156,20 @@ impl Usages {
     }
 
     /// Returns the requests per second of each Region.
-    pub(super) fn rates(&self, visit: &Visit) -> Result<Vec<Series>, Failure> {
+    pub(super) fn rates(&self, context: &RequestContext) -> Result<Vec<Series>, Failure> {
         let all = self.regions.iter().map(|(region, known)| {
             let points = known.as_ref().map(|known| known.value.rate.clone());
-            series(visit, region, points.unwrap_or_else(|_| vec![None; self.span.steps as usize]))
+            series(context, region, points.unwrap_or_else(|_| vec![None; self.span.steps as usize]))
         });
         self.failure().cloned().map_or_else(|| Ok(all.collect()), Err)
     }
 
     /// Returns the lag from the Region of the page to each other one.
-    pub(super) fn lags(&self, visit: &Visit) -> Result<Vec<Series>, Failure> {
-        let own = self.regions.iter().find(|(region, _)| region == visit.region());
-        let (_, known) = own.ok_or_else(|| Failure::silent(visit.region()))?;
+    pub(super) fn lags(&self, context: &RequestContext) -> Result<Vec<Series>, Failure> {
+        let own = self.regions.iter().find(|(region, _)| region == context.region());
+        let (_, known) = own.ok_or_else(|| Failure::silent(context.region()))?;
         let lags = &known.as_ref().map_err(Failure::clone)?.value.lags;
-        Ok(lags.iter().map(|(peer, points)| series(visit, peer, points.clone())).collect())
+        Ok(lags.iter().map(|(peer, points)| series(context, peer, points.clone())).collect())
     }
 
     /// Returns a mark for each step in which the term of a Region has risen.
@@ -178,17 +183,18 @@ impl Usages {
 }
 
 /// Asks the gateway of a test cluster for the requests to these Regions that reached no node.
-async fn unserved(visit: &Visit, span: Span, regions: &[Region]) -> Option<Points> {
-    if !visit.settings().has_faults {
+async fn unserved(context: &RequestContext, span: Span, regions: &[Region]) -> Option<Points> {
+    if !context.settings().has_faults {
         return None;
     }
-    let asking = visit.client.send_to_host(Method::GET, UNSERVED, &Value::Null);
-    let answer = visit.in_time("the gateway", asking).await.ok()?;
+    let asking = context.client.send_to_host(Method::GET, UNSERVED, &Value::Null);
+    let answer = context.in_time("the gateway", asking).await.ok()?;
     let Unserved { now_ms, minutes } = serde_json::from_value(answer).ok()?;
     let mut points: Points = vec![None; span.steps as usize];
     for (minute, _, count) in minutes.into_iter().filter(|it| regions.contains(&it.1)) {
         // The Regions may have a virtual clock, so only the age of the minute counts.
-        let middle_ms = (visit.now().as_millis() + minute * 60_000 + 30_000).saturating_sub(now_ms);
+        let middle_ms =
+            (context.now().as_millis() + minute * 60_000 + 30_000).saturating_sub(now_ms);
         if let Some(index) = span.index_of(Timestamp::from_millis(middle_ms)) {
             *points[index].get_or_insert(0.0) += format::real(count);
         }
@@ -201,8 +207,8 @@ fn has_gap(points: &[Option<f64>]) -> bool {
     points.split(Option::is_none).filter(|values| !values.is_empty()).count() > 1
 }
 
-fn series(visit: &Visit, region: &Region, points: Points) -> Series {
-    Series { name: region.to_string(), class: ui::region_class(&visit.regions(), region), points }
+fn series(context: &RequestContext, region: &Region, points: Points) -> Series {
+    Series { name: region.to_string(), class: ui::region_class(&context.regions(), region), points }
 }
 
 /// Returns the steps whose value is above the last one before them.

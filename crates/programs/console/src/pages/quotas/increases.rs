@@ -8,48 +8,48 @@ use serde_json::Value;
 
 use super::usage::{self, Quota};
 use crate::client::{ApiRequest, Failure};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::listing;
 use crate::ui::{self, Tone, format};
-use crate::visit::{Mistake, Values, Visit};
 
-pub(super) async fn load(visit: &Visit) -> Result<Vec<QuotaChange>, Failure> {
-    Ok(visit
+pub(super) async fn load(context: &RequestContext) -> Result<Vec<QuotaChange>, Failure> {
+    Ok(context
         .read_all(|next_token| ListRequestedServiceQuotaChangeHistory { next_token })
         .await?
         .items)
 }
 
-pub(super) fn action(visit: &Visit, quotas: &[Quota]) -> Action {
-    let quota = quotas.iter().find(|it| Some(it.code.as_str()) == visit.query("_QuotaCode"));
+pub(super) fn action(context: &RequestContext, quotas: &[Quota]) -> Action {
+    let quota = quotas.iter().find(|it| Some(it.code.as_str()) == context.query("_QuotaCode"));
     let text = html! {
         @if let Some(quota) = quota {
             p {
-                "The limit for " b { (quota.name) } " in " (visit.region()) " is "
+                "The limit for " b { (quota.name) } " in " (context.region()) " is "
                 (format::number(quota.limit)) @if quota.is_rate { " requests per second" } "."
             }
         }
-        @if visit.is_for_development() { p { "A cluster for development approves at once." } }
+        @if context.is_for_development() { p { "A cluster for development approves at once." } }
         @else { p { "The request waits until an operator decides." } }
     };
     let value = Field::text("DesiredValue", "New limit")
         .required()
         .for_errors(&["IllegalArgumentException"]);
-    Action::new(visit, "increase", "Request an increase", plan)
+    Action::new(context, "increase", "Request an increase", plan)
         .text(text)
-        .fields([Field::fixed(visit, "QuotaCode", "Quota"), value])
+        .fields([Field::fixed(context, "QuotaCode", "Quota"), value])
         .submit("Send request")
 }
 
-fn plan(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
+fn plan(context: &RequestContext, values: &Values) -> Result<Plan, FieldError> {
     let call = RequestServiceQuotaIncrease {
         service_code: "kms".into(),
         quota_code: values.text("QuotaCode").into(),
         desired_value: values.number("DesiredValue")?,
     }
     .call();
-    let client = visit.client.clone();
-    let here = visit.here();
+    let client = context.client.clone();
+    let here = context.here();
     Ok(Plan::new(vec![client.command(&call)], async move {
         let response = client.send(&call).await?;
         let notice = match response.requested_quota.status.as_str() {
@@ -60,9 +60,9 @@ fn plan(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
     }))
 }
 
-pub(super) fn table(visit: &Visit, requests: &[QuotaChange]) -> Markup {
+pub(super) fn table(context: &RequestContext, requests: &[QuotaChange]) -> Markup {
     if requests.is_empty() {
-        let sentence = format!("No increase has been requested in {}.", visit.region());
+        let sentence = format!("No increase has been requested in {}.", context.region());
         return ui::empty("gauge", &sentence, "", &[]);
     }
     let head = html! {
@@ -74,16 +74,16 @@ pub(super) fn table(visit: &Visit, requests: &[QuotaChange]) -> Markup {
         .find(|request| request.status == "PENDING")
         .map(|request| request.id.as_str());
     html! {
-        (listing::paged(visit, "Requested increases", head, requests, |it| row(visit, it)))
+        (listing::paged(context, "Requested increases", head, requests, |it| row(context, it)))
         @if let Some(id) = pending {
-            @let words = ["quota", "approve", id, "--region", visit.region().as_str()];
+            @let words = ["quota", "approve", id, "--region", context.region().as_str()];
             footer { "An operator approves the newest waiting request with this command:" }
-            (ui::commands(&[visit.operator_command(&words)]))
+            (ui::commands(&[context.operator_command(&words)]))
         }
     }
 }
 
-fn row(visit: &Visit, request: &QuotaChange) -> Markup {
+fn row(context: &RequestContext, request: &QuotaChange) -> Markup {
     let (tone, state) = match request.status.as_str() {
         "PENDING" => (Tone::Warn, "Waiting"),
         "APPROVED" => (Tone::Good, "Approved"),
@@ -96,7 +96,7 @@ fn row(visit: &Visit, request: &QuotaChange) -> Markup {
             td { (usage::name(request.quota_name.as_deref().unwrap_or_default())) }
             td.number { (format::number(request.desired_value)) }
             td { (ui::badge(tone, state)) }
-            td { (listing::ago(visit, request.created)) }
+            td { (listing::ago(context, request.created)) }
             td.clip { (requester["callerArn"].as_str().unwrap_or_default().splitn(6, ':').last().unwrap_or_default()) }
             td { (ui::identifier(&request.id, "the ID of the request")) }
         }

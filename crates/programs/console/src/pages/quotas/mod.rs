@@ -7,13 +7,13 @@ use maud::{Markup, html};
 
 use self::usage::{Quota, Usage};
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::forms::Action;
 use crate::listing;
 use crate::page::{Outcome, Page};
 use crate::pages::alarms;
 use crate::pages::metrics::series;
 use crate::ui::{self, Card, Filter, Tone, Width, format};
-use crate::visit::Visit;
 
 const FILTERS: [Filter; 1] = [Filter::text("q", "Operation or code")];
 const REQUEST: &str = "servicequotas:RequestServiceQuotaIncrease";
@@ -21,42 +21,42 @@ const REQUEST: &str = "servicequotas:RequestServiceQuotaIncrease";
 /// A quota with its use; `None` if this is not known.
 type Row<'a> = (&'a Quota, Option<Usage>);
 
-pub(super) async fn page(visit: &Visit) -> Outcome {
-    let code = visit.query("_QuotaCode").unwrap_or("*");
-    let arn = listing::arn(visit, "servicequotas", &format!("kms/{code}"));
+pub(super) async fn page(context: &RequestContext) -> Outcome {
+    let code = context.query("_QuotaCode").unwrap_or("*");
+    let arn = listing::arn(context, "servicequotas", &format!("kms/{code}"));
     let wanted = [(REQUEST, arn.as_str())];
     let (quotas, measured, requests, permissions) = tokio::join!(
-        usage::quotas(visit),
-        usage::measure(visit),
-        increases::load(visit),
-        visit.permissions(&wanted),
+        usage::quotas(context),
+        usage::measure(context),
+        increases::load(context),
+        context.permissions(&wanted),
     );
     let known = quotas.as_deref().unwrap_or_default();
-    let increase = increases::action(visit, known).unless(permissions.missing(REQUEST));
+    let increase = increases::action(context, known).unless(permissions.missing(REQUEST));
     let row = |quota| (quota, measured.as_ref().ok().and_then(|it| it.of(quota)));
     let (rates, resources): (Vec<Row<'_>>, Vec<Row<'_>>) =
         known.iter().map(row).partition(|(quota, _)| quota.is_rate);
-    let sentence = format!("The limits of this account in {}, and their use.", visit.region());
-    let show = ("show", if shows_all(visit) { "all" } else { "used" });
-    let choice = ui::choice(visit, "Rates to show", show, &[("used", "In use"), ("all", "All")]);
+    let sentence = format!("The limits of this account in {}, and their use.", context.region());
+    let show = ("show", if shows_all(context) { "all" } else { "used" });
+    let choice = ui::choice(context, "Rates to show", show, &[("used", "In use"), ("all", "All")]);
     let content = html! {
         (ui::heading("Quotas", sentence, ""))
         (notices(measured.as_ref().err(), &increase))
         (Card::new("Resources", Width::Full)
             .note("always enforced")
-            .of(&quotas, |_| table(visit, &resources, &increase)))
+            .of(&quotas, |_| table(context, &resources, &increase)))
         (Card::new("Requests per second", Width::Full)
             .note("in the busiest minute of the last hour")
             .links(choice)
-            .of(&quotas, |_| rates_card(visit, rates, &increase)))
+            .of(&quotas, |_| rates_card(context, rates, &increase)))
         (Card::new("Requested increases", Width::Full)
-            .of(&requests, |requests| increases::table(visit, requests)))
+            .of(&requests, |requests| increases::table(context, requests)))
     };
     Ok(Page::new("Quotas", content).actions([increase]).into())
 }
 
-fn shows_all(visit: &Visit) -> bool {
-    visit.query("show").map_or(visit.query("q").is_some(), |show| show == "all")
+fn shows_all(context: &RequestContext) -> bool {
+    context.query("show").map_or(context.query("q").is_some(), |show| show == "all")
 }
 
 fn notices(unmeasured: Option<&Failure>, increase: &Action) -> Markup {
@@ -67,18 +67,18 @@ fn notices(unmeasured: Option<&Failure>, increase: &Action) -> Markup {
     ui::notices("Limits of this page", &all.into_iter().flatten().collect::<Vec<_>>())
 }
 
-fn rates_card(visit: &Visit, mut rows: Vec<Row<'_>>, increase: &Action) -> Markup {
+fn rates_card(context: &RequestContext, mut rows: Vec<Row<'_>>, increase: &Action) -> Markup {
     rows.retain(|(quota, usage)| {
         let is_used = usage.is_none_or(|it| it.amount > 0.0) || quota.is_cryptographic();
-        (is_used || shows_all(visit))
-            && listing::matches(visit.query("q"), &[&quota.name, &quota.code])
+        (is_used || shows_all(context))
+            && listing::matches(context.query("q"), &[&quota.name, &quota.code])
     });
     let share = |(quota, usage): &Row<'_>| usage.map_or(0.0, |it| quota.percent(it.amount));
     rows.sort_by(|a, b| share(b).total_cmp(&share(a)));
     html! {
-        (ui::filters(visit, &FILTERS))
-        @if rows.is_empty() { (ui::no_match(visit, &FILTERS).unwrap_or_default()) }
-        @else { (table(visit, &rows, increase)) }
+        (ui::filters(context, &FILTERS))
+        @if rows.is_empty() { (ui::no_match(context, &FILTERS).unwrap_or_default()) }
+        @else { (table(context, &rows, increase)) }
         footer {
             "Rates are always counted, but enforced only if an operator has turned that on. "
             "A burst can be throttled although the average of its minute is below the limit."
@@ -86,7 +86,7 @@ fn rates_card(visit: &Visit, mut rows: Vec<Row<'_>>, increase: &Action) -> Marku
     }
 }
 
-fn table(visit: &Visit, rows: &[Row<'_>], increase: &Action) -> Markup {
+fn table(context: &RequestContext, rows: &[Row<'_>], increase: &Action) -> Markup {
     let has_rates = rows.iter().any(|(quota, _)| quota.is_rate);
     let head = html! {
         th.quota { "Quota" } th { "Code" } th.number { "Used" } th.number { "Limit" }
@@ -94,19 +94,19 @@ fn table(visit: &Visit, rows: &[Row<'_>], increase: &Action) -> Markup {
         th.number { @if has_rates { "Throttled" } @else { span.unseen { "Throttled" } } }
         th { span.unseen { "Actions" } }
     };
-    let rows = html! { @for (quota, usage) in rows { (row(visit, quota, *usage, increase)) } };
+    let rows = html! { @for (quota, usage) in rows { (row(context, quota, *usage, increase)) } };
     let label = if has_rates { "Quotas of requests" } else { "Quotas of resources" };
     html! { div.quotas { (ui::table(label, head, rows)) } }
 }
 
-fn row(visit: &Visit, quota: &Quota, usage: Option<Usage>, increase: &Action) -> Markup {
-    let alarm = alarms::creation(visit).with("_preset", "quota").with("_subject", &quota.code);
+fn row(context: &RequestContext, quota: &Quota, usage: Option<Usage>, increase: &Action) -> Markup {
+    let alarm = alarms::creation(context).with("_preset", "quota").with("_subject", &quota.code);
     let unit = if quota.is_rate { " /s" } else { "" };
     html! {
         tr data-key=(quota.code) {
             th scope="row" {
                 @if let Some(metric) = &quota.metric {
-                    a href=(series::link(visit, metric)) { (quota.name) }
+                    a href=(series::link(context, metric)) { (quota.name) }
                 } @else { (quota.name) }
             }
             td.muted { code { (quota.code) } }

@@ -6,10 +6,10 @@ use meridian_monitoring::shapes::cloudwatch::{DimensionFilter, ListMetrics};
 use meridian_monitoring::shapes::quotas::{ListServiceQuotas, ServiceQuota};
 
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::metrics::{self, Metric};
 use crate::pages::metrics::series;
 use crate::ui::chart::{Points, Span};
-use crate::visit::Visit;
 
 const STEP: Duration = Duration::from_mins(1);
 
@@ -61,9 +61,9 @@ pub(super) fn name(official: &str) -> String {
     }
 }
 
-pub(crate) async fn quotas(visit: &Visit) -> Result<Vec<Quota>, Failure> {
+pub(crate) async fn quotas(context: &RequestContext) -> Result<Vec<Quota>, Failure> {
     let request = |next_token| ListServiceQuotas { service_code: "kms".into(), next_token };
-    Ok(visit.read_all(request).await?.items.iter().map(Quota::of).collect())
+    Ok(context.read_all(request).await?.items.iter().map(Quota::of).collect())
 }
 
 /// The use of one quota.
@@ -77,16 +77,16 @@ pub(super) struct Usage {
 /// The values of the last hour of all metrics that are about a quota.
 pub(super) struct Measured(Vec<(Metric, Points)>);
 
-pub(super) async fn measure(visit: &Visit) -> Result<Measured, Failure> {
+pub(super) async fn measure(context: &RequestContext) -> Result<Measured, Failure> {
     let filter = ListMetrics {
         dimensions: vec![DimensionFilter { name: "Resource".into(), value: None }],
         recently_active: Some("PT3H".into()),
         ..ListMetrics::default()
     };
-    let mut wanted = series::list(visit, filter).await?.metrics;
+    let mut wanted = series::list(context, filter).await?.metrics;
     wanted.retain(|it| ["AWS/Usage", "Meridian"].contains(&it.namespace.as_str()));
-    let span = Span::until(visit.now(), STEP, 61);
-    let points = metrics::load(visit, visit.region(), span, &wanted).await?;
+    let span = Span::until(context.now(), STEP, 61);
+    let points = metrics::load(context, context.region(), span, &wanted).await?;
     Ok(Measured(wanted.into_iter().zip(points).collect()))
 }
 

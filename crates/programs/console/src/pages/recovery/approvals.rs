@@ -10,11 +10,11 @@ use meridian_system::time_text::parse_duration;
 
 use super::options;
 use crate::client::{Failure, Kind};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::pages::cluster::survey::Survey;
 use crate::pages::cluster::{operator, or_dash};
 use crate::ui::{self, Card, Width, format};
-use crate::visit::{Mistake, Values, Visit};
 
 /// The field with the text of an action.
 const SUBJECT: &str = "subject";
@@ -90,34 +90,34 @@ fn requests(survey: &Survey, withdraw: &Action) -> Markup {
 }
 
 /// Returns the text of the action in a form. It cannot be taken for an option of a command.
-fn subject(values: &Values) -> Result<&str, Mistake> {
+fn subject(values: &Values) -> Result<&str, FieldError> {
     let text = values.optional(SUBJECT).filter(|it| it.starts_with(char::is_alphabetic));
     text.ok_or_else(not_an_action)
 }
 
-fn not_an_action() -> Mistake {
-    Mistake::new(SUBJECT, "This is not an action. A command that lacks approvals prints it.")
+fn not_an_action() -> FieldError {
+    FieldError::new(SUBJECT, "This is not an action. A command that lacks approvals prints it.")
 }
 
-pub(super) fn approve(visit: &Visit, survey: &Survey) -> Action {
+pub(super) fn approve(context: &RequestContext, survey: &Survey) -> Action {
     let times = [("1h", "1 hour"), ("15m", "15 minutes"), ("8h", "8 hours"), ("24h", "24 hours")];
-    let action = Action::new(visit, "approve", "Approve an action", plan_approval).fields([
+    let action = Action::new(context, "approve", "Approve an action", plan_approval).fields([
         Field::text(SUBJECT, "Action")
             .hint("As the refused command has printed it, such as `promote` or `set-quorum:2`.")
             .required(),
-        Field::select("in", "Region", options(&survey.names())).value(visit.region()),
+        Field::select("in", "Region", options(&survey.names())).value(context.region()),
         Field::select("valid-for", "Valid for", times),
     ]);
     let text = "An approval is signed with the key of an operator. The action is possible while \
                 enough operators have approved it.";
-    let has_key = visit.operator().is_some_and(|operator| operator.key.is_some());
+    let has_key = context.operator().is_some_and(|operator| operator.key.is_some());
     operator::explained(action.submit("Approve"), has_key, text)
 }
 
-fn plan_approval(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
+fn plan_approval(context: &RequestContext, values: &Values) -> Result<Plan, FieldError> {
     let region = operator::region_in(values, "in")?;
     let subject = subject(values)?;
-    let signer = operator::in_region(visit, &region).filter(|operator| operator.key.is_some());
+    let signer = operator::in_region(context, &region).filter(|operator| operator.key.is_some());
     let mut words = vec!["approval", "sign", subject, "--valid-for", values.text("valid-for")];
     if signer.is_none() {
         words.extend(["--operator", "deployment/admin"]);
@@ -126,16 +126,16 @@ fn plan_approval(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
     if is_offline {
         words.extend(["--out", "approval.json"]);
     }
-    let commands = vec![operator::command(visit, &region, &words)];
+    let commands = vec![operator::command(context, &region, &words)];
     let action = subject.parse().map_err(|_| not_an_action())?;
     let time = parse_duration(values.text("valid-for"));
-    let time = time.map_err(|_| Mistake::new("valid-for", "Choose a time."))?;
+    let time = time.map_err(|_| FieldError::new("valid-for", "Choose a time."))?;
     let Some(operator) = signer.filter(|_| !is_offline) else {
         return Ok(Plan::only_commands(commands));
     };
     let client = operator.client.clone();
-    let settings = Arc::clone(&visit.client.settings);
-    let done = Done::at(visit.here(), format!("You have approved `{subject}` in {region}."));
+    let settings = Arc::clone(&context.client.settings);
+    let done = Done::at(context.here(), format!("You have approved `{subject}` in {region}."));
     Ok(Plan::new(commands, async move {
         let key = settings.operator.as_ref().and_then(|operator| operator.key.as_ref());
         let until = settings.clock.now().plus(time);
@@ -148,25 +148,25 @@ fn plan_approval(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
     }))
 }
 
-pub(super) fn withdraw(visit: &Visit) -> Action {
-    let region = visit.query("_in").and_then(|region| region.parse().ok());
-    let can_run = region.is_some_and(|region| operator::in_region(visit, &region).is_some());
-    let action = Action::new(visit, "withdraw", "Withdraw approvals", plan_withdrawal)
-        .fields([Field::fixed(visit, SUBJECT, "Action"), Field::fixed(visit, "in", "Region")])
+pub(super) fn withdraw(context: &RequestContext) -> Action {
+    let region = context.query("_in").and_then(|region| region.parse().ok());
+    let can_run = region.is_some_and(|region| operator::in_region(context, &region).is_some());
+    let action = Action::new(context, "withdraw", "Withdraw approvals", plan_withdrawal)
+        .fields([Field::fixed(context, SUBJECT, "Action"), Field::fixed(context, "in", "Region")])
         .submit("Withdraw")
         .dangerous();
     operator::explained(action, can_run, "This removes the approvals of all operators.")
 }
 
-fn plan_withdrawal(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
+fn plan_withdrawal(context: &RequestContext, values: &Values) -> Result<Plan, FieldError> {
     let region = operator::region_in(values, "in")?;
     let action = subject(values)?.to_owned();
-    let commands = vec![operator::command(visit, &region, &["approval", "withdraw", &action])];
-    let Some(operator) = operator::in_region(visit, &region) else {
+    let commands = vec![operator::command(context, &region, &["approval", "withdraw", &action])];
+    let Some(operator) = operator::in_region(context, &region) else {
         return Ok(Plan::only_commands(commands));
     };
     let client = operator.client.clone();
-    let here = visit.here();
+    let here = context.here();
     Ok(Plan::new(commands, async move {
         client.call(Some(&region), WithdrawApprovals { action }).await?;
         Ok(Done::at(here, "The approvals are withdrawn."))

@@ -1,48 +1,48 @@
 //! The return of the roles that promotions have taken from a Region.
 
-use meridian_admin::{AdminClient, Cluster, FailingBack, Returned, Signer};
+use meridian_admin::{AdminClient, ClusterSurvey, FailingBack, Returned, Signer};
 use meridian_api_types::admin::TakenOver;
 use meridian_faults::api::Failover;
 use meridian_model::Region;
 
 use super::promotion::{through_gateway, uses_gateway};
 use crate::client::{Client, Failure, Kind};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::pages::cluster::health::roles;
 use crate::pages::cluster::survey::Survey;
 use crate::pages::cluster::{names, operator, sentence};
 use crate::ui::{Tone, format};
-use crate::visit::{Mistake, Values, Visit};
 
 /// The most refused keys that a notice names.
 const KEYS_SHOWN: usize = 3;
 
-pub(crate) fn action(visit: &Visit, survey: &Survey) -> Action {
-    let to = visit.query("_to").and_then(|to| to.parse().ok());
+pub(crate) fn action(context: &RequestContext, survey: &Survey) -> Action {
+    let to = context.query("_to").and_then(|to| to.parse().ok());
     let taken = to.iter().flat_map(|to| survey.taken_from(to));
     let taken = taken.map(|(taker, taken)| format!("{taker} returns {}. ", roles(taken)));
     let text = format!("{}No change is lost, and it can be repeated.", taken.collect::<String>());
-    let action = Action::new(visit, "fail-back", "Fail back", plan).fields([Field::fixed(
-        visit,
+    let action = Action::new(context, "fail-back", "Fail back", plan).fields([Field::fixed(
+        context,
         "to",
         "Region that gets its roles back",
     )]);
-    operator::explained(action, visit.operator().is_some() || uses_gateway(visit), &text)
+    operator::explained(action, context.operator().is_some() || uses_gateway(context), &text)
 }
 
-fn plan(visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
+fn plan(context: &RequestContext, values: &Values) -> Result<Plan, FieldError> {
     let to = operator::region_in(values, "to")?;
-    if uses_gateway(visit) {
-        return Ok(through_gateway(visit, &Failover::FailBack { to }));
+    if uses_gateway(context) {
+        return Ok(through_gateway(context, &Failover::FailBack { to }));
     }
     // The Region of the page may be down, so a node that serves both is asked in the other one.
-    let entry = operator::in_region(visit, &to).map_or(visit.region(), |_| &to).clone();
+    let entry = operator::in_region(context, &to).map_or(context.region(), |_| &to).clone();
     let words = ["region", "fail-back", "--to", to.as_str()];
-    let commands = vec![operator::command(visit, &entry, &words)];
-    let Some(operator) = visit.operator() else { return Ok(Plan::only_commands(commands)) };
+    let commands = vec![operator::command(context, &entry, &words)];
+    let Some(operator) = context.operator() else { return Ok(Plan::only_commands(commands)) };
     let admin = operator.client.clone();
-    let client = visit.client.clone();
-    let here = visit.here();
+    let client = context.client.clone();
+    let here = context.here();
     Ok(Plan::new(commands, async move {
         let (tone, text) = run(&admin, &client, &entry, &to).await?;
         Ok(Done::Go(here, tone, text))
@@ -56,7 +56,7 @@ async fn run(
     to: &Region,
 ) -> Result<(Tone, String), Failure> {
     let refused = |message: String| Err(Failure::new(Kind::Refused, message));
-    let cluster = Cluster::survey(admin, Some(entry)).await?;
+    let cluster = ClusterSurvey::survey(admin, Some(entry)).await?;
     let key = settings.operator.as_ref().and_then(|operator| operator.key.as_ref());
     let Some(status) = cluster.statuses.get(to) else {
         let reason = cluster.unavailable.get(to).map_or("it is unknown", String::as_str);

@@ -15,25 +15,25 @@ use super::cluster::health::roles;
 use super::cluster::problems::Problems;
 use super::cluster::survey::{Seen, Survey};
 use super::cluster::{dash, names, operator, or_dash, sentence};
+use crate::context::RequestContext;
 use crate::forms::Action;
 use crate::page::{self, Outcome};
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::Visit;
 
-pub(super) async fn page(visit: &Visit) -> Outcome {
-    let survey = Survey::load(visit).await?;
-    let problems = Problems::of(visit, &survey);
-    let promote = promotion::action(visit, &survey).await;
-    let fail_back = fail_back::action(visit, &survey);
-    let approve = approvals::approve(visit, &survey);
-    let withdraw = approvals::withdraw(visit);
+pub(super) async fn page(context: &RequestContext) -> Outcome {
+    let survey = Survey::load(context).await?;
+    let problems = Problems::of(context, &survey);
+    let promote = promotion::action(context, &survey).await;
+    let fail_back = fail_back::action(context, &survey);
+    let approve = approvals::approve(context, &survey);
+    let withdraw = approvals::withdraw(context);
     let sentence = "The ways to go on after the loss of a Region, and their readiness.";
     let content = html! {
-        (ui::heading("Recovery", sentence, page::updated(visit)))
-        (problems.of_page(visit))
+        (ui::heading("Recovery", sentence, page::updated(context)))
+        (problems.of_page(context))
         (roles_card(&survey, &promote, &fail_back))
-        (Card::new("Automatic failover", Width::Full).with(plans::content(visit, &survey)))
-        (Card::new("Backups", Width::Half).with(backups(visit, &survey)))
+        (Card::new("Automatic failover", Width::Full).with(plans::content(context, &survey)))
+        (Card::new("Backups", Width::Half).with(backups(context, &survey)))
         (approvals::card(&survey, &approve, &withdraw))
         (Card::new("Risks and advice", Width::Full).with(risks(&survey)))
     };
@@ -76,7 +76,7 @@ fn roles_row(survey: &Survey, seen: &Seen, fail_back: &Action) -> Markup {
     }
 }
 
-fn backups(visit: &Visit, survey: &Survey) -> Markup {
+fn backups(context: &RequestContext, survey: &Survey) -> Markup {
     let head = html! { th { "Region" } th { "Last backup" } th { "Recovery key" } };
     let rows = html! {
         @for seen in &survey.regions {
@@ -93,10 +93,10 @@ fn backups(visit: &Visit, survey: &Survey) -> Markup {
             }
         }
     };
-    let file = format!("{}.backup", visit.region());
+    let file = format!("{}.backup", context.region());
     html! {
         (ui::table("Backups", head, rows))
-        (ui::commands(&[operator::command(visit, visit.region(), &["backup", "create", &file])]))
+        (ui::commands(&[operator::command(context, context.region(), &["backup", "create", &file])]))
     }
 }
 

@@ -4,17 +4,17 @@ use maud::{Markup, html};
 use meridian_api_types::admin::{PlanStatus, StandbyStatus};
 use meridian_model::Region;
 
+use crate::context::RequestContext;
 use crate::pages::cluster::survey::{Seen, Survey};
 use crate::pages::cluster::{operator, or_dash, sentence};
 use crate::ui::{self, Tone, format};
-use crate::visit::Visit;
 
 /// Returns a table with the plan of each Region.
-pub(super) fn content(visit: &Visit, survey: &Survey) -> Markup {
+pub(super) fn content(context: &RequestContext, survey: &Survey) -> Markup {
     let has_plan = |seen: &Seen| plan(seen).is_some() || watch(survey, &seen.region).is_some();
     if !survey.regions.iter().any(has_plan) {
         let text = "No Region has a plan, so an operator must promote after the loss of one.";
-        return ui::empty("shield", text, "", enabling(visit, survey).as_slice());
+        return ui::empty("shield", text, "", enabling(context, survey).as_slice());
     }
     let head = html! {
         th { "Region" } th { "Standby" } th { "Witness" } th.number { "After a silence of" }
@@ -39,12 +39,13 @@ pub(super) fn content(visit: &Visit, survey: &Survey) -> Markup {
 }
 
 /// Returns a command that gives the Region of the page a plan, if there are three Regions.
-fn enabling(visit: &Visit, survey: &Survey) -> Option<String> {
-    let mut others = survey.regions.iter().map(|it| &it.region).filter(|it| *it != visit.region());
+fn enabling(context: &RequestContext, survey: &Survey) -> Option<String> {
+    let mut others =
+        survey.regions.iter().map(|it| &it.region).filter(|it| *it != context.region());
     let standby = others.next()?.as_str();
     let witness = others.next()?.as_str();
     let words = ["failover", "enable", "--standby", standby, "--witness", witness];
-    Some(operator::command(visit, visit.region(), &words))
+    Some(operator::command(context, context.region(), &words))
 }
 
 fn plan(seen: &Seen) -> Option<&PlanStatus> {
@@ -77,14 +78,14 @@ fn state(survey: &Survey, seen: &Seen) -> (Tone, &'static str) {
 fn remarks(survey: &Survey, seen: &Seen) -> Vec<String> {
     let watch = watch(survey, &seen.region).map(|(_, watch)| watch);
     let own = seen.serving().filter(|_| !survey.is_lost(seen));
-    let own = own.and_then(|status| status.failover.as_ref()?.obstacle.as_deref());
-    let obstacle = own.or_else(|| watch?.obstacle.as_deref()).filter(|_| plan(seen).is_some());
+    let own = own.and_then(|status| status.failover.as_ref()?.blocker.as_deref());
+    let blocker = own.or_else(|| watch?.blocker.as_deref()).filter(|_| plan(seen).is_some());
     let silence = watch.filter(|_| survey.is_lost(seen)).map(|watch| watch.silence_ms);
     let skipped = watch.map_or(0, |watch| watch.skipped_roles.count);
     let uncovered = plan(seen).map_or(0, |plan| plan.uncovered_keys.count);
     let remarks = [
         silence.map(|it| format!("Silent for {}.", format::millis(format::real(it)))),
-        obstacle.map(sentence),
+        blocker.map(sentence),
         (skipped > 0).then(|| format!("An operator must move {}.", format::count(skipped, "role"))),
         (uncovered > 0)
             .then(|| format!("The standby has no replica of {}.", format::count(uncovered, "key"))),

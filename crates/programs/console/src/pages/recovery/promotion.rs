@@ -13,43 +13,43 @@ use serde_json::json;
 
 use super::{approvals, options};
 use crate::client::{Failure, Kind, command_line};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::pages::cluster::health::{Flow, roles};
 use crate::pages::cluster::survey::{Seen, Survey};
 use crate::pages::cluster::{operator, sentence};
 use crate::ui::{self, Tone, format};
-use crate::visit::{Mistake, Values, Visit};
 
 const NAME: &str = "promote";
 /// The most keys that a review lists.
 const KEYS_SHOWN: usize = 10;
 
 /// Returns the action. If its form was submitted, this makes the dry run.
-pub(crate) async fn action(visit: &Visit, survey: &Survey) -> Action {
-    let named = visit.query("_from").and_then(|from| from.parse().ok());
+pub(crate) async fn action(context: &RequestContext, survey: &Survey) -> Action {
+    let named = context.query("_from").and_then(|from| from.parse().ok());
     let lost = survey.regions.iter().find(|seen| survey.is_lost(seen)).map(|it| it.region.clone());
-    let from = named.or(lost).unwrap_or_else(|| visit.region().clone());
-    let own = operator::in_region(visit, visit.region()).map(|_| visit.region());
-    let is_only_own = !visit.has_api() && visit.settings().regions.len() == 1;
+    let from = named.or(lost).unwrap_or_else(|| context.region().clone());
+    let own = operator::in_region(context, context.region()).map(|_| context.region());
+    let is_only_own = !context.has_api() && context.settings().regions.len() == 1;
     let taker = own.filter(|it| is_only_own && **it != from).or_else(|| taker(survey, &from));
     let regions = survey.names();
     let mut fields = vec![
         Field::select("from", "Lost Region", options(&regions)).value(&from),
         Field::select("taker", "Region that takes over", options(&regions)).values(taker),
     ];
-    if !uses_gateway(visit) {
+    if !uses_gateway(context) {
         let label = "Also take over the identities, if the lost Region is their home";
         fields.push(Field::flag("identities", label).value("on"));
     }
     let seen = survey.clone();
-    let mut action = Action::new(visit, NAME, "Promote a Region", move |visit, values| {
-        Ok(Choice::of(visit, &seen, values)?.plan(visit))
+    let mut action = Action::new(context, NAME, "Promote a Region", move |context, values| {
+        Ok(Choice::of(context, &seen, values)?.plan(context))
     });
-    let can_run = visit.operator().is_some() || uses_gateway(visit);
+    let can_run = context.operator().is_some() || uses_gateway(context);
     if can_run {
-        let choice = visit.submitted(NAME).and_then(|it| Choice::of(visit, survey, it).ok());
+        let choice = context.submitted(NAME).and_then(|it| Choice::of(context, survey, it).ok());
         action = match choice {
-            Some(choice) => choice.reviewed(visit, survey, action).await,
+            Some(choice) => choice.reviewed(context, survey, action).await,
             None => action.reviewed(None),
         };
     }
@@ -70,14 +70,14 @@ fn taker<'a>(survey: &'a Survey, lost: &Region) -> Option<&'a Region> {
 }
 
 /// Returns whether the API of faults must stand in for an operator, as in docker-compose.
-pub(super) fn uses_gateway(visit: &Visit) -> bool {
-    visit.operator().is_none() && visit.settings().has_faults
+pub(super) fn uses_gateway(context: &RequestContext) -> bool {
+    context.operator().is_none() && context.settings().has_faults
 }
 
 /// Returns the plan that has the gateway promote or fail back.
-pub(super) fn through_gateway(visit: &Visit, failover: &Failover) -> Plan {
-    let client = visit.client.clone();
-    let here = visit.here();
+pub(super) fn through_gateway(context: &RequestContext, failover: &Failover) -> Plan {
+    let client = context.client.clone();
+    let here = context.here();
     let body = json!(failover);
     let url = format!("{}{FAILOVER}", client.origin);
     Plan::new(vec![command_line(["curl", &url, "-d", &body.to_string()])], async move {
@@ -95,15 +95,15 @@ struct Choice {
 }
 
 impl Choice {
-    fn of(visit: &Visit, survey: &Survey, values: &Values) -> Result<Self, Mistake> {
+    fn of(context: &RequestContext, survey: &Survey, values: &Values) -> Result<Self, FieldError> {
         let from = operator::region_in(values, "from")?;
         let taker = operator::region_in(values, "taker")?;
         if from == taker {
-            return Err(Mistake::new("taker", "A Region cannot take over from itself."));
+            return Err(FieldError::new("taker", "A Region cannot take over from itself."));
         }
         let status = survey.of(&taker).and_then(Seen::last);
         let is_home = status.is_some_and(|status| status.identity_home.as_ref() == Some(&from));
-        let identities = is_home && (values.is_set("identities") || uses_gateway(visit));
+        let identities = is_home && (values.is_set("identities") || uses_gateway(context));
         Ok(Self { from, taker, identities })
     }
 
@@ -112,23 +112,24 @@ impl Choice {
         Promotion { region: self.taker.clone(), keys, identities: self.identities }
     }
 
-    fn plan(self, visit: &Visit) -> Plan {
-        if uses_gateway(visit) {
+    fn plan(self, context: &RequestContext) -> Plan {
+        if uses_gateway(context) {
             return through_gateway(
-                visit,
+                context,
                 &Failover::Promote { region: self.taker, from: self.from },
             );
         }
         let mut words = vec!["region", "promote", "--from", self.from.as_str()];
         words.extend(self.identities.then_some("--identities"));
         let dry_run = [&words[..], &["--dry-run"]].concat();
-        let commands = [dry_run, words].map(|it| operator::command(visit, &self.taker, &it)).into();
-        let Some(operator) = operator::in_region(visit, &self.taker) else {
+        let commands =
+            [dry_run, words].map(|it| operator::command(context, &self.taker, &it)).into();
+        let Some(operator) = operator::in_region(context, &self.taker) else {
             return Plan::only_commands(commands);
         };
         let client = operator.client.clone();
-        let settings = Arc::clone(&visit.client.settings);
-        let here = visit.here();
+        let settings = Arc::clone(&context.client.settings);
+        let here = context.here();
         Plan::of_independent(commands, async move {
             let key = settings.operator.as_ref().and_then(|operator| operator.key.as_ref());
             let signer = key.map(|key| Signer { key, clock: &*settings.clock });
@@ -156,9 +157,9 @@ impl Choice {
 
     /// Adds the dry run to the action. One that is refused stops the promotion. One that gets no
     /// answer in time does not, because that of many keys takes longer than a page may.
-    async fn reviewed(&self, visit: &Visit, survey: &Survey, action: Action) -> Action {
-        let outcome = self.dry_run(visit, survey.of(&self.taker).and_then(Seen::last)).await;
-        let review = self.review(visit, survey, &outcome);
+    async fn reviewed(&self, context: &RequestContext, survey: &Survey, action: Action) -> Action {
+        let outcome = self.dry_run(context, survey.of(&self.taker).and_then(Seen::last)).await;
+        let review = self.review(context, survey, &outcome);
         match outcome.map_err(|failure| failure.kind) {
             Ok(_) | Err(Kind::Unavailable) => action.reviewed(Some(review)),
             Err(Kind::Denied | Kind::NotFound | Kind::Refused) => action.stopped_by(review),
@@ -167,7 +168,7 @@ impl Choice {
 
     fn review(
         &self,
-        visit: &Visit,
+        context: &RequestContext,
         survey: &Survey,
         outcome: &Result<PromotionOutcome, Failure>,
     ) -> Markup {
@@ -175,7 +176,7 @@ impl Choice {
         let is_connected = survey.direction(from, taker).flow != Flow::Down;
         let status = survey.of(taker).and_then(Seen::last);
         let failover = status.and_then(|status| status.failover.as_ref());
-        let operator = operator::in_region(visit, taker);
+        let operator = operator::in_region(context, taker);
         let lacks = status.zip(operator).map(|(it, own)| lacks(it, own.key.is_some()));
         html! {
             h3 { "Dry run" }
@@ -203,22 +204,22 @@ impl Choice {
 
     async fn dry_run(
         &self,
-        visit: &Visit,
+        context: &RequestContext,
         status: Option<&RegionStatus>,
     ) -> Result<PromotionOutcome, Failure> {
         let taker = &self.taker;
-        if uses_gateway(visit) {
+        if uses_gateway(context) {
             // The gateway has no dry run, so all replicas count.
             let replicas = &status.ok_or_else(|| Failure::silent(taker))?.replicas_of;
             let promoted = replicas.get(&self.from).copied().unwrap_or_default();
             return Ok(PromotionOutcome { promoted, ..PromotionOutcome::default() });
         }
-        let operator = operator::in_region(visit, taker).ok_or_else(|| {
+        let operator = operator::in_region(context, taker).ok_or_else(|| {
             Failure::new(Kind::Denied, format!("Run the commands below on a node of {taker}."))
         })?;
         let promotion = self.promotion();
         let planning = Box::pin(meridian_admin::plan_promotion(&operator.client, &promotion, drop));
-        visit.in_time(taker, async { planning.await.map_err(failure) }).await
+        context.in_time(taker, async { planning.await.map_err(failure) }).await
     }
 
     fn expected(&self, outcome: &PromotionOutcome) -> Markup {

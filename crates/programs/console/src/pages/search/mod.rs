@@ -9,42 +9,42 @@ use meridian_model::ids::{KmsArn, split_kms_arn};
 use meridian_model::{AliasName, DescribeKeyRequest, KeyId};
 
 use crate::client::{Failure, Kind};
+use crate::context::{Link, RequestContext};
 use crate::page::{Outcome, Page, Reply};
 use crate::pages::keys::{self, Column};
 use crate::records::Record;
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::{Link, Visit};
 
 const COLUMNS: [Column; 5] =
     [Column::Alias, Column::Id, Column::State, Column::Description, Column::LastUse];
 
-pub(super) async fn page(visit: &Visit) -> Outcome {
-    let text = visit.query("q").unwrap_or_default().trim();
+pub(super) async fn page(context: &RequestContext) -> Outcome {
+    let text = context.query("q").unwrap_or_default().trim();
     if text.is_empty() {
-        return Ok(Reply::Redirect(visit.link(&["keys"])));
+        return Ok(Reply::Redirect(context.link(&["keys"])));
     }
     let arn = split_kms_arn(text);
     if let Some(arn) = &arn {
-        let is_foreign = arn.account != visit.caller()?.account;
-        if is_foreign || arn.region != *visit.region() {
-            return Ok(elsewhere(visit, text, arn, is_foreign));
+        let is_foreign = arn.account != context.caller()?.account;
+        if is_foreign || arn.region != *context.region() {
+            return Ok(elsewhere(context, text, arn, is_foreign));
         }
     }
     let name = arn.as_ref().map_or(text, |it| it.resource.trim_start_matches("key/"));
     let request =
-        SearchKeys { text: Some(name.to_owned()), is_managed: None, ..keys::listed(visit) };
-    let found = visit.read(request).await;
-    if let Some(id) = named_key(visit, name, &found).await {
-        return Ok(Reply::Redirect(visit.link(&["keys", &id])));
+        SearchKeys { text: Some(name.to_owned()), is_managed: None, ..keys::listed(context) };
+    let found = context.read(request).await;
+    if let Some(id) = named_key(context, name, &found).await {
+        return Ok(Reply::Redirect(context.link(&["keys", &id])));
     }
     let mut notices = Vec::new();
     if arn.is_none() && is_uuid(text) {
-        match record(visit, &text.to_lowercase()).await {
+        match record(context, &text.to_lowercase()).await {
             Ok(link) => return Ok(Reply::Redirect(link)),
-            Err(failure) => notices.push(no_record(visit, text, &failure)),
+            Err(failure) => notices.push(no_record(context, text, &failure)),
         }
     }
-    let card = Card::new("Matching keys", Width::Full).of(&found, |it| matches(visit, it));
+    let card = Card::new("Matching keys", Width::Full).of(&found, |it| matches(context, it));
     Ok(results(text, &html! { (ui::notices("Audit trail", &notices)) (card) }))
 }
 
@@ -68,7 +68,7 @@ fn identifier(text: &str) -> Option<String> {
 
 /// Returns the ID of the key whose ID or alias is exactly `name`.
 async fn named_key(
-    visit: &Visit,
+    context: &RequestContext,
     name: &str,
     found: &Result<FoundKeys, Failure>,
 ) -> Option<String> {
@@ -83,29 +83,29 @@ async fn named_key(
         return None;
     }
     let request = DescribeKeyRequest { key_id: name, ..DescribeKeyRequest::default() };
-    Some(visit.read(request).await.ok()?.key_metadata.key_id)
+    Some(context.read(request).await.ok()?.key_metadata.key_id)
 }
 
 /// Returns the address of the request or the event with this ID.
-async fn record(visit: &Visit, id: &str) -> Result<Link, Failure> {
+async fn record(context: &RequestContext, id: &str) -> Result<Link, Failure> {
     let first = async |term: Term| {
         let request = SearchAudit { terms: vec![term], limit: Some(1), ..SearchAudit::default() };
-        let record = Record::all(&visit.read(request).await?).into_iter().next();
+        let record = Record::all(&context.read(request).await?).into_iter().next();
         record.ok_or_else(|| Failure::new(Kind::NotFound, ""))
     };
     let request = async {
         first(Term::RequestId(id.to_owned())).await?;
-        Ok(visit.link(&["audit"]).with("request", id))
+        Ok(context.link(&["audit"]).with("request", id))
     };
-    let event = async { Ok(first(Term::EventId(id.to_owned())).await?.link(visit)) };
+    let event = async { Ok(first(Term::EventId(id.to_owned())).await?.link(context)) };
     select_ok([request.boxed(), event.boxed()]).await.map(|(link, _)| link)
 }
 
-fn no_record(visit: &Visit, id: &str, failure: &Failure) -> Markup {
-    let trail = visit.link(&["audit"]).with("request", id);
+fn no_record(context: &RequestContext, id: &str, failure: &Failure) -> Markup {
+    let trail = context.link(&["audit"]).with("request", id);
     let link = Some(html! { a href=(trail) { "Open the audit trail" } });
     if failure.kind == Kind::NotFound {
-        let message = format!("No audit record with this ID was found in {}.", visit.region());
+        let message = format!("No audit record with this ID was found in {}.", context.region());
         return ui::notice(Tone::Info, &message, "Each Region has its own trail.", link);
     }
     let notice =
@@ -114,16 +114,16 @@ fn no_record(visit: &Visit, id: &str, failure: &Failure) -> Markup {
 }
 
 /// Returns the answer for an ARN of another Region or account.
-fn elsewhere(visit: &Visit, text: &str, arn: &KmsArn<'_>, is_foreign: bool) -> Reply {
+fn elsewhere(context: &RequestContext, text: &str, arn: &KmsArn<'_>, is_foreign: bool) -> Reply {
     let region = &arn.region;
-    let there = visit.link(&["search"]).with("q", text).with("region", region);
-    if !is_foreign && visit.settings().regions.contains(region) {
+    let there = context.link(&["search"]).with("q", text).with("region", region);
+    if !is_foreign && context.settings().regions.contains(region) {
         return Reply::Redirect(there);
     }
     // The content policy forbids that a form leads to another origin, so this is a link.
     let id = arn.resource.strip_prefix("key/");
     let segments = id.map_or_else(|| vec!["aliases"], |id| vec!["keys", id]);
-    let url = visit.link_in(region, &segments).filter(|_| !is_foreign);
+    let url = context.link_in(region, &segments).filter(|_| !is_foreign);
     let sentence = if is_foreign {
         let account = format::account(arn.account);
         format!("This ARN belongs to the account {account}. The console shows only your own keys.")
@@ -137,19 +137,19 @@ fn elsewhere(visit: &Visit, text: &str, arn: &KmsArn<'_>, is_foreign: bool) -> R
     results(text, &Card::new("Matching keys", Width::Full).with(content))
 }
 
-fn matches(visit: &Visit, found: &FoundKeys) -> Markup {
+fn matches(context: &RequestContext, found: &FoundKeys) -> Markup {
     if found.keys.is_empty() {
         let sentence = format!(
             "No key in {} has this text in its ID, its aliases or its description.",
-            visit.region()
+            context.region()
         );
-        let all = html! { a.button href=(visit.link(&["keys"])) { "Show all keys" } };
-        return keys::beyond_the_end(visit)
+        let all = html! { a.button href=(context.link(&["keys"])) { "Show all keys" } };
+        return keys::beyond_the_end(context)
             .unwrap_or_else(|| ui::empty("search", &sentence, all, &[]));
     }
     html! {
-        (keys::table(visit, "Keys", &found.keys, &COLUMNS))
-        (keys::pager(visit, found, "Keys"))
+        (keys::table(context, "Keys", &found.keys, &COLUMNS))
+        (keys::pager(context, found, "Keys"))
     }
 }
 

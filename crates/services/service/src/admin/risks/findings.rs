@@ -130,8 +130,8 @@ impl Findings {
     }
 
     pub(super) fn no_takeover(&self) -> Option<String> {
-        let obstacle = self.no_takeover.as_ref()?;
-        Some(format!("the loss of the Region would not be taken over: {obstacle}"))
+        let blocker = self.no_takeover.as_ref()?;
+        Some(format!("the loss of the Region would not be taken over: {blocker}"))
     }
 
     pub(super) fn unknown_replicas(&self) -> Option<String> {

@@ -105,7 +105,7 @@ fn require(is_right: bool, rule: &str) -> Result<(), ServiceError> {
 }
 
 /// The next step of a Region for one key.
-enum Step {
+enum SeedStep {
     Commit(Box<Op>),
     /// Another Region has to act first.
     Wait,
@@ -133,9 +133,9 @@ impl Kms {
     pub async fn seed(&self, seed: &SeedKey) -> Result<bool, ServiceError> {
         loop {
             let op = match self.next_step(&self.node.state(), seed)? {
-                Step::Commit(op) if self.node.is_leader() && self.node.is_fresh() => op,
-                Step::Commit(_) | Step::Wait => return Ok(false),
-                Step::Done => return Ok(true),
+                SeedStep::Commit(op) if self.node.is_leader() && self.node.is_fresh() => op,
+                SeedStep::Commit(_) | SeedStep::Wait => return Ok(false),
+                SeedStep::Done => return Ok(true),
             };
             match self.node.commit(*op).await {
                 Ok(_) => {}
@@ -153,15 +153,15 @@ impl Kms {
         set.is_some_and(|set| set.primary == *region || set.replicas.contains_key(region))
     }
 
-    fn next_step(&self, state: &RegionState, seed: &SeedKey) -> Result<Step, ServiceError> {
+    fn next_step(&self, state: &RegionState, seed: &SeedKey) -> Result<SeedStep, ServiceError> {
         let is_origin = *state.region() == seed.region;
         let pending = state.rotation(seed.key_id).and_then(|it| it.pending.as_ref()?.started);
         let op = match state.key(seed.key_id) {
             None if is_origin => Some(self.creation(state, seed)?),
-            None => return Ok(Step::Wait),
+            None => return Ok(SeedStep::Wait),
             Some(key) => match key.state {
-                KeyState::Creating => return Ok(Step::Wait),
-                KeyState::Enabled if pending.is_some() => return Ok(Step::Wait),
+                KeyState::Creating => return Ok(SeedStep::Wait),
+                KeyState::Enabled if pending.is_some() => return Ok(SeedStep::Wait),
                 KeyState::Enabled | KeyState::PendingImport => {
                     self.change_of_primary(state, seed, key)?.or_else(|| seed.missing_alias(state))
                 }
@@ -169,7 +169,7 @@ impl Kms {
                 _ => None,
             },
         };
-        Ok(op.map(Box::new).map_or(Step::Done, Step::Commit))
+        Ok(op.map(Box::new).map_or(SeedStep::Done, SeedStep::Commit))
     }
 
     fn creation(&self, state: &RegionState, seed: &SeedKey) -> Result<Op, ServiceError> {

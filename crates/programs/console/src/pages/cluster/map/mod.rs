@@ -10,9 +10,9 @@ use meridian_model::Region;
 use self::layout::{Area, BOX_HEIGHT, BOX_WIDTH, LABEL_HEIGHT, Layout};
 use super::health::{Dot, Flow};
 use super::survey::{Seen, Survey};
+use crate::context::{ACTION, Link, RequestContext};
 use crate::ui::Tone;
 use crate::ui::format::{self, real};
-use crate::visit::{ACTION, Link, Visit};
 
 /// A larger map has only the links of one Region.
 const REGIONS_WITH_ALL_LINKS: usize = 6;
@@ -26,9 +26,13 @@ const LEGEND: [(&str, &str); 3] =
 
 /// Returns the content of the card with the map. `remarks` go into the boxes of their Regions.
 /// Where faults are allowed, each part is a link to the form that adds one.
-pub(crate) fn render(visit: &Visit, survey: &Survey, remarks: &BTreeMap<Region, Markup>) -> Markup {
+pub(crate) fn render(
+    context: &RequestContext,
+    survey: &Survey,
+    remarks: &BTreeMap<Region, Markup>,
+) -> Markup {
     let count = survey.regions.len();
-    let map = Map { visit, survey, remarks, is_large: count > REGIONS_WITH_ALL_LINKS };
+    let map = Map { context, survey, remarks, is_large: count > REGIONS_WITH_ALL_LINKS };
     html! {
         div.canvas.scroll tabindex="0" role="group" aria-label="Map" {
             // The style sheet shows the one that fits the screen.
@@ -50,7 +54,7 @@ pub(crate) fn render(visit: &Visit, survey: &Survey, remarks: &BTreeMap<Region, 
 }
 
 struct Map<'a> {
-    visit: &'a Visit,
+    context: &'a RequestContext,
     survey: &'a Survey,
     remarks: &'a BTreeMap<Region, Markup>,
     is_large: bool,
@@ -76,8 +80,8 @@ impl Map<'_> {
     }
 
     fn is_selected(&self, region: &Region) -> bool {
-        let focus = self.visit.query(FOCUS).filter(|_| self.is_large);
-        region.as_str() == focus.unwrap_or(self.visit.region().as_str())
+        let focus = self.context.query(FOCUS).filter(|_| self.is_large);
+        region.as_str() == focus.unwrap_or(self.context.region().as_str())
     }
 
     /// Returns the positions of the Regions at both ends of each link that is drawn.
@@ -97,9 +101,9 @@ impl Map<'_> {
 
     /// Returns the address of the form that adds a fault, if faults are allowed.
     fn fault(&self, targets: &[&str]) -> Option<Link> {
-        let form = self.visit.link(&["faults"]).with(ACTION, "fault");
+        let form = self.context.link(&["faults"]).with(ACTION, "fault");
         let link = targets.iter().fold(form, |link, target| link.and("_target", target));
-        self.visit.settings().has_faults.then_some(link)
+        self.context.settings().has_faults.then_some(link)
     }
 
     /// Returns the line and the label of a link.
@@ -142,7 +146,7 @@ impl Map<'_> {
             }
         };
         let link = if self.is_large && !is_selected {
-            Some(self.visit.here().with(FOCUS, region))
+            Some(self.context.here().with(FOCUS, region))
         } else {
             self.fault(&[region.as_str()])
         };

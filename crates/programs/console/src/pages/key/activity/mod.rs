@@ -6,25 +6,25 @@ pub(super) mod requests;
 use maud::{Markup, html};
 
 use super::Key;
+use crate::context::RequestContext;
 use crate::metrics::Range;
 use crate::page::Outcome;
 use crate::ui::chart::Series;
 use crate::ui::{self, Card, Width, format};
-use crate::visit::Visit;
 
-pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
-    let range = Range::of(visit, "24h");
+pub(super) async fn page(context: &RequestContext, key: &Key) -> Outcome {
+    let range = Range::of(context, "24h");
     let (sums, records) = tokio::join!(
-        requests::by_operation(visit, key, visit.region(), range.span),
-        records::card(visit, key, range),
+        requests::by_operation(context, key, context.region(), range.span),
+        records::card(context, key, range),
     );
     let chart = Card::new("Requests per second", Width::Seven)
         .note(format!("last {}, by operation", range.text))
-        .of(&sums, |sums| requests::chart(visit, range, sums));
+        .of(&sums, |sums| requests::chart(context, range, sums));
     let totals = Card::new("Successful requests", Width::Five)
-        .note(format!("in {}", visit.region()))
+        .note(format!("in {}", context.region()))
         .of(&sums, |sums| totals(sums));
-    Ok(key.page(visit, Some(range.links(visit)), html! { (chart) (totals) (records) }).into())
+    Ok(key.page(context, Some(range.links(context)), html! { (chart) (totals) (records) }).into())
 }
 
 fn totals(sums: &[Series]) -> Markup {

@@ -5,13 +5,13 @@ use meridian_api_types::admin::AuditPage;
 use meridian_api_types::console::SearchAudit;
 use meridian_audit::search::Term;
 
+use crate::context::RequestContext;
 use crate::metrics::Range;
 use crate::pages::key::Key;
 use crate::records::{self, Record};
 use crate::ui::{self, Card, Filter, Tone, Width, format};
-use crate::visit::Visit;
 
-pub(super) async fn card(visit: &Visit, key: &Key, range: Range) -> Markup {
+pub(super) async fn card(context: &RequestContext, key: &Key, range: Range) -> Markup {
     let filters = [
         Filter::list("show", "Records", [("changes", "Changes"), ("failures", "Failures")]),
         Filter::text("operation", "Operation"),
@@ -19,68 +19,68 @@ pub(super) async fn card(visit: &Visit, key: &Key, range: Range) -> Markup {
     ];
     let request = SearchAudit {
         since: Some(range.span.start),
-        terms: terms(visit, key),
-        positions: visit.query("offset").and_then(|it| serde_json::from_str(it).ok()),
+        terms: terms(context, key),
+        positions: context.query("offset").and_then(|it| serde_json::from_str(it).ok()),
         ..SearchAudit::default()
     };
-    let found = visit.read(request).await;
-    let trail = visit.link(&["audit"]).with("key", &key.id);
+    let found = context.read(request).await;
+    let trail = context.link(&["audit"]).with("key", &key.id);
     Card::new("Audit records", Width::Full)
         .note(format!("last {}, newest first", range.text))
         .links(html! { a href=(trail) { "Search the audit trail" } })
         .of(&found, |page| {
             html! {
-                (ui::filters(visit, &filters))
+                (ui::filters(context, &filters))
                 (records::incomplete(page))
-                (list(visit, page, &filters))
+                (list(context, page, &filters))
             }
         })
 }
 
-fn terms(visit: &Visit, key: &Key) -> Vec<Term> {
-    let text = |name| visit.query(name).map(|it| it.trim().to_owned());
+fn terms(context: &RequestContext, key: &Key) -> Vec<Term> {
+    let text = |name| context.query(name).map(|it| it.trim().to_owned());
     let terms = [
         Some(Term::Key(key.metadata.arn.clone())),
-        (visit.query("show") == Some("changes")).then(|| Term::ResourceName(key.id.clone())),
-        (visit.query("show") == Some("failures")).then_some(Term::Failed),
+        (context.query("show") == Some("changes")).then(|| Term::ResourceName(key.id.clone())),
+        (context.query("show") == Some("failures")).then_some(Term::Failed),
         text("operation").map(Term::EventName),
         text("principal").map(Term::Principal),
     ];
     terms.into_iter().flatten().collect()
 }
 
-fn list(visit: &Visit, page: &AuditPage, filters: &[Filter]) -> Markup {
+fn list(context: &RequestContext, page: &AuditPage, filters: &[Filter]) -> Markup {
     let records = Record::all(page);
     let next = serde_json::to_string(&page.positions).ok().filter(|_| !page.positions.is_empty());
-    let is_first = visit.query("offset").is_none();
+    let is_first = context.query("offset").is_none();
     if records.is_empty() && next.is_none() && is_first {
         let nothing = || ui::empty("list", "No records in this time range.", "", &[]);
-        return ui::no_match(visit, filters).unwrap_or_else(nothing);
+        return ui::no_match(context, filters).unwrap_or_else(nothing);
     }
     let head = html! {
         th { "Time (UTC)" } th { "Operation" } th { "Caller" } th { "Source" } th { "Result" }
     };
-    let rows = html! { @for record in &records { (row(visit, record)) } };
+    let rows = html! { @for record in &records { (row(context, record)) } };
     html! {
         (ui::table("Audit records of the key", head, rows))
         footer {
             span { (format::count(records.len(), "record")) }
             span.push {}
-            @if !is_first { a href=(visit.here().without("offset")) { "Newest" } }
+            @if !is_first { a href=(context.here().without("offset")) { "Newest" } }
             @if let Some(next) = next {
-                a href=(visit.here().with("offset", next)) rel="next" { "Older" }
+                a href=(context.here().with("offset", next)) rel="next" { "Older" }
             }
         }
     }
 }
 
-fn row(visit: &Visit, record: &Record) -> Markup {
+fn row(context: &RequestContext, record: &Record) -> Markup {
     let at = record.time();
     let time = format!("{} {}", format::date(at), format::clock_with_seconds(at));
     html! {
         tr {
             td { (format::time_as(at, &time)) }
-            td { a href=(record.link(visit)) { (record.operation()) } }
+            td { a href=(record.link(context)) { (record.operation()) } }
             td.clip { (record.caller()) }
             td.clip.muted { (record.text("/sourceIPAddress").unwrap_or_default()) }
             td {

@@ -5,13 +5,13 @@ use maud::{Markup, Render as _};
 use meridian_model::{KeyMetadata, KeySpec, KeyUsageType, Region};
 
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::metrics::{self, Metric, Range};
 use crate::pages::key::Key;
 use crate::pages::key::regions::arn_in;
 use crate::pages::key::regions::members::regions_of;
 use crate::ui;
 use crate::ui::chart::{Chart, Points, Series, Span, Style, Unit};
-use crate::visit::Visit;
 
 /// Returns the operations that use the material of a key.
 fn operations(key: &KeyMetadata) -> &'static [&'static str] {
@@ -35,7 +35,7 @@ fn operations(key: &KeyMetadata) -> &'static [&'static str] {
 
 /// Returns the number of requests in each step, for each operation in one Region.
 pub(super) async fn by_operation(
-    visit: &Visit,
+    context: &RequestContext,
     key: &Key,
     region: &Region,
     span: Span,
@@ -44,7 +44,7 @@ pub(super) async fn by_operation(
     let of_key =
         Metric::new("AWS/KMS", "SuccessfulRequest", "Sum").with("KeyArn", arn_in(key, region));
     let wanted: Vec<_> = operations.iter().map(|it| of_key.clone().with("Operation", it)).collect();
-    let loaded = metrics::load(visit, region, span, &wanted).await?;
+    let loaded = metrics::load(context, region, span, &wanted).await?;
     let series = |(index, (name, points)): (usize, (&&str, Points))| Series {
         name: (*name).to_owned(),
         class: ui::series_class(index),
@@ -56,19 +56,19 @@ pub(super) async fn by_operation(
 /// Returns the number of requests in each step, for each Region of the key. Another Region that
 /// does not tell has no points.
 pub(crate) async fn by_region(
-    visit: &Visit,
+    context: &RequestContext,
     key: &Key,
     span: Span,
 ) -> Result<Vec<Series>, Failure> {
-    let regions = regions_of(visit, key);
-    let loaded = join_all(regions.iter().map(|it| by_operation(visit, key, it, span))).await;
+    let regions = regions_of(context, key);
+    let loaded = join_all(regions.iter().map(|it| by_operation(context, key, it, span))).await;
     let series = |(region, loaded): (&Region, Result<Vec<Series>, Failure>)| {
         let points = match loaded {
             Ok(operations) => sum(&operations, span),
-            Err(failure) if region == visit.region() => return Err(failure),
+            Err(failure) if region == context.region() => return Err(failure),
             Err(_) => Vec::new(),
         };
-        let class = ui::region_class(&visit.regions(), region);
+        let class = ui::region_class(&context.regions(), region);
         Ok(Series { name: region.to_string(), class, points })
     };
     regions.iter().zip(loaded).map(series).collect()
@@ -84,10 +84,10 @@ pub(super) fn total(series: &Series) -> f64 {
 }
 
 /// Returns the chart of the rates. Series that are known to be empty are left out.
-pub(crate) fn chart(visit: &Visit, range: Range, sums: &[Series]) -> Markup {
+pub(crate) fn chart(context: &RequestContext, range: Range, sums: &[Series]) -> Markup {
     let shown = sums.iter().filter(|it| total(it) > 0.0 || it.points.is_empty());
     let rates = |sums: &Series| {
-        let mut points = metrics::per_second(&sums.points, range.span, visit.now());
+        let mut points = metrics::per_second(&sums.points, range.span, context.now());
         points.resize(range.span.steps as usize, None);
         Series { points, ..sums.clone() }
     };

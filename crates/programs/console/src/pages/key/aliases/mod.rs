@@ -10,38 +10,38 @@ use super::grants::paging;
 use super::policy::{self, Label};
 use super::regions::replicas::{Change, Replicas};
 use crate::client::{Call, Failure};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Field, Plan};
 use crate::page::Outcome;
 use crate::pages::new_key::input::{ALIAS_HINT, alias_name};
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::{Mistake, Values, Visit};
 
-pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
+pub(super) async fn page(context: &RequestContext, key: &Key) -> Outcome {
     let request = ListAliasesRequest {
         key_id: Some(key.id.clone()),
         limit: Some(paging::ROWS),
-        marker: paging::marker(visit),
+        marker: paging::marker(context),
     };
-    let (aliases, policy) = tokio::join!(visit.read(request), policy::load(visit, key));
-    let warning = Label::Alias(visit.query("_alias").unwrap_or_default()).warning(&policy);
-    let add = add(visit, key);
-    let point = point(visit, key, &warning);
-    let delete = delete(visit, key, &warning);
+    let (aliases, policy) = tokio::join!(context.read(request), policy::load(context, key));
+    let warning = Label::Alias(context.query("_alias").unwrap_or_default()).warning(&policy);
+    let add = add(context, key);
+    let point = point(context, key, &warning);
+    let delete = delete(context, key, &warning);
     let note = delete.reason().or(point.reason());
     let card = Card::new("Aliases", Width::Full)
         .note(note.unwrap_or("names for the key in this Region"))
         .of(&aliases, |page| {
-            if page.aliases.is_empty() && paging::marker(visit).is_none() {
-                let command = visit.client.command(&creation(&key.id, "alias/example"));
+            if page.aliases.is_empty() && paging::marker(context).is_none() {
+                let command = context.client.command(&creation(&key.id, "alias/example"));
                 return ui::empty("tag", "This key has no aliases.", add.button(), &[command]);
             }
-            table(visit, page, &policy, [&point, &delete])
+            table(context, page, &policy, [&point, &delete])
         });
-    Ok(key.page(visit, Some(add.main_button()), card).actions([add, point, delete]).into())
+    Ok(key.page(context, Some(add.main_button()), card).actions([add, point, delete]).into())
 }
 
 fn table(
-    visit: &Visit,
+    context: &RequestContext,
     page: &ListAliasesResponse,
     policy: &Result<String, Failure>,
     [point, delete]: [&Action; 2],
@@ -68,7 +68,7 @@ fn table(
     };
     html! {
         (ui::table("Aliases", head, rows))
-        (paging::footer(visit, (page.aliases.len(), "alias"), page.next_marker.as_deref()))
+        (paging::footer(context, (page.aliases.len(), "alias"), page.next_marker.as_deref()))
     }
 }
 
@@ -78,15 +78,15 @@ fn creation(id: &str, alias: &str) -> Call {
 
 /// Returns the action that adds an alias. The parameter `_missing` has one that could not be
 /// created together with the key.
-fn add(visit: &Visit, key: &Key) -> Action {
-    let replicas = Replicas::of(visit, key);
+fn add(context: &RequestContext, key: &Key) -> Action {
+    let replicas = Replicas::of(context, key);
     let elsewhere = replicas.field("Otherwise the alias won't work after a failover.");
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let alias = alias_name(values, "AliasName")?;
         let notice = format!("`{alias}` is created.");
-        Ok(replicas.plan(visit, values, Change::AddAlias(alias), notice))
+        Ok(replicas.plan(context, values, Change::AddAlias(alias), notice))
     };
-    let missing = visit.query("_missing");
+    let missing = context.query("_missing");
     let field = Field::text("AliasName", "Alias")
         .values(missing)
         .hint(ALIAS_HINT)
@@ -98,7 +98,7 @@ fn add(visit: &Visit, key: &Key) -> Action {
         }
         p { "An alias can give access to the key, if the key policy or an IAM policy names it." }
     };
-    Action::new(visit, "add-alias", "Add alias", plan)
+    Action::new(context, "add-alias", "Add alias", plan)
         .text(text)
         .fields([field])
         .fields(elsewhere)
@@ -107,49 +107,49 @@ fn add(visit: &Visit, key: &Key) -> Action {
 }
 
 /// Returns the alias of a form, unless it was deleted or has gone to another key meanwhile.
-fn own_alias<'a>(own: Option<&Vec<String>>, values: &'a Values) -> Result<&'a str, Mistake> {
+fn own_alias<'a>(own: Option<&Vec<String>>, values: &'a Values) -> Result<&'a str, FieldError> {
     let alias = values.text("alias");
     if own.is_some_and(|own| !own.iter().any(|it| it == alias)) {
-        return Err(Mistake::new("alias", "This is not an alias of this key any more."));
+        return Err(FieldError::new("alias", "This is not an alias of this key any more."));
     }
     Ok(alias)
 }
 
-fn point(visit: &Visit, key: &Key, warning: &Markup) -> Action {
+fn point(context: &RequestContext, key: &Key, warning: &Markup) -> Action {
     let own = key.aliases.clone().ok();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let alias = own_alias(own.as_ref(), values)?;
         let target_key_id = values.text("TargetKeyId").trim().to_owned();
         let call = Call::of(UpdateAliasRequest { alias_name: alias.to_owned(), target_key_id });
-        Ok(Plan::call(visit, call, format!("`{alias}` now names the other key.")))
+        Ok(Plan::call(context, call, format!("`{alias}` now names the other key.")))
     };
     let target = Field::text("TargetKeyId", "Other key")
         .hint("The ID or ARN of a key in this Region, with the same type and usage.")
         .for_errors(&["NotFoundException", "KMSInvalidStateException"])
         .required();
-    Action::new(visit, "point-alias", "Change the key of an alias", plan)
+    Action::new(context, "point-alias", "Change the key of an alias", plan)
         .text(html! {
             p { "Requests with the alias will use the other key. Old data still needs this one." }
-            (Replicas::of(visit, key).only_here(visit))
+            (Replicas::of(context, key).only_here(context))
             (warning)
         })
-        .fields([Field::fixed(visit, "alias", "Alias"), target])
+        .fields([Field::fixed(context, "alias", "Alias"), target])
         .submit("Change key")
         .unless(key.refusal("kms:UpdateAlias", &[]))
 }
 
-fn delete(visit: &Visit, key: &Key, warning: &Markup) -> Action {
+fn delete(context: &RequestContext, key: &Key, warning: &Markup) -> Action {
     let own = key.aliases.clone().ok();
-    let replicas = Replicas::of(visit, key);
+    let replicas = Replicas::of(context, key);
     let elsewhere = replicas.field("Otherwise they keep the alias.");
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let alias = own_alias(own.as_ref(), values)?;
         let change = Change::DeleteAlias(alias.to_owned());
-        Ok(replicas.plan(visit, values, change, format!("`{alias}` is deleted.")))
+        Ok(replicas.plan(context, values, change, format!("`{alias}` is deleted.")))
     };
-    Action::new(visit, "delete-alias", "Delete alias", plan)
+    Action::new(context, "delete-alias", "Delete alias", plan)
         .text(html! { p { "Requests with the alias will fail. The key stays." } (warning) })
-        .fields([Field::fixed(visit, "alias", "Alias")])
+        .fields([Field::fixed(context, "alias", "Alias")])
         .fields(elsewhere)
         .dangerous()
         .unless(key.refusal("kms:DeleteAlias", &[]))

@@ -9,10 +9,10 @@ use meridian_audit::search::Term;
 use meridian_model::{KeyLastUsageTrackingOperation, Timestamp};
 
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::pages::key::Key;
 use crate::records::{Record, incomplete};
 use crate::ui::{self, Card, Width, format};
-use crate::visit::Visit;
 
 const DAYS: u64 = 30;
 const RECORDS_MAX: usize = 500;
@@ -25,8 +25,8 @@ struct Caller<'a> {
     requests: usize,
 }
 
-pub(super) async fn load(visit: &Visit, key: &Key) -> Result<AuditPage, Failure> {
-    let age = visit.now().since(Timestamp::default());
+pub(super) async fn load(context: &RequestContext, key: &Key) -> Result<AuditPage, Failure> {
+    let age = context.now().since(Timestamp::default());
     let since = age.saturating_sub(Duration::from_secs(DAYS * 86_400));
     let search = SearchAudit {
         since: Some(Timestamp::default().plus(since)),
@@ -34,7 +34,7 @@ pub(super) async fn load(visit: &Visit, key: &Key) -> Result<AuditPage, Failure>
         limit: Some(RECORDS_MAX),
         ..SearchAudit::default()
     };
-    visit.read(search).await
+    context.read(search).await
 }
 
 /// Returns the callers of cryptographic operations and of `GetPublicKey`, the newest first.
@@ -56,9 +56,13 @@ fn callers(records: &[Record]) -> Vec<Caller<'_>> {
     callers
 }
 
-pub(super) fn card(visit: &Visit, key: &Key, page: &Result<AuditPage, Failure>) -> Markup {
-    let trail = html! { a href=(visit.link(&["audit"]).with("key", &key.id)) { "Audit trail" } };
-    let card = Card::new("Recent callers", Width::Seven).note(format!("in {}", visit.region()));
+pub(super) fn card(
+    context: &RequestContext,
+    key: &Key,
+    page: &Result<AuditPage, Failure>,
+) -> Markup {
+    let trail = html! { a href=(context.link(&["audit"]).with("key", &key.id)) { "Audit trail" } };
+    let card = Card::new("Recent callers", Width::Seven).note(format!("in {}", context.region()));
     card.links(trail).of(page, |page| {
         let records = Record::all(page);
         let callers = callers(&records);
@@ -66,7 +70,7 @@ pub(super) fn card(visit: &Visit, key: &Key, page: &Result<AuditPage, Failure>) 
             (incomplete(page))
             @if callers.is_empty() {
                 (ui::empty("user", "These records show no use of the key.", "", &[]))
-            } @else { (table(visit, &callers)) }
+            } @else { (table(context, &callers)) }
             footer {
                 @if page.positions.is_empty() { "From the records of the last " (DAYS) " days." }
                 @else {
@@ -81,7 +85,7 @@ pub(super) fn card(visit: &Visit, key: &Key, page: &Result<AuditPage, Failure>) 
     })
 }
 
-fn table(visit: &Visit, callers: &[Caller<'_>]) -> Markup {
+fn table(context: &RequestContext, callers: &[Caller<'_>]) -> Markup {
     let head =
         html! { th { "Caller" } th { "Last operation" } th { "Time" } th.number { "Requests" } };
     let rows = html! {
@@ -89,14 +93,14 @@ fn table(visit: &Visit, callers: &[Caller<'_>]) -> Markup {
             tr {
                 td.clip title=[newest.text("/userIdentity/arn")] { (newest.caller()) }
                 td {
-                    a href=(newest.link(visit)) { (newest.operation()) }
+                    a href=(newest.link(context)) { (newest.operation()) }
                     @match newest.error() {
                         Some("DryRunOperationException") => span.muted { " · dry run" },
                         Some(_) => span.muted { " · refused" },
                         None => {},
                     }
                 }
-                td { (format::ago(newest.time(), visit.now())) }
+                td { (format::ago(newest.time(), context.now())) }
                 td.number { (requests) }
             }
         }

@@ -15,10 +15,10 @@ use tokio::time::Instant;
 
 use super::Key;
 use crate::client::{Call, Failure};
+use crate::context::{ACTION, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::page::Outcome;
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::{ACTION, Values, Visit};
 
 /// The most time for the cards. A silent Region must not hold up a submitted form.
 const READ_TIME: Duration = Duration::from_millis(1_800);
@@ -27,9 +27,9 @@ const DAYS: &str = "PendingWindowInDays";
 
 type LastUse = (Region, Result<GetKeyLastUsageResponse, Failure>);
 
-pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
-    let deadline = visit.deadline.min(Instant::now() + READ_TIME);
-    let reader = Visit { deadline, ..visit.clone() };
+pub(super) async fn page(context: &RequestContext, key: &Key) -> Outcome {
+    let deadline = context.deadline.min(Instant::now() + READ_TIME);
+    let reader = RequestContext { deadline, ..context.clone() };
     let of_grants = ListGrantsRequest {
         key_id: key.id.clone(),
         limit: Some(GRANTS_MAX),
@@ -42,37 +42,38 @@ pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
         reader.read(DescribeKeyStatus { key_id: key.id.clone() }),
     );
     let cards = html! {
-        (callers::card(visit, key, &records))
+        (callers::card(context, key, &records))
         (Card::new("What depends on the key", Width::Five).with(html! {
-            (dependents(visit, key, &grants, &status))
-            (use_table(visit, &uses))
+            (dependents(context, key, &grants, &status))
+            (use_table(context, &uses))
         }))
         @if let Some(needed) = status.iter().map(|it| it.approvals_needed).find(|it| *it > 0) {
-            (approvals(visit, key, needed))
+            (approvals(context, key, needed))
         }
     };
-    let page = key.page(visit, None, cards);
-    Ok(page.form(schedule(visit, key), alternatives(visit, key)).into())
+    let page = key.page(context, None, cards);
+    Ok(page.form(schedule(context, key), alternatives(context, key)).into())
 }
 
 /// Returns the last use in each Region that has the key, beginning with that of the page.
-async fn last_uses(visit: &Visit, key: &Key) -> Vec<LastUse> {
+async fn last_uses(context: &RequestContext, key: &Key) -> Vec<LastUse> {
     let set = key.set().into_iter().flat_map(|(primary, rest)| [vec![primary], rest].concat());
-    let regions = [visit.region().clone()].into_iter().chain(set.filter(|it| it != visit.region()));
+    let regions =
+        [context.region().clone()].into_iter().chain(set.filter(|it| it != context.region()));
     join_all(regions.map(|region| async move {
         let request = GetKeyLastUsageRequest { key_id: key.id.clone() };
-        let answer = visit.read_in(&region, request).await;
+        let answer = context.read_in(&region, request).await;
         (region, answer)
     }))
     .await
 }
 
-fn use_table(visit: &Visit, uses: &[LastUse]) -> Markup {
+fn use_table(context: &RequestContext, uses: &[LastUse]) -> Markup {
     let last_use = |answer: &GetKeyLastUsageResponse| {
         let last = answer.key_last_usage.as_ref().and_then(|it| it.operation.zip(it.timestamp));
         html! {
             @if let Some((operation, at)) = last {
-                (format::ago(at, visit.now())) span.muted { " · " (operation) }
+                (format::ago(at, context.now())) span.muted { " · " (operation) }
             } @else {
                 span.muted { "None since " (format::date(answer.tracking_start_date)) }
             }
@@ -81,7 +82,7 @@ fn use_table(visit: &Visit, uses: &[LastUse]) -> Markup {
     let rows = html! {
         @for (region, answer) in uses {
             tr {
-                td { span.swatch.(ui::region_class(&visit.regions(), region)) {} (region) }
+                td { span.swatch.(ui::region_class(&context.regions(), region)) {} (region) }
                 td.wrap {
                     @match answer {
                         Ok(answer) => (last_use(answer)),
@@ -95,12 +96,12 @@ fn use_table(visit: &Visit, uses: &[LastUse]) -> Markup {
 }
 
 /// Returns the Regions of the replicas, if the key is a primary key.
-fn replicas(visit: &Visit, key: &Key) -> Vec<Region> {
-    key.set().filter(|(primary, _)| primary == visit.region()).map_or(Vec::new(), |(_, it)| it)
+fn replicas(context: &RequestContext, key: &Key) -> Vec<Region> {
+    key.set().filter(|(primary, _)| primary == context.region()).map_or(Vec::new(), |(_, it)| it)
 }
 
 fn dependents(
-    visit: &Visit,
+    context: &RequestContext,
     key: &Key,
     grants: &Result<ListGrantsResponse, Failure>,
     status: &Result<KeyStatus, Failure>,
@@ -109,7 +110,7 @@ fn dependents(
     let counted = |count: usize, noun, tab, is_partial: bool| {
         html! {
             @if count == 0 { span.muted { "None" } } @else {
-                a href=(key.link(visit, tab)) {
+                a href=(key.link(context, tab)) {
                     @if is_partial { "More than " } (format::count(count, noun))
                 }
             }
@@ -123,9 +124,9 @@ fn dependents(
         needed => ui::state(Tone::Warn, format!("Needs {}", format::count(needed, "operator"))),
     });
     let related = match key.set() {
-        Some((primary, _)) if primary != *visit.region() => ("Primary key", html! { (primary) }),
+        Some((primary, _)) if primary != *context.region() => ("Primary key", html! { (primary) }),
         Some(_) | None => {
-            ("Replicas", counted(replicas(visit, key).len(), "replica", "regions", false))
+            ("Replicas", counted(replicas(context, key).len(), "replica", "regions", false))
         }
     };
     ui::facts([
@@ -136,10 +137,10 @@ fn dependents(
     ])
 }
 
-fn approvals(visit: &Visit, key: &Key, needed: u8) -> Markup {
+fn approvals(context: &RequestContext, key: &Key, needed: u8) -> Markup {
     let action = format!("delete-key:{}", key.id);
-    let words = ["approval", "sign", &action, "--region", visit.region().as_str()];
-    let command = visit.operator_command(&words) + " --operator \"$OPERATOR_FOLDER\"";
+    let words = ["approval", "sign", &action, "--region", context.region().as_str()];
+    let command = context.operator_command(&words) + " --operator \"$OPERATOR_FOLDER\"";
     Card::new("Approval", Width::Full).note("this key is protected").with(html! {
         p {
             (format::count(needed, "operator")) " must run this command, each with their own "
@@ -149,14 +150,14 @@ fn approvals(visit: &Visit, key: &Key, needed: u8) -> Markup {
     })
 }
 
-fn consequences(visit: &Visit, key: &Key) -> Markup {
-    let is_replica = key.set().is_some_and(|(primary, _)| primary != *visit.region());
+fn consequences(context: &RequestContext, key: &Key) -> Markup {
+    let is_replica = key.set().is_some_and(|(primary, _)| primary != *context.region());
     let has_public_key = key.metadata.key_spec != KeySpec::SymmetricDefault
         && key.metadata.key_usage != KeyUsageType::GenerateVerifyMac;
-    let replicas = replicas(visit, key);
+    let replicas = replicas(context, key);
     html! {
         p {
-            "The key stops working in " (visit.region()) " at once. During the waiting period you "
+            "The key stops working in " (context.region()) " at once. During the waiting period you "
             "can cancel the deletion. After it, the key, its aliases and its grants are gone."
         }
         @if is_replica {
@@ -194,21 +195,21 @@ fn consequences(visit: &Visit, key: &Key) -> Markup {
     }
 }
 
-fn schedule(visit: &Visit, key: &Key) -> Action {
+fn schedule(context: &RequestContext, key: &Key) -> Action {
     let id = key.id.clone();
-    let summary = key.link(visit, "");
-    let plan = move |visit: &Visit, values: &Values| {
+    let summary = key.link(context, "");
+    let plan = move |context: &RequestContext, values: &Values| {
         let request = ScheduleKeyDeletionRequest {
             key_id: id.clone(),
             pending_window_in_days: values.number(DAYS)?,
         };
         let done = Done::at(summary.clone(), "The deletion is scheduled.");
-        Ok(Plan::calls(visit, vec![Call::of(request)], done))
+        Ok(Plan::calls(context, vec![Call::of(request)], done))
     };
     let days = (7..=30).rev().map(|days| (days, format::count(days, "day")));
     let is_updating = key.metadata.key_state == KeyState::Updating;
-    Action::new(visit, "delete-key", "Schedule deletion", plan)
-        .text(consequences(visit, key))
+    Action::new(context, "delete-key", "Schedule deletion", plan)
+        .text(consequences(context, key))
         .fields([Field::select(DAYS, "Waiting period", days), Field::confirmation(key.name())])
         .dangerous()
         .unless(key.is_doomed().then(|| "The deletion is scheduled already.".to_owned()))
@@ -216,9 +217,9 @@ fn schedule(visit: &Visit, key: &Key) -> Action {
         .unless(is_updating.then(|| "The primary Region of the key is changing.".to_owned()))
 }
 
-fn alternatives(visit: &Visit, key: &Key) -> Markup {
+fn alternatives(context: &RequestContext, key: &Key) -> Markup {
     let refusal = key.refusal("kms:DisableKey", &[KeyState::Enabled, KeyState::Unavailable]);
-    let alarm = visit.link(&["alarms"]).with(ACTION, "create").with("preset", "pending-deletion");
+    let alarm = context.link(&["alarms"]).with(ACTION, "create").with("preset", "pending-deletion");
     Card::new("Safer steps", Width::Five).with(html! {
         p {
             b { "Disable the key instead." } " That shows what still needs it, and you can "
@@ -230,7 +231,7 @@ fn alternatives(visit: &Visit, key: &Key) -> Markup {
                     button.button type="button" disabled { "Disable instead" }
                     span.reason { (reason) }
                 }
-            } @else { a.button href=(visit.here().with(ACTION, "disable")) { "Disable instead" } }
+            } @else { a.button href=(context.here().with(ACTION, "disable")) { "Disable instead" } }
         }
         p {
             b { "Create an alarm." } " It tells you if something tries to use the key during the "

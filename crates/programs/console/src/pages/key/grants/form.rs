@@ -9,15 +9,15 @@ use meridian_model::{
 };
 use meridian_policy::grant_creation::supports;
 
-use super::{context, grantee, retiring};
+use super::{constrained_context, grantee, retiring};
 use crate::client::{ApiRequest, Call, Failure};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::pages::key::Key;
 use crate::pages::key::policy::principals::arn_of;
 use crate::pages::key::regions::replicas::{Change, Replicas};
 use crate::pages::new_key::input::pairs;
 use crate::ui::Tone;
-use crate::visit::{Mistake, Values, Visit};
 
 pub(super) const REPLACE: &str = "replace-grant";
 const GRANTEE: &str = "GranteePrincipal";
@@ -25,7 +25,11 @@ const RETIRING: &str = "RetiringPrincipal";
 const STATES: [KeyState; 3] = [KeyState::Enabled, KeyState::Unavailable, KeyState::Updating];
 
 /// Returns the parameters of `CreateGrant`.
-fn request(id: &str, partition: Partition, values: &Values) -> Result<CreateGrantRequest, Mistake> {
+fn request(
+    id: &str,
+    partition: Partition,
+    values: &Values,
+) -> Result<CreateGrantRequest, FieldError> {
     let names: BTreeSet<&str> = values.all("Operations").collect();
     let operations = names.into_iter().map(str::parse).collect::<Result<_, _>>();
     let constraints = constraints(values)?;
@@ -34,7 +38,8 @@ fn request(id: &str, partition: Partition, values: &Values) -> Result<CreateGran
     Ok(CreateGrantRequest {
         key_id: id.to_owned(),
         name: values.owned("Name"),
-        operations: operations.map_err(|_| Mistake::new("Operations", "Choose from the list."))?,
+        operations: operations
+            .map_err(|_| FieldError::new("Operations", "Choose from the list."))?,
         constraints: Some(constraints).filter(|given| *given != GrantConstraints::default()),
         grantee_principal,
         grantee_service_principal,
@@ -44,11 +49,11 @@ fn request(id: &str, partition: Partition, values: &Values) -> Result<CreateGran
     })
 }
 
-fn constraints(values: &Values) -> Result<GrantConstraints, Mistake> {
+fn constraints(values: &Values) -> Result<GrantConstraints, FieldError> {
     let pairs = Some(pairs(values, "context")?).filter(|pairs| !pairs.is_empty());
     let is_exact = values.is_set("exact");
     if is_exact && pairs.is_none() {
-        return Err(Mistake::new("context", "Name the pairs that requests must have."));
+        return Err(FieldError::new("context", "Name the pairs that requests must have."));
     }
     let (encryption_context_equals, encryption_context_subset) =
         if is_exact { (pairs, None) } else { (None, pairs) };
@@ -64,13 +69,13 @@ fn party(
     values: &Values,
     field: &str,
     partition: Partition,
-) -> Result<(Option<String>, Option<String>), Mistake> {
+) -> Result<(Option<String>, Option<String>), FieldError> {
     let Some(name) = values.optional(field) else { return Ok((None, None)) };
     if let Some(arn) = arn_of(name, partition) {
         return Ok((Some(arn), None));
     }
     if !name.contains('.') || name.contains(':') {
-        return Err(Mistake::new(field, "This is not an ARN, an account or a service."));
+        return Err(FieldError::new(field, "This is not an ARN, an account or a service."));
     }
     // The parameters for services need a source.
     let service = Some(name.to_owned());
@@ -93,7 +98,7 @@ fn values_of(grant: &GrantListEntry) -> Values {
     for operation in &grant.operations {
         values.add("Operations", operation.as_str());
     }
-    if let Some((pairs, is_exact)) = context(grant) {
+    if let Some((pairs, is_exact)) = constrained_context(grant) {
         let lines: Vec<_> = pairs.iter().map(|(key, value)| format!("{key}={value}")).collect();
         values.add("context", &lines.join("\n"));
         values.add("exact", if is_exact { "on" } else { "" });
@@ -106,7 +111,7 @@ fn fits_form(grant: &GrantListEntry) -> bool {
     let is_read_back = |own: &BTreeMap<String, String>| {
         !own.is_empty() && pairs(&values_of(grant), "context").is_ok_and(|read| read == *own)
     };
-    context(grant).is_none_or(|(own, _)| is_read_back(own))
+    constrained_context(grant).is_none_or(|(own, _)| is_read_back(own))
 }
 
 fn fields(key: &Key, initial: &Values) -> Vec<Field> {
@@ -143,15 +148,15 @@ fn fields(key: &Key, initial: &Values) -> Vec<Field> {
     fields
 }
 
-pub(super) fn create(visit: &Visit, key: &Key, partition: Partition) -> Action {
+pub(super) fn create(context: &RequestContext, key: &Key, partition: Partition) -> Action {
     let id = key.id.clone();
-    let replicas = Replicas::of(visit, key);
+    let replicas = Replicas::of(context, key);
     let elsewhere = replicas.field("Otherwise the grantee loses its access in a failover.");
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let change = Change::Call(Call::of(request(&id, partition, values)?));
-        Ok(replicas.plan(visit, values, change, "The grant is created.".to_owned()))
+        Ok(replicas.plan(context, values, change, "The grant is created.".to_owned()))
     };
-    Action::new(visit, "create-grant", "Create grant", plan)
+    Action::new(context, "create-grant", "Create grant", plan)
         .fields(fields(key, &Values::default()))
         .fields(elsewhere)
         .unless(key.refusal("kms:CreateGrant", &STATES))
@@ -165,24 +170,27 @@ fn revocation(id: &str, values: &Values) -> Call {
     })
 }
 
-pub(super) fn revoke(visit: &Visit, key: &Key) -> Action {
+pub(super) fn revoke(context: &RequestContext, key: &Key) -> Action {
     let id = key.id.clone();
-    let plan = move |visit: &Visit, values: &Values| {
-        Ok(Plan::call(visit, revocation(&id, values), "The grant is revoked."))
+    let plan = move |context: &RequestContext, values: &Values| {
+        Ok(Plan::call(context, revocation(&id, values), "The grant is revoked."))
     };
-    Action::new(visit, "revoke-grant", "Revoke grant", plan)
+    Action::new(context, "revoke-grant", "Revoke grant", plan)
         .text(html! {
             p { "The grantee loses what this grant allows. Grants that it made stay." }
-            (Replicas::of(visit, key).only_here(visit))
+            (Replicas::of(context, key).only_here(context))
         })
-        .fields([Field::fixed(visit, "grantee", "Grantee"), Field::fixed(visit, "grant", "Grant")])
+        .fields([
+            Field::fixed(context, "grantee", "Grantee"),
+            Field::fixed(context, "grant", "Grant"),
+        ])
         .dangerous()
         .unless(key.refusal("kms:RevokeGrant", &[]))
 }
 
 /// Returns the action that replaces a grant. `old` is the one that its open form is about.
 pub(super) fn replace(
-    visit: &Visit,
+    context: &RequestContext,
     key: &Key,
     partition: Partition,
     old: Option<&Result<GrantListEntry, Failure>>,
@@ -195,28 +203,33 @@ pub(super) fn replace(
     });
     let id = key.id.clone();
     let unchanged = request(&key.id, partition, &initial).ok();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let new = request(&id, partition, values)?;
         if unchanged.as_ref() == Some(&new) {
-            return Err(Mistake::new("grant", "The new grant is the same as this one."));
+            return Err(FieldError::new("grant", "The new grant is the same as this one."));
         }
-        Ok(replacement(visit, new, revocation(&id, values), values.text("grant").to_owned()))
+        Ok(replacement(context, new, revocation(&id, values), values.text("grant").to_owned()))
     };
-    Action::new(visit, REPLACE, "Replace grant", plan)
+    Action::new(context, REPLACE, "Replace grant", plan)
         .text(html! {
             p { "This creates a grant with a new ID, and then revokes the old one." }
-            (Replicas::of(visit, key).only_here(visit))
+            (Replicas::of(context, key).only_here(context))
         })
-        .fields([Field::fixed(visit, "grant", "Old grant")])
+        .fields([Field::fixed(context, "grant", "Old grant")])
         .fields(fields(key, &initial))
         .unless(key.refusal("kms:CreateGrant", &STATES))
         .unless(key.refusal("kms:RevokeGrant", &[]))
         .unless(problem)
 }
 
-fn replacement(visit: &Visit, new: CreateGrantRequest, revoke: Call, old_id: String) -> Plan {
-    let client = visit.client.clone();
-    let here = visit.here();
+fn replacement(
+    context: &RequestContext,
+    new: CreateGrantRequest,
+    revoke: Call,
+    old_id: String,
+) -> Plan {
+    let client = context.client.clone();
+    let here = context.here();
     let create = new.call();
     let commands = vec![client.command(&create), client.command(&revoke)];
     Plan::new(commands, async move {

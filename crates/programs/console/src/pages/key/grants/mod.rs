@@ -14,55 +14,58 @@ use meridian_model::{
 use super::Key;
 use super::policy::principals::{arn_of, principal};
 use crate::client::{Call, Failure, Kind};
+use crate::context::RequestContext;
 use crate::forms::Action;
 use crate::page::Outcome;
 use crate::ui::{self, Card, Filter, Width, format};
-use crate::visit::Visit;
 
 const FILTERS: [Filter; 2] =
     [Filter::text("grantee", "Grantee (whole ARN)"), Filter::text("grant", "Grant ID")];
 
-pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
+pub(super) async fn page(context: &RequestContext, key: &Key) -> Outcome {
     let arn = super::policy::arn(key)?;
     let (grants, old) =
-        tokio::join!(list(visit, request(visit, key, arn.partition)), replaced(visit, key));
-    let create = form::create(visit, key, arn.partition);
-    let replace = form::replace(visit, key, arn.partition, old.as_ref());
-    let revoke = form::revoke(visit, key);
-    let is_filtered = ui::no_match(visit, &FILTERS);
-    let is_whole = is_filtered.is_none() && paging::marker(visit).is_none();
+        tokio::join!(list(context, request(context, key, arn.partition)), replaced(context, key));
+    let create = form::create(context, key, arn.partition);
+    let replace = form::replace(context, key, arn.partition, old.as_ref());
+    let revoke = form::revoke(context, key);
+    let is_filtered = ui::no_match(context, &FILTERS);
+    let is_whole = is_filtered.is_none() && paging::marker(context).is_none();
     let content = match &grants {
         Err(failure) if is_whole => ui::missing(failure),
-        Ok(page) if is_whole && page.grants.is_empty() => empty(visit, key, &create),
-        Err(failure) => html! { (ui::filters(visit, &FILTERS)) (ui::missing(failure)) },
+        Ok(page) if is_whole && page.grants.is_empty() => empty(context, key, &create),
+        Err(failure) => html! { (ui::filters(context, &FILTERS)) (ui::missing(failure)) },
         Ok(page) => html! {
-            (ui::filters(visit, &FILTERS))
+            (ui::filters(context, &FILTERS))
             @if let Some(no_match) = is_filtered.filter(|_| page.grants.is_empty()) { (no_match) }
-            @else { (table(visit, page, arn.account, [&replace, &revoke])) }
+            @else { (table(context, page, arn.account, [&replace, &revoke])) }
         },
     };
     let card = Card::new("Grants", Width::Full)
         .note(revoke.reason().unwrap_or("allow operations in addition to the policies"))
         .with(content);
-    Ok(key.page(visit, Some(create.main_button()), card).actions([create, replace, revoke]).into())
+    Ok(key
+        .page(context, Some(create.main_button()), card)
+        .actions([create, replace, revoke])
+        .into())
 }
 
 /// Returns a page of grants. A grant without a name has an empty one, which the model refuses.
 pub(super) async fn list(
-    visit: &Visit,
+    context: &RequestContext,
     request: ListGrantsRequest,
 ) -> Result<ListGrantsResponse, Failure> {
-    visit.read_in(visit.region(), request).await
+    context.read_in(context.region(), request).await
 }
 
-fn request(visit: &Visit, key: &Key, partition: Partition) -> ListGrantsRequest {
-    let grantee = visit.query("grantee").map(str::trim);
+fn request(context: &RequestContext, key: &Key, partition: Partition) -> ListGrantsRequest {
+    let grantee = context.query("grantee").map(str::trim);
     let is_service = |name: &&str| name.contains('.') && !name.contains(':');
     ListGrantsRequest {
         key_id: key.id.clone(),
         limit: Some(paging::ROWS),
-        marker: paging::marker(visit),
-        grant_id: visit.query("grant").map(|id| id.trim().to_owned()),
+        marker: paging::marker(context),
+        grant_id: context.query("grant").map(|id| id.trim().to_owned()),
         grantee_principal: grantee
             .filter(|name| !is_service(name))
             .map(|name| arn_of(name, partition).unwrap_or_else(|| name.to_owned())),
@@ -71,8 +74,8 @@ fn request(visit: &Visit, key: &Key, partition: Partition) -> ListGrantsRequest 
 }
 
 /// Returns the grant that is being replaced; `None` if that form is closed.
-async fn replaced(visit: &Visit, key: &Key) -> Option<Result<GrantListEntry, Failure>> {
-    let id = visit.query("_grant").filter(|_| visit.is_open(form::REPLACE))?;
+async fn replaced(context: &RequestContext, key: &Key) -> Option<Result<GrantListEntry, Failure>> {
+    let id = context.query("_grant").filter(|_| context.is_open(form::REPLACE))?;
     let request = ListGrantsRequest {
         key_id: key.id.clone(),
         grant_id: Some(id.to_owned()),
@@ -80,7 +83,9 @@ async fn replaced(visit: &Visit, key: &Key) -> Option<Result<GrantListEntry, Fai
     };
     let gone = || Failure::new(Kind::NotFound, "The key does not have this grant any more.");
     Some(
-        list(visit, request).await.and_then(|page| page.grants.into_iter().next().ok_or_else(gone)),
+        list(context, request)
+            .await
+            .and_then(|page| page.grants.into_iter().next().ok_or_else(gone)),
     )
 }
 
@@ -93,13 +98,13 @@ fn retiring(grant: &GrantListEntry) -> Option<&str> {
 }
 
 /// Returns the pairs that requests must have, and whether they must have no others.
-fn context(grant: &GrantListEntry) -> Option<(&BTreeMap<String, String>, bool)> {
+fn constrained_context(grant: &GrantListEntry) -> Option<(&BTreeMap<String, String>, bool)> {
     let constraints = grant.constraints.as_ref()?;
     let exact = constraints.encryption_context_equals.as_ref().map(|pairs| (pairs, true));
     exact.or(constraints.encryption_context_subset.as_ref().map(|pairs| (pairs, false)))
 }
 
-fn empty(visit: &Visit, key: &Key, create: &Action) -> Markup {
+fn empty(context: &RequestContext, key: &Key, create: &Action) -> Markup {
     let request = CreateGrantRequest {
         key_id: key.id.clone(),
         grantee_principal: Some(String::new()),
@@ -107,11 +112,16 @@ fn empty(visit: &Visit, key: &Key, create: &Action) -> Markup {
         ..CreateGrantRequest::default()
     };
     let call = Call::of(request).shown_as("GranteePrincipal", "\"$ROLE_ARN\"");
-    ui::empty("shield", "This key has no grants.", create.button(), &[visit.client.command(&call)])
+    ui::empty(
+        "shield",
+        "This key has no grants.",
+        create.button(),
+        &[context.client.command(&call)],
+    )
 }
 
 fn table(
-    visit: &Visit,
+    context: &RequestContext,
     page: &ListGrantsResponse,
     own: AccountId,
     [replace, revoke]: [&Action; 2],
@@ -134,9 +144,9 @@ fn table(
                     }
                 }
                 td.grant {
-                    (principal(visit, name, own))
+                    (principal(context, name, own))
                     @if let Some(name) = retiring(grant) {
-                        div.muted.small { "Can be retired by" } (principal(visit, name, own))
+                        div.muted.small { "Can be retired by" } (principal(context, name, own))
                     }
                 }
                 td.grant { (operations.join(", ")) }
@@ -151,14 +161,14 @@ fn table(
     };
     html! {
         (ui::table("Grants", head, rows))
-        (paging::footer(visit, (page.grants.len(), "grant"), page.next_marker.as_deref()))
+        (paging::footer(context, (page.grants.len(), "grant"), page.next_marker.as_deref()))
     }
 }
 
 fn constraints(grant: &GrantListEntry) -> Markup {
     let source = grant.constraints.as_ref().and_then(|it| it.source_arn.as_ref());
     html! {
-        @if let Some((pairs, is_exact)) = context(grant) {
+        @if let Some((pairs, is_exact)) = constrained_context(grant) {
             small { (if is_exact { "The context is exactly" } else { "The context includes" }) }
             @for (key, value) in pairs { code.tag { (key) "=" (value) } " " }
             @if pairs.is_empty() { "no pairs" }

@@ -13,11 +13,11 @@ use super::archive::zip;
 use super::versions::{Version, is_missing, is_pending};
 use super::wrapping::{self, PLAINTEXT, PUBLIC_KEY, TOKEN, WRAPPED};
 use crate::client::{ApiRequest, Call, Failure};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Download, Field, Plan};
 use crate::pages::key::Key;
 use crate::pages::key::regions::members::{has_versions, primary_elsewhere};
 use crate::ui::{self, Card, Width, format};
-use crate::visit::{Mistake, Values, Visit};
 
 const IMPORTABLE: [KeyState; 3] = [KeyState::Enabled, KeyState::Disabled, KeyState::PendingImport];
 /// The length of the longest symmetric key material. Wrapped material and tokens are longer.
@@ -39,21 +39,21 @@ pub(super) struct Import {
 impl Import {
     /// Returns `None` unless the key is for imported material.
     pub(super) fn of(
-        visit: &Visit,
+        context: &RequestContext,
         key: &Key,
         listed: Option<&[RotationsListEntry]>,
     ) -> Option<Self> {
         let arn = Some(&key.metadata).filter(|it| it.origin == OriginType::External)?.arn.as_str();
         let partition = arn.parse::<KeyArn>().ok()?.partition;
         let algorithms = wrapping::algorithms(partition, key.metadata.key_spec);
-        let chosen = algorithms.iter().find(|it| visit.query("algorithm") == Some(it.as_str()));
+        let chosen = algorithms.iter().find(|it| context.query("algorithm") == Some(it.as_str()));
         let algorithm = *chosen.or(algorithms.first())?;
         Some(Self {
             partition,
             algorithm,
-            download: download(visit, key, partition, algorithm),
-            upload: upload(visit, key, listed),
-            delete: delete(visit, key),
+            download: download(context, key, partition, algorithm),
+            upload: upload(context, key, listed),
+            delete: delete(context, key),
         })
     }
 
@@ -76,7 +76,7 @@ impl Import {
         }
     }
 
-    pub(super) fn card(&self, visit: &Visit, key: &Key) -> Markup {
+    pub(super) fn card(&self, context: &RequestContext, key: &Key) -> Markup {
         let form = wrapping::form_of_material(self.partition, key.metadata.key_spec);
         let note = if key.metadata.multi_region { "Each Region needs its own import" } else { "" };
         Card::new("Import", Width::Full).note(note).with(html! {
@@ -84,7 +84,7 @@ impl Import {
                 li {
                     h3 { "Get a wrapping key and its token" }
                     p.muted { "The two files belong together, and are valid for 24 hours." }
-                    div.row { (self.choice(visit, key)) (self.download.button()) }
+                    div.row { (self.choice(context, key)) (self.download.button()) }
                 }
                 li {
                     h3 { "Wrap the material on your own machine" }
@@ -103,8 +103,8 @@ impl Import {
         })
     }
 
-    fn choice(&self, visit: &Visit, key: &Key) -> Markup {
-        let page = visit.here().without("algorithm");
+    fn choice(&self, context: &RequestContext, key: &Key) -> Markup {
+        let page = context.here().without("algorithm");
         html! {
             form.filters method="get" action=(page.path()) data-filters {
                 @for (name, value) in page.query() {
@@ -124,9 +124,14 @@ impl Import {
     }
 }
 
-fn download(visit: &Visit, key: &Key, partition: Partition, algorithm: AlgorithmSpec) -> Action {
+fn download(
+    context: &RequestContext,
+    key: &Key,
+    partition: Partition,
+    algorithm: AlgorithmSpec,
+) -> Action {
     let id = key.id.clone();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let wrapping_key_spec =
             values.choice("WrappingKeySpec")?.unwrap_or(WrappingKeySpec::Rsa4096);
         let call = GetParametersForImportRequest {
@@ -135,9 +140,9 @@ fn download(visit: &Visit, key: &Key, partition: Partition, algorithm: Algorithm
             wrapping_key_spec,
         }
         .call();
-        let client = visit.client.clone();
+        let client = context.client.clone();
         let id = id.clone();
-        let now = visit.now();
+        let now = context.now();
         let query = "--query '[PublicKey,ImportToken]' --output text";
         let commands = vec![
             format!("{} {query} > parameters.txt", client.command(&call)),
@@ -151,7 +156,7 @@ fn download(visit: &Visit, key: &Key, partition: Partition, algorithm: Algorithm
         }))
     };
     let specs = wrapping::specs(partition, key.metadata.key_spec, algorithm);
-    Action::new(visit, "wrapping-key", "Download wrapping key", plan)
+    Action::new(context, "wrapping-key", "Download wrapping key", plan)
         .text(html! { p {
             "You get one ZIP file with a wrapping key for " code { (algorithm) }
             ", its token, and the commands. Close this form afterwards."
@@ -191,7 +196,7 @@ fn kinds(listed: Option<&[RotationsListEntry]>) -> Vec<[&'static str; 3]> {
     }
 }
 
-fn upload(visit: &Visit, key: &Key, listed: Option<&[RotationsListEntry]>) -> Action {
+fn upload(context: &RequestContext, key: &Key, listed: Option<&[RotationsListEntry]>) -> Action {
     let mut fields = vec![
         Field::file("EncryptedKeyMaterial", &format!("Wrapped material, `{WRAPPED}`"))
             .hint("Never upload the plaintext.")
@@ -207,17 +212,17 @@ fn upload(visit: &Visit, key: &Key, listed: Option<&[RotationsListEntry]>) -> Ac
     ];
     if has_versions(&key.metadata) {
         let kinds = kinds(listed);
-        if !kinds.is_empty() && primary_elsewhere(visit, key).is_none() {
+        if !kinds.is_empty() && primary_elsewhere(context, key).is_none() {
             fields.push(Field::radios("ImportType", "Kind of import", kinds));
         }
         fields.push(Field::text("KeyMaterialDescription", "Description of the material"));
     }
     let id = key.id.clone();
-    let plan = move |visit: &Visit, values: &Values| {
-        let call = import_call(&id, values, visit.now())?;
-        Ok(Plan::call(visit, call, "The key material is imported."))
+    let plan = move |context: &RequestContext, values: &Values| {
+        let call = import_call(&id, values, context.now())?;
+        Ok(Plan::call(context, call, "The key material is imported."))
     };
-    Action::new(visit, "import", "Import key material", plan)
+    Action::new(context, "import", "Import key material", plan)
         .fields(fields)
         .unless(key.refusal("kms:ImportKeyMaterial", &IMPORTABLE))
 }
@@ -234,13 +239,13 @@ fn is_plaintext(file: &[u8]) -> bool {
     file.len() <= PLAINTEXT_BYTES_MAX || file.starts_with(b"-----BEGIN") || is_private_key
 }
 
-fn import_call(key_id: &str, values: &Values, now: Timestamp) -> Result<Call, Mistake> {
+fn import_call(key_id: &str, values: &Values, now: Timestamp) -> Result<Call, FieldError> {
     for (field, content) in
         [("EncryptedKeyMaterial", "wrapped material"), ("ImportToken", "a token")]
     {
         if values.file(field).is_some_and(is_plaintext) {
             let remedy = "If it is the plaintext, it has left your machine: use other material.";
-            return Err(Mistake::new(field, format!("This file is not {content}. {remedy}")));
+            return Err(FieldError::new(field, format!("This file is not {content}. {remedy}")));
         }
     }
     let end = values.optional("ValidTo").map(|text| expiry(text, now)).transpose()?;
@@ -270,27 +275,28 @@ fn import_call(key_id: &str, values: &Values, now: Timestamp) -> Result<Call, Mi
         ))
 }
 
-fn expiry(text: &str, now: Timestamp) -> Result<Timestamp, Mistake> {
+fn expiry(text: &str, now: Timestamp) -> Result<Timestamp, FieldError> {
     let end = parse_duration(text).map(|it| now.plus(it)).or_else(|_| parse_moment(text, now));
-    let end = end.map_err(|_| Mistake::new("ValidTo", "This is neither a time nor a period."))?;
+    let end =
+        end.map_err(|_| FieldError::new("ValidTo", "This is neither a time nor a period."))?;
     let is_possible = end > now && end.since(now) <= meridian_model::time::days(365);
-    let impossible = || Mistake::new("ValidTo", "This is not within the next 365 days.");
+    let impossible = || FieldError::new("ValidTo", "This is not within the next 365 days.");
     is_possible.then_some(end).ok_or_else(impossible)
 }
 
-fn delete(visit: &Visit, key: &Key) -> Action {
+fn delete(context: &RequestContext, key: &Key) -> Action {
     let id = key.id.clone();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let call = Call::of(DeleteImportedKeyMaterialRequest {
             key_id: id.clone(),
             key_material_id: values.owned("KeyMaterialId"),
         });
-        Ok(Plan::call(visit, call, "The key material is deleted."))
+        Ok(Plan::call(context, call, "The key material is deleted."))
     };
-    let version = Field::fixed(visit, "KeyMaterialId", "Material ID");
-    Action::new(visit, "delete-material", "Delete key material", plan)
+    let version = Field::fixed(context, "KeyMaterialId", "Material ID");
+    Action::new(context, "delete-material", "Delete key material", plan)
         .text(html! { p {
-            "There is no waiting period. The key is unusable in " (visit.region())
+            "There is no waiting period. The key is unusable in " (context.region())
             " until you import the same material again, so " b { "make sure that you have a copy" }
             "."
             @if has_versions(&key.metadata) {

@@ -16,30 +16,31 @@ use super::Key;
 use super::regions::members::{Members, has_versions, rotations};
 use super::regions::page_of;
 use super::summary::notices;
+use crate::context::RequestContext;
 use crate::page::Outcome;
 use crate::ui::{Card, Width};
-use crate::visit::Visit;
 
-pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
+pub(super) async fn page(context: &RequestContext, key: &Key) -> Outcome {
     // A submitted form must not wait for other Regions.
-    if visit.posted.is_some() {
-        let listed = rotations(visit, key, visit.region()).await.and_then(Result::ok);
-        let rotation = Rotation::new(visit, key, None, listed.as_deref());
-        let import = Import::of(visit, key, listed.as_deref());
-        let page = key.page(visit, None, html! {}).actions(rotation.into_actions());
+    if context.posted.is_some() {
+        let listed = rotations(context, key, context.region()).await.and_then(Result::ok);
+        let rotation = Rotation::new(context, key, None, listed.as_deref());
+        let import = Import::of(context, key, listed.as_deref());
+        let page = key.page(context, None, html! {}).actions(rotation.into_actions());
         return Ok(page.actions(import.into_iter().flat_map(Import::into_actions)).into());
     }
-    let (members, status) = tokio::join!(Members::load(visit, key), rotation::status(visit, key));
+    let (members, status) =
+        tokio::join!(Members::load(context, key), rotation::status(context, key));
     let listed = members.own_report().and_then(|it| it.rotations.as_ref()?.as_deref().ok());
-    let rotation = Rotation::new(visit, key, status, listed);
-    let import = Import::of(visit, key, listed);
+    let rotation = Rotation::new(context, key, status, listed);
+    let import = Import::of(context, key, listed);
     let cards = html! {
-        (notices::card(visit, key, &members))
+        (notices::card(context, key, &members))
         (versions_card(key, &members, import.as_ref()))
-        @if let Some(import) = &import { (import.card(visit, key)) }
-        (rotation.card(visit, key))
+        @if let Some(import) = &import { (import.card(context, key)) }
+        (rotation.card(context, key))
     };
-    let page = page_of(visit, key, &members, html! {}, &cards).actions(rotation.into_actions());
+    let page = page_of(context, key, &members, html! {}, &cards).actions(rotation.into_actions());
     Ok(page.actions(import.into_iter().flat_map(Import::into_actions)).into())
 }
 

@@ -9,12 +9,12 @@ use meridian_model::{
 
 use super::versions::is_pending;
 use crate::client::{Call, Failure};
+use crate::context::{RequestContext, Values};
 use crate::forms::{Action, Field, Plan};
 use crate::pages::key::Key;
 use crate::pages::key::regions::link_in;
 use crate::pages::key::regions::members::{has_versions, primary_elsewhere};
 use crate::ui::{self, Card, Width, format};
-use crate::visit::{Values, Visit};
 
 const ON_DEMAND_MAX: usize = 25;
 const USABLE: [KeyState; 2] = [KeyState::Enabled, KeyState::Updating];
@@ -22,11 +22,11 @@ const USABLE: [KeyState; 2] = [KeyState::Enabled, KeyState::Updating];
 /// The automatic rotation of a key; `None` if it cannot have one.
 pub(crate) type Status = Option<Result<GetKeyRotationStatusResponse, Failure>>;
 
-pub(crate) async fn status(visit: &Visit, key: &Key) -> Status {
+pub(crate) async fn status(context: &RequestContext, key: &Key) -> Status {
     if !has_versions(&key.metadata) || key.metadata.origin != OriginType::AwsKms {
         return None;
     }
-    Some(visit.read(GetKeyRotationStatusRequest { key_id: key.id.clone() }).await)
+    Some(context.read(GetKeyRotationStatusRequest { key_id: key.id.clone() }).await)
 }
 
 /// Returns the automatic rotation in words.
@@ -63,7 +63,7 @@ pub(super) struct Rotation {
 
 impl Rotation {
     pub(super) fn new(
-        visit: &Visit,
+        context: &RequestContext,
         key: &Key,
         status: Status,
         listed: Option<&[RotationsListEntry]>,
@@ -73,18 +73,18 @@ impl Rotation {
         let on_demand = listed.map(|listed| listed.iter().filter(is_on_demand).count());
         let at_limit = on_demand.filter(|count| *count >= ON_DEMAND_MAX);
         let of_import = listed.filter(|_| key.metadata.origin == OriginType::External);
-        let rotate = rotate_now(visit, key)
+        let rotate = rotate_now(context, key)
             .unless(at_limit.map(|_| "The key has no rotations on demand left.".to_owned()))
-            .unless(of_import.and_then(import_obstacle).map(str::to_owned));
-        let enable = enable(visit, key, period(&status));
-        Self { status, on_demand, enable, disable: disable(visit, key), rotate }
+            .unless(of_import.and_then(import_blocker).map(str::to_owned));
+        let enable = enable(context, key, period(&status));
+        Self { status, on_demand, enable, disable: disable(context, key), rotate }
     }
 
     pub(super) fn into_actions(self) -> [Action; 3] {
         [self.enable, self.disable, self.rotate]
     }
 
-    pub(super) fn card(&self, visit: &Visit, key: &Key) -> Markup {
+    pub(super) fn card(&self, context: &RequestContext, key: &Key) -> Markup {
         let card = Card::new("Rotation", Width::Full);
         if !has_versions(&key.metadata) {
             return card.with(html! { p.muted {
@@ -97,18 +97,18 @@ impl Rotation {
         });
         let facts = [("Schedule", schedule(&key.metadata, &self.status))];
         let facts = facts.into_iter().chain(used.map(|it| ("On demand", it)));
-        card.with(html! { (ui::facts(facts)) footer { (self.controls(visit, key)) } })
+        card.with(html! { (ui::facts(facts)) footer { (self.controls(context, key)) } })
     }
 
-    fn controls(&self, visit: &Visit, key: &Key) -> Markup {
+    fn controls(&self, context: &RequestContext, key: &Key) -> Markup {
         let may_be_on = period(&self.status).is_some() || matches!(self.status, Some(Err(_)));
         html! {
             @if key.is_managed() {
                 "The rotation of an AWS managed key cannot be changed."
-            } @else if let Some(primary) = primary_elsewhere(visit, key) {
+            } @else if let Some(primary) = primary_elsewhere(context, key) {
                 span { "The primary key in " (primary) " rotates all related keys." }
                 @let segments = ["keys", &key.id, "material"];
-                @if let Some(link) = link_in(visit, &primary, &segments, "Open the primary") {
+                @if let Some(link) = link_in(context, &primary, &segments, "Open the primary") {
                     span.push { (link) }
                 }
             } @else {
@@ -125,7 +125,7 @@ fn period(status: &Status) -> Option<u32> {
 }
 
 /// Returns the reason why a key with imported material cannot be rotated now.
-fn import_obstacle(listed: &[RotationsListEntry]) -> Option<&'static str> {
+fn import_blocker(listed: &[RotationsListEntry]) -> Option<&'static str> {
     let Some(pending) = listed.iter().find(|it| is_pending(it)) else {
         return Some("Import new key material first.");
     };
@@ -133,39 +133,39 @@ fn import_obstacle(listed: &[RotationsListEntry]) -> Option<&'static str> {
         .then_some("Import the new material in all Regions first.")
 }
 
-fn enable(visit: &Visit, key: &Key, period: Option<u32>) -> Action {
+fn enable(context: &RequestContext, key: &Key, period: Option<u32>) -> Action {
     let id = key.id.clone();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let days: Option<u32> = values.number("RotationPeriodInDays")?;
         let call = Call::of(EnableKeyRotationRequest {
             key_id: id.clone(),
             rotation_period_in_days: days,
         });
-        Ok(Plan::call(visit, call, "Automatic rotation is on."))
+        Ok(Plan::call(context, call, "Automatic rotation is on."))
     };
     let field = Field::text("RotationPeriodInDays", "Period in days")
         .value(period.unwrap_or(365))
         .hint("From 90 to 2,560. Old versions stay, so that all data can still be decrypted.")
         .required();
-    Action::new(visit, "rotation-on", "Set rotation period", plan)
+    Action::new(context, "rotation-on", "Set rotation period", plan)
         .fields([field])
         .submit("Rotate automatically")
         .unless(key.refusal("kms:EnableKeyRotation", &USABLE))
 }
 
-fn disable(visit: &Visit, key: &Key) -> Action {
+fn disable(context: &RequestContext, key: &Key) -> Action {
     let call = Call::of(DisableKeyRotationRequest { key_id: key.id.clone() });
-    Action::new(visit, "rotation-off", "Turn rotation off", move |visit, _| {
-        Ok(Plan::call(visit, call.clone(), "Automatic rotation is off."))
+    Action::new(context, "rotation-off", "Turn rotation off", move |context, _| {
+        Ok(Plan::call(context, call.clone(), "Automatic rotation is off."))
     })
     .text(html! { p { "The present version goes on encrypting. Old versions still decrypt." } })
     .unless(key.refusal("kms:DisableKeyRotation", &USABLE))
 }
 
-fn rotate_now(visit: &Visit, key: &Key) -> Action {
+fn rotate_now(context: &RequestContext, key: &Key) -> Action {
     let call = Call::of(RotateKeyOnDemandRequest { key_id: key.id.clone() });
-    Action::new(visit, "rotate", "Rotate now", move |visit, _| {
-        Ok(Plan::call(visit, call.clone(), "The rotation has begun."))
+    Action::new(context, "rotate", "Rotate now", move |context, _| {
+        Ok(Plan::call(context, call.clone(), "The rotation has begun."))
     })
     .text(html! { p {
         "A new version encrypts"

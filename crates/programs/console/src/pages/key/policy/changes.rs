@@ -11,10 +11,10 @@ use super::document::{checked, editable, version};
 use super::lockout::{BYPASS, bypass_field, warnings};
 use super::principals::{Directory, accounts_field, chosen, is_deleted};
 use super::{Roles, difference};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Field};
 use crate::pages::key::regions::replicas::{Change, Replicas};
 use crate::ui::{self, Tone};
-use crate::visit::{Mistake, Values, Visit};
 
 pub(super) const ADD_ADMINISTRATORS: &str = "add-administrators";
 pub(super) const ADD_USERS: &str = "add-users";
@@ -27,7 +27,7 @@ type List = fn(&mut Roles) -> &mut BTreeSet<String>;
 
 /// The present policy of a key, from which the actions start.
 pub(super) struct Editor<'a> {
-    pub(super) visit: &'a Visit,
+    pub(super) context: &'a RequestContext,
     pub(super) key: &'a KeyArn,
     pub(super) policy: &'a str,
     pub(super) replicas: Replicas,
@@ -64,21 +64,21 @@ impl Editor<'_> {
         &self,
         name: &'static str,
         title: &str,
-        make: impl Fn(&Values) -> Result<String, Mistake> + Send + Sync + 'static,
+        make: impl Fn(&Values) -> Result<String, FieldError> + Send + Sync + 'static,
     ) -> Action {
         let review = self
-            .visit
+            .context
             .submitted(name)
             .and_then(|values| Some(self.review(&make(values).ok()?, values.is_set(BYPASS))));
         let replicas = self.replicas.clone();
-        let plan = move |visit: &Visit, values: &Values| {
+        let plan = move |context: &RequestContext, values: &Values| {
             let change = Change::PutPolicy {
                 policy: make(values)?,
                 bypasses_lockout_check: values.is_set(BYPASS),
             };
-            Ok(replicas.plan(visit, values, change, "The policy is saved.".to_owned()))
+            Ok(replicas.plan(context, values, change, "The policy is saved.".to_owned()))
         };
-        Action::new(self.visit, name, title, plan)
+        Action::new(self.context, name, title, plan)
             .submit("Save policy")
             .last_field(self.replicas.field(
                 "This replaces each replica's whole policy, even if it differs from this one. \
@@ -90,7 +90,7 @@ impl Editor<'_> {
 
     fn review(&self, new: &str, is_bypassed: bool) -> Markup {
         html! {
-            @if let Some(caller) = &self.visit.caller {
+            @if let Some(caller) = &self.context.caller {
                 (warnings(new, caller, self.key, is_bypassed))
             }
             @if let Some(warning) = unknown_actions(new) { (warning) }
@@ -107,7 +107,7 @@ impl Editor<'_> {
     /// opened, it needs a box whose value is the present version.
     pub(super) fn edit(&self) -> Action {
         let present = version(self.policy);
-        let submitted = self.visit.submitted(EDIT).filter(|_| self.refusal.is_none());
+        let submitted = self.context.submitted(EDIT).filter(|_| self.refusal.is_none());
         let outdated = submitted.filter(|values| values.text("version") != present);
         let mut fields = vec![
             Field::hidden("version", &present),
@@ -120,10 +120,10 @@ impl Editor<'_> {
         let consent = [present.as_str(), "Replace the other change", ""];
         fields.extend(outdated.map(|_| Field::boxes("replaces", "Conflict", [consent])));
         let action = self.action(EDIT, "Edit policy", move |values| {
-            checked(values.text("Policy")).map_err(|it| Mistake::new("Policy", it))?;
+            checked(values.text("Policy")).map_err(|it| FieldError::new("Policy", it))?;
             if values.text("version") != present && values.text("replaces") != present {
                 let message = "Nothing was saved. Check this box to save your version anyway.";
-                return Err(Mistake::new("replaces", message));
+                return Err(FieldError::new("replaces", message));
             }
             Ok(values.text("Policy").to_owned())
         });
@@ -148,7 +148,7 @@ impl Editor<'_> {
         &self,
         (name, title): (&'static str, &str),
         roles: &Roles,
-        change: impl Fn(&mut Roles, &Values) -> Result<(), Mistake> + Send + Sync + 'static,
+        change: impl Fn(&mut Roles, &Values) -> Result<(), FieldError> + Send + Sync + 'static,
     ) -> Action {
         let roles = roles.clone();
         self.action(name, title, move |values| {
@@ -165,7 +165,7 @@ impl Editor<'_> {
         self.of_lists(names, roles, move |roles, values| {
             let added = chosen(values, &[ADDED.0, ADDED.1], roles.key.arn.partition)?;
             if added.is_empty() {
-                return Err(Mistake::new(ADDED.0, "Name at least one principal."));
+                return Err(FieldError::new(ADDED.0, "Name at least one principal."));
             }
             list(roles).extend(added);
             Ok(())
@@ -175,12 +175,12 @@ impl Editor<'_> {
     fn remove(&self, names: (&'static str, &str), roles: &Roles, list: List) -> Action {
         let change = move |roles: &mut Roles, values: &Values| {
             let was_listed = list(roles).remove(values.text("principal"));
-            let gone = || Mistake::new("principal", "The list does not have this principal.");
+            let gone = || FieldError::new("principal", "The list does not have this principal.");
             was_listed.then_some(()).ok_or_else(gone)
         };
         self.of_lists(names, roles, change)
             .text(html! { p { "IAM policies and grants can still give it access." } })
-            .fields([Field::fixed(self.visit, "principal", "Principal")])
+            .fields([Field::fixed(self.context, "principal", "Principal")])
     }
 
     pub(super) fn lists(&self, roles: &Roles, directory: &Directory) -> ListActions {

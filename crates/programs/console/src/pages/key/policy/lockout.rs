@@ -18,7 +18,7 @@ pub(crate) const BYPASS: &str = "BypassPolicyLockoutSafetyCheck";
 
 /// The caller's permission to change a policy again after it is saved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Outlook {
+enum LaterAccess {
     Allowed,
     /// The policy leaves it to the IAM policies of the caller.
     ThroughIam,
@@ -40,7 +40,7 @@ fn principal(caller: &CallerDescription) -> Principal<'_> {
     Principal { account: caller.account, arn: &caller.arn, kind, unique_id: None }
 }
 
-fn outlook(text: &str, principal: Principal<'_>, key: &KeyArn) -> Outlook {
+fn later_access(text: &str, principal: Principal<'_>, key: &KeyArn) -> LaterAccess {
     let policy = Policy::parse_stored(text, PolicyKind::Key);
     let policies = PolicySet { resource: Some(&policy), ..PolicySet::default() };
     let target = Target::Key { key, request: RequestContext::default() };
@@ -56,13 +56,13 @@ fn outlook(text: &str, principal: Principal<'_>, key: &KeyArn) -> Outlook {
     let has = |reports: &[StatementReport], effect| reports.iter().any(|it| it.effect == effect);
     let is_named = certain.iter().any(|it| it.outcome != Ok(NamedBy::Account));
     if has(&certain, Effect::Deny) || certain.is_empty() && !has(&conditional, Effect::Allow) {
-        Outlook::LockedOut
+        LaterAccess::LockedOut
     } else if certain.is_empty() || has(&conditional, Effect::Deny) {
-        Outlook::Conditional
+        LaterAccess::Conditional
     } else if is_named || principal.kind == PrincipalKind::Root {
-        Outlook::Allowed
+        LaterAccess::Allowed
     } else {
-        Outlook::ThroughIam
+        LaterAccess::ThroughIam
     }
 }
 
@@ -73,26 +73,28 @@ pub(crate) fn warnings(
     key: &KeyArn,
     is_bypassed: bool,
 ) -> Markup {
-    let outlook = outlook(policy, principal(caller), key);
-    let (tone, message) = match outlook {
-        Outlook::Allowed => (Tone::Good, "You can still change this policy afterwards."),
-        Outlook::ThroughIam => {
+    let later_access = later_access(policy, principal(caller), key);
+    let (tone, message) = match later_access {
+        LaterAccess::Allowed => (Tone::Good, "You can still change this policy afterwards."),
+        LaterAccess::ThroughIam => {
             (Tone::Info, "To change it later, you need `kms:PutKeyPolicy` from an IAM policy.")
         }
-        Outlook::Conditional => (Tone::Warn, "Conditions decide whether you can change it again."),
-        Outlook::LockedOut => (Tone::Bad, "This policy locks you out."),
+        LaterAccess::Conditional => {
+            (Tone::Warn, "Conditions decide whether you can change it again.")
+        }
+        LaterAccess::LockedOut => (Tone::Bad, "This policy locks you out."),
     };
-    let (tone, details) = match (outlook, is_bypassed) {
-        (Outlook::Allowed, _) => (tone, ""),
+    let (tone, details) = match (later_access, is_bypassed) {
+        (LaterAccess::Allowed, _) => (tone, ""),
         (_, true) => (
             tone.max(Tone::Warn),
             "The safety check is skipped. If nobody can change the policy, only an operator can \
              help, with `meridian policy reset`.",
         ),
-        (Outlook::LockedOut, false) => {
+        (LaterAccess::LockedOut, false) => {
             (tone, "It does not allow you `kms:PutKeyPolicy`, so the safety check will refuse it.")
         }
-        (Outlook::ThroughIam | Outlook::Conditional, false) => {
+        (LaterAccess::ThroughIam | LaterAccess::Conditional, false) => {
             (tone, "The safety check refuses a policy that would lock you out.")
         }
     };
@@ -126,21 +128,25 @@ mod tests {
         json!({"Effect": effect, "Principal": principal, "Action": "kms:*", "Resource": "*"})
     }
 
-    fn of(statements: &[&Value]) -> Outlook {
+    fn of(statements: &[&Value]) -> LaterAccess {
         let key = "arn:aws:kms:us-east-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
         let key: KeyArn = key.parse().unwrap();
         let kind = PrincipalKind::User;
         let ann = Principal { account: key.account, arn: ANN, kind, unique_id: None };
-        outlook(&json!({"Version": "2012-10-17", "Statement": statements}).to_string(), ann, &key)
+        later_access(
+            &json!({"Version": "2012-10-17", "Statement": statements}).to_string(),
+            ann,
+            &key,
+        )
     }
 
     #[test]
-    fn statements_without_conditions_give_a_certain_outlook() {
+    fn statements_without_conditions_decide_later_access() {
         let account = statement("Allow", "111122223333");
-        assert_eq!(of(&[&account]), Outlook::ThroughIam);
-        assert_eq!(of(&[&account, &statement("Allow", ANN)]), Outlook::Allowed);
-        assert_eq!(of(&[&account, &statement("Deny", ANN)]), Outlook::LockedOut);
-        assert_eq!(of(&[&statement("Allow", "444455556666")]), Outlook::LockedOut);
+        assert_eq!(of(&[&account]), LaterAccess::ThroughIam);
+        assert_eq!(of(&[&account, &statement("Allow", ANN)]), LaterAccess::Allowed);
+        assert_eq!(of(&[&account, &statement("Deny", ANN)]), LaterAccess::LockedOut);
+        assert_eq!(of(&[&statement("Allow", "444455556666")]), LaterAccess::LockedOut);
     }
 
     #[test]
@@ -151,9 +157,12 @@ mod tests {
                 statement["Condition"] = json!({operator: {"aws:username": "ann"}});
                 statement
             };
-            assert_eq!(of(&[&conditional("Allow")]), Outlook::Conditional);
-            assert_eq!(of(&[&statement("Allow", ANN), &conditional("Deny")]), Outlook::Conditional);
-            assert_eq!(of(&[&conditional("Deny")]), Outlook::LockedOut);
+            assert_eq!(of(&[&conditional("Allow")]), LaterAccess::Conditional);
+            assert_eq!(
+                of(&[&statement("Allow", ANN), &conditional("Deny")]),
+                LaterAccess::Conditional
+            );
+            assert_eq!(of(&[&conditional("Deny")]), LaterAccess::LockedOut);
         }
     }
 }

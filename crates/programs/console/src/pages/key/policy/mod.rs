@@ -20,15 +20,15 @@ pub(crate) use roles::{Roles, Traits};
 use super::Key;
 use super::regions::replicas::Replicas;
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::forms::Action;
 use crate::page::Outcome;
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::Visit;
 
 /// Returns the text of the policy of a key.
-pub(super) async fn load(visit: &Visit, key: &Key) -> Result<String, Failure> {
+pub(super) async fn load(context: &RequestContext, key: &Key) -> Result<String, Failure> {
     let request = GetKeyPolicyRequest { key_id: key.id.clone(), policy_name: None };
-    Ok(visit.read(request).await?.policy)
+    Ok(context.read(request).await?.policy)
 }
 
 /// Returns the ARN of a key in its parts.
@@ -36,11 +36,11 @@ pub(super) fn arn(key: &Key) -> Result<KeyArn, Failure> {
     key.metadata.arn.parse().map_err(|_| Failure::unreadable())
 }
 
-pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
-    let is_adding = visit.is_open(ADD_ADMINISTRATORS) || visit.is_open(ADD_USERS);
+pub(super) async fn page(context: &RequestContext, key: &Key) -> Outcome {
+    let is_adding = context.is_open(ADD_ADMINISTRATORS) || context.is_open(ADD_USERS);
     let directory =
-        async { if is_adding { Directory::load(visit).await } else { Directory::default() } };
-    let (policy, directory) = tokio::join!(load(visit, key), directory);
+        async { if is_adding { Directory::load(context).await } else { Directory::default() } };
+    let (policy, directory) = tokio::join!(load(context, key), directory);
     let traits = Traits {
         arn: arn(key)?,
         spec: key.metadata.key_spec,
@@ -49,10 +49,10 @@ pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
     };
     let unread = policy.as_ref().err().map(ToString::to_string);
     let editor = Editor {
-        visit,
+        context,
         key: &traits.arn,
         policy: policy.as_deref().unwrap_or_default(),
-        replicas: Replicas::of(visit, key),
+        replicas: Replicas::of(context, key),
         refusal: key.refusal("kms:PutKeyPolicy", &[]).or(unread),
     };
     let edit = editor.edit();
@@ -65,20 +65,20 @@ pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
     let warnings: Vec<Markup> = public.into_iter().chain(unknown).collect();
     let cards = html! {
         (ui::notices("Warnings", &warnings))
-        @if let Some((roles, actions)) = &lists { (list_cards(visit, roles, actions)) }
-        (document_card(visit, key, &policy, lists.is_some()))
+        @if let Some((roles, actions)) = &lists { (list_cards(context, roles, actions)) }
+        (document_card(context, key, &policy, lists.is_some()))
     };
-    let page = key.page(visit, Some(edit.main_button()), cards).actions([edit]);
+    let page = key.page(context, Some(edit.main_button()), cards).actions([edit]);
     Ok(page.actions(lists.into_iter().flat_map(|(_, actions)| actions.all())).into())
 }
 
 fn document_card(
-    visit: &Visit,
+    context: &RequestContext,
     key: &Key,
     policy: &Result<String, Failure>,
     has_lists: bool,
 ) -> Markup {
-    let check = visit.link(&["access"]).with("key", &key.id);
+    let check = context.link(&["access"]).with("key", &key.id);
     let text = policy.as_deref().map(document::indented).map_err(Failure::clone);
     let links = html! {
         a href=(check) { "Check a request" }
@@ -98,14 +98,14 @@ fn document_card(
             @if key.set().is_some() {
                 footer {
                     "Each replica has its own policy."
-                    a.push href=(key.link(visit, "regions")) { "Compare policies" }
+                    a.push href=(key.link(context, "regions")) { "Compare policies" }
                 }
             }
         }
     })
 }
 
-fn list_cards(visit: &Visit, roles: &Roles, actions: &ListActions) -> Markup {
+fn list_cards(context: &RequestContext, roles: &Roles, actions: &ListActions) -> Markup {
     let own = roles.key.arn.account;
     let (foreign, users): (Vec<_>, Vec<_>) = roles.users.iter().partition(|it| is_foreign(it, own));
     let list = |names: Vec<&String>, remove: &Action, if_empty: &str| {
@@ -113,7 +113,7 @@ fn list_cards(visit: &Visit, roles: &Roles, actions: &ListActions) -> Markup {
             ul.principals {
                 @for name in &names {
                     li {
-                        (principal(visit, name, own))
+                        (principal(context, name, own))
                         span.push { (remove.link_for("Remove", &[("principal", name)])) }
                     }
                 }
@@ -148,7 +148,7 @@ fn list_cards(visit: &Visit, roles: &Roles, actions: &ListActions) -> Markup {
             p.meaning { "Its IAM policies can allow its users and roles every action." }
             ul.principals { li {
                 span { (format::account(own)) }
-                a.push href=(visit.link(&["identities"])) { "Show identities" }
+                a.push href=(context.link(&["identities"])) { "Show identities" }
             } }
         }))
         (card("Other accounts", &actions.add_accounts, "Add accounts").with(html! {

@@ -7,9 +7,9 @@ use meridian_model::{AccountId, Partition};
 use meridian_policy::PrincipalArn;
 
 use crate::client::iam::{Entity, Identities};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::Field;
 use crate::ui::{self, Tone, format};
-use crate::visit::{Mistake, Values, Visit};
 
 /// The most users, and the most roles, that a form offers.
 const OFFERED_MAX: usize = 100;
@@ -23,8 +23,8 @@ pub(crate) struct Directory {
 }
 
 impl Directory {
-    pub(crate) async fn load(visit: &Visit) -> Self {
-        let list = |entity: Entity| visit.read(entity.list(OFFERED_MAX, None));
+    pub(crate) async fn load(context: &RequestContext) -> Self {
+        let list = |entity: Entity| context.read(entity.list(OFFERED_MAX, None));
         let (roles, users) = tokio::join!(list(Entity::Role), list(Entity::User));
         let mut directory = Self::default();
         for answer in [roles, users] {
@@ -77,13 +77,13 @@ pub(crate) fn chosen(
     values: &Values,
     fields: &[&str],
     partition: Partition,
-) -> Result<BTreeSet<String>, Mistake> {
+) -> Result<BTreeSet<String>, FieldError> {
     let mut arns = BTreeSet::new();
     for field in fields {
         let lines = values.all(field).flat_map(str::lines).map(str::trim);
         for line in lines.filter(|line| !line.is_empty()) {
             let wrong = || format!("{line} is not an account of 12 digits, a user or a role.");
-            arns.insert(arn_of(line, partition).ok_or_else(|| Mistake::new(field, wrong()))?);
+            arns.insert(arn_of(line, partition).ok_or_else(|| FieldError::new(field, wrong()))?);
         }
     }
     Ok(arns)
@@ -111,7 +111,7 @@ pub(crate) fn is_deleted(name: &str) -> bool {
 }
 
 /// Returns the short name of a principal, with a link to it if it is in the account `own`.
-pub(crate) fn principal(visit: &Visit, name: &str, own: AccountId) -> Markup {
+pub(crate) fn principal(context: &RequestContext, name: &str, own: AccountId) -> Markup {
     let Some(arn) = PrincipalArn::parse(name) else {
         return html! {
             span {
@@ -131,7 +131,7 @@ pub(crate) fn principal(visit: &Visit, name: &str, own: AccountId) -> Markup {
                 @if short != "root" { (short) " " }
                 (ui::badge(Tone::Warn, "Other account"))
             } @else if let Some((_, list)) = list {
-                a href=(visit.link(&["identities", list, own_name])) { (short) }
+                a href=(context.link(&["identities", list, own_name])) { (short) }
             } @else if short == "root" { "This account" } @else { (short) }
         }
     }

@@ -7,60 +7,60 @@ use meridian_model::{KeyState, Region, ReplicateKeyRequest, Tag, UpdatePrimaryRe
 use super::members::{primary_elsewhere, regions_of};
 use super::policies;
 use crate::client::{Call, Failure};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::pages::key::Key;
 use crate::pages::key::summary::{description_field, tags_of};
-use crate::visit::{Mistake, Values, Visit};
 
 const POLICY_ERRORS: &[&str] = &["MalformedPolicyDocumentException", "InvalidArnException"];
 const POLICY_HINT: &str =
     "It must allow you `kms:PutKeyPolicy`. Without one, a replica gets the default policy.";
 
 /// Returns the reason why a key is not a primary key.
-fn not_primary(visit: &Visit, key: &Key) -> Option<String> {
+fn not_primary(context: &RequestContext, key: &Key) -> Option<String> {
     if !key.metadata.multi_region {
         return Some("This is a single-Region key.".to_owned());
     }
-    primary_elsewhere(visit, key).map(|it| format!("Use the primary key in {it}."))
+    primary_elsewhere(context, key).map(|it| format!("Use the primary key in {it}."))
 }
 
-pub(crate) fn change_primary(visit: &Visit, key: &Key) -> Action {
+pub(crate) fn change_primary(context: &RequestContext, key: &Key) -> Action {
     let replicas = key.set().map(|(_, replicas)| replicas).unwrap_or_default();
     let id = key.id.clone();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let region = values.text("PrimaryRegion");
         let call = Call::of(UpdatePrimaryRegionRequest {
             key_id: id.clone(),
             primary_region: region.into(),
         });
-        Ok(Plan::call(visit, call, format!("The key in {region} becomes the primary.")))
+        Ok(Plan::call(context, call, format!("The key in {region} becomes the primary.")))
     };
     let options = replicas.iter().map(|it| (it, it));
-    Action::new(visit, "change-primary", "Change primary", plan)
+    Action::new(context, "change-primary", "Change primary", plan)
         .text(html! { p {
-            "The key in " (visit.region()) " becomes a replica. All keys stay usable. "
+            "The key in " (context.region()) " becomes a replica. All keys stay usable. "
             "Both Regions must be running, and you need " code { "kms:UpdatePrimaryRegion" }
             " in both."
         } })
         .fields([Field::select("PrimaryRegion", "New primary Region", options).required()])
-        .unless(not_primary(visit, key))
+        .unless(not_primary(context, key))
         .unless(key.refusal("kms:UpdatePrimaryRegion", &[KeyState::Enabled]))
         .unless(replicas.is_empty().then(|| "There is no replica yet.".to_owned()))
 }
 
-pub(super) async fn replicate(visit: &Visit, key: &Key) -> Action {
-    let taken = regions_of(visit, key);
-    let mut free = visit.regions();
+pub(super) async fn replicate(context: &RequestContext, key: &Key) -> Action {
+    let taken = regions_of(context, key);
+    let mut free = context.regions();
     free.retain(|region| !taken.contains(region));
-    let (policy, tags) = if visit.is_open("replicate") {
-        tokio::join!(policies::read(visit, key, visit.region()), tags_of(visit, key))
+    let (policy, tags) = if context.is_open("replicate") {
+        tokio::join!(policies::read(context, key, context.region()), tags_of(context, key))
     } else {
         (Ok(String::new()), Ok(Vec::new()))
     };
     let fields = replica_fields(key, &free, &policy, &tags);
     let is_everywhere = free.is_empty();
     let replication = Replication { key_id: key.id.clone(), free, tags: tags.unwrap_or_default() };
-    Action::new(visit, "replicate", "Create replicas", move |it, values| {
+    Action::new(context, "replicate", "Create replicas", move |it, values| {
         replication.plan(it, values)
     })
     .text(html! { p {
@@ -68,7 +68,7 @@ pub(super) async fn replicate(visit: &Visit, key: &Key) -> Action {
         "Aliases and grants are not copied."
     } })
     .fields(fields)
-    .unless(not_primary(visit, key))
+    .unless(not_primary(context, key))
     .unless(key.refusal("kms:ReplicateKey", &[KeyState::Enabled]))
     .unless(is_everywhere.then(|| "Every Region has this key.".to_owned()))
 }
@@ -121,17 +121,17 @@ struct Replication {
 }
 
 impl Replication {
-    fn plan(&self, visit: &Visit, values: &Values) -> Result<Plan, Mistake> {
+    fn plan(&self, context: &RequestContext, values: &Values) -> Result<Plan, FieldError> {
         // A form that is submitted again after a failure skips the replicas that exist by now.
         let mut chosen = self.free.clone();
         chosen.retain(|region| values.all("Regions").any(|it| it == region.as_str()));
         if chosen.is_empty() {
-            return Err(Mistake::new("Regions", "Choose a Region that has no replica yet."));
+            return Err(FieldError::new("Regions", "Choose a Region that has no replica yet."));
         }
         let calls: Vec<Call> = chosen.iter().map(|region| self.call(region, values)).collect();
-        let commands = calls.iter().map(|call| visit.client.command(call)).collect();
-        let client = visit.client.clone();
-        let page = visit.here();
+        let commands = calls.iter().map(|call| context.client.command(call)).collect();
+        let client = context.client.clone();
+        let page = context.here();
         Ok(Plan::of_independent(commands, async move {
             let results = join_all(calls.iter().map(|call| client.send(call))).await;
             let failures = results.into_iter().map(Result::err);

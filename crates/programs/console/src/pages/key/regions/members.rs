@@ -10,9 +10,9 @@ use meridian_model::{
 };
 
 use crate::client::{Failure, Kind};
+use crate::context::{Known, RequestContext};
 use crate::pages::key::Key;
 use crate::ui::{self, Tone, format};
-use crate::visit::{Known, Visit};
 
 /// The answers of one Region about its key.
 #[derive(Clone, Debug)]
@@ -42,14 +42,14 @@ pub(crate) struct Members {
 }
 
 /// Returns the Regions of a key, the primary first.
-pub(crate) fn regions_of(visit: &Visit, key: &Key) -> Vec<Region> {
-    let (primary, replicas) = key.set().unwrap_or_else(|| (visit.region().clone(), Vec::new()));
+pub(crate) fn regions_of(context: &RequestContext, key: &Key) -> Vec<Region> {
+    let (primary, replicas) = key.set().unwrap_or_else(|| (context.region().clone(), Vec::new()));
     std::iter::once(primary).chain(replicas).collect()
 }
 
 /// Returns the Region of the primary, if the key is a replica.
-pub(crate) fn primary_elsewhere(visit: &Visit, key: &Key) -> Option<Region> {
-    key.set().map(|(primary, _)| primary).filter(|primary| primary != visit.region())
+pub(crate) fn primary_elsewhere(context: &RequestContext, key: &Key) -> Option<Region> {
+    key.set().map(|(primary, _)| primary).filter(|primary| primary != context.region())
 }
 
 /// Returns whether a key can have several versions of its material.
@@ -59,7 +59,7 @@ pub(crate) fn has_versions(key: &KeyMetadata) -> bool {
 
 /// Reads the versions of the material in a Region; `None` for a key that cannot have several.
 pub(crate) async fn rotations(
-    visit: &Visit,
+    context: &RequestContext,
     key: &Key,
     region: &Region,
 ) -> Option<Result<Vec<RotationsListEntry>, Failure>> {
@@ -69,25 +69,25 @@ pub(crate) async fn rotations(
         limit: Some(1_000),
         marker: None,
     };
-    let listed = has_versions(&key.metadata).then(|| visit.read_in(region, request));
+    let listed = has_versions(&key.metadata).then(|| context.read_in(region, request));
     Some(OptionFuture::from(listed).await?.map(|it| it.rotations))
 }
 
 pub(super) async fn state_in(
-    visit: &Visit,
+    context: &RequestContext,
     key: &Key,
     region: &Region,
 ) -> Result<KeyState, Failure> {
-    if region == visit.region() {
+    if region == context.region() {
         return Ok(key.metadata.key_state);
     }
     let request = DescribeKeyRequest { key_id: key.id.clone(), ..DescribeKeyRequest::default() };
-    Ok(visit.read_in(region, request).await?.key_metadata.key_state)
+    Ok(context.read_in(region, request).await?.key_metadata.key_state)
 }
 
-async fn last_use_in(visit: &Visit, key: &Key, region: &Region) -> Option<LastUse> {
+async fn last_use_in(context: &RequestContext, key: &Key, region: &Region) -> Option<LastUse> {
     let request = GetKeyLastUsageRequest { key_id: key.id.clone() };
-    let usage = visit.read_in(region, request).await.ok()?.key_last_usage;
+    let usage = context.read_in(region, request).await.ok()?.key_last_usage;
     Some(match usage.and_then(|it| it.operation.zip(it.timestamp)) {
         Some((operation, at)) => LastUse::At(operation.to_string(), at),
         None => LastUse::Never,
@@ -95,15 +95,15 @@ async fn last_use_in(visit: &Visit, key: &Key, region: &Region) -> Option<LastUs
 }
 
 impl Member {
-    async fn load(visit: &Visit, key: &Key, region: Region) -> Self {
+    async fn load(context: &RequestContext, key: &Key, region: Region) -> Self {
         let (state, last_use, rotations) = tokio::join!(
-            state_in(visit, key, &region),
-            last_use_in(visit, key, &region),
-            rotations(visit, key, &region),
+            state_in(context, key, &region),
+            last_use_in(context, key, &region),
+            rotations(context, key, &region),
         );
         let report = state.map(|state| Report { state, last_use, rotations });
         Self {
-            report: visit.or_last(&region, format!("key {} in {region}", key.id), report),
+            report: context.or_last(&region, format!("key {} in {region}", key.id), report),
             region,
         }
     }
@@ -152,11 +152,11 @@ impl Member {
 }
 
 impl Members {
-    pub(crate) async fn load(visit: &Visit, key: &Key) -> Self {
-        let each = regions_of(visit, key).into_iter().map(|it| Member::load(visit, key, it));
-        let status = visit.read(DescribeKeyStatus { key_id: key.id.clone() });
+    pub(crate) async fn load(context: &RequestContext, key: &Key) -> Self {
+        let each = regions_of(context, key).into_iter().map(|it| Member::load(context, key, it));
+        let status = context.read(DescribeKeyStatus { key_id: key.id.clone() });
         let (all, status) = tokio::join!(join_all(each), status);
-        Self { all, here: visit.region().clone(), status: status.ok() }
+        Self { all, here: context.region().clone(), status: status.ok() }
     }
 
     /// Returns the report of the Region of the page.

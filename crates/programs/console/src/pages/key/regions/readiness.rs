@@ -12,39 +12,39 @@ use meridian_model::{KeyState, ListGrantsRequest, ListResourceTagsRequest, Regio
 use super::members::{regions_of, state_in};
 use super::{link_in, policies};
 use crate::client::Failure;
+use crate::context::RequestContext;
 use crate::pages::key::Key;
 use crate::ui::{self, Card, Tone, Width};
-use crate::visit::Visit;
 
 const GRANTS_PER_PAGE: u32 = 100;
 /// The most pages of grants that are read in one Region.
 const GRANT_PAGES_MAX: usize = 10;
 
 /// Returns what each Region lacks, compared with the others. A single-Region key lacks nothing.
-pub(crate) async fn gaps(visit: &Visit, key: &Key) -> Vec<ReadinessGap> {
-    let regions = regions_of(visit, key);
+pub(crate) async fn gaps(context: &RequestContext, key: &Key) -> Vec<ReadinessGap> {
+    let regions = regions_of(context, key);
     if regions.len() < 2 {
         return Vec::new();
     }
     let replica = async |region: Region| {
-        let facts = facts(visit, key, &region).await.map_err(|failure| failure.message);
+        let facts = facts(context, key, &region).await.map_err(|failure| failure.message);
         Replica { region, facts }
     };
     readiness_gaps(&join_all(regions.into_iter().map(replica)).await)
 }
 
 async fn facts(
-    visit: &Visit,
+    context: &RequestContext,
     key: &Key,
     region: &Region,
 ) -> Result<(KeyState, KeyAccess), Failure> {
     let of_tags = ListResourceTagsRequest { key_id: key.id.clone(), ..Default::default() };
     let (state, aliases, grants, policy, tags) = tokio::join!(
-        state_in(visit, key, region),
-        visit.aliases_in(region, &key.id),
-        grant_scopes(visit, key, region),
-        policies::read(visit, key, region),
-        visit.read_in(region, of_tags),
+        state_in(context, key, region),
+        context.aliases_in(region, &key.id),
+        grant_scopes(context, key, region),
+        policies::read(context, key, region),
+        context.read_in(region, of_tags),
     );
     let (state, aliases) = (state?, aliases?);
     let (grants, policy) = (grants?, policy?);
@@ -54,7 +54,7 @@ async fn facts(
 
 /// Returns what the grants in a Region allow; `None` if they are too many to compare.
 async fn grant_scopes(
-    visit: &Visit,
+    context: &RequestContext,
     key: &Key,
     region: &Region,
 ) -> Result<Option<BTreeSet<GrantScope>>, Failure> {
@@ -67,7 +67,7 @@ async fn grant_scopes(
             marker,
             ..ListGrantsRequest::default()
         };
-        let page = visit.read_in(region, request).await?;
+        let page = context.read_in(region, request).await?;
         all.extend(page.grants);
         marker = page.next_marker;
         if marker.is_none() {
@@ -78,20 +78,20 @@ async fn grant_scopes(
 }
 
 /// Returns the card with the verdict about each Region; nothing for a key without replicas.
-pub(super) async fn card(visit: &Visit, key: &Key) -> Markup {
-    let regions = regions_of(visit, key);
+pub(super) async fn card(context: &RequestContext, key: &Key) -> Markup {
+    let regions = regions_of(context, key);
     if regions.len() < 2 {
         return html! {};
     }
-    let gaps = gaps(visit, key).await;
+    let gaps = gaps(context, key).await;
     let head = html! { th { "Region" } th { "Result" } th { "Details" } };
-    let rows = html! { @for region in &regions { (row(visit, key, region, &gaps)) } };
+    let rows = html! { @for region in &regions { (row(context, key, region, &gaps)) } };
     Card::new("Ready for a failover?", Width::Full)
         .note("compares state, aliases, grants, policy and tags")
         .with(ui::table("Readiness for a failover", head, rows))
 }
 
-fn row(visit: &Visit, key: &Key, region: &Region, gaps: &[ReadinessGap]) -> Markup {
+fn row(context: &RequestContext, key: &Key, region: &Region, gaps: &[ReadinessGap]) -> Markup {
     let own: Vec<_> = gaps.iter().filter(|gap| gap.region == *region).collect();
     let unknown = gaps.iter().find(|gap| gap.kind == GapKind::Unread);
     let (tone, verdict) = if own.iter().any(|gap| gap.kind == GapKind::Certain) {
@@ -101,7 +101,7 @@ fn row(visit: &Visit, key: &Key, region: &Region, gaps: &[ReadinessGap]) -> Mark
     } else {
         (Tone::Warn, "Unknown")
     };
-    let link = link_in(visit, region, &["keys", &key.id], region.as_str());
+    let link = link_in(context, region, &["keys", &key.id], region.as_str());
     html! {
         tr {
             td { (link.unwrap_or_else(|| html! { (region) })) }

@@ -12,10 +12,10 @@ use tokio::time::timeout;
 
 use super::members::regions_of;
 use crate::client::{ApiRequest, Call, Client, Failure, Kind};
+use crate::context::{RequestContext, Values};
 use crate::forms::{Done, Field, Plan};
 use crate::pages::key::Key;
 use crate::ui::{self, Tone};
-use crate::visit::{Values, Visit};
 
 const FIELD: &str = "replicas";
 /// Time for the change in one Region.
@@ -47,11 +47,11 @@ pub(crate) struct Replicas {
 }
 
 impl Replicas {
-    pub(crate) fn of(visit: &Visit, key: &Key) -> Self {
-        let mut regions = regions_of(visit, key);
-        regions.retain(|region| region != visit.region());
-        let can_change = regions.iter().all(|region| visit.client.reaches_directly(region));
-        Self { key_id: key.id.clone(), here: visit.region().clone(), regions, can_change }
+    pub(crate) fn of(context: &RequestContext, key: &Key) -> Self {
+        let mut regions = regions_of(context, key);
+        regions.retain(|region| region != context.region());
+        let can_change = regions.iter().all(|region| context.client.reaches_directly(region));
+        Self { key_id: key.id.clone(), here: context.region().clone(), regions, can_change }
     }
 
     fn names(&self) -> String {
@@ -70,10 +70,10 @@ impl Replicas {
     }
 
     /// Returns a sentence for a form that has no such box; nothing if the key is only here.
-    pub(crate) fn only_here(&self, visit: &Visit) -> Markup {
+    pub(crate) fn only_here(&self, context: &RequestContext) -> Markup {
         html! {
             @if !self.regions.is_empty() {
-                p { "This affects only " (visit.region()) ", not the replicas in " (self.names()) "." }
+                p { "This affects only " (context.region()) ", not the replicas in " (self.names()) "." }
             }
         }
     }
@@ -81,7 +81,7 @@ impl Replicas {
     /// Returns the plan that makes a change here, and in the replicas if the box is checked.
     pub(crate) fn plan(
         &self,
-        visit: &Visit,
+        context: &RequestContext,
         values: &Values,
         change: Change,
         notice: String,
@@ -90,37 +90,37 @@ impl Replicas {
         let regions = std::iter::once(&self.here).chain(wanted);
         let calls: Vec<Call> = regions.filter_map(|it| self.call(&change, it).ok()).collect();
         if wanted.is_empty() {
-            return Plan::calls(visit, calls, Done::at(visit.here(), notice));
+            return Plan::calls(context, calls, Done::at(context.here(), notice));
         }
-        let commands = calls.iter().map(|call| visit.client.command(call)).collect();
-        let (replicas, visit) = (self.clone(), visit.clone());
+        let commands = calls.iter().map(|call| context.client.command(call)).collect();
+        let (replicas, context) = (self.clone(), context.clone());
         Plan::of_independent(commands, async move {
-            replicas.make(&visit.client, &change, visit.region()).await?;
-            Ok(replicas.repeat(&visit, &change, &notice).await)
+            replicas.make(&context.client, &change, context.region()).await?;
+            Ok(replicas.repeat(&context, &change, &notice).await)
         })
     }
 
-    async fn repeat(&self, visit: &Visit, change: &Change, notice: &str) -> Done {
+    async fn repeat(&self, context: &RequestContext, change: &Change, notice: &str) -> Done {
         if !self.can_change {
             let rest = format!("Run the other commands below for {}.", self.names());
-            let message = format!("Only {} is changed.", visit.region());
+            let message = format!("Only {} is changed.", context.region());
             return Done::Show(ui::notice(Tone::Warn, &message, &rest, None));
         }
         let make = async |region| {
-            let made = timeout(CHANGE_TIME, self.make(&visit.client, change, region)).await;
+            let made = timeout(CHANGE_TIME, self.make(&context.client, change, region)).await;
             Some((region, made.unwrap_or_else(|_| Err(Failure::silent(region))).err()?))
         };
         let failures: Vec<(&Region, Failure)> =
             join_all(self.regions.iter().map(make)).await.into_iter().flatten().collect();
         let Some((_, first)) = failures.first() else {
             return Done::at(
-                visit.here(),
+                context.here(),
                 format!("{notice} The same is done in {}.", self.names()),
             );
         };
         let failed: Vec<&str> = failures.iter().map(|(region, _)| region.as_str()).collect();
         let text = format!("{notice} But the change failed in {}. {first}", failed.join(", "));
-        Done::Go(visit.here(), Tone::Warn, text)
+        Done::Go(context.here(), Tone::Warn, text)
     }
 
     fn call(&self, change: &Change, region: &Region) -> Result<Call, Failure> {

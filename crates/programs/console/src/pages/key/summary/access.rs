@@ -9,10 +9,10 @@ use super::principals;
 use super::principals::{Ability, Entry};
 use crate::client::iam::{self, Entity, Evaluations};
 use crate::client::{Call, Failure, Kind};
+use crate::context::RequestContext;
 use crate::pages::key::Key;
 use crate::pages::key::regions::members::regions_of;
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::Visit;
 
 const SIMULATE: &str = "iam:SimulatePrincipalPolicy";
 /// The most users and roles that are simulated. Each one is a request and an audit record.
@@ -25,22 +25,22 @@ struct Access {
     gaps: Vec<String>,
 }
 
-pub(super) async fn card(visit: &Visit, key: &Key) -> Markup {
-    let check = visit.link(&["access"]).with("key", &key.id);
+pub(super) async fn card(context: &RequestContext, key: &Key) -> Markup {
+    let check = context.link(&["access"]).with("key", &key.id);
     Card::new("Who has access", Width::Five)
-        .note(format!("in {}", visit.region()))
+        .note(format!("in {}", context.region()))
         .links(html! { a href=(check) { "Check a request" } })
-        .of(&load(visit, key).await, |access| content(visit, key, access))
+        .of(&load(context, key).await, |access| content(context, key, access))
 }
 
-async fn load(visit: &Visit, key: &Key) -> Result<Access, Failure> {
-    if let Some(reason) = visit.permissions(&[(SIMULATE, "*")]).await.missing(SIMULATE) {
+async fn load(context: &RequestContext, key: &Key) -> Result<Access, Failure> {
+    if let Some(reason) = context.permissions(&[(SIMULATE, "*")]).await.missing(SIMULATE) {
         return Err(Failure::new(Kind::Denied, reason));
     }
-    let first = |entity: Entity| visit.read(entity.list(SIMULATIONS_MAX + 1, None));
+    let first = |entity: Entity| context.read(entity.list(SIMULATIONS_MAX + 1, None));
     let (policy, grants, users, roles) = tokio::join!(
-        visit.read(GetKeyPolicyRequest { key_id: key.id.clone(), policy_name: None }),
-        visit.read(ListGrantsRequest {
+        context.read(GetKeyPolicyRequest { key_id: key.id.clone(), policy_name: None }),
+        context.read(ListGrantsRequest {
             key_id: key.id.clone(),
             limit: Some(100),
             ..Default::default()
@@ -62,7 +62,7 @@ async fn load(visit: &Visit, key: &Key) -> Result<Access, Failure> {
     entries.extend(grants.grants.iter().filter_map(|grant| principals::of_grant(grant, abilities)));
     let mut access = Access { entries, gaps };
     let listed = users.identities.iter().chain(&roles.identities);
-    access.simulate(visit, key, listed.map(|identity| identity.arn.as_str()).collect()).await;
+    access.simulate(context, key, listed.map(|identity| identity.arn.as_str()).collect()).await;
     Ok(access)
 }
 
@@ -72,7 +72,7 @@ const fn abilities_of(key: &Key) -> &'static [Ability] {
 
 impl Access {
     /// Simulates the users and roles of the entries, and then the `listed` ones.
-    async fn simulate(&mut self, visit: &Visit, key: &Key, listed: Vec<&str>) {
+    async fn simulate(&mut self, context: &RequestContext, key: &Key, listed: Vec<&str>) {
         let mut arns: Vec<String> = Vec::new();
         for arn in self.entries.iter().map(|it| it.principal.as_str()).chain(listed) {
             let is_own = matches!(Principal::of(arn, key), Principal::Identity(..));
@@ -84,7 +84,7 @@ impl Access {
             arns.truncate(SIMULATIONS_MAX);
             self.gaps.push(format!("Only {SIMULATIONS_MAX} users and roles were checked."));
         }
-        let answers = join_all(arns.iter().map(|arn| visit.read(simulation(key, arn)))).await;
+        let answers = join_all(arns.iter().map(|arn| context.read(simulation(key, arn)))).await;
         for (arn, answer) in arns.iter().zip(answers) {
             match answer {
                 Ok(answer) => {
@@ -145,7 +145,7 @@ impl<'a> Principal<'a> {
         }
     }
 
-    fn render(&self, visit: &Visit, is_conditional: bool) -> Markup {
+    fn render(&self, context: &RequestContext, is_conditional: bool) -> Markup {
         html! {
             @match self {
                 Self::Everyone => {
@@ -157,7 +157,7 @@ impl<'a> Principal<'a> {
                     (ui::badge(Tone::Warn, "Other account"))
                 },
                 Self::Identity(kind, name) => {
-                    a href=(visit.link(&["identities", &format!("{kind}s"), name])) {
+                    a href=(context.link(&["identities", &format!("{kind}s"), name])) {
                         (kind) "/" (name)
                     }
                 },
@@ -168,11 +168,11 @@ impl<'a> Principal<'a> {
     }
 }
 
-fn content(visit: &Visit, key: &Key, Access { entries, gaps }: &Access) -> Markup {
+fn content(context: &RequestContext, key: &Key, Access { entries, gaps }: &Access) -> Markup {
     let rows = html! {
         @for entry in entries.iter().take(ROWS_MAX) {
             tr {
-                td { (Principal::of(&entry.principal, key).render(visit, entry.is_conditional)) }
+                td { (Principal::of(&entry.principal, key).render(context, entry.is_conditional)) }
                 td {
                     (principals::words(entry, abilities_of(key)))
                     @if entry.is_conditional { span.muted { " · with conditions" } }
@@ -182,7 +182,7 @@ fn content(visit: &Visit, key: &Key, Access { entries, gaps }: &Access) -> Marku
         }
     };
     let head = html! { th { "Principal" } th { "May" } th { "Through" } };
-    let has_related = regions_of(visit, key).len() > 1;
+    let has_related = regions_of(context, key).len() > 1;
     html! {
         div.principals { (ui::table("Principals", head, rows)) }
         footer {
@@ -192,7 +192,7 @@ fn content(visit: &Visit, key: &Key, Access { entries, gaps }: &Access) -> Marku
                 @if has_related { "Each Region has its own policy." }
                 @else { "IAM policies with conditions may allow more." }
             }
-            @if has_related { a.push href=(key.link(visit, "regions")) { "Compare policies" } }
+            @if has_related { a.push href=(key.link(context, "regions")) { "Compare policies" } }
         }
     }
 }

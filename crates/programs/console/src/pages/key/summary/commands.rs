@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 
 use super::details::algorithms;
 use crate::client::Call;
+use crate::context::RequestContext;
 use crate::pages::key::Key;
 use crate::pages::key::regions::members::regions_of;
 use crate::ui::{self, Card, Width};
-use crate::visit::Visit;
 
 /// A blob of a request or response, and the file that commands have for it.
 pub(super) type Member = (&'static str, &'static str);
@@ -91,50 +91,63 @@ pub(super) fn parameters(key: &KeyMetadata) -> Value {
 }
 
 /// Returns the command of a call that saves a blob of the response.
-pub(super) fn saving<T>(visit: &Visit, call: &Call<T>, (member, file): Member) -> String {
-    format!("{} --query {member} --output text | base64 -d > {file}", visit.client.command(call))
+pub(super) fn saving<T>(
+    context: &RequestContext,
+    call: &Call<T>,
+    (member, file): Member,
+) -> String {
+    format!("{} --query {member} --output text | base64 -d > {file}", context.client.command(call))
 }
 
 /// Returns the command of a call in a Region, if the endpoint of the console serves that one.
-pub(super) fn command_in<T>(visit: &Visit, call: Call<T>, region: &Region) -> Option<String> {
-    let is_served = region == visit.region() || visit.settings().regions.contains(region);
-    is_served.then(|| visit.client.command(&call.in_region(region)))
+pub(super) fn command_in<T>(
+    context: &RequestContext,
+    call: Call<T>,
+    region: &Region,
+) -> Option<String> {
+    let is_served = region == context.region() || context.settings().regions.contains(region);
+    is_served.then(|| context.client.command(&call.in_region(region)))
 }
 
-pub(super) fn card(visit: &Visit, key: &Key) -> Markup {
+pub(super) fn card(context: &RequestContext, key: &Key) -> Markup {
     let parameters = parameters(&key.metadata);
     let (note, lines) = match Pair::of(key.metadata.key_usage) {
         _ if key.is_managed() => {
             let call =
                 Call::of(DescribeKeyRequest { key_id: key.id.clone(), grant_tokens: Vec::new() });
-            ("Only its service uses this key".to_owned(), vec![visit.client.command(&call)])
+            ("Only its service uses this key".to_owned(), vec![context.client.command(&call)])
         }
-        Some(pair) => of_pair(visit, key, pair, &parameters),
+        Some(pair) => of_pair(context, key, pair, &parameters),
         None if key.metadata.key_usage == KeyUsageType::KeyAgreement => {
             let peer = [(("PublicKey", "peer.der"), "")];
             let call = with_files("DeriveSharedSecret", &parameters, &peer);
-            let line = saving(visit, &call, ("SharedSecret", "secret.bin"));
+            let line = saving(context, &call, ("SharedSecret", "secret.bin"));
             ("Derive a secret with the public key of a peer".to_owned(), vec![line])
         }
         None => {
             let call =
                 Call::of(GetPublicKeyRequest { key_id: key.id.clone(), grant_tokens: Vec::new() });
             let note = "Get the public key; the AWS CLI cannot encapsulate or decapsulate";
-            (note.to_owned(), vec![saving(visit, &call, ("PublicKey", "public.der"))])
+            (note.to_owned(), vec![saving(context, &call, ("PublicKey", "public.der"))])
         }
     };
     Card::new("Command line", Width::Full).note(note).with(ui::commands(&lines))
 }
 
-fn of_pair(visit: &Visit, key: &Key, pair: Pair, parameters: &Value) -> (String, Vec<String>) {
+fn of_pair(
+    context: &RequestContext,
+    key: &Key,
+    pair: Pair,
+    parameters: &Value,
+) -> (String, Vec<String>) {
     let check = pair.checking(parameters, "", "");
-    let mut others = regions_of(visit, key).into_iter().filter(|it| it != visit.region());
-    let elsewhere = others.find_map(|it| Some((command_in(visit, check.clone(), &it)?, it)));
+    let mut others = regions_of(context, key).into_iter().filter(|it| it != context.region());
+    let elsewhere = others.find_map(|it| Some((command_in(context, check.clone(), &it)?, it)));
     let (check, note) = match elsewhere {
         Some((command, it)) => (command, format!("{} here, {} in {it}", pair.make, pair.check)),
-        None => (visit.client.command(&check), format!("{}, then {}", pair.make, pair.check)),
+        None => (context.client.command(&check), format!("{}, then {}", pair.make, pair.check)),
     };
     let end =
         if pair.verdict.is_none() { " --query Plaintext --output text | base64 -d" } else { "" };
-    (note, vec![saving(visit, &pair.making(parameters, ""), pair.output), check + end])
+    (note, vec![saving(context, &pair.making(parameters, ""), pair.output), check + end])
 }

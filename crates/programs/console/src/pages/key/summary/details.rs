@@ -9,20 +9,20 @@ use meridian_model::{
 };
 
 use crate::client::{ApiRequest, Call, Failure};
+use crate::context::{Link, RequestContext, Values};
 use crate::forms::{Action, Done, Download, Field, Plan};
 use crate::pages::key::Key;
 use crate::pages::key::material::rotation;
 use crate::pages::key::regions::members::Members;
 use crate::ui::{self, Card, Tone, Width, format};
-use crate::visit::{Link, Values, Visit};
 
 /// The most aliases or tags that the card shows.
 const LABELS_MAX: usize = 6;
 
 /// Reads the tags of a key, of which it has at most 50.
-pub(crate) async fn tags_of(visit: &Visit, key: &Key) -> Result<Vec<Tag>, Failure> {
+pub(crate) async fn tags_of(context: &RequestContext, key: &Key) -> Result<Vec<Tag>, Failure> {
     let request = ListResourceTagsRequest { key_id: key.id.clone(), limit: None, marker: None };
-    Ok(visit.read(request).await?.tags)
+    Ok(context.read(request).await?.tags)
 }
 
 /// Returns a field with the description. A field of one line would drop its line breaks.
@@ -34,25 +34,25 @@ pub(crate) fn description_field(key: &Key) -> Field {
     Field::text("Description", "Description").value(description)
 }
 
-pub(super) fn edit_description(visit: &Visit, key: &Key) -> Action {
+pub(super) fn edit_description(context: &RequestContext, key: &Key) -> Action {
     let id = key.id.clone();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let description = values.text("Description").to_owned();
         let call = Call::of(UpdateKeyDescriptionRequest { key_id: id.clone(), description });
-        Ok(Plan::call(visit, call, "The description is changed."))
+        Ok(Plan::call(context, call, "The description is changed."))
     };
-    Action::new(visit, "describe", "Edit description", plan)
+    Action::new(context, "describe", "Edit description", plan)
         .fields([description_field(key).hint("It appears in audit records, so use no secrets.")])
         .submit("Save")
         .unless(key.refusal("kms:UpdateKeyDescription", &[]))
         .unless(key.is_doomed().then(|| "Its deletion is scheduled.".to_owned()))
 }
 
-pub(super) fn download_public_key(visit: &Visit, key: &Key) -> Action {
+pub(super) fn download_public_key(context: &RequestContext, key: &Key) -> Action {
     let call = GetPublicKeyRequest { key_id: key.id.clone(), grant_tokens: Vec::new() }.call();
     let name = format!("{}.pem", key.id);
-    let plan = move |visit: &Visit, _: &Values| {
-        let client = visit.client.clone();
+    let plan = move |context: &RequestContext, _: &Values| {
+        let client = context.client.clone();
         let call = call.clone();
         let name = name.clone();
         let command = format!(
@@ -67,7 +67,7 @@ pub(super) fn download_public_key(visit: &Visit, key: &Key) -> Action {
         }))
     };
     let readable = [KeyState::Enabled, KeyState::Updating, KeyState::Disabled];
-    Action::new(visit, "public-key", "Download public key", plan)
+    Action::new(context, "public-key", "Download public key", plan)
         .text(html! { p {
             "The file is in the PEM format. Uses of it need no permission, are not recorded, and "
             "go on if this key is disabled or deleted."
@@ -91,18 +91,18 @@ pub(super) struct Details {
 }
 
 impl Details {
-    pub(super) async fn load(visit: &Visit, key: &Key) -> Self {
+    pub(super) async fn load(context: &RequestContext, key: &Key) -> Self {
         let store = async {
             let id = key.metadata.custom_key_store_id.as_deref()?;
             let request = DescribeCustomKeyStoresRequest {
                 custom_key_store_id: Some(id.into()),
                 ..Default::default()
             };
-            let mut response = visit.read(request).await.unwrap_or_default();
-            Some((visit.link(&["key-stores", id]), response.custom_key_stores.pop()))
+            let mut response = context.read(request).await.unwrap_or_default();
+            Some((context.link(&["key-stores", id]), response.custom_key_stores.pop()))
         };
         let (tags, rotation, store) =
-            tokio::join!(tags_of(visit, key), rotation::status(visit, key), store);
+            tokio::join!(tags_of(context, key), rotation::status(context, key), store);
         Self { tags, rotation, store }
     }
 

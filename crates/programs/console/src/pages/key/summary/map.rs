@@ -8,11 +8,11 @@ use meridian_api_types::admin::KeySetStatus;
 use meridian_api_types::console::{DescribeCluster, LastUse};
 use meridian_model::{Region, Timestamp};
 
+use crate::context::RequestContext;
 use crate::pages::key::Key;
 use crate::pages::key::material::versions::Versions;
 use crate::pages::key::regions::members::{Member, Members};
 use crate::ui::{Card, Tone, Width, format};
-use crate::visit::Visit;
 
 const WIDTH: usize = 680;
 const BOX_WIDTH: usize = 244;
@@ -29,10 +29,11 @@ const OTHERS_MAX: usize = 3;
 pub(super) type Lags = BTreeMap<Region, f64>;
 
 /// Asks each replica's Region about its link from the primary, if the caller may know this.
-pub(super) async fn lags(visit: &Visit, key: &Key) -> Lags {
-    let sees_cluster = visit.caller.as_ref().is_some_and(|it| it.sees_cluster);
+pub(super) async fn lags(context: &RequestContext, key: &Key) -> Lags {
+    let sees_cluster = context.caller.as_ref().is_some_and(|it| it.sees_cluster);
     let Some((primary, replicas)) = key.set().filter(|_| sees_cluster) else { return Lags::new() };
-    let statuses = join_all(replicas.iter().map(|it| visit.read_in(it, DescribeCluster {}))).await;
+    let statuses =
+        join_all(replicas.iter().map(|it| context.read_in(it, DescribeCluster {}))).await;
     let lags = statuses.into_iter().flatten().filter_map(|status| {
         let lag = status.links.iter().find(|link| link.peer == primary)?.incoming.lag;
         (lag.samples > 0).then_some((status.region, lag.p99_ms))
@@ -41,24 +42,24 @@ pub(super) async fn lags(visit: &Visit, key: &Key) -> Lags {
 }
 
 pub(super) fn card(
-    visit: &Visit,
+    context: &RequestContext,
     key: &Key,
     members: &Members,
     lags: &Lags,
     footer: &Markup,
 ) -> Markup {
     let is_multi_region = key.metadata.multi_region;
-    let mut others = visit.regions();
-    others.retain(|it| members.all.len() == 1 && it != visit.region());
+    let mut others = context.regions();
+    others.retain(|it| members.all.len() == 1 && it != context.region());
     others.truncate(OTHERS_MAX);
     let versions = Versions::of(&key.metadata, members).ok();
-    let map = Map { members, lags, versions, others, is_multi_region, now: visit.now() };
+    let map = Map { members, lags, versions, others, is_multi_region, now: context.now() };
     let note = match (is_multi_region, lags.is_empty()) {
         (false, _) => "This key never leaves its Region",
         (true, false) => "with the lag of each link, p99",
         (true, true) => "",
     };
-    let link = key.link(visit, "regions");
+    let link = key.link(context, "regions");
     Card::new("Regions", Width::Seven)
         .note(note)
         .links(html! { @if is_multi_region { a href=(link) { "Manage replicas" } } })

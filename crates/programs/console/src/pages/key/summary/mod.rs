@@ -13,60 +13,60 @@ use maud::{Markup, html};
 use meridian_model::OriginType;
 
 use self::details::Details;
-use super::Key;
 use super::activity::requests;
-use super::material;
 use super::material::versions::Versions;
 use super::regions::members::{Members, has_versions, primary_elsewhere, regions_of};
 use super::regions::{change_primary, page_of};
+use super::{Key, material};
+use crate::context::RequestContext;
 use crate::metrics::Range;
 use crate::page::Outcome;
 use crate::ui::{Card, Width, format};
-use crate::visit::Visit;
 
 /// The most versions of the material that the summary shows.
 const VERSIONS_SHOWN: usize = 4;
 
-pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
+pub(super) async fn page(context: &RequestContext, key: &Key) -> Outcome {
     let actions = [
-        trial::action(visit, key),
-        change_primary(visit, key),
-        details::edit_description(visit, key),
-        details::download_public_key(visit, key),
+        trial::action(context, key),
+        change_primary(context, key),
+        details::edit_description(context, key),
+        details::download_public_key(context, key),
     ];
     let [test, change, edit, download] = &actions;
-    let has_replicas = regions_of(visit, key).len() > 1 && primary_elsewhere(visit, key).is_none();
+    let has_replicas =
+        regions_of(context, key).len() > 1 && primary_elsewhere(context, key).is_none();
     let buttons = html! { @if has_replicas { (change.button()) } (test.main_button()) };
     // A form needs none of the cards, and is submitted for each new command that it shows.
-    if visit.posted.is_some() {
-        return Ok(key.page(visit, Some(buttons), html! {}).actions(actions).into());
+    if context.posted.is_some() {
+        return Ok(key.page(context, Some(buttons), html! {}).actions(actions).into());
     }
-    let range = Range::of(visit, "24h");
+    let range = Range::of(context, "24h");
     let (members, lags, details, sums, access) = tokio::join!(
-        Members::load(visit, key),
-        map::lags(visit, key),
-        Details::load(visit, key),
-        requests::by_region(visit, key, range.span),
-        access::card(visit, key),
+        Members::load(context, key),
+        map::lags(context, key),
+        Details::load(context, key),
+        requests::by_region(context, key, range.span),
+        access::card(context, key),
     );
     let chart = Card::new("Requests per second", Width::Seven)
         .note(format!("last {}, by Region", range.text))
-        .links(html! { a href=(key.link(visit, "activity")) { "Activity" } })
-        .of(&sums, |sums| requests::chart(visit, range, sums));
+        .links(html! { a href=(key.link(context, "activity")) { "Activity" } })
+        .of(&sums, |sums| requests::chart(context, range, sums));
     let cards = html! {
-        (notices::card(visit, key, &members))
-        (map::card(visit, key, &members, &lags, &trial::footer(visit, key, test)))
+        (notices::card(context, key, &members))
+        (map::card(context, key, &members, &lags, &trial::footer(context, key, test)))
         (details.card(key, &members, edit, download))
-        (material_card(visit, key, &members))
+        (material_card(context, key, &members))
         (chart)
         (access)
-        (commands::card(visit, key))
+        (commands::card(context, key))
     };
-    Ok(page_of(visit, key, &members, buttons, &cards).actions(actions).into())
+    Ok(page_of(context, key, &members, buttons, &cards).actions(actions).into())
 }
 
-fn material_card(visit: &Visit, key: &Key, members: &Members) -> Markup {
-    let link = key.link(visit, "material");
+fn material_card(context: &RequestContext, key: &Key, members: &Members) -> Markup {
+    let link = key.link(context, "material");
     let purpose = if key.metadata.origin == OriginType::External {
         Some("Manage imports")
     } else {

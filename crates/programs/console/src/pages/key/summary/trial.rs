@@ -15,12 +15,12 @@ use tokio::time::timeout;
 
 use super::commands::{Pair, command_in, parameters, saving};
 use crate::client::{Call, Failure, Kind};
+use crate::context::{RequestContext, Values};
 use crate::forms::{Action, Done, Plan};
 use crate::pages::key::Key;
 use crate::pages::key::regions::members::regions_of;
 use crate::pages::key::regions::readiness;
 use crate::ui::{self, Tone, format};
-use crate::visit::{Values, Visit};
 
 /// Time for the check in one Region.
 const CHECK_TIME: Duration = Duration::from_secs(4);
@@ -36,25 +36,25 @@ struct Trial {
     regions: Vec<Region>,
 }
 
-pub(super) fn action(visit: &Visit, key: &Key) -> Action {
+pub(super) fn action(context: &RequestContext, key: &Key) -> Action {
     let pair = Pair::of(key.metadata.key_usage);
     let trial = pair.map(|pair| Trial {
         key: key.clone(),
         pair,
         parameters: parameters(&key.metadata),
-        regions: regions_of(visit, key),
+        regions: regions_of(context, key),
     });
-    let plan = move |visit: &Visit, _: &Values| {
-        Ok(trial.clone().map_or_else(|| Plan::only_commands(Vec::new()), |it| it.plan(visit)))
+    let plan = move |context: &RequestContext, _: &Values| {
+        Ok(trial.clone().map_or_else(|| Plan::only_commands(Vec::new()), |it| it.plan(context)))
     };
-    let action = Action::new(visit, "test", "Test key", plan).submit("Run the test");
+    let action = Action::new(context, "test", "Test key", plan).submit("Run the test");
     let Some(Pair { make, check, verdict, .. }) = pair else {
         let reason = "A test would return a shared secret, which the console never handles.";
         return action.unless(Some(reason.to_owned()));
     };
     action
         .text(html! { p {
-            (visit.region()) " runs " code { (make) } " with 32 random bytes. Then each Region of "
+            (context.region()) " runs " code { (make) } " with 32 random bytes. Then each Region of "
             "the key runs " code { (check) }
             @if verdict.is_none() { " as a dry run, which opens the result but does not return it" }
             ". The requests are recorded, and count as a use of the key."
@@ -74,37 +74,37 @@ impl Trial {
         self.pair.checking(&parameters, input, output)
     }
 
-    fn plan(self, visit: &Visit) -> Plan {
-        let making = saving(visit, &self.pair.making(&self.parameters, ""), self.pair.output);
+    fn plan(self, context: &RequestContext) -> Plan {
+        let making = saving(context, &self.pair.making(&self.parameters, ""), self.pair.output);
         let checks =
-            self.regions.iter().filter_map(|it| command_in(visit, self.checking("", ""), it));
+            self.regions.iter().filter_map(|it| command_in(context, self.checking("", ""), it));
         let commands = std::iter::once(making).chain(checks).collect();
-        let visit = visit.clone();
+        let context = context.clone();
         Plan::of_independent(commands, async move {
             let results = self
-                .run(&visit)
+                .run(&context)
                 .await
-                .unwrap_or_else(|failure| vec![(visit.region().clone(), Err(failure))]);
+                .unwrap_or_else(|failure| vec![(context.region().clone(), Err(failure))]);
             let shown = table(self.pair, &results);
-            visit.keep(memory_name(&visit, &self.key.id), results);
+            context.keep(memory_name(&context, &self.key.id), results);
             Ok(Done::Show(shown))
         })
     }
 
-    async fn run(&self, visit: &Visit) -> Result<Results, Failure> {
+    async fn run(&self, context: &RequestContext) -> Result<Results, Failure> {
         let bytes =
             random_bytes::<32>().map_err(|it| Failure::new(Kind::Refused, it.to_string()))?;
         let input = Blob::from(bytes.to_vec()).base64();
-        let made = visit.client.send(&self.pair.making(&self.parameters, &input)).await?;
+        let made = context.client.send(&self.pair.making(&self.parameters, &input)).await?;
         let output = made[self.pair.output.0].as_str().ok_or_else(Failure::unreadable)?;
         let call = &self.checking(&input, output);
         let checks = self.regions.iter().map(|region| async move {
             let answer =
-                timeout(CHECK_TIME, visit.client.send(&call.clone().in_region(region))).await;
+                timeout(CHECK_TIME, context.client.send(&call.clone().in_region(region))).await;
             let answer = answer.unwrap_or_else(|_| Err(Failure::silent(region)));
             (region.clone(), judged(self.pair, answer))
         });
-        let (results, gaps) = tokio::join!(join_all(checks), readiness::gaps(visit, &self.key));
+        let (results, gaps) = tokio::join!(join_all(checks), readiness::gaps(context, &self.key));
         Ok(results.into_iter().map(|(region, result)| with_gaps(region, result, &gaps)).collect())
     }
 }
@@ -141,8 +141,8 @@ fn judged(pair: Pair, answer: Result<Value, Failure>) -> Result<(), Failure> {
     }
 }
 
-fn memory_name(visit: &Visit, key_id: &str) -> String {
-    format!("test of {key_id} in {}", visit.region())
+fn memory_name(context: &RequestContext, key_id: &str) -> String {
+    format!("test of {key_id} in {}", context.region())
 }
 
 const fn ability(pair: Pair) -> &'static str {
@@ -190,8 +190,8 @@ fn table(pair: Pair, results: &Results) -> Markup {
 }
 
 /// Returns the footer of the map, with the last test that this caller has run on this node.
-pub(super) fn footer(visit: &Visit, key: &Key, test: &Action) -> Markup {
-    let last = visit.last::<Results>(memory_name(visit, &key.id));
+pub(super) fn footer(context: &RequestContext, key: &Key, test: &Action) -> Markup {
+    let last = context.last::<Results>(memory_name(context, &key.id));
     let Some(((at, value), pair)) = last.zip(Pair::of(key.metadata.key_usage)) else {
         return html! {};
     };

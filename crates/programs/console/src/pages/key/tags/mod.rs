@@ -10,38 +10,38 @@ use super::Key;
 use super::grants::paging;
 use super::policy::{self, Label};
 use crate::client::{Call, Failure};
+use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Field, Plan};
 use crate::page::Outcome;
 use crate::ui::{self, Card, Width};
-use crate::visit::{Mistake, Values, Visit};
 
-pub(super) async fn page(visit: &Visit, key: &Key) -> Outcome {
+pub(super) async fn page(context: &RequestContext, key: &Key) -> Outcome {
     let request = ListResourceTagsRequest {
         key_id: key.id.clone(),
         limit: Some(paging::ROWS),
-        marker: paging::marker(visit),
+        marker: paging::marker(context),
     };
-    let (tags, policy) = tokio::join!(visit.read(request), policy::load(visit, key));
+    let (tags, policy) = tokio::join!(context.read(request), policy::load(context, key));
     let known = tags.as_ref().map_or(&[][..], |page| &page.tags);
-    let warning = Label::Tag(visit.query("_tag").unwrap_or_default()).warning(&policy);
-    let add = add(visit, key, known);
-    let change = change(visit, key, known, &warning);
-    let remove = remove(visit, key, &warning);
+    let warning = Label::Tag(context.query("_tag").unwrap_or_default()).warning(&policy);
+    let add = add(context, key, known);
+    let change = change(context, key, known, &warning);
+    let remove = remove(context, key, &warning);
     let note = remove.reason().or(change.reason());
     let card = Card::new("Tags", Width::Full)
         .note(note.unwrap_or("labels of the key in this Region"))
         .of(&tags, |page| {
-            if page.tags.is_empty() && paging::marker(visit).is_none() {
-                let command = visit.client.command(&tagging(&key.id, "team", "example"));
+            if page.tags.is_empty() && paging::marker(context).is_none() {
+                let command = context.client.command(&tagging(&key.id, "team", "example"));
                 return ui::empty("tag", "This key has no tags.", add.button(), &[command]);
             }
-            table(visit, page, &policy, [&change, &remove])
+            table(context, page, &policy, [&change, &remove])
         });
-    Ok(key.page(visit, Some(add.main_button()), card).actions([add, change, remove]).into())
+    Ok(key.page(context, Some(add.main_button()), card).actions([add, change, remove]).into())
 }
 
 fn table(
-    visit: &Visit,
+    context: &RequestContext,
     page: &ListResourceTagsResponse,
     policy: &Result<String, Failure>,
     [change, remove]: [&Action; 2],
@@ -63,7 +63,7 @@ fn table(
     };
     html! {
         (ui::table("Tags", head, rows))
-        (paging::footer(visit, (page.tags.len(), "tag"), page.next_marker.as_deref()))
+        (paging::footer(context, (page.tags.len(), "tag"), page.next_marker.as_deref()))
     }
 }
 
@@ -79,17 +79,17 @@ fn refusal(key: &Key, action: &str) -> Option<String> {
     key.refusal(action, &[]).or_else(of_state)
 }
 
-fn add(visit: &Visit, key: &Key, known: &[Tag]) -> Action {
+fn add(context: &RequestContext, key: &Key, known: &[Tag]) -> Action {
     let id = key.id.clone();
     let known = known.to_vec();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let tag = values.text("TagKey").trim();
         if known.iter().any(|it| it.tag_key == tag) {
-            return Err(Mistake::new("TagKey", "The key has this tag. Change it in the list."));
+            return Err(FieldError::new("TagKey", "The key has this tag. Change it in the list."));
         }
-        Ok(Plan::call(visit, tagging(&id, tag, values.text("TagValue")), "The tag is added."))
+        Ok(Plan::call(context, tagging(&id, tag, values.text("TagValue")), "The tag is added."))
     };
-    Action::new(visit, "add-tag", "Add tag", plan)
+    Action::new(context, "add-tag", "Add tag", plan)
         .text(html! { p {
             "A tag can give access to the key, if an IAM policy names it. Tags appear in the audit "
             "trail, so they should not be secret."
@@ -98,33 +98,33 @@ fn add(visit: &Visit, key: &Key, known: &[Tag]) -> Action {
         .unless(refusal(key, "kms:TagResource"))
 }
 
-fn change(visit: &Visit, key: &Key, known: &[Tag], warning: &Markup) -> Action {
+fn change(context: &RequestContext, key: &Key, known: &[Tag], warning: &Markup) -> Action {
     let id = key.id.clone();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let call = tagging(&id, values.text("tag"), values.text("TagValue"));
-        Ok(Plan::call(visit, call, "The tag is changed."))
+        Ok(Plan::call(context, call, "The tag is changed."))
     };
-    let present = known.iter().find(|it| visit.query("_tag") == Some(&it.tag_key));
+    let present = known.iter().find(|it| context.query("_tag") == Some(&it.tag_key));
     let value = Field::text("TagValue", "Value").values(present.map(|it| &it.tag_value));
-    Action::new(visit, "change-tag", "Change tag", plan)
+    Action::new(context, "change-tag", "Change tag", plan)
         .text(warning.clone())
-        .fields([Field::fixed(visit, "tag", "Tag key"), value.for_errors(&["TagException"])])
+        .fields([Field::fixed(context, "tag", "Tag key"), value.for_errors(&["TagException"])])
         .asking_after_changes()
         .unless(refusal(key, "kms:TagResource"))
 }
 
-fn remove(visit: &Visit, key: &Key, warning: &Markup) -> Action {
+fn remove(context: &RequestContext, key: &Key, warning: &Markup) -> Action {
     let id = key.id.clone();
-    let plan = move |visit: &Visit, values: &Values| {
+    let plan = move |context: &RequestContext, values: &Values| {
         let call = Call::of(UntagResourceRequest {
             key_id: id.clone(),
             tag_keys: vec![values.text("tag").into()],
         });
-        Ok(Plan::call(visit, call, "The tag is removed."))
+        Ok(Plan::call(context, call, "The tag is removed."))
     };
-    Action::new(visit, "remove-tag", "Remove tag", plan)
+    Action::new(context, "remove-tag", "Remove tag", plan)
         .text(warning.clone())
-        .fields([Field::fixed(visit, "tag", "Tag key")])
+        .fields([Field::fixed(context, "tag", "Tag key")])
         .dangerous()
         .unless(refusal(key, "kms:UntagResource"))
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use meridian_state::records::plans::{OwnPlan, Phase, Terms, WatchPhase};
 use tokio::time::Instant;
 
-use crate::hearing::TICK;
+use crate::failure_detector::TICK;
 use crate::protocol::StandbyReport;
 
 /// A party that has not answered for this time counts as unreachable. Elections are shorter.
@@ -58,7 +58,7 @@ impl<R> Contact<R> {
 
 /// The contacts of an owner for one plan.
 #[derive(Clone, Debug)]
-pub(crate) struct Outlook {
+pub(crate) struct PeerStatus {
     pub(crate) serial: u64,
     pub(crate) standby: Contact<StandbyReport>,
     pub(crate) witness: Contact<()>,
@@ -79,12 +79,12 @@ pub(crate) struct Position {
 
 /// The next command of an owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum OwnerCommand {
     Offer,
     Return,
 }
 
-impl Outlook {
+impl PeerStatus {
     pub(crate) const fn new(serial: u64, now: Instant) -> Self {
         Self {
             serial,
@@ -97,7 +97,7 @@ impl Outlook {
         }
     }
 
-    fn next_step(&self, own: &OwnPlan, now: Instant) -> Option<Step> {
+    fn next_step(&self, own: &OwnPlan, now: Instant) -> Option<OwnerCommand> {
         let report = self.standby.report(now)?;
         let is_current = report.pairing == own.pairing;
         let is_joined = is_current && report.phase == WatchPhase::Joined;
@@ -107,7 +107,7 @@ impl Outlook {
             WatchPhase::TookOver => report.pairing < own.next_offer(),
         };
         if is_joined && own.awaits_join() {
-            return Some(Step::Return);
+            return Some(OwnerCommand::Return);
         }
         let is_due = match own.phase {
             Phase::Paired => !is_joined || report.has_unsettled_roles,
@@ -117,7 +117,7 @@ impl Outlook {
             }
             Phase::Disabled | Phase::Restored => false,
         };
-        (is_due && may_join).then_some(Step::Offer)
+        (is_due && may_join).then_some(OwnerCommand::Offer)
     }
 
     /// Returns whether a change could get neither a confirmation nor a decision.
@@ -133,7 +133,7 @@ impl Outlook {
     }
 
     /// Returns the reason why the loss of the owner would not be taken over now.
-    pub(crate) fn obstacle(&self, own: &OwnPlan, now: Instant) -> Option<String> {
+    pub(crate) fn blocker(&self, own: &OwnPlan, now: Instant) -> Option<String> {
         let Terms { standby, witness, .. } = &own.plan.terms;
         let forgetful =
             [(standby, self.standby.lacks_plan()), (witness, self.witness.lacks_plan())];
@@ -158,20 +158,20 @@ impl Outlook {
         if own.phase != Phase::Paired && self.witness.report(now).is_none() {
             return Some(format!("it needs the witness {witness} to pair with {standby}"));
         }
-        obstacle_of_pairing(own, report)
+        pairing_blocker(own, report)
     }
 }
 
-impl Outlook {
+impl PeerStatus {
     /// Returns whether the standby reports a takeover. Only the witness can prove it.
     pub(crate) fn is_taken_over(&self, own: &OwnPlan, now: Instant) -> bool {
         self.standby.report(now).is_some_and(|report| report.has_taken_over(own.pairing))
     }
 
     /// Returns the next step, but repeats offers that have no effect less and less often.
-    pub(crate) fn paced_step(&mut self, own: &OwnPlan, now: Instant) -> Option<Step> {
+    pub(crate) fn paced_step(&mut self, own: &OwnPlan, now: Instant) -> Option<OwnerCommand> {
         let step = self.next_step(own, now);
-        if step != Some(Step::Offer) {
+        if step != Some(OwnerCommand::Offer) {
             self.offers_in_a_row = 0;
             self.next_offer_at = now;
         }
@@ -193,7 +193,7 @@ fn command(Terms { owner, standby, witness, after_seconds, requires_standby }: &
     )
 }
 
-fn obstacle_of_pairing(own: &OwnPlan, report: &StandbyReport) -> Option<String> {
+fn pairing_blocker(own: &OwnPlan, report: &StandbyReport) -> Option<String> {
     let standby = &own.plan.terms.standby;
     let is_joined = (report.phase, report.pairing) == (WatchPhase::Joined, own.pairing);
     if own.is_replaced() || report.has_taken_over(own.pairing) {
@@ -256,11 +256,11 @@ mod tests {
         }
     }
 
-    fn outlook(now: Instant, report: Option<StandbyReport>) -> Outlook {
-        let mut outlook = Outlook::new(1, now);
-        outlook.standby.record(now, report);
-        outlook.witness.record(now, Some(()));
-        outlook
+    fn peer_status(now: Instant, report: Option<StandbyReport>) -> PeerStatus {
+        let mut peer_status = PeerStatus::new(1, now);
+        peer_status.standby.record(now, report);
+        peer_status.witness.record(now, Some(()));
+        peer_status
     }
 
     #[test]
@@ -268,23 +268,23 @@ mod tests {
         let now = Instant::now();
         let joined = report(WatchPhase::Joined, 2);
         for (own, report, expected) in [
-            (own(Phase::Alone, 1), report(WatchPhase::Waiting, 1), Some(Step::Offer)),
+            (own(Phase::Alone, 1), report(WatchPhase::Waiting, 1), Some(OwnerCommand::Offer)),
             (own(Phase::Alone, 2), joined, None),
             (own(Phase::Paired, 2), joined, None),
-            (own(Phase::Paired, 3), joined, Some(Step::Offer)),
+            (own(Phase::Paired, 3), joined, Some(OwnerCommand::Offer)),
             (
                 own(Phase::Paired, 2),
                 StandbyReport { has_unsettled_roles: true, ..joined },
-                Some(Step::Offer),
+                Some(OwnerCommand::Offer),
             ),
             (own(Phase::Paired, 2), report(WatchPhase::TookOver, 2), None),
             (own(Phase::Replaced, 2), report(WatchPhase::TakingOver(None), 2), None),
-            (own(Phase::Replaced, 2), report(WatchPhase::TookOver, 2), Some(Step::Offer)),
-            (own(Phase::Returning, 3), joined, Some(Step::Offer)),
-            (own(Phase::Returning, 2), joined, Some(Step::Return)),
+            (own(Phase::Replaced, 2), report(WatchPhase::TookOver, 2), Some(OwnerCommand::Offer)),
+            (own(Phase::Returning, 3), joined, Some(OwnerCommand::Offer)),
+            (own(Phase::Returning, 2), joined, Some(OwnerCommand::Return)),
         ] {
             assert_eq!(
-                outlook(now, Some(report)).next_step(&own, now),
+                peer_status(now, Some(report)).next_step(&own, now),
                 expected,
                 "{own:?} {report:?}"
             );
@@ -295,10 +295,10 @@ mod tests {
     fn an_owner_that_is_alone_pairs_after_unbroken_contact() {
         let start = Instant::now();
         let joined = Some(report(WatchPhase::Joined, 2));
-        let mut outlook = outlook(start, joined);
+        let mut peer_status = peer_status(start, joined);
         let mut step_at = |seconds| {
-            outlook.standby.record(start + SECOND * seconds, joined);
-            outlook.next_step(&own(Phase::Alone, 2), start + SECOND * seconds)
+            peer_status.standby.record(start + SECOND * seconds, joined);
+            peer_status.next_step(&own(Phase::Alone, 2), start + SECOND * seconds)
         };
         let mut with_gap = (1..20).chain(25..);
         assert_eq!(with_gap.find(|seconds| step_at(*seconds).is_some()), Some(55));
@@ -309,15 +309,15 @@ mod tests {
         let start = Instant::now();
         let later = start + SECOND * 4;
         let paired = own(Phase::Paired, 2);
-        let mut outlook = Outlook::new(1, start);
-        assert!(!outlook.is_cut_off(&paired, start), "a new leader has not asked yet");
-        assert!(outlook.is_cut_off(&paired, later));
-        assert!(!outlook.is_cut_off(&own(Phase::Alone, 2), later));
-        outlook.witness.record(later, Some(()));
-        assert!(!outlook.is_cut_off(&paired, later));
+        let mut peer_status = PeerStatus::new(1, start);
+        assert!(!peer_status.is_cut_off(&paired, start), "a new leader has not asked yet");
+        assert!(peer_status.is_cut_off(&paired, later));
+        assert!(!peer_status.is_cut_off(&own(Phase::Alone, 2), later));
+        peer_status.witness.record(later, Some(()));
+        assert!(!peer_status.is_cut_off(&paired, later));
         let mut strict = paired;
         strict.plan.terms.requires_standby = true;
-        assert!(outlook.is_cut_off(&strict, later));
+        assert!(peer_status.is_cut_off(&strict, later));
     }
 
     #[test]
@@ -325,23 +325,23 @@ mod tests {
         let now = Instant::now();
         let mut strict = own(Phase::Paired, 2);
         strict.plan.terms.requires_standby = true;
-        let mut outlook = outlook(now, Some(report(WatchPhase::Joined, 2)));
-        outlook.overdue = Some(Position { pairing: 2, through: 9 });
-        assert!(outlook.is_cut_off(&strict, now));
-        assert!(!outlook.is_cut_off(&own(Phase::Paired, 2), now), "the witness can allow it");
-        assert!(!outlook.is_cut_off(&OwnPlan { pairing: 3, ..strict }, now));
+        let mut peer_status = peer_status(now, Some(report(WatchPhase::Joined, 2)));
+        peer_status.overdue = Some(Position { pairing: 2, through: 9 });
+        assert!(peer_status.is_cut_off(&strict, now));
+        assert!(!peer_status.is_cut_off(&own(Phase::Paired, 2), now), "the witness can allow it");
+        assert!(!peer_status.is_cut_off(&OwnPlan { pairing: 3, ..strict }, now));
     }
 
     #[test]
     fn offers_without_effect_become_rare() {
         let start = Instant::now();
-        let mut outlook = Outlook::new(1, start);
+        let mut peer_status = PeerStatus::new(1, start);
         let is_offered = |ticks: &u32| {
             let now = start + TICK * *ticks;
-            outlook.standby.record(now, Some(report(WatchPhase::Waiting, 2)));
-            outlook
+            peer_status.standby.record(now, Some(report(WatchPhase::Waiting, 2)));
+            peer_status
                 .paced_step(&own(Phase::Paired, 2), now)
-                .inspect(|_| outlook.note_offer(now))
+                .inspect(|_| peer_status.note_offer(now))
                 .is_some()
         };
         let offered: Vec<u32> = (0..50).filter(is_offered).collect();
@@ -349,12 +349,12 @@ mod tests {
     }
 
     #[test]
-    fn each_obstacle_is_named() {
+    fn each_blocker_is_named() {
         let now = Instant::now();
         let joined = report(WatchPhase::Joined, 2);
         let paired = own(Phase::Paired, 2);
-        assert_eq!(outlook(now, Some(joined)).obstacle(&paired, now), None);
-        let silent = outlook(now, Some(joined)).obstacle(&paired, now + SECOND * 4);
+        assert_eq!(peer_status(now, Some(joined)).blocker(&paired, now), None);
+        let silent = peer_status(now, Some(joined)).blocker(&paired, now + SECOND * 4);
         assert_eq!(silent.unwrap(), "its standby us-west-2 does not respond");
         for (own, report, expected) in [
             (&paired, None, "us-west-2 lacks the plan"),
@@ -370,8 +370,8 @@ mod tests {
             (&own(Phase::Replaced, 2), Some(joined), "has taken over"),
             (&paired, Some(report(WatchPhase::TookOver, 2)), "has taken over"),
         ] {
-            let obstacle = outlook(now, report).obstacle(own, now).unwrap();
-            assert!(obstacle.contains(expected), "{obstacle}");
+            let blocker = peer_status(now, report).blocker(own, now).unwrap();
+            assert!(blocker.contains(expected), "{blocker}");
         }
     }
 }

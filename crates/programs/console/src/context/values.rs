@@ -7,12 +7,12 @@ use sha2::{Digest as _, Sha256};
 
 /// A mistake in a form, for the field with this name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Mistake {
+pub(crate) struct FieldError {
     pub(crate) field: String,
     pub(crate) message: String,
 }
 
-impl Mistake {
+impl FieldError {
     pub(crate) fn new(field: &str, message: impl Into<String>) -> Self {
         Self { field: field.to_owned(), message: message.into() }
     }
@@ -62,9 +62,9 @@ impl Values {
     }
 
     /// Returns the chosen option of a field as an enum of the API.
-    pub(crate) fn choice<T: FromStr>(&self, name: &str) -> Result<Option<T>, Mistake> {
+    pub(crate) fn choice<T: FromStr>(&self, name: &str) -> Result<Option<T>, FieldError> {
         let parsed = self.optional(name).map(str::parse).transpose();
-        parsed.map_err(|_| Mistake::new(name, "Choose one of the options."))
+        parsed.map_err(|_| FieldError::new(name, "Choose one of the options."))
     }
 
     /// Returns the lines of a text that are not empty, without the spaces around them.
@@ -78,9 +78,9 @@ impl Values {
     }
 
     /// Returns a number; `None` if the field is empty.
-    pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Mistake> {
+    pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, FieldError> {
         let parsed = self.optional(name).map(str::parse).transpose();
-        parsed.map_err(|_| Mistake::new(name, "This is not a number that fits here."))
+        parsed.map_err(|_| FieldError::new(name, "This is not a number that fits here."))
     }
 
     /// Returns an uploaded file that is not empty.

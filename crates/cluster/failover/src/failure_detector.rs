@@ -16,7 +16,7 @@ pub(crate) const TICK: Duration = Duration::from_millis(250);
 const TICK_MAX: Duration = Duration::from_millis(750);
 
 #[derive(Debug, Default)]
-pub(crate) struct Hearing(Mutex<Heard>);
+pub(crate) struct FailureDetector(Mutex<Heard>);
 
 #[derive(Debug, Default)]
 struct Heard {
@@ -31,7 +31,7 @@ struct Heartbeat {
     token: Option<u64>,
 }
 
-impl Hearing {
+impl FailureDetector {
     fn lock(&self) -> MutexGuard<'_, Heard> {
         self.0.lock()
     }
@@ -91,23 +91,23 @@ mod tests {
 
     #[test]
     fn only_a_heartbeat_that_repeats_the_last_answer_ends_a_silence() {
-        let hearing = Hearing::default();
-        let first = hearing.hear(&owner(), 0);
-        let lost = hearing.hear(&owner(), first);
-        hearing.advance(TICK);
-        let next = hearing.hear(&owner(), first);
+        let failure_detector = FailureDetector::default();
+        let first = failure_detector.hear(&owner(), 0);
+        let lost = failure_detector.hear(&owner(), first);
+        failure_detector.advance(TICK);
+        let next = failure_detector.hear(&owner(), first);
         assert_ne!(next, lost);
-        assert_eq!(hearing.silence(&owner()), TICK);
-        hearing.hear(&owner(), next);
-        assert_eq!(hearing.silence(&owner()), Duration::ZERO);
+        assert_eq!(failure_detector.silence(&owner()), TICK);
+        failure_detector.hear(&owner(), next);
+        assert_eq!(failure_detector.silence(&owner()), Duration::ZERO);
     }
 
     #[test]
     fn neither_a_pause_nor_the_time_of_another_leader_is_a_silence() {
-        let hearing = Hearing::default();
-        hearing.advance(Duration::from_hours(1));
-        assert_eq!(hearing.silence(&owner()), TICK_MAX);
-        hearing.begin(2);
-        assert_eq!(hearing.silence(&owner()), Duration::ZERO);
+        let failure_detector = FailureDetector::default();
+        failure_detector.advance(Duration::from_hours(1));
+        assert_eq!(failure_detector.silence(&owner()), TICK_MAX);
+        failure_detector.begin(2);
+        assert_eq!(failure_detector.silence(&owner()), Duration::ZERO);
     }
 }

@@ -16,7 +16,7 @@ use meridian_api_types::console::{CallerDescription, DescribeCaller};
 use meridian_model::{Region, Timestamp};
 pub(crate) use reads::{Items, Permissions};
 use tokio::time::Instant;
-pub(crate) use values::{Mistake, Values};
+pub(crate) use values::{FieldError, Values};
 
 use crate::client::{Client, Failure, Kind, command_line};
 use crate::settings::{Access, Operator, Settings};
@@ -32,7 +32,7 @@ pub(crate) const ACTION: &str = "action";
 
 /// One request of a browser.
 #[derive(Clone)]
-pub(crate) struct Visit {
+pub(crate) struct RequestContext {
     pub(crate) client: Client,
     pub(crate) segments: Vec<String>,
     pub(crate) parameters: Vec<(String, String)>,
@@ -49,19 +49,19 @@ pub(crate) struct Visit {
     /// `None` for an operator, and if the Region has never answered.
     pub(crate) caller: Option<CallerDescription>,
     /// The reason why the Region cannot make changes, with the remedy.
-    pub(crate) obstacle: Option<String>,
+    pub(crate) blocker: Option<String>,
     /// The warnings that this browser doesn't want to see again.
     pub(crate) dismissed: Dismissed,
 }
 
-impl Visit {
+impl RequestContext {
     /// Starts the time of the page, and finds out who the caller is.
     pub(crate) async fn begin(mut self) -> Self {
         let started = Instant::now();
         if self.client.credentials.is_some() {
             self.deadline = started + CALLER_TIME;
             let answer = self.read(DescribeCaller {}).await;
-            self.obstacle = obstacle(self.region(), answer.as_ref().map(|it| it.has_leader));
+            self.blocker = blocker(self.region(), answer.as_ref().map(|it| it.has_leader));
             let known =
                 self.or_last(self.region(), format!("caller {}", self.region()), answer).ok();
             let now = self.now();
@@ -170,7 +170,7 @@ impl Visit {
     }
 }
 
-fn obstacle(region: &Region, has_leader: Result<bool, &Failure>) -> Option<String> {
+fn blocker(region: &Region, has_leader: Result<bool, &Failure>) -> Option<String> {
     match has_leader {
         Ok(true) => None,
         Ok(false) => Some(format!(

@@ -6,7 +6,7 @@ use meridian_api_types::console::{CheckPermissions, Permission};
 use meridian_model::{ListAliasesRequest, Region, Timestamp};
 
 use crate::client::{ApiRequest, Failure, ListPage, need};
-use crate::visit::{Known, Visit};
+use crate::context::{Known, RequestContext};
 
 /// The most pages of one list.
 const PAGES_MAX: usize = 20;
@@ -30,7 +30,7 @@ pub(crate) struct Items<T> {
     pub(crate) is_partial: bool,
 }
 
-impl Visit {
+impl RequestContext {
     /// Waits for `work` until the deadline of the page. `who` names the one that is silent then.
     pub(crate) async fn in_time<T>(
         &self,
