@@ -2,6 +2,7 @@
 //!
 //! For `meridian dev` and for tests. Nodes can be stopped, killed and started again.
 
+use futures::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::net::{IpAddr, SocketAddr};
@@ -86,7 +87,9 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Returns an error if the folder is in use or damaged, or a node cannot be started.
-    pub async fn start(config: LocalClusterConfig) -> Result<Self> {
+    #[must_use]
+    pub fn start(config: LocalClusterConfig) -> BoxFuture<'static, Result<Self>> {
+Box::pin(async move {
         ensure!(!config.regions.is_empty(), "a cluster has at least one Region");
         private_folder(&config.data_dir)?;
         let lock = lock_folder(&config.data_dir)?;
@@ -120,6 +123,7 @@ impl LocalCluster {
         }
         cluster.start_all().await?;
         Ok(cluster)
+})
     }
 
     async fn start_witness(&mut self, name: NodeName) -> Result<()> {
@@ -211,33 +215,44 @@ impl LocalCluster {
     }
 
     /// Stops a node cleanly; nothing happens if it does not run.
-    pub async fn stop(&mut self, name: &NodeName) {
+    #[must_use]
+    pub fn stop<'a>(&'a mut self, name: &'a NodeName) -> BoxFuture<'a, ()> {
+Box::pin(async move {
         if let Some(node) = self.take(name) {
             node.shutdown().await;
         }
+})
     }
 
     /// Stops a node like a crash.
-    pub async fn kill(&mut self, name: &NodeName) {
+    #[must_use]
+    pub fn kill<'a>(&'a mut self, name: &'a NodeName) -> BoxFuture<'a, ()> {
+Box::pin(async move {
         if let Some(node) = self.take(name) {
             node.halt().await;
         }
+})
     }
 
     /// Stops every node of a Region, to simulate its loss; returns their number.
-    pub async fn stop_region(&mut self, region: &Region) -> usize {
+    #[must_use]
+    pub fn stop_region<'a>(&'a mut self, region: &'a Region) -> BoxFuture<'a, usize> {
+Box::pin(async move {
         let names: Vec<NodeName> = self.nodes_of(region).map(|node| node.name().clone()).collect();
         let nodes: Vec<Node> = names.iter().filter_map(|name| self.take(name)).collect();
         let stopped = nodes.len();
         futures::future::join_all(nodes.into_iter().map(Node::shutdown_with_region)).await;
         stopped
+})
     }
 
     /// Starts the stopped nodes of a Region; returns their number.
     ///
     /// # Errors
     /// Returns an error if a node cannot be started; the nodes before it keep running.
-    pub async fn start_region(&mut self, region: &Region) -> Result<usize> {
+    #[must_use]
+    pub fn start_region<'a>(&'a mut self, region: &'a Region) -> BoxFuture<'a, Result<usize>> {
+Box::pin(async move {
         let names: Vec<NodeName> = self
             .names()
             .into_iter()
@@ -247,6 +262,7 @@ impl LocalCluster {
             self.restart(name).await?;
         }
         Ok(names.len())
+})
     }
 
     fn take(&mut self, name: &NodeName) -> Option<Node> {
@@ -258,7 +274,9 @@ impl LocalCluster {
     ///
     /// # Errors
     /// Returns an error if the node runs already or cannot be started.
-    pub async fn restart(&mut self, name: &NodeName) -> Result<()> {
+    #[must_use]
+    pub fn restart<'a>(&'a mut self, name: &'a NodeName) -> BoxFuture<'a, Result<()>> {
+Box::pin(async move {
         if self.nodes.contains_key(name) {
             bail!("{name} runs already");
         }
@@ -268,6 +286,7 @@ impl LocalCluster {
         let node = Node::start(self.setup(name, tls, listener)?).await?;
         self.insert(node);
         Ok(())
+})
     }
 
     /// Waits until every running node has been ready and knows the home Region of identities. On a
@@ -340,7 +359,9 @@ impl LocalCluster {
     }
 
     /// Stops every node cleanly.
-    pub async fn shutdown(mut self) {
+    #[must_use]
+    pub fn shutdown(mut self) -> BoxFuture<'static, ()> {
+Box::pin(async move {
         // before the nodes stop: flushing usage records needs leaders
         futures::future::join_all(
             self.nodes.values().map(|node| node.services().kms.flush_usage()),
@@ -352,6 +373,7 @@ impl LocalCluster {
             witness.shutdown().await;
         }
         stop_key_workers(self.key_workers).await;
+})
     }
 
     async fn bind(&self, name: &NodeName, address: SocketAddr) -> Result<(PeerTls, PeerListener)> {

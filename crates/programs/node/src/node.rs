@@ -1,5 +1,6 @@
 //! Wiring of one node: storage, Raft group, links, services, audit trail and peer listener.
 
+use futures::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -104,7 +105,9 @@ impl Node {
     ///
     /// # Errors
     /// Names the part that could not be started, and the reason.
-    pub async fn start(setup: NodeSetup) -> Result<Self> {
+    #[must_use]
+    pub fn start(setup: NodeSetup) -> BoxFuture<'static, Result<Self>> {
+Box::pin(async move {
         let name = setup.tls.name().clone();
         let region = name.region.clone();
         let mut storage =
@@ -172,6 +175,7 @@ impl Node {
         });
         let schedule = tokio::spawn(run_background(services.clone(), monitor, shipping));
         Ok(Self { name, services, group, replicator, server, schedule, trail })
+})
     }
 
     /// Returns the name of the node.
@@ -199,20 +203,26 @@ impl Node {
     }
 
     /// Transfers leadership, and stops cleanly.
-    pub async fn shutdown(mut self) {
+    #[must_use]
+    pub fn shutdown(mut self) -> BoxFuture<'static, ()> {
+Box::pin(async move {
         self.stop_background_work().await;
         self.services.kms.flush_usage().await;
         self.replicator.shutdown().await;
         self.group.shutdown().await;
         self.finish().await;
+})
     }
 
     /// Stops cleanly together with all nodes of its Region, without a transfer of leadership.
-    pub async fn shutdown_with_region(mut self) {
+    #[must_use]
+    pub fn shutdown_with_region(mut self) -> BoxFuture<'static, ()> {
+Box::pin(async move {
         self.stop_background_work().await;
         self.replicator.shutdown().await;
         self.group.close().await;
         self.finish().await;
+})
     }
 
     /// Returns once the work has ended, so that it can't mistake the stop for a failure.

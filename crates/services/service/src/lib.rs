@@ -20,6 +20,8 @@
 //! | [`node`] | the context that all services share |
 //! | [`authorization`], [`credentials`] | decisions about keys and credentials, without I/O |
 //!
+//! Large public futures are boxed. Otherwise every crate that awaits one would compile it again.
+//!
 //! Not here: HTTP and signatures (see `server` and `aws_protocol`), and the Raft engine (see
 //! `consensus`).
 

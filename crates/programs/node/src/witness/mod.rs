@@ -4,6 +4,7 @@
 
 mod process;
 
+use futures::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -63,7 +64,9 @@ impl WitnessNode {
     ///
     /// # Errors
     /// Names the part that could not be started, and the reason.
-    pub async fn start(setup: WitnessSetup) -> Result<Self> {
+    #[must_use]
+    pub fn start(setup: WitnessSetup) -> BoxFuture<'static, Result<Self>> {
+Box::pin(async move {
         let name = setup.tls.name().clone();
         let cluster_id = &setup.notary.cluster_id;
         let storage = open_storage(&setup.data_dir, cluster_id, &name, Partition::Aws).await?;
@@ -99,16 +102,20 @@ impl WitnessNode {
             work: AbortOnDropHandle::new(work),
             trail,
         })
+})
     }
 
     /// Transfers leadership, and stops cleanly.
-    pub async fn shutdown(self) {
+    #[must_use]
+    pub fn shutdown(self) -> BoxFuture<'static, ()> {
+Box::pin(async move {
         drop(self.work);
         self.group.shutdown().await;
         self.server.shutdown().await;
         if let Err(error) = self.trail.close().await {
             tracing::warn!(%error, "the audit trail could not be closed cleanly");
         }
+})
     }
 }
 

@@ -27,6 +27,7 @@ mod state_log;
 mod status;
 mod supersession;
 
+use futures::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -83,11 +84,13 @@ impl Admin {
     ///
     /// # Errors
     /// The reason for the refusal; `ValidationException` if the request is not valid.
-    pub async fn administer(
+    #[must_use]
+    pub fn administer(
         &self,
         operator: Operator,
         request: Administration,
-    ) -> Result<Response, ServiceError> {
+    ) -> BoxFuture<'_, Result<Response, ServiceError>> {
+Box::pin(async move {
         let service = self.clone();
         let task = self.node.detach(async move {
             let answer = service.execute_on_any_node(&operator, &request).await;
@@ -104,6 +107,7 @@ impl Admin {
             tracing::error!(%panic, "the task for an operator's request panicked or was cancelled");
             Err(ServiceError::internal())
         })
+})
     }
 
     pub(crate) async fn execute_on_any_node(

@@ -3,6 +3,7 @@
 //! Gauges are computed when Prometheus reads the metrics. The keys of the Region are counted in the
 //! background, because that takes longer.
 
+use futures::future::BoxFuture;
 use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -50,7 +51,9 @@ impl Monitor {
     }
 
     /// Logs changes until the node is dropped.
-    pub async fn run(self) {
+    #[must_use]
+    pub fn run(self) -> BoxFuture<'static, ()> {
+Box::pin(async move {
         let Some(mut log) = self.admin.upgrade().map(|admin| StateLog::new(admin.node.state()))
         else {
             return;
@@ -71,6 +74,7 @@ impl Monitor {
             }
             log.log_changes(observe(&admin, state, self.pending()));
         }
+})
     }
 
     fn pending(&self) -> PendingCounts {

@@ -1,5 +1,6 @@
 //! Requests about backups, and the status of backups and restores.
 
+use futures::future::BoxFuture;
 use std::sync::Arc;
 
 use meridian_api_types::admin::{LISTED_MAX, Listed, MissingChange, RecoveryStatus, Response};
@@ -30,7 +31,9 @@ impl Admin {
     ///
     /// # Errors
     /// If the node is sealed or has the wrong root key, or the Region has no leader.
-    pub async fn backup_source(&self) -> Result<BackupSource, ServiceError> {
+    #[must_use]
+    pub fn backup_source(&self) -> BoxFuture<'_, Result<BackupSource, ServiceError>> {
+Box::pin(async move {
         self.node.ring()?; // a sealed node says so without waiting for a leader
         let at = self.node.now();
         self.node.catch_up_or(no_leader).await?;
@@ -38,6 +41,7 @@ impl Admin {
         let state = self.node.state();
         let ring = Arc::clone(self.node.shared_ring()?);
         Ok(BackupSource { state, at, log_index, ring })
+})
     }
 
     pub(super) async fn record_backup(&self, at_ms: u64, node: u64) -> Result<Response, Rejected> {

@@ -1,5 +1,6 @@
 //! The recipient of backups, which the state of the Region holds, so that all nodes use the same.
 
+use futures::future::BoxFuture;
 use std::collections::BTreeSet;
 
 use meridian_api_types::admin::{Operator, Response};
@@ -30,7 +31,9 @@ impl Admin {
 
     /// Makes the key in the file of this node the recipient, if this node leads, all nodes have the
     /// same file, and the key was never the recipient.
-    pub async fn adopt_recovery_key(&self, key: &TransportPublicKey) {
+    #[must_use]
+    pub fn adopt_recovery_key<'a>(&'a self, key: &'a TransportPublicKey) -> BoxFuture<'a, ()> {
+Box::pin(async move {
         let state = self.node.state();
         let fingerprint = meridian_crypto::backup::fingerprint(key);
         let is_new = state.has_safeguards() && !state.knows_recovery_key(&fingerprint);
@@ -45,6 +48,7 @@ impl Admin {
                 );
             }
         }
+})
     }
 
     /// Returns the fingerprint that each member has reported.

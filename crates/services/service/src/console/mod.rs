@@ -5,6 +5,7 @@ mod other_regions;
 mod permissions;
 mod sign_in;
 
+use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -67,11 +68,13 @@ impl ConsoleBackend {
     ///
     /// # Errors
     /// The error for the caller.
-    pub async fn call_monitoring(
+    #[must_use]
+    pub fn call_monitoring(
         &self,
         context: CallContext,
         call: MonitoringCall,
-    ) -> Result<Value, ServiceError> {
+    ) -> BoxFuture<'_, Result<Value, ServiceError>> {
+Box::pin(async move {
         match call.operation.work {
             Work::OfNode | Work::InOtherRegion => {
                 self.monitoring
@@ -84,6 +87,7 @@ impl ConsoleBackend {
                 self.monitoring.call(context, call).await
             }
         }
+})
     }
 
     async fn execute_on_node(

@@ -1,5 +1,6 @@
 //! The beginning of a session of the console, and its use.
 
+use futures::future::BoxFuture;
 use std::net::IpAddr;
 
 use base64::Engine as _;
@@ -45,7 +46,9 @@ impl ConsoleBackend {
     ///
     /// # Errors
     /// The credentials are wrong, or this node cannot check them.
-    pub async fn sign_in(&self, given: SignIn<'_>) -> Result<TemporaryCredentials, SignInError> {
+    #[must_use]
+    pub fn sign_in<'a>(&'a self, given: SignIn<'a>) -> BoxFuture<'a, Result<TemporaryCredentials, SignInError>> {
+Box::pin(async move {
         let SignIn { access_key_id, session_token, .. } = given;
         let key = self
             .authenticator
@@ -65,6 +68,7 @@ impl ConsoleBackend {
         };
         self.record_sign_in(&key.caller, given, session.is_ok()).await?;
         session
+})
     }
 
     /// Opens a session of a user or role without its credentials. It works only in a cluster for

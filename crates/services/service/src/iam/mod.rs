@@ -43,6 +43,7 @@ mod simulation;
 mod tags;
 mod web_identity;
 
+use futures::future::BoxFuture;
 use std::sync::Arc;
 
 use futures::FutureExt;
@@ -91,12 +92,14 @@ impl Iam {
     ///
     /// # Errors
     /// The errors of IAM and STS.
-    pub async fn query(
+    #[must_use]
+    pub fn query(
         &self,
         context: CallContext,
         service: meridian_aws_protocol::sigv4::Service,
         form: Form,
-    ) -> Result<ActionOutput, QueryError> {
+    ) -> BoxFuture<'_, Result<ActionOutput, QueryError>> {
+Box::pin(async move {
         let iam = self.clone();
         let task =
             self.node.detach(async move { iam.query_and_record(&context, service, &form).await });
@@ -107,6 +110,7 @@ impl Iam {
             );
             Err(QueryError::internal())
         })
+})
     }
 
     async fn query_and_record(

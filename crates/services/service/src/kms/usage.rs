@@ -8,6 +8,7 @@
 //! these are at most the uses of the last [`FLUSH_INTERVAL`]. A read returns the stored uses, and
 //! those in the memory of the node that answers it.
 
+use futures::future::BoxFuture;
 use std::time::Duration;
 
 use meridian_identity::CallContext;
@@ -65,9 +66,12 @@ impl Kms {
     }
 
     /// Sends the noted uses to the leader before an orderly shutdown.
-    pub async fn flush_usage(&self) {
+    #[must_use]
+    pub fn flush_usage(&self) -> BoxFuture<'_, ()> {
+Box::pin(async move {
         // Uses that are not stored in time are lost, see the documentation of this module.
         let _ = tokio::time::timeout(FLUSH_AT_STOP, self.flush_noted_uses()).await;
+})
     }
 
     /// Sends the noted uses to the leader. Returns true if all of them are stored.

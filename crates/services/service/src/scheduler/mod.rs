@@ -10,6 +10,7 @@ mod greetings;
 mod immediate;
 pub(crate) mod plans;
 
+use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -77,7 +78,9 @@ impl Scheduler {
     }
 
     /// Runs the scheduled work until the future is dropped.
-    pub async fn run_schedule(&self) {
+    #[must_use]
+    pub fn run_schedule(&self) -> BoxFuture<'_, ()> {
+Box::pin(async move {
         tokio::join!(
             self.run_due_work(),
             self.kms.run_usage_flush(),
@@ -92,6 +95,7 @@ impl Scheduler {
             self.run_divergence_records(),
             self.monitoring.run_position_store()
         );
+})
     }
 
     async fn run_due_work(&self) {

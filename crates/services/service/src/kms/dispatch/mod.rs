@@ -4,6 +4,7 @@ mod changes;
 pub(crate) mod managed_keys;
 mod reads;
 
+use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -42,11 +43,13 @@ impl Kms {
     ///
     /// # Errors
     /// The exceptions of the KMS API.
-    pub async fn call(
+    #[must_use]
+    pub fn call(
         &self,
         context: CallContext,
         request: Request,
-    ) -> Result<Vec<u8>, ServiceError> {
+    ) -> BoxFuture<'_, Result<Vec<u8>, ServiceError>> {
+Box::pin(async move {
         let is_change = Route::of(request.operation()) == Route::Change;
         if is_change || self.needs_managed_key(&context, &request) {
             return self.begin_change(context, request).await.unwrap_or_else(|panic| {
@@ -55,6 +58,7 @@ impl Kms {
             });
         }
         self.execute_and_count(&context, &request).await
+})
     }
 
     /// Starts a change in a separate task. This is a separate function so that the futures of other

@@ -4,6 +4,7 @@
 //! can be decrypted by the next. Each step is chosen from the state, so seeding can be repeated
 //! after an interruption.
 
+use futures::future::BoxFuture;
 use meridian_crypto::KeyMaterial;
 use meridian_model::{
     AccountId, AliasName, CreateKeyRequest, ErrorCode, KeyId, KeySpec, KeyState, OriginType,
@@ -130,7 +131,9 @@ impl Kms {
     ///
     /// # Errors
     /// If the Region refuses a change.
-    pub async fn seed(&self, seed: &SeedKey) -> Result<bool, ServiceError> {
+    #[must_use]
+    pub fn seed<'a>(&'a self, seed: &'a SeedKey) -> BoxFuture<'a, Result<bool, ServiceError>> {
+Box::pin(async move {
         loop {
             let op = match self.next_step(&self.node.state(), seed)? {
                 SeedStep::Commit(op) if self.node.is_leader() && self.node.is_fresh() => op,
@@ -143,6 +146,7 @@ impl Kms {
                 Err(Rejected::Refused(error)) => return Err(error),
             }
         }
+})
     }
 
     /// Returns whether `region` has the key of `seed` or will get it, as far as this Region knows.
