@@ -7,9 +7,7 @@ FROM ${RUST_IMAGE} AS build
 
 # `release`, or `dev`, which compiles sooner and runs slower.
 ARG PROFILE=release
-# The link-time optimization of the packages needs more memory than Docker Desktop has by default.
-ENV CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 \
-    CARGO_PROFILE_RELEASE_DEBUG=0 CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0
+ENV CARGO_INCREMENTAL=0
 WORKDIR /source
 COPY . .
 RUN cargo build --locked --package meridian --bin meridian --profile "${PROFILE}" \

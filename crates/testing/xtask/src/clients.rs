@@ -80,7 +80,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let programs = choose(all, &options.names)?;
     let binary = match &options.binary {
         Some(path) => std::path::absolute(path).context("invalid --binary")?,
-        None => image::build_selection(&["--workspace", "--bins"])?,
+        None => image::build_selection(&["--workspace", "--bins", image::TEST_FEATURES])?,
     };
     let results = test(&programs, &binary)?;
     println!("{}", results.counts);

@@ -25,7 +25,7 @@ pub(crate) struct Options {
     pub(crate) hsm_module: Vec<PathBuf>,
 }
 
-/// A Cargo profile.
+/// The kind of build.
 #[derive(Clone, Copy, clap::ValueEnum)]
 pub(crate) enum Profile {
     Release,
@@ -33,9 +33,10 @@ pub(crate) enum Profile {
 }
 
 impl Profile {
+    /// Returns the name of the profile in `Cargo.toml`.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Self::Release => "release",
+            Self::Release => "packaged",
             Self::Dev => "dev",
         }
     }
@@ -81,11 +82,14 @@ pub(crate) fn has_docker_engine() -> bool {
 /// Builds only the `meridian` binary, with this profile. The `--version` of an optimized one
 /// contains the commit; the other one is that of `cargo dev`.
 pub(crate) fn binary(profile: Profile) -> Result<PathBuf> {
-    let mut cargo = command::cargo();
-    if matches!(profile, Profile::Release) {
-        cargo.envs(commit().map(|commit| ("MERIDIAN_COMMIT", commit)));
+    match profile {
+        Profile::Dev => build_selection(&DEV_SELECTION),
+        Profile::Release => {
+            let mut cargo = command::cargo();
+            cargo.envs(commit().map(|commit| ("MERIDIAN_COMMIT", commit)));
+            build_with(cargo, &[&BINARY[..], &["--profile", profile.name()]].concat())
+        }
     }
-    build_with(cargo, &[&DEV_SELECTION[..], &["--profile", profile.name()]].concat())
 }
 
 fn commit() -> Option<String> {
@@ -94,8 +98,12 @@ fn commit() -> Option<String> {
     output.ok().map(|commit| commit.trim().to_owned())
 }
 
+/// The Cargo selection of the `meridian` binary.
+pub(crate) const BINARY: [&str; 2] = ["--package=meridian", "--bin=meridian"];
+/// Lets unoptimized builds share their dependencies; see `crates/testing/test_features`.
+pub(crate) const TEST_FEATURES: &str = "--features=meridian/test-features";
 /// The Cargo selection of `cargo dev`.
-pub(crate) const DEV_SELECTION: [&str; 4] = ["--package", "meridian", "--bin", "meridian"];
+pub(crate) const DEV_SELECTION: [&str; 3] = [BINARY[0], BINARY[1], TEST_FEATURES];
 
 /// Builds the Cargo selection `what`. Returns the path of the `meridian` binary as Cargo reports
 /// it, because it depends on the configured target folder and triple.

@@ -40,5 +40,5 @@ fn build(commit: &str, folder: &Path) -> Result<PathBuf> {
     let mut cargo = command::cargo();
     cargo.current_dir(folder).env("CARGO_TARGET_DIR", folder.join("target"));
     cargo.env("CARGO_PROFILE_DEV_DEBUG", "0").env("CARGO_INCREMENTAL", "0");
-    image::build_with(cargo, &image::DEV_SELECTION)
+    image::build_with(cargo, &image::BINARY)
 }

@@ -13,7 +13,7 @@ use crate::{chaos, command, hsm_agent, image, tools};
 
 /// Everything that the tests need. Another selection would choose other features of shared
 /// dependencies, and compile these again.
-const SELECTION: [&str; 3] = ["--workspace", "--bins", "--tests"];
+const SELECTION: [&str; 4] = ["--workspace", "--bins", "--tests", image::TEST_FEATURES];
 
 /// The programs under test.
 #[derive(Serialize, Deserialize)]
@@ -35,7 +35,7 @@ pub(super) fn build() -> Result<Ending> {
 
     let mut list = command::command(tools::NEXTEST.path()?);
     list.args(["nextest", "list", "--workspace", "--tests", "--locked", "--cargo-quiet"]);
-    list.args(["--list-type=binaries-only", "--message-format=json"]);
+    list.args([image::TEST_FEATURES, "--list-type=binaries-only", "--message-format=json"]);
     fs::write(test_programs_file(), command::output_of(&mut list)?)?;
     let mut metadata = command::cargo();
     metadata.args(["metadata", "--format-version=1", "--all-features", "--locked", "--quiet"]);

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 
 use super::outcome::Ending;
 use super::targets;
-use crate::{alerts, command, dependency_order, layers, python, tools};
+use crate::{alerts, command, dependency_order, image, layers, python, tools};
 
 pub(super) fn toolchain() -> Result<Ending> {
     let version = command::output_of(command::cargo().arg("--version"))?;
@@ -105,14 +105,14 @@ pub(super) fn advisories() -> Result<Ending> {
 
 pub(super) fn clippy() -> Result<Ending> {
     let arguments = ["--workspace", "--all-targets", "--locked", "--quiet", "--", "-D", "warnings"];
-    Ending::of_command(command::cargo().arg("clippy").args(arguments))
+    Ending::of_command(command::cargo().args(["clippy", image::TEST_FEATURES]).args(arguments))
 }
 
 pub(super) fn links() -> Result<Ending> {
     let mut doc = command::cargo();
     doc.args(["doc", "--no-deps", "--document-private-items", "--locked", "--quiet"]);
     // With examples, dependencies have the same features as for clippy, which has checked them.
-    doc.args(["--workspace", "--lib", "--bin=xtask", "--examples"]);
+    doc.args(["--workspace", "--lib", "--bin=xtask", "--examples", image::TEST_FEATURES]);
     // Private items are documented as well, so links to them work.
     Ending::of_command(doc.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links"))
 }

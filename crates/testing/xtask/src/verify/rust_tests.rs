@@ -13,7 +13,7 @@ use super::outcome::{Ending, Findings};
 use super::plan::Tier;
 use crate::chaos::released;
 use crate::counts::Runner;
-use crate::{command, simulate, tools, workspace};
+use crate::{command, image, simulate, tools, workspace};
 
 // Filters of nextest.
 const PROCESSES: &str = "(package(=meridian) + package(=meridian-chaos)) & kind(test)";
@@ -104,7 +104,7 @@ fn run(
 
 pub(super) fn doctests(findings: &mut Findings) -> Result<Ending> {
     let arguments = ["test", "--doc", "--workspace", "--locked", "--quiet", "--no-fail-fast"];
-    findings.run(Runner::Libtest, command::cargo().args(arguments))
+    findings.run(Runner::Libtest, command::cargo().args(arguments).arg(image::TEST_FEATURES))
 }
 
 pub(super) fn large_state(findings: &mut Findings) -> Result<Ending> {
