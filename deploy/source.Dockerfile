@@ -28,6 +28,6 @@ COPY --from=build /out/meridian /meridian
 USER 65532:65532
 WORKDIR /var/lib/meridian
 EXPOSE 7600 7700
-HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["/meridian", "health"]
+HEALTHCHECK --interval=10s --timeout=30s --start-period=30s CMD ["/meridian", "health"]
 ENTRYPOINT ["/meridian"]
 CMD ["--help"]

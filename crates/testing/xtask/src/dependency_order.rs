@@ -1,159 +1,142 @@
-//! Check of the dependencies between the crates of the workspace. A crate may use only crates that
-//! are before it in [`ORDER`].
+//! Checks the dependencies between the crates of the workspace.
 //!
-//! Dependencies of tests count as well, because they can also create cycles. The source is `cargo
-//! metadata`.
-//!
-//! Always true: the check fails for a crate of the workspace that is not in the order.
+//! The folder of a crate is its group. A crate may use its own group and the lower ones, and its
+//! tests may also use the group `testing`. Cargo itself refuses cycles.
 
-use std::fmt::Write as _;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
-use anyhow::{Context, Result};
-use serde_json::Value;
+use anyhow::Result;
 
-use crate::command;
+use crate::metadata::{self, Dependency, Kind};
+use crate::workspace;
 
-/// The order of the crates. Each crate may use the ones before it.
-const ORDER: [&str; 46] = [
-    "meridian-fuzz-support",
-    "meridian-ledger",
-    "meridian-protocol-model",
-    "meridian-model",
-    "meridian-crypto",
-    "meridian-policy",
-    "meridian-state",
-    "meridian-system",
-    "meridian-aws-protocol",
-    "meridian-pki",
-    "meridian-storage",
-    "meridian-consensus",
-    "meridian-replication",
-    "meridian-identity",
-    "meridian-audit",
-    "meridian-api-types",
-    "meridian-failover",
-    "meridian-client",
-    "meridian-conformance",
-    "meridian-kubernetes",
-    "meridian-hsm-agent",
-    "meridian-key-stores",
-    "meridian-seals",
-    "meridian-backup",
-    "meridian-deployment",
-    "meridian-event-patterns",
-    "meridian-monitoring",
-    "meridian-fuzz",
-    "meridian-service",
-    "meridian-server",
-    "meridian-xks-proxy",
-    "meridian-admin",
-    "meridian-faults",
-    "meridian-reports",
-    "meridian-console",
-    "meridian-gateway",
-    "meridian-node",
-    "meridian-recovery",
-    "meridian-dev",
-    "meridian-fixture",
-    "meridian-chaos-run",
-    "meridian-bench",
-    "meridian",
-    "meridian-testkit",
-    "meridian-sdk-tests",
-    "meridian-chaos",
+/// The groups, from the lowest to the highest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Group {
+    Core,
+    Platform,
+    Cluster,
+    Services,
+    Programs,
+    Devtools,
+    Cli,
+    Testing,
+}
+
+/// The folder of each group. `cli` and `fixture` keep the paths that users know.
+const FOLDERS: [(&str, Group); 11] = [
+    ("crates/core", Group::Core),
+    ("crates/platform", Group::Platform),
+    ("crates/cluster", Group::Cluster),
+    ("crates/services", Group::Services),
+    ("crates/programs", Group::Programs),
+    ("crates/devtools", Group::Devtools),
+    ("crates/fixture", Group::Devtools),
+    ("crates/cli", Group::Cli),
+    ("crates/testing", Group::Testing),
+    ("chaos", Group::Testing),
+    ("tests", Group::Testing),
 ];
 
-/// Crates without I/O, clock and random number generator.
-const PURE: [&str; 5] = [
-    "meridian-model",
-    "meridian-crypto",
-    "meridian-policy",
-    "meridian-state",
-    "meridian-event-patterns",
-];
-
-/// Crates that a pure crate must not use directly: runtimes, network protocols, storage engines and
-/// logging.
+/// Runtimes, network protocols, storage engines and logging, which the core must not use.
 const IMPURE: [&str; 9] =
     ["tokio", "hyper", "tonic", "rustls", "openraft", "sled", "raft-log", "tracing", "async-trait"];
 
-/// The crate of the project tasks. It is not part of the product and uses none of its crates.
-const TASKS: &str = "xtask";
+/// Programs that are clients of a cluster. They must not depend on [`RAFT`], even indirectly.
+const CLIENTS: [&str; 5] = [
+    "meridian-admin",
+    "meridian-console",
+    "meridian-gateway",
+    "meridian-kubernetes",
+    "meridian-xks-proxy",
+];
+const RAFT: &str = "meridian-consensus";
 
-/// Returns the forbidden dependencies in this workspace, one sentence per line; an empty text if
-/// there are none.
-pub(crate) fn forbidden_dependencies() -> Result<String> {
-    let json = command::output_of(command::cargo().args([
-        "metadata",
-        "--no-deps",
-        "--format-version",
-        "1",
-        "--locked",
-    ]))?;
-    let metadata: Value =
-        serde_json::from_str(&json).context("cargo metadata did not write JSON")?;
-    let mut faults = String::new();
-    for package in metadata["packages"].as_array().context("cargo metadata names no packages")? {
-        let name = package["name"].as_str().unwrap_or_default();
-        let dependencies =
-            package["dependencies"].as_array().map(Vec::as_slice).unwrap_or_default();
-        for fault in dependencies
-            .iter()
-            .filter_map(|used| fault(name, used["name"].as_str().unwrap_or_default()))
-        {
-            let _ = writeln!(faults, "  {fault}"); // writing to a String cannot fail
-        }
-        if position_in_order(name).is_none() && name != TASKS {
-            let _ = writeln!(
-                faults,
-                "  {name} has no place in the order of crates \
-                 (crates/testing/xtask/src/dependency_order.rs)"
-            );
+/// Returns one sentence for each forbidden dependency in this workspace.
+pub(crate) fn forbidden_dependencies() -> Result<Vec<String>> {
+    let packages = metadata::packages()?;
+    let mut faults = Vec::new();
+    let mut groups = BTreeMap::new();
+    for package in &packages {
+        match group_of(package.manifest_path.strip_prefix(workspace::root())?) {
+            Some(group) => drop(groups.insert(package.name.as_str(), group)),
+            None => faults.push(format!("{} is not in the folder of a group", package.name)),
         }
     }
+    for package in &packages {
+        let Some(&group) = groups.get(package.name.as_str()) else { continue };
+        for used in &package.dependencies {
+            if let Some(reason) = objection(group, used, groups.get(used.name.as_str()).copied()) {
+                faults.push(format!("{} uses {}, but {reason}", package.name, used.name));
+            }
+        }
+    }
+    let with_raft = CLIENTS.iter().filter(|client| reached_by(client, &packages).contains(RAFT));
+    faults.extend(with_raft.map(|client| format!("{client} is a client, but depends on {RAFT}")));
     Ok(faults)
 }
 
-fn fault(from: &str, to: &str) -> Option<String> {
-    if PURE.contains(&from) && IMPURE.contains(&to) {
-        return Some(format!(
-            "{from} uses {to}, but it is a pure crate: no runtime, socket, file or log"
-        ));
-    }
-    let lower = position_in_order(to)?;
-    match position_in_order(from) {
-        Some(upper) if lower < upper => None,
-        Some(_) => Some(format!("{from} uses {to}, which is not before it in the order of crates")),
-        None => Some(format!("{from} uses {to}, but tasks use no crate of the product")),
+fn group_of(manifest: &Path) -> Option<Group> {
+    FOLDERS.iter().find(|(folder, _)| manifest.starts_with(folder)).map(|(_, group)| *group)
+}
+
+/// Returns why a crate of the group `user` must not have this dependency. A dependency from outside
+/// the workspace has no group.
+fn objection(user: Group, used: &Dependency, group: Option<Group>) -> Option<&'static str> {
+    // The only optional dependency is `test_features`, which optimized builds leave out.
+    let is_for_tests = used.kind == Some(Kind::Dev) || used.optional;
+    match group {
+        None if user == Group::Core && IMPURE.contains(&used.name.as_str()) => {
+            Some("the core has no runtime, socket, file or log")
+        }
+        Some(Group::Testing) if is_for_tests => None,
+        Some(group) if group > user => Some("that crate is in a higher group"),
+        Some(_) | None => None,
     }
 }
 
-fn position_in_order(name: &str) -> Option<usize> {
-    ORDER.iter().position(|known| *known == name)
+/// Returns the crates that `name` needs in order to compile, as far as the workspace names them.
+fn reached_by<'a>(name: &'a str, packages: &'a [metadata::Package]) -> BTreeSet<&'a str> {
+    let mut reached = BTreeSet::new();
+    let mut pending = vec![name];
+    while let Some(name) = pending.pop() {
+        let package = packages.iter().find(|package| package.name == name);
+        for used in package.iter().flat_map(|package| &package.dependencies) {
+            if used.kind != Some(Kind::Dev) && reached.insert(used.name.as_str()) {
+                pending.push(&used.name);
+            }
+        }
+    }
+    reached
 }
 
 #[cfg(test)]
 mod tests {
-    use super::fault;
+    use super::Group::{Cluster, Core, Services, Testing};
+    use super::*;
 
     #[test]
-    fn arrows() {
-        for (user, used, allowed) in [
-            ("meridian-state", "meridian-model", true),
-            ("meridian-state", "serde", true),
-            ("meridian-testkit", "meridian-node", true),
-            ("meridian-model", "meridian-state", false),
-            ("meridian-storage", "meridian-service", false),
-            ("meridian-service", "meridian-service", false),
-            ("meridian-state", "tokio", false),
-            ("xtask", "meridian-model", false),
+    fn a_crate_uses_its_own_group_and_lower_ones() {
+        for (user, name, group, kind, is_allowed) in [
+            (Core, "model", Some(Core), None, true),
+            (Core, "serde", None, None, true),
+            (Core, "tokio", None, None, false),
+            (Services, "storage", Some(Cluster), None, true),
+            (Cluster, "service", Some(Services), None, false),
+            (Cluster, "service", Some(Services), Some(Kind::Dev), false),
+            (Cluster, "ledger", Some(Testing), Some(Kind::Dev), true),
+            (Cluster, "ledger", Some(Testing), None, false),
         ] {
-            assert_eq!(fault(user, used).is_none(), allowed, "{user} -> {used}");
+            let used = Dependency { name: name.to_owned(), kind, optional: false };
+            assert_eq!(objection(user, &used, group).is_none(), is_allowed, "{user:?}, {name}");
         }
     }
 
     #[test]
-    fn this_workspace() {
-        assert_eq!(super::forbidden_dependencies().expect("cargo metadata runs"), "");
+    fn indirect_dependencies_are_found() {
+        let packages = metadata::packages().unwrap();
+        assert!(reached_by("meridian-fixture", &packages).contains(RAFT));
+        assert!(CLIENTS.iter().all(|client| !reached_by(client, &packages).is_empty()));
     }
 }

@@ -10,12 +10,10 @@
 
 mod paths;
 
-use std::collections::BTreeMap;
-use std::fmt::Write as _;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use crate::workspace;
 
@@ -87,38 +85,26 @@ const CRATES: [(&str, Layers<'static>); 7] = [
     ),
 ];
 
-/// Returns the forbidden dependencies, one sentence per line; an empty text if there are none.
-pub(crate) fn forbidden_dependencies() -> Result<String> {
-    let read = |file: &Path| fs::read_to_string(file).with_context(|| file.display().to_string());
-    let mut faults = String::new();
+/// Returns one sentence for each forbidden dependency, and for each listed module that is missing.
+pub(crate) fn forbidden_dependencies() -> Result<Vec<String>> {
+    let mut faults = Vec::new();
     for (name, layers) in CRATES {
         let source = workspace::root().join("crates").join(name).join("src");
-        let exports = paths::exports(&read(&source.join("lib.rs"))?);
-        for file in files_in(&source)? {
+        let exports = paths::exports(&workspace::read(source.join("lib.rs"))?);
+        let mut missing: BTreeSet<&str> = layers.concat().into_iter().collect();
+        for file in workspace::rust_files(&source)? {
             let module = module_path(&source, &file);
+            missing.remove(module[0].as_str());
             if module[0] == "lib" || file.ends_with("tests.rs") || module[0] == "api_coverage" {
                 continue;
             }
-            for fault in faults_of(layers, &exports, &module, &read(&file)?) {
-                let _ = writeln!(faults, "  {}: {fault}", file.display()); // cannot fail
+            for fault in faults_of(layers, &exports, &module, &workspace::read(&file)?) {
+                faults.push(format!("{}: {fault}", file.display()));
             }
         }
+        faults.extend(missing.iter().map(|module| format!("{name} has no module {module}")));
     }
     Ok(faults)
-}
-
-fn files_in(folder: &Path) -> Result<Vec<PathBuf>> {
-    let mut files = Vec::new();
-    for entry in fs::read_dir(folder).with_context(|| folder.display().to_string())? {
-        let path = entry?.path();
-        if path.is_dir() {
-            files.extend(files_in(&path)?);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            files.push(path);
-        }
-    }
-    files.sort();
-    Ok(files)
 }
 
 /// Returns the path of the module in a file, from the root of its crate.
@@ -180,10 +166,5 @@ mod tests {
             let faults = faults_of(LAYERS, &exports, &module, code);
             assert_eq!(faults.is_empty(), is_allowed, "{file}: {code}");
         }
-    }
-
-    #[test]
-    fn this_workspace() {
-        assert_eq!(forbidden_dependencies().expect("readable"), "");
     }
 }

@@ -16,6 +16,7 @@ mod dependency_order;
 mod hsm_agent;
 mod image;
 mod layers;
+mod metadata;
 mod notices;
 mod packages;
 mod python;

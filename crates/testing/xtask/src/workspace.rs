@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
+use crate::command;
+
 /// Root of the workspace, three directories above this crate.
 pub(crate) fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -29,6 +31,33 @@ pub(crate) fn files_in(folder: &Path) -> Result<Vec<PathBuf>> {
     let mut files = entries.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
     files.sort();
     Ok(files)
+}
+
+/// Returns the Rust files in `folder` and below it, sorted.
+pub(crate) fn rust_files(folder: &Path) -> Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for path in files_in(folder)? {
+        if path.is_dir() {
+            files.extend(rust_files(&path)?);
+        } else if path.extension().is_some_and(|ending| ending == "rs") {
+            files.push(path);
+        }
+    }
+    Ok(files)
+}
+
+/// Returns the files of the repository that match one of the patterns, including new ones. The
+/// paths begin at its root.
+pub(crate) fn source_files(patterns: &[&str]) -> Result<Vec<String>> {
+    let list = ["ls-files", "--cached", "--others", "--exclude-standard"];
+    let files = command::output_of(command::command("git").args(list).args(patterns))?;
+    Ok(files.lines().filter(|file| root().join(file).exists()).map(str::to_owned).collect())
+}
+
+/// Reads a text file. A relative path begins at the root of the repository.
+pub(crate) fn read(file: impl AsRef<Path>) -> Result<String> {
+    let file = root().join(file);
+    fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))
 }
 
 /// Creates `folder`, or removes its content.

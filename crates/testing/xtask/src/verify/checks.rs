@@ -3,8 +3,10 @@
 use anyhow::{Result, ensure};
 
 use super::outcome::Ending;
-use super::targets;
-use crate::{alerts, command, dependency_order, image, layers, python, tools};
+use super::{features, targets};
+use crate::{alerts, command, dependency_order, image, layers, python, tools, workspace};
+
+const LINES_MAX: usize = 600;
 
 pub(super) fn toolchain() -> Result<Ending> {
     let version = command::output_of(command::cargo().arg("--version"))?;
@@ -27,12 +29,23 @@ pub(super) fn format() -> Result<Ending> {
 }
 
 pub(super) fn arrows() -> Result<Ending> {
-    let faults = dependency_order::forbidden_dependencies()? + &layers::forbidden_dependencies()?;
-    Ok(Ending::of_faults(&faults))
+    let faults = [dependency_order::forbidden_dependencies()?, layers::forbidden_dependencies()?];
+    Ok(Ending::of_faults(&faults.concat()))
 }
 
 pub(super) fn targets() -> Result<Ending> {
-    Ok(Ending::of_faults(&targets::tests_that_never_run()?))
+    Ok(Ending::of_faults(&[targets::tests_that_never_run()?, features::differences()?].concat()))
+}
+
+pub(super) fn lengths() -> Result<Ending> {
+    let mut faults = Vec::new();
+    for file in workspace::source_files(&["*.rs", "*.py", "*.js", "*.sh", "*.c"])? {
+        let lines = workspace::read(&file)?.lines().count();
+        if lines > LINES_MAX {
+            faults.push(format!("{file} has {lines} lines, but the limit is {LINES_MAX}"));
+        }
+    }
+    Ok(Ending::of_faults(&faults))
 }
 
 /// Installs the tools of later steps while the build runs. The step that needs a missing tool
@@ -52,9 +65,8 @@ pub(super) fn scripts() -> Result<Ending> {
         Ok(path) => path,
         Err(error) => return Ok(Ending::Skipped(format!("{error:#}"))),
     };
-    let patterns = ["*.sh", ".ci/run", "packaging/debian/p*"];
-    let files = command::output_of(command::command("git").arg("ls-files").args(patterns))?;
-    Ending::of_command(command::command(shellcheck).args(files.lines()))
+    let files = workspace::source_files(&["*.sh", ".ci/run", "packaging/debian/p*"])?;
+    Ending::of_command(command::command(shellcheck).args(files))
 }
 
 pub(super) fn javascript() -> Result<Ending> {
@@ -63,7 +75,7 @@ pub(super) fn javascript() -> Result<Ending> {
         Ok(programs) => programs,
         Err(error) => return Ok(Ending::Skipped(format!("{error:#}"))),
     };
-    let folder = crate::workspace::root().join("crates/programs/console");
+    let folder = workspace::root().join("crates/programs/console");
     let mut types = command::command(&tsc);
     types.args(["--project", "jsconfig.json"]).current_dir(&folder).envs(tools::variables()?);
     // The script of conda-forge finds the compiler through this variable.

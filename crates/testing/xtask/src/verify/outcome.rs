@@ -31,8 +31,10 @@ impl Ending {
     }
 
     /// Prints `faults`. The step has passed if there are none.
-    pub(super) fn of_faults(faults: &str) -> Self {
-        print!("{faults}");
+    pub(super) fn of_faults(faults: &[String]) -> Self {
+        for fault in faults {
+            println!("{fault}");
+        }
         Self::of(faults.is_empty())
     }
 }

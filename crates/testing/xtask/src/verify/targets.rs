@@ -1,60 +1,35 @@
 //! Finds tests that never run. A library without tests or examples says `test = false` or
 //! `doctest = false`, which saves a program or a pass of rustdoc. Later ones would be ignored.
 
-use std::fmt::Write as _;
-use std::path::Path;
+use anyhow::Result;
 
-use anyhow::{Context, Result};
-use serde_json::Value;
+use crate::metadata::{self, Target};
+use crate::workspace;
 
-use crate::{command, workspace};
-
-/// Returns one line for each file with tests that its manifest turns off.
-pub(super) fn tests_that_never_run() -> Result<String> {
-    let arguments = ["metadata", "--no-deps", "--format-version=1", "--locked"];
-    let metadata: Value =
-        serde_json::from_str(&command::output_of(command::cargo().args(arguments))?)?;
-    let packages = metadata["packages"].as_array().context("cargo metadata names no packages")?;
-    let targets = packages.iter().filter_map(|package| package["targets"].as_array()).flatten();
-    let mut faults = String::new();
-    for target in targets {
-        let root = Path::new(target["src_path"].as_str().context("a target without a source")?);
-        let files = match target["kind"][0].as_str() {
-            Some("lib") => rust_files(&root.with_file_name(""))?,
-            Some("bin") => vec![root.to_owned()],
+/// Returns one sentence for each file with tests that its manifest turns off.
+pub(super) fn tests_that_never_run() -> Result<Vec<String>> {
+    let mut faults = Vec::new();
+    for target in metadata::packages()?.iter().flat_map(|package| &package.targets) {
+        let files = match target.kind.first().map(String::as_str) {
+            Some("lib") => workspace::rust_files(&target.src_path.with_file_name(""))?,
+            Some("bin") => vec![target.src_path.clone()],
             _ => continue,
         };
         for file in files {
-            let code =
-                std::fs::read_to_string(&file).with_context(|| file.display().to_string())?;
-            if let Some(setting) = harmful_setting(target, &code) {
-                let file = file.display();
-                let _ = writeln!(faults, "{file} has tests; remove `{setting}`"); // cannot fail
+            if let Some(setting) = harmful_setting(target, &workspace::read(&file)?) {
+                faults.push(format!("{} has tests; remove `{setting}`", file.display()));
             }
         }
     }
     Ok(faults)
 }
 
-fn rust_files(folder: &Path) -> Result<Vec<std::path::PathBuf>> {
-    let mut files = Vec::new();
-    for path in workspace::files_in(folder)? {
-        if path.is_dir() {
-            files.extend(rust_files(&path)?);
-        } else if path.extension().is_some_and(|ending| ending == "rs") {
-            files.push(path);
-        }
-    }
-    Ok(files)
-}
-
 /// Returns the setting of `target` that turns off tests in `code`.
-fn harmful_setting(target: &Value, code: &str) -> Option<&'static str> {
-    if target["test"] == false && (code.contains("#[test]") || code.contains("#[tokio::test")) {
+fn harmful_setting(target: &Target, code: &str) -> Option<&'static str> {
+    if !target.test && (code.contains("#[test]") || code.contains("#[tokio::test")) {
         return Some("test = false");
     }
-    let is_library = target["kind"][0] == "lib";
-    (is_library && target["doctest"] == false && has_example(code)).then_some("doctest = false")
+    (target.kind == ["lib"] && !target.doctest && has_example(code)).then_some("doctest = false")
 }
 
 /// Returns whether a comment has a block of Rust code.
@@ -73,13 +48,16 @@ fn has_example(code: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
-    use super::harmful_setting;
+    use super::*;
 
     #[test]
     fn tests_that_are_turned_off_are_found() {
-        let library = |on: bool| json!({"kind": ["lib"], "test": on, "doctest": on});
+        let library = |on: bool| Target {
+            kind: vec!["lib".to_owned()],
+            src_path: "lib.rs".into(),
+            test: on,
+            doctest: on,
+        };
         for (code, setting) in [
             ("#[test]\nfn one() {}", Some("test = false")),
             ("#[tokio::test(start_paused = true)]", Some("test = false")),

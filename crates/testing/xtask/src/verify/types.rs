@@ -25,9 +25,8 @@ pub(super) fn check() -> Result<Ending> {
     let refusal = String::from_utf8_lossy(&refusal);
     ensure!(refusal.contains("[no-untyped-def]"), "mypy accepts code without types: {refusal}");
 
-    let list = ["ls-files", "--cached", "--others", "--exclude-standard", "*.py"];
-    let files = command::output_of(command::command("git").args(list))?;
-    let files: Vec<&str> = files.lines().filter(|file| is_checked(file)).collect();
+    let mut files = workspace::source_files(&["*.py"])?;
+    files.retain(|file| is_checked(file));
     if files.is_empty() {
         println!("all Python files are tests, or older than this check");
         return Ok(Ending::Passed);
