@@ -13,7 +13,6 @@ from control_plane import ControlPlane, Json
 from local_cluster import wait_until
 from support import ROOT, US
 
-pytestmark = pytest.mark.long
 MANIFESTS = ROOT / "deploy/kubernetes"
 NAME = f"meridian-{US}"
 PODS = [f"{NAME}-{number}" for number in (1, 2, 3)]

@@ -10,8 +10,6 @@ import pytest
 
 from support import PACKAGES, Container, container
 
-pytestmark = pytest.mark.long
-
 NSSWITCH = [
     "files myhostname dns",
     "files mdns4_minimal [NOTFOUND=return] dns",

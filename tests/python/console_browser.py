@@ -68,7 +68,10 @@ VIEWS = [
     View(1440, "dark", by_keyboard=True),
     View(390, "light", by_keyboard=False),
 ]
-every_view = pytest.mark.parametrize("view", VIEWS, ids=str)
+# The first two views have every width, scheme and kind of input. The others only combine them anew.
+every_view = pytest.mark.parametrize(
+    "view", [*VIEWS[:2], *(pytest.param(view, marks=pytest.mark.long) for view in VIEWS[2:])], ids=str
+)
 
 
 class DevConsole:

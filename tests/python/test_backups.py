@@ -269,6 +269,7 @@ def bucket(tmp_path: pathlib.Path) -> Iterator[str]:
             server.kill()
 
 
+@pytest.mark.extended
 def test_scheduled_backups_of_several_parts_in_a_bucket(
     tmp_path: pathlib.Path, bucket: str
 ) -> None:

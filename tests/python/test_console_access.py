@@ -11,7 +11,7 @@ import pytest
 from console_browser import MARKUP, Browser, View, browser, dev_console, every_view
 from operated_regions import allow, allow_account, policy
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 PUBLIC, BROAD = "Public key policies", "Decryption allowed on all keys"
 
 

@@ -17,7 +17,7 @@ from operated_regions import allow
 from scripted_proxy import CREDENTIAL, ScriptedProxy
 from tls_files import certificate
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 
 def alarm(dev, name):

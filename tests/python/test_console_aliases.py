@@ -8,7 +8,7 @@ from botocore.client import BaseClient
 from console_browser import MARKUP, View, browser, dev_console, every_view
 from operated_regions import allow
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 
 def targets(kms: BaseClient) -> dict[str, str]:

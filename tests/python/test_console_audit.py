@@ -10,7 +10,7 @@ from botocore.exceptions import ClientError
 from console_browser import MARKUP, US, browser, dev_console, every_view, run_commands, run_shown
 from operated_regions import allow
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 OPERATIONS = "tbody td:nth-child(2)"
 

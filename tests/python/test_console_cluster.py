@@ -25,7 +25,7 @@ from operated_regions import new_key
 from own_deployment import REGION, deployed, meridian
 from own_regions import linked
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 TWO_REGIONS = f"--regions={US},{EU}"
 

@@ -9,7 +9,7 @@ from console_browser import MARKUP, US, browser, dev_console, every_view
 from operated_regions import allow
 from webhooks import Webhook
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 
 def use_menu(page, menu, item):

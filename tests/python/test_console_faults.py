@@ -22,7 +22,7 @@ from console_browser import (
 from local_cluster import wait_until
 from own_deployment import meridian
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 THREE_REGIONS = f"--regions={US},{WEST},{EU}"
 

@@ -9,7 +9,7 @@ import pytest
 from console_browser import EU, MARKUP, US, View, browser, dev_console, every_view
 from local_cluster import wait_until
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 
 @every_view

@@ -7,7 +7,7 @@ import pytest
 from console_browser import MARKUP, View, browser, dev_console, every_view
 from operated_regions import allow, allow_account, policy
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 
 @every_view

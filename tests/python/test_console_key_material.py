@@ -11,7 +11,7 @@ from console_browser import EU, MARKUP, browser, dev_console, every_view, run_co
 from console_keys import REGIONS, card_rows, key_set, state_of
 from operated_regions import allow
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 
 def wrap(page, folder, material, algorithm, wrapping_key="RSA_2048"):

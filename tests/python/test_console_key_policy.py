@@ -9,7 +9,7 @@ import pytest
 from console_browser import MARKUP, Browser, View, browser, dev_console, every_view
 from operated_regions import allow, allow_account, policy
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 OTHER = "arn:aws:iam::444455556666:root"
 

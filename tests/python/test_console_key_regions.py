@@ -9,7 +9,7 @@ from console_keys import REGIONS, card_rows, key_set, state_of
 from local_cluster import wait_until
 from operated_regions import allow
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 
 @every_view

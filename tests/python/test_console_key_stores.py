@@ -14,7 +14,7 @@ from scripted_proxy import CREDENTIAL, NEXT_CREDENTIAL, Handler, ScriptedProxy
 from soft_hsms import CLUSTER, PASSWORD, SoftHsms, needs_softhsm
 from tls_files import certificate
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 SERVICE = "com.amazonaws.vpce.us-east-1.vpce-svc-0123"
 
 

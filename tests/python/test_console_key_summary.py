@@ -13,7 +13,7 @@ from operated_regions import allow, allow_account, policy
 from scripted_proxy import CREDENTIAL, ScriptedProxy
 from tls_files import certificate
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 
 def run_test(page):

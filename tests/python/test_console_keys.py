@@ -11,7 +11,7 @@ from console_browser import EU, MARKUP, Browser, View, browser, dev_console, eve
 from local_cluster import wait_until
 from operated_regions import allow
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 LISTING = allow(["kms:ListKeys", "kms:ListAliases"])
 
 

@@ -15,7 +15,7 @@ from operated_regions import allow, allow_account, new_key, policy
 from scripted_proxy import CREDENTIAL, ScriptedProxy
 from tls_files import certificate
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 
 def pick(page: Browser, field: str, name: str) -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from console_browser import browser, dev_console, run_commands
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 CHANGED = "Somebody has changed this"
 PATTERN = json.dumps({"source": ["aws.kms"]})

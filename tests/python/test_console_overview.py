@@ -9,7 +9,7 @@ from console_browser import EU, MARKUP, US, View, browser, dev_console, every_vi
 from operated_regions import allow, new_key
 from own_deployment import meridian
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 
 @every_view

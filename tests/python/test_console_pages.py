@@ -9,7 +9,7 @@ from selenium.webdriver.support.expected_conditions import staleness_of
 from console_browser import EU, MARKUP, US, VIEWS, browser, dev_console, every_view
 from own_deployment import meridian
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 LISTS = {
     "": "Overview",

@@ -11,7 +11,7 @@ from local_cluster import wait_until
 from operated_regions import allow
 from own_regions import linked
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.browser
 
 KEYS, LIST_KEYS = "L-C2F1777E", "L-8A08DAEA"
 

@@ -287,7 +287,7 @@ def test_a_remote_development_cluster_has_sessions_of_one_hour(tmp_path):
         assert "Your session has ended. Nothing was changed." in visitor.post("keys").text
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_tenants_and_nodes_without_the_setting_show_no_cluster(tmp_path):
     with deployed(tmp_path, start=False) as own:
         own.settings = {
@@ -300,7 +300,7 @@ def test_tenants_and_nodes_without_the_setting_show_no_cluster(tmp_path):
         assert "is not in [console] cluster_accounts" in refusal["message"]
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_a_region_without_a_leader_takes_sign_ins_and_says_what_is_missing(tmp_path):
     with deployed(tmp_path, nodes=3) as own:
         key_id = new_key(own.kms())
@@ -314,7 +314,7 @@ def test_a_region_without_a_leader_takes_sign_ins_and_says_what_is_missing(tmp_p
         assert "the Region has not confirmed it" in visitor.send("").text
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_a_sealed_node_says_so_and_its_operator_sees_it(tmp_path):
     passphrase = tmp_path / "passphrase"
     passphrase.write_text("a long passphrase")
@@ -336,7 +336,7 @@ def test_a_sealed_node_says_so_and_its_operator_sees_it(tmp_path):
                 wait_until(lambda: "sealed" in operator.send(path).text.lower(), "the seal")  # noqa: B023
 
 
-@pytest.mark.long
+@pytest.mark.browser
 @pytest.mark.parametrize("view", VIEWS, ids=str)
 def test_sign_in_with_a_browser_over_tls(tmp_path, view):
     own = OwnDeployment(tmp_path, api="--api-name=127.0.9.{node}")

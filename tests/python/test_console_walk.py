@@ -2,7 +2,11 @@
 
 import pathlib
 
+import pytest
+
 from console_browser import EU, US, browser, dev_console
+
+pytestmark = pytest.mark.browser
 
 KEY = "alias/example-orders"
 

@@ -92,7 +92,7 @@ def steps_of(lines):
     yield Step("\n".join(waiting))
 
 
-@pytest.mark.long
+@pytest.mark.extended
 def test_the_tours(local):
     sections = dict(section.split("\n", 1) for page in PAGES for section in page.read_text().split("\n## ")[1:])
     assert LEFT_OUT.keys() <= sections.keys()

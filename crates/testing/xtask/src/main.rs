@@ -1,4 +1,4 @@
-//! Project tasks: `cargo verify` (all checks of CI), `cargo image` (the container image), `cargo
+//! Project tasks: `cargo verify` (checks and tests), `cargo image` (the container image), `cargo
 //! simulate` (the simulation of Regions, with any number of seeds), `cargo chaos` (faults in
 //! clusters of real processes), `cargo clients` (unmodified client programs) and `cargo benchmark`.
 //!
@@ -37,7 +37,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Runs all checks of CI, and lists the failed ones at the end.
+    /// Runs the checks of the project, and lists the failed ones at the end.
     Verify(verify::Options),
     /// Builds the static binary and a container image with it. Pulls no other image.
     Image(image::Options),

@@ -1,4 +1,4 @@
-//! `cargo verify`: the checks of the project, in three tiers. All steps run, even after a failure,
+//! `cargo verify`: the checks of the project, in four tiers. All steps run, even after a failure,
 //! so that one run shows all problems.
 //!
 //! `steps` lists the steps, `plan` chooses among them, `schedule` runs them side by side, and
@@ -38,10 +38,14 @@ use crate::workspace;
 #[derive(clap::Args)]
 pub(crate) struct Options {
     /// Only format, layers, clippy, and the tests that start no processes.
-    #[arg(long, conflicts_with = "long")]
+    #[arg(long, group = "tier")]
     quick: bool,
-    /// Also the checks that take too long for CI.
-    #[arg(long)]
+    /// Only what CI runs after `cargo verify`: containers, packages, the browser, client programs,
+    /// runbooks and failover under faults.
+    #[arg(long, group = "tier")]
+    extended: bool,
+    /// Everything, with more seeds and cases, optimized builds and old releases.
+    #[arg(long, group = "tier")]
     long: bool,
     /// Runs only this step, of any tier, and those that it needs. Can be given several times.
     #[arg(long, value_name = "STEP")]
@@ -56,10 +60,11 @@ pub(crate) struct Options {
 
 /// Runs the chosen steps. Returns whether none failed.
 pub(crate) fn run(options: &Options) -> Result<bool> {
-    let tier = match (options.quick, options.long) {
-        (true, _) => Tier::Quick,
-        (_, true) => Tier::Long,
-        _ => Tier::Ci,
+    let tier = match options {
+        Options { quick: true, .. } => Tier::Quick,
+        Options { extended: true, .. } => Tier::Extended,
+        Options { long: true, .. } => Tier::Long,
+        _ => Tier::Standard,
     };
     if let Some(name) = &options.work {
         return schedule::work(plan::find(steps::ALL, name)?, tier).map(|()| true);

@@ -51,9 +51,7 @@ pub(super) fn lengths() -> Result<Ending> {
 /// Installs the tools of later steps while the build runs. The step that needs a missing tool
 /// reports that.
 pub(super) fn tools() -> Ending {
-    tools::provide(&[&tools::FAKETIME, &tools::SOFTHSM, &tools::OPENSC, &tools::MINIO]);
-    tools::provide(&tools::of_package_tests());
-    tools::provide(&[&tools::DEB, &tools::CHROMIUM]);
+    tools::provide(&[&tools::FAKETIME, &tools::SOFTHSM, &tools::OPENSC, &tools::STRACE]);
     Ending::Passed
 }
 

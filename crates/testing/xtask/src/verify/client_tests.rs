@@ -25,19 +25,30 @@ const KUBERNETES: [&str; 3] = [
 ];
 
 pub(super) fn python_clients(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    tools::provide(&[&tools::SOFTHSM, &tools::OPENSC, &tools::MINIO, &tools::STRACE]);
+    tools::provide(&[&tools::SOFTHSM, &tools::OPENSC, &tools::STRACE]);
+    run_marked("not browser and not extended", tier, findings)
+}
+
+pub(super) fn browser(tier: Tier, findings: &mut Findings) -> Result<Ending> {
     tools::provide(&[&tools::CHROMIUM]);
+    run_marked("browser", tier, findings)
+}
+
+pub(super) fn extended_clients(tier: Tier, findings: &mut Findings) -> Result<Ending> {
+    tools::provide(&[&tools::MINIO, &tools::SEAWEEDFS, &tools::HAPROXY]);
+    run_marked("not browser and extended", tier, findings)
+}
+
+/// Runs the tests of `tests/python` with these markers, which `pytest.ini` explains.
+fn run_marked(markers: &str, tier: Tier, findings: &mut Findings) -> Result<Ending> {
     let mut pytest = python::pytest("tests/python")?;
-    if tier == Tier::Long {
-        tools::provide(&[&tools::HAPROXY, &tools::SEAWEEDFS]);
-    } else {
-        pytest.args(["-m", "not long"]);
-    }
+    let limit = if tier == Tier::Long { "" } else { " and not long" };
+    pytest.args(["-m", &format!("{markers}{limit}")]);
     run(pytest, findings)
 }
 
-pub(super) fn programs(selection: clients::Selection, findings: &mut Findings) -> Result<Ending> {
-    let results = clients::test_selection(selection, &Binaries::load()?.meridian)?;
+pub(super) fn programs(findings: &mut Findings) -> Result<Ending> {
+    let results = clients::test_all(&Binaries::load()?.meridian)?;
     *findings = Findings { counts: results.counts, skipped: results.skipped, times: results.times };
     Ok(Ending::of(findings.counts.failed == 0))
 }
@@ -97,8 +108,8 @@ fn compose_command() -> Option<&'static str> {
         .then_some("docker-compose")
 }
 
-pub(super) fn packages(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    test_packages(&build_tested_packages()?, tier, findings)
+pub(super) fn packages(findings: &mut Findings) -> Result<Ending> {
+    test_packages(&build_tested_packages()?, findings)
 }
 
 pub(super) fn oldest_kubernetes(findings: &mut Findings) -> Result<Ending> {
@@ -124,7 +135,7 @@ fn build_tested_packages() -> Result<PathBuf> {
 
 pub(super) fn release_packages(findings: &mut Findings) -> Result<Ending> {
     packages::run()?;
-    test_packages(&workspace::root().join("target/packages"), Tier::Long, findings)
+    test_packages(&workspace::root().join("target/packages"), findings)
 }
 
 pub(super) fn source_image(findings: &mut Findings) -> Result<Ending> {
@@ -137,16 +148,13 @@ pub(super) fn source_image(findings: &mut Findings) -> Result<Ending> {
     run_as_it_is(pytest, findings)
 }
 
-fn test_packages(folder: &Path, tier: Tier, findings: &mut Findings) -> Result<Ending> {
+fn test_packages(folder: &Path, findings: &mut Findings) -> Result<Ending> {
     tools::provide(&tools::of_package_tests());
     let mut pytest = python::pytest("tests/packages")?;
     pytest
         .envs(tools::variables()?)
         .env("MERIDIAN_PACKAGES", folder)
         .args(["--ignore", SOURCE_IMAGE]);
-    if tier != Tier::Long {
-        pytest.args(["-m", "not long"]);
-    }
     run_as_it_is(pytest, findings)
 }
 

@@ -4,12 +4,37 @@ use anyhow::{Context, Result};
 
 use super::outcome::{Ending, Findings};
 
-/// The extent of a run. Each tier includes those before it.
+/// The extent of a run, and the kind of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Tier {
+    /// Starts no processes.
     Quick,
-    Ci,
+    /// Needs no Docker, browser, root or large download.
+    Standard,
+    /// Every other behaviour, once. CI runs it after the standard tier.
+    Extended,
+    /// Only more of the same: seeds, durations, optimized builds and old releases.
     Long,
+}
+
+impl Tier {
+    /// Returns whether a run of this tier has the steps of `other`.
+    fn includes(self, other: Self) -> bool {
+        match self {
+            Self::Quick | Self::Standard | Self::Long => other <= self,
+            Self::Extended => other == self,
+        }
+    }
+
+    /// Returns the flag of `cargo verify` for this tier.
+    pub(super) const fn flag(self) -> Option<&'static str> {
+        match self {
+            Self::Quick => Some("--quick"),
+            Self::Standard => None,
+            Self::Extended => Some("--extended"),
+            Self::Long => Some("--long"),
+        }
+    }
 }
 
 /// Steps that run one after the other. The first three lanes run side by side.
@@ -49,7 +74,7 @@ pub(super) fn find<'a>(all: &'a [Step], name: &str) -> Result<&'a Step> {
 /// Returns the steps of `tier`, or else those in `only`, together with the steps that they need.
 pub(super) fn choose<'a>(all: &'a [Step], tier: Tier, only: &[String]) -> Result<Vec<&'a Step>> {
     let wanted: Vec<&Step> = match only {
-        [] => all.iter().filter(|step| step.tier <= tier).collect(),
+        [] => all.iter().filter(|step| tier.includes(step.tier)).collect(),
         names => names.iter().map(|name| find(all, name)).collect::<Result<_>>()?,
     };
     let is_included =
@@ -68,11 +93,13 @@ mod tests {
     }
 
     #[test]
-    fn each_tier_adds_to_the_one_before() {
-        let [quick, ci, long] = [Tier::Quick, Tier::Ci, Tier::Long].map(|tier| names(tier, &[]));
-        assert!(quick.iter().all(|name| ci.contains(name)));
-        assert!(ci.contains(&"compose") && !quick.contains(&"compose"));
-        assert!(!ci.contains(&"runbook"));
+    fn the_two_runs_of_ci_share_only_the_build() {
+        let [quick, standard, extended, long] =
+            [Tier::Quick, Tier::Standard, Tier::Extended, Tier::Long].map(|tier| names(tier, &[]));
+        assert!(quick.iter().all(|name| standard.contains(name)));
+        assert!(extended.contains(&"compose") && extended.contains(&"runbook"));
+        let shared: Vec<_> = standard.iter().filter(|name| extended.contains(name)).collect();
+        assert_eq!(shared, [&"build"]);
         assert_eq!(long.len(), ALL.len());
     }
 
@@ -80,7 +107,7 @@ mod tests {
     fn a_named_step_of_any_tier_brings_what_it_needs() {
         assert_eq!(names(Tier::Quick, &["runbook"]), ["build", "runbook"]);
         assert_eq!(names(Tier::Long, &["format", "format"]), ["format"]);
-        assert!(choose(ALL, Tier::Ci, &["fromat".to_owned()]).is_err());
+        assert!(choose(ALL, Tier::Standard, &["fromat".to_owned()]).is_err());
     }
 
     /// Otherwise two lanes could wait for each other.

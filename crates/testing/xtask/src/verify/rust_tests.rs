@@ -49,7 +49,7 @@ pub(super) fn processes(findings: &mut Findings) -> Result<Ending> {
 pub(super) fn simulation(tier: Tier, findings: &mut Findings) -> Result<Ending> {
     let seeds = match tier {
         Tier::Quick => "200",
-        Tier::Ci => "500",
+        Tier::Standard | Tier::Extended => "500",
         Tier::Long => "2000",
     };
     run_seeds(SIMULATION, seeds, findings)
@@ -58,7 +58,7 @@ pub(super) fn simulation(tier: Tier, findings: &mut Findings) -> Result<Ending> 
 /// A seed of this simulation takes much longer, so CI runs fewer of them.
 pub(super) fn raft_simulation(tier: Tier, findings: &mut Findings) -> Result<Ending> {
     let seeds = match tier {
-        Tier::Quick | Tier::Ci => "200",
+        Tier::Quick | Tier::Standard | Tier::Extended => "200",
         Tier::Long => "2000",
     };
     run_seeds(RAFT_SIMULATION, seeds, findings)

@@ -68,11 +68,7 @@ fn show(text: &str) {
 fn run_process(step: &Step, tier: Tier) -> Result<Outcome> {
     let log = File::create(file_of(step, "log"))?;
     let mut process = command::command(THIS_PROGRAM);
-    process.args(["verify", "--work", step.name]).args(match tier {
-        Tier::Quick => Some("--quick"),
-        Tier::Ci => None,
-        Tier::Long => Some("--long"),
-    });
+    process.args(["verify", "--work", step.name]).args(tier.flag());
     let status = process.stdout(log.try_clone()?).stderr(log).status()?;
     ensure!(status.success(), "the process of the step has ended with {status}");
     Ok(serde_json::from_slice(&fs::read(file_of(step, "json"))?)?)

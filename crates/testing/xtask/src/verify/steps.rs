@@ -2,10 +2,9 @@
 
 use super::plan::Lane::{Background, Busy, Last, Waiting};
 use super::plan::Step;
-use super::plan::Tier::{Ci, Long, Quick};
+use super::plan::Tier::{Extended, Long, Quick, Standard};
 use super::{binaries, checks, client_tests, rust_tests, types};
 use crate::chaos::released;
-use crate::clients::Selection;
 
 const AFTER_RUST: &str = "repeat one test with `cargo test -p CRATE NAME`";
 const AFTER_PYTHON: &str = "the logs are shown above; repeat one test with \
@@ -64,7 +63,7 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "scripts",
-        tier: Ci,
+        tier: Standard,
         lane: Waiting,
         needs: None,
         about: "Python code passes ruff, and shell code shellcheck",
@@ -73,7 +72,7 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "types",
-        tier: Ci,
+        tier: Standard,
         lane: Waiting,
         needs: None,
         about: "new Python source files pass mypy",
@@ -82,7 +81,7 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "javascript",
-        tier: Ci,
+        tier: Standard,
         lane: Waiting,
         needs: None,
         about: "the script of the console passes tsc and biome",
@@ -90,17 +89,8 @@ pub(super) static ALL: &[Step] = &[
         run: |_, _| checks::javascript(),
     },
     Step {
-        name: "alerts",
-        tier: Ci,
-        lane: Waiting,
-        needs: None,
-        about: "every alert rule of deploy/prometheus fires at the right time",
-        advice: "the message names the rule; its test case is in deploy/prometheus/alerts.test.yml",
-        run: |_, _| checks::alerts(),
-    },
-    Step {
         name: "deny",
-        tier: Ci,
+        tier: Standard,
         lane: Waiting,
         needs: None,
         about: "licences, banned crates and sources of all dependencies",
@@ -110,7 +100,7 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "advisories",
-        tier: Ci,
+        tier: Standard,
         lane: Waiting,
         needs: None,
         about: "no dependency has an open security advisory",
@@ -120,7 +110,7 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "tools",
-        tier: Ci,
+        tier: Standard,
         lane: Waiting,
         needs: None,
         about: "installs the programs of later steps, so that these need not wait",
@@ -147,7 +137,7 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "processes",
-        tier: Ci,
+        tier: Standard,
         lane: Busy,
         needs: Some("build"),
         about: "the commands of the binary, and each chaos scenario with one fault",
@@ -156,7 +146,7 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "clients",
-        tier: Ci,
+        tier: Standard,
         lane: Busy,
         needs: Some("build"),
         about: "boto3, AWS CLI and AWS Encryption SDK against local clusters",
@@ -165,39 +155,12 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "doctests",
-        tier: Ci,
+        tier: Standard,
         lane: Waiting,
         needs: Some("build"),
         about: "examples in the documentation of the crates",
         advice: "repeat with `cargo test --doc -p CRATE`",
         run: |_, findings| rust_tests::doctests(findings),
-    },
-    Step {
-        name: "programs",
-        tier: Ci,
-        lane: Waiting,
-        needs: Some("build"),
-        about: "small client programs, unmodified",
-        advice: AFTER_PROGRAM,
-        run: |_, findings| client_tests::programs(Selection::Quick, findings),
-    },
-    Step {
-        name: "compose",
-        tier: Ci,
-        lane: Waiting,
-        needs: Some("build"),
-        about: "three Regions of three nodes in containers, with nodes and a Region killed",
-        advice: AFTER_PYTHON,
-        run: |_, findings| client_tests::compose(findings),
-    },
-    Step {
-        name: "packages",
-        tier: Ci,
-        lane: Waiting,
-        needs: Some("build"),
-        about: "every package in a clean container; manifests and plugin with a real API server",
-        advice: AFTER_PYTHON,
-        run: |tier, findings| client_tests::packages(tier, findings),
     },
     Step {
         name: "simulation",
@@ -219,7 +182,7 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "searches",
-        tier: Ci,
+        tier: Standard,
         lane: Background,
         needs: Some("build"),
         about: "the model of the protocol in all orders of events",
@@ -236,8 +199,44 @@ pub(super) static ALL: &[Step] = &[
         run: |_, _| checks::clippy(),
     },
     Step {
+        name: "alerts",
+        tier: Extended,
+        lane: Waiting,
+        needs: None,
+        about: "every alert rule of deploy/prometheus fires at the right time",
+        advice: "the message names the rule; its test case is in deploy/prometheus/alerts.test.yml",
+        run: |_, _| checks::alerts(),
+    },
+    Step {
+        name: "programs",
+        tier: Extended,
+        lane: Waiting,
+        needs: Some("build"),
+        about: "the client programs in tests/clients, unmodified",
+        advice: AFTER_PROGRAM,
+        run: |_, findings| client_tests::programs(findings),
+    },
+    Step {
+        name: "compose",
+        tier: Extended,
+        lane: Waiting,
+        needs: Some("build"),
+        about: "three Regions of three nodes in containers, with nodes and a Region killed",
+        advice: AFTER_PYTHON,
+        run: |_, findings| client_tests::compose(findings),
+    },
+    Step {
+        name: "packages",
+        tier: Extended,
+        lane: Waiting,
+        needs: Some("build"),
+        about: "every package in a clean container; manifests and plugin with a real API server",
+        advice: AFTER_PYTHON,
+        run: |_, findings| client_tests::packages(findings),
+    },
+    Step {
         name: "links",
-        tier: Long,
+        tier: Extended,
         lane: Background,
         needs: None,
         about: "comments link to types, functions and modules that exist (rustdoc)",
@@ -245,18 +244,9 @@ pub(super) static ALL: &[Step] = &[
         run: |_, _| checks::links(),
     },
     Step {
-        name: "more-programs",
-        tier: Long,
-        lane: Last,
-        needs: Some("build"),
-        about: "all other client programs",
-        advice: AFTER_PROGRAM,
-        run: |_, findings| client_tests::programs(Selection::Slow, findings),
-    },
-    Step {
         name: "runbook",
-        tier: Long,
-        lane: Last,
+        tier: Extended,
+        lane: Waiting,
         needs: Some("build"),
         about: "the commands of the runbook for disasters, in containers",
         advice: AFTER_PYTHON,
@@ -264,8 +254,8 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "incidents",
-        tier: Long,
-        lane: Last,
+        tier: Extended,
+        lane: Waiting,
         needs: Some("build"),
         about: "the commands of the runbook for stolen secrets, in containers",
         advice: AFTER_PYTHON,
@@ -273,8 +263,8 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "compose-failover",
-        tier: Long,
-        lane: Last,
+        tier: Extended,
+        lane: Waiting,
         needs: Some("build"),
         about: "automatic failover after the containers of a Region are killed",
         advice: AFTER_PYTHON,
@@ -282,12 +272,30 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "compose-scenarios",
-        tier: Long,
-        lane: Last,
+        tier: Extended,
+        lane: Waiting,
         needs: Some("build"),
         about: "the README and the example applications in scenarios, against containers",
         advice: AFTER_PYTHON,
         run: |_, findings| client_tests::compose_scenarios(findings),
+    },
+    Step {
+        name: "console",
+        tier: Extended,
+        lane: Busy,
+        needs: Some("build"),
+        about: "the pages of the console in Chromium",
+        advice: AFTER_PYTHON,
+        run: client_tests::browser,
+    },
+    Step {
+        name: "operations",
+        tier: Extended,
+        lane: Busy,
+        needs: Some("build"),
+        about: "failover under faults, scenarios, tours, and buckets of other programs",
+        advice: AFTER_PYTHON,
+        run: client_tests::extended_clients,
     },
     Step {
         name: "upgrade-0.1.0",
