@@ -22,15 +22,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use maud::{Markup, html};
-use meridian_reports::render::Tone;
-
 pub use arguments::{SimulatedCase, SimulationArguments};
-
 pub(super) use cluster::SimulatedCluster;
 use figures::Figure;
+use maud::{Markup, html};
 use meridian_dev::simulated_links::LinkCounts;
 use meridian_faults::links::LinkConditions;
+use meridian_reports::render::Tone;
 use serde::Serialize;
 use timeline::Timeline;
 
@@ -188,7 +186,7 @@ async fn draw(
         "Lag between Regions: {delay} ms one way, up to {jitter} ms jitter, {loss} lost, 50 \
          changes per second"
     );
-    let svg = plot::draw(&timeline, &title)?;
+    let svg = plot::draw(&timeline, &title);
     std::fs::write(path, svg).with_context(|| format!("writing {}", path.display()))?;
     Ok(timeline)
 }

@@ -1,8 +1,11 @@
 //! Charts and lanes. Their drawings stretch, and their labels are HTML, which keeps its size.
 
+mod picture;
+
 use std::fmt::Write as _;
 
 use maud::{Markup, html};
+pub use picture::picture;
 
 use crate::render::page::Tone;
 
