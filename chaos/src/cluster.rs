@@ -3,10 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs::File;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -15,11 +14,12 @@ use aws_sdk_kms::config::retry::RetryConfig;
 use aws_sdk_kms::config::timeout::TimeoutConfig;
 use aws_sdk_kms::config::{Credentials, Region};
 use aws_smithy_async::time::TimeSource;
-use rustix::process::{Pid, Signal, kill_process};
+use meridian_processes::Process;
+use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::network::{self, Network};
-use crate::waiting::until;
+use crate::waiting::{WAIT_MAX, until};
 
 /// The names of the Regions. The first one is the home Region of identities.
 pub const REGIONS: [&str; 2] = ["us-east-1", "eu-west-1"];
@@ -59,7 +59,7 @@ pub struct Cluster {
     folder: PathBuf,
     /// The relays between the nodes.
     pub network: Network,
-    running: BTreeMap<Place, Child>,
+    running: BTreeMap<Place, Process>,
     credentials: Credentials,
     /// Environment variables of all nodes.
     settings: Vec<(String, String)>,
@@ -254,11 +254,6 @@ impl Cluster {
     /// # Errors
     /// If the process cannot be started.
     pub fn start_node(&mut self, place: Place) -> Result<()> {
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(self.log(place))
-            .context("opening a log")?;
         let own = [
             ("MERIDIAN_API__LISTEN", api_address(place).to_string()),
             ("MERIDIAN_PEER__LISTEN", self.network.address(place, place).to_string()),
@@ -269,8 +264,8 @@ impl Cluster {
         command.arg("node").arg("--config").arg(self.configuration(place));
         command.envs(own).envs(self.settings.iter().cloned());
         command.envs(self.variables.get(&place).into_iter().flatten().cloned());
-        command.stdin(Stdio::null()).stdout(log.try_clone().context("sharing a log")?).stderr(log);
-        let node = command.spawn().with_context(|| format!("starting {}", program.display()))?;
+        let node = Process::with_log(&mut command, &self.log(place))
+            .with_context(|| format!("starting {}", program.display()))?;
         self.running.insert(place, node);
         Ok(())
     }
@@ -280,10 +275,7 @@ impl Cluster {
     /// # Errors
     /// If the node is not running.
     pub fn kill(&mut self, place: Place) -> Result<()> {
-        let mut node =
-            self.running.remove(&place).with_context(|| format!("{place} is not running"))?;
-        node.kill().and_then(|()| node.wait()).with_context(|| format!("killing {place}"))?;
-        Ok(())
+        self.running.remove(&place).map(drop).with_context(|| format!("{place} is not running"))
     }
 
     /// Shuts a node down cleanly.
@@ -294,7 +286,8 @@ impl Cluster {
         self.signal(place, Signal::TERM)?;
         let mut node =
             self.running.remove(&place).with_context(|| format!("{place} is not running"))?;
-        let status = node.wait().with_context(|| format!("waiting for {place}"))?;
+        let status =
+            node.wait_within(WAIT_MAX).with_context(|| format!("{place} does not stop"))?;
         ensure!(status.success(), "{place} ended with {status}; see {}", self.log(place).display());
         Ok(())
     }
@@ -305,9 +298,7 @@ impl Cluster {
     /// If a process has ended. The error names it.
     pub fn check_running(&mut self) -> Result<()> {
         for (place, node) in &mut self.running {
-            if let Some(status) =
-                node.try_wait().with_context(|| format!("checking the process of {place}"))?
-            {
+            if let Some(status) = node.status() {
                 bail!("{place} ended by itself with {status}");
             }
         }
@@ -332,7 +323,7 @@ impl Cluster {
 
     fn signal(&self, place: Place, signal: Signal) -> Result<()> {
         let node = self.running.get(&place).with_context(|| format!("{place} is not running"))?;
-        kill_process(Pid::from_child(node), signal).with_context(|| format!("signalling {place}"))
+        node.signal(signal).with_context(|| format!("signalling {place}"))
     }
 
     /// Kills every node of a Region at once.
@@ -370,7 +361,7 @@ impl Cluster {
         let node =
             self.running.get_mut(&place).with_context(|| format!("{place} is not running"))?;
         until(&format!("{place} is ready"), async || {
-            if let Ok(Some(status)) = node.try_wait() {
+            if let Some(status) = node.status() {
                 return Some(Err(anyhow!("{place} ended with {status}; see {}", log.display())));
             }
             is_ready(&self.binary, place).then_some(Ok(()))
@@ -508,14 +499,6 @@ impl Cluster {
             faults.extend(verify.err().map(|error| format!("the audit trail of {place}: {error}")));
         }
         Ok(faults)
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for node in self.running.values_mut() {
-            let _ = node.kill().and_then(|()| node.wait()); // it may have ended by itself
-        }
     }
 }
 

@@ -14,7 +14,7 @@
 //! | `robustness` | random combinations of faults, judged by a ledger of all calls |
 //! | [`multi_region_keys`] | multi-Region keys whose primaries move while a Region is lost or cut off |
 //!
-//! The history, its checks and the report are those of the crate `findings`.
+//! The history, its checks and the report are those of the crate `reports`.
 //!
 //! Always true: a run whose fault had no effect fails.
 

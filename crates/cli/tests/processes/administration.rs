@@ -7,11 +7,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
+use meridian_processes::free_ports;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::cluster::{Deployment, Dev, DevOptions, REGION, text};
-use crate::ports::free_ports;
 use crate::process::{Ended, Process, wait_for};
 
 /// Runs `meridian` with `arguments`, and waits until it ends.

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use meridian_aws_protocol::sigv4::ClientCredentials;
+use meridian_processes::free_ports;
 
 use crate::client::Client;
-use crate::ports::free_ports;
 use crate::process::{Ended, Process, wait_for};
 
 /// Output of a local cluster when it is ready.

@@ -19,7 +19,6 @@ mod kill;
 mod memory;
 mod monitoring;
 mod node;
-mod ports;
 mod process;
 mod regions;
 mod services;

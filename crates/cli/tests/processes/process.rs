@@ -4,25 +4,24 @@
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Read};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{ChildStderr, ChildStdout, Command, ExitStatus};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use meridian_processes::poll;
 use parking_lot::{Condvar, Mutex};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 
 /// Time limit for events, long enough for the busiest machine; only failing tests reach it.
 pub const WAIT_LIMIT: Duration = Duration::from_secs(40);
 /// Time limit for the end of a process after a signal.
 pub const END_LIMIT: Duration = Duration::from_secs(15);
-/// Interval between two checks of a condition.
-pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A process that runs or has ended.
 pub struct Process {
     name: String,
-    child: Child,
+    child: meridian_processes::Process,
     started: Instant,
     stdout: Arc<Lines>,
     stderr: Arc<Lines>,
@@ -54,50 +53,41 @@ impl Process {
         arguments: &[impl AsRef<OsStr>],
         environment: &BTreeMap<&str, String>,
     ) -> Self {
-        let mut process = Self::spawn(name, arguments, environment);
-        let stdout = process.child.stdout.take();
-        let stderr = process.child.stderr.take();
-        process.readers = vec![
-            read_lines(stdout.expect("piped"), &process.stdout),
-            read_lines(stderr.expect("piped"), &process.stderr),
-        ];
+        let (mut process, stdout, stderr) = Self::spawn(name, arguments, environment);
+        process.readers =
+            vec![read_lines(stdout, &process.stdout), read_lines(stderr, &process.stderr)];
         process
     }
 
     /// Starts `meridian` with `arguments`; its output pipes are closed.
     pub fn start_unread(name: &str, arguments: &[impl AsRef<OsStr>]) -> Self {
-        let mut process = Self::spawn(name, arguments, &BTreeMap::new());
-        drop((process.child.stdout.take(), process.child.stderr.take()));
-        process
+        Self::spawn(name, arguments, &BTreeMap::new()).0
     }
 
     fn spawn(
         name: &str,
         arguments: &[impl AsRef<OsStr>],
         environment: &BTreeMap<&str, String>,
-    ) -> Self {
+    ) -> (Self, ChildStdout, ChildStderr) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
         for (key, _) in std::env::vars_os() {
             if key == "RUST_LOG" || key.to_string_lossy().starts_with("MERIDIAN_") {
                 command.env_remove(key);
             }
         }
-        command
-            .args(arguments)
-            .envs(environment)
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
+        command.args(arguments).envs(environment);
         let started = Instant::now();
-        let child = command.spawn().expect("the binary starts");
-        Self {
+        let (child, stdout, stderr) =
+            meridian_processes::Process::with_pipes(&mut command).expect("the binary starts");
+        let process = Self {
             name: name.to_owned(),
             child,
             started,
             stdout: Arc::default(),
             stderr: Arc::default(),
             readers: Vec::new(),
-        }
+        };
+        (process, stdout, stderr)
     }
 
     /// Waits for a line of standard output that contains `text`; returns the time since the start.
@@ -122,7 +112,7 @@ impl Process {
 
     /// Returns whether the process still runs.
     pub fn is_running(&mut self) -> bool {
-        self.child.try_wait().expect("a child process of this test").is_none()
+        self.child.status().is_none()
     }
 
     /// Sends `signal`, and waits until the process ends.
@@ -133,10 +123,8 @@ impl Process {
     }
 
     /// Kills the process with SIGKILL, like a crash.
-    pub fn kill(mut self) -> Ended {
-        let signalled = Instant::now();
-        self.signal(Signal::KILL);
-        self.finish(signalled, END_LIMIT)
+    pub fn kill(self) -> Ended {
+        self.end(Signal::KILL)
     }
 
     /// Waits until the process ends by itself.
@@ -157,21 +145,14 @@ impl Process {
 
     /// Sends a signal.
     pub fn signal(&self, signal: Signal) {
-        let pid = Pid::from_child(&self.child);
-        kill_process(pid, signal)
+        self.child
+            .signal(signal)
             .unwrap_or_else(|error| panic!("{}: cannot be signalled: {error}", self.name));
     }
 
     fn finish(&mut self, since: Instant, limit: Duration) -> Ended {
-        let deadline = Instant::now() + limit;
-        let status = loop {
-            match self.child.try_wait().expect("a child process of this test") {
-                Some(status) => break status,
-                None if Instant::now() < deadline => std::thread::sleep(POLL_INTERVAL),
-                None => {
-                    panic!("{}: has not ended within {limit:?}\n{}", self.name, self.everything())
-                }
-            }
+        let Some(status) = self.child.wait_within(limit) else {
+            panic!("{}: has not ended within {limit:?}\n{}", self.name, self.everything())
         };
         let took = since.elapsed();
         self.ended(status, took)
@@ -191,10 +172,6 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        if self.child.try_wait().is_ok_and(|status| status.is_none()) {
-            let _ = self.child.kill();
-            let _ = self.child.wait();
-        }
         if std::thread::panicking() {
             eprintln!("=== {}\n{}", self.name, self.everything());
         }
@@ -295,13 +272,6 @@ fn read_lines(stream: impl Read + Send + 'static, lines: &Arc<Lines>) -> JoinHan
 }
 
 /// Polls until `look` returns a value.
-pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + WAIT_LIMIT;
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "{what}: not within {WAIT_LIMIT:?}");
-        std::thread::sleep(POLL_INTERVAL);
-    }
+pub fn wait_for<T>(what: &str, look: impl FnMut() -> Option<T>) -> T {
+    poll(WAIT_LIMIT, look).unwrap_or_else(|| panic!("{what}: not within {WAIT_LIMIT:?}"))
 }

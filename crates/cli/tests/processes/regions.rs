@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use meridian_processes::free_ports;
 use serde_json::json;
 
 use crate::administration::{meridian, output_of, socket};
 use crate::client::Client;
 use crate::cluster::{administrator, loopback, text};
-use crate::ports::free_ports;
 use crate::process::{Process, wait_for};
 
 /// The home Region of identities, which is never lost.

@@ -81,17 +81,17 @@ fn group_of(manifest: &Path) -> Option<Group> {
     FOLDERS.iter().find(|(folder, _)| manifest.starts_with(folder)).map(|(_, group)| *group)
 }
 
-/// Returns why a crate of the group `user` must not have this dependency. A dependency from outside
+/// Returns why a crate of the group `own` must not have this dependency. A dependency from outside
 /// the workspace has no group.
-fn objection(user: Group, used: &Dependency, group: Option<Group>) -> Option<&'static str> {
+fn objection(own: Group, used: &Dependency, group: Option<Group>) -> Option<&'static str> {
     // The only optional dependency is `test_features`, which optimized builds leave out.
     let is_for_tests = used.kind == Some(Kind::Dev) || used.optional;
     match group {
-        None if user == Group::Core && IMPURE.contains(&used.name.as_str()) => {
+        None if own == Group::Core && IMPURE.contains(&used.name.as_str()) => {
             Some("the core has no runtime, socket, file or log")
         }
         Some(Group::Testing) if is_for_tests => None,
-        Some(group) if group > user => Some("that crate is in a higher group"),
+        Some(group) if group > own => Some("that crate is in a higher group"),
         Some(_) | None => None,
     }
 }
@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn a_crate_uses_its_own_group_and_lower_ones() {
-        for (user, name, group, kind, is_allowed) in [
+        for (own, name, group, kind, is_allowed) in [
             (Core, "model", Some(Core), None, true),
             (Core, "serde", None, None, true),
             (Core, "tokio", None, None, false),
@@ -129,7 +129,7 @@ mod tests {
             (Cluster, "ledger", Some(Testing), None, false),
         ] {
             let used = Dependency { name: name.to_owned(), kind, optional: false };
-            assert_eq!(objection(user, &used, group).is_none(), is_allowed, "{user:?}, {name}");
+            assert_eq!(objection(own, &used, group).is_none(), is_allowed, "{own:?}, {name}");
         }
     }
 

@@ -36,6 +36,7 @@ use crate::workspace;
 
 /// The steps to run.
 #[derive(clap::Args)]
+#[allow(clippy::struct_excessive_bools)] // one for each flag
 pub(crate) struct Options {
     /// Only format, layers, clippy, and the tests that start no processes.
     #[arg(long, group = "tier")]

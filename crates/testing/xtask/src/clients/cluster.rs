@@ -1,24 +1,19 @@
 //! The local cluster of the client tests: a `meridian dev` process on free ports.
 
-use std::fs::{self, File};
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ExitStatus};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use anyhow::{Context, Result, ensure};
+use meridian_processes::{Process, Signal, free_ports, poll};
 
 use crate::{command, workspace};
 
 /// A running cluster. It is killed when it is dropped before [`Cluster::stop`].
 pub(super) struct Cluster {
-    process: Child,
+    process: Process,
     binary: PathBuf,
-    log: PathBuf,
     port: u16,
-    /// Keeps other tests away from the ports.
-    _claim: UdpSocket,
     /// The port and the file of the certificate authority, if the binary serves HTTPS.
     tls: Option<(u16, String)>,
 }
@@ -26,43 +21,28 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Starts a cluster, and waits until it is ready.
     pub(super) fn start(binary: &Path) -> Result<Self> {
-        let help = command::output_of(command::command(binary).args(["dev", "--help"]))?;
-        let has_tls = help.contains("--tls-port"); // the first released version does not
-        let mut cluster = Self::spawn(binary, has_tls)?;
-        cluster.wait_ready()?;
-        Ok(cluster)
-    }
-
-    fn spawn(binary: &Path, has_tls: bool) -> Result<Self> {
-        let log = log_path();
-        fs::create_dir_all(log.parent().context("a file in a folder")?)?;
-        let output = File::create(&log).with_context(|| log.display().to_string())?;
-        let (port, claim) = claim_ports()?;
+        let port = free_ports(2 * PORTS);
         let mut dev = command::command(binary);
         dev.args(["dev", "--ephemeral", "--regions", REGIONS]);
         dev.args(["--listen", &format!("127.0.0.1:{port}")]);
-        if has_tls {
+        // The first released version has no HTTPS.
+        let help = command::output_of(command::command(binary).args(["dev", "--help"]))?;
+        if help.contains("--tls-port") {
             dev.args(["--tls", "--tls-port", &(port + PORTS).to_string()]);
         }
-        dev.stdout(output.try_clone()?).stderr(output);
-        let process = dev.spawn().with_context(|| format!("cannot start {}", binary.display()))?;
-        Ok(Self { process, binary: binary.to_owned(), log, port, _claim: claim, tls: None })
-    }
+        fs::create_dir_all(log_path().with_file_name(""))?;
+        fs::write(log_path(), "")?;
+        let mut process = Process::with_log(&mut dev, &log_path())
+            .with_context(|| format!("cannot start {}", binary.display()))?;
 
-    fn wait_ready(&mut self) -> Result<()> {
-        let deadline = Instant::now() + START_LIMIT;
-        while self.process.try_wait()?.is_none() {
-            let output = fs::read_to_string(&self.log)?;
-            if output.contains("Ctrl-C stops the cluster.") {
-                let authority = output.split("AWS_CA_BUNDLE=\"").nth(1);
-                let authority = authority.and_then(|rest| rest.split('"').next());
-                self.tls = authority.map(|file| (self.port + PORTS, file.to_owned()));
-                return Ok(());
-            }
-            ensure!(Instant::now() < deadline, "the cluster does not become ready:\n{output}");
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        bail!("the cluster ends at its start:\n{}", fs::read_to_string(&self.log)?)
+        let is_ready = || workspace::read(log_path()).is_ok_and(|output| output.contains(READY));
+        poll(START_LIMIT, || (is_ready() || process.status().is_some()).then_some(()));
+        let output = workspace::read(log_path())?;
+        ensure!(output.contains(READY), "the cluster does not become ready:\n{output}");
+        let authority = output.split("AWS_CA_BUNDLE=\"").nth(1);
+        let authority = authority.and_then(|rest| rest.split('"').next());
+        let tls = authority.map(|file| (port + PORTS, file.to_owned()));
+        Ok(Self { process, binary: binary.to_owned(), port, tls })
     }
 
     /// Returns the environment variables with which programs find the cluster.
@@ -82,38 +62,15 @@ impl Cluster {
 
     /// Stops the cluster. Returns an error if it has reported errors of its own.
     pub(super) fn stop(mut self) -> Result<()> {
-        let early = self.process.try_wait()?;
-        ensure!(
-            early.is_none(),
-            "the cluster ended too early:\n{}",
-            fs::read_to_string(&self.log)?
-        );
-        kill_process(Pid::from_child(&self.process), Signal::TERM)?;
-        let status = self.wait_end()?;
-        let output = fs::read_to_string(&self.log)?;
+        let is_running = self.process.status().is_none();
+        ensure!(is_running, "the cluster ended too early:\n{}", workspace::read(log_path())?);
+        self.process.signal(Signal::TERM)?;
+        let status = self.process.wait_within(STOP_LIMIT).context("the cluster does not stop")?;
+        let output = workspace::read(log_path())?;
         ensure!(status.success(), "the cluster ended with {status}:\n{output}");
         let errors: Vec<&str> = output.lines().filter(|line| is_error(line)).collect();
         ensure!(errors.is_empty(), "the cluster reported errors:\n{}", errors.join("\n"));
         Ok(())
-    }
-
-    fn wait_end(&mut self) -> Result<ExitStatus> {
-        let deadline = Instant::now() + STOP_LIMIT;
-        loop {
-            if let Some(status) = self.process.try_wait()? {
-                return Ok(status);
-            }
-            ensure!(Instant::now() < deadline, "the cluster does not stop");
-            std::thread::sleep(POLL_INTERVAL);
-        }
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        // Both fail if the process has ended.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 
@@ -125,24 +82,10 @@ fn log_path() -> PathBuf {
     workspace::target().join("clients/cluster.log")
 }
 
-/// Returns the first port of a block of free TCP ports. Tests claim a block by holding the UDP port
-/// with that number.
-fn claim_ports() -> Result<(u16, UdpSocket)> {
-    let claim = |first: u16| {
-        let claim = UdpSocket::bind((Ipv4Addr::LOCALHOST, first)).ok()?;
-        let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-        (first..first + 2 * PORTS).all(is_free).then_some((first, claim))
-    };
-    TEST_PORTS.step_by(BLOCK).find_map(claim).context("found no free ports")
-}
-
 const REGIONS: &str = "us-east-1,eu-west-1";
 const FIRST_REGION: &str = "us-east-1";
 /// The gateway has one port, and each Region has one.
 const PORTS: u16 = 3;
-/// Below the ports that Linux gives to outgoing connections.
-const TEST_PORTS: std::ops::Range<u16> = 10_240..32_768;
-const BLOCK: usize = 16;
+const READY: &str = "Ctrl-C stops the cluster.";
 const START_LIMIT: Duration = Duration::from_secs(90);
 const STOP_LIMIT: Duration = Duration::from_secs(30);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);

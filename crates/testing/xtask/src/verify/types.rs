@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 
 use super::outcome::Ending;
-use crate::{command, python, workspace};
+use crate::{python, workspace};
 
 const OLDER_FILES: [&str; 4] = [
     "packaging/python/meridian_kms/__init__.py",

@@ -4,12 +4,13 @@
 //! before a process listens on it, or while the process restarts.
 //!
 //! A process claims a block of ports by holding the UDP port with the first number of the block.
-//! The Python tests and xtask use the same blocks.
+//! The Python tests use the same blocks.
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
 /// Returns the first of `count` consecutive ports that are free on every address of this machine.
 /// No other test gets them until this process ends.
+#[must_use]
 pub fn free_ports(count: u16) -> u16 {
     assert!(count <= BLOCK, "a block has {BLOCK} ports");
     let mut blocks: Vec<u16> =
