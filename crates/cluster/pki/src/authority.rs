@@ -41,6 +41,9 @@ pub struct Certificates {
 impl Certificates {
     /// Returns the Region's identity after checking that the certificate is valid for `region` and
     /// matches the private key.
+    ///
+    /// # Errors
+    /// If the certificate or the key is not valid.
     pub fn identity_of(&self, region: &Region) -> Result<Option<RegionIdentity>, ReloadError> {
         let Some(CertifiedPem { cert_pem, key_pem }) = &self.region else { return Ok(None) };
         let certified = verify_region_certificate(&self.authority_pem, cert_pem, region);
@@ -76,6 +79,9 @@ pub struct Authority(pub String);
 impl Authority {
     /// Returns the verifier for signatures of `region` if `certificate` belongs to that Region and
     /// is valid now.
+    ///
+    /// # Errors
+    /// If the certificate is not valid for that Region.
     pub fn verifier_of(
         &self,
         region: &Region,

@@ -82,6 +82,9 @@ impl OperatorKey {
 }
 
 /// Verifies the signature and the certificate of a signed promotion.
+///
+/// # Errors
+/// If either is not valid.
 pub fn check(
     authority: &Authority,
     cluster_id: &str,

@@ -303,11 +303,13 @@ impl PeerTls {
     }
 
     /// Returns the acceptor for the next incoming connection.
+    #[must_use]
     pub fn acceptor(&self) -> TlsAcceptor {
         TlsAcceptor::from(self.loaded().server)
     }
 
     /// Returns the connector for the next outgoing connection.
+    #[must_use]
     pub fn connector(&self) -> TlsConnector {
         TlsConnector::from(self.loaded().client)
     }
@@ -348,6 +350,9 @@ fn load(authority_pem: &str, own: &CertifiedPem) -> Result<(NodeName, Loaded), T
 }
 
 /// Returns the node in the certificate of a peer, which must be verified already.
+///
+/// # Errors
+/// If there is no certificate, or it names no node.
 pub fn name_in(chain: Option<&[CertificateDer<'_>]>) -> io::Result<NodeName> {
     let leaf = chain.and_then(<[_]>::first).ok_or(TlsError::NoNode).map_err(io::Error::other)?;
     node_of(leaf).map_err(io::Error::other)

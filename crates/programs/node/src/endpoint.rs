@@ -26,10 +26,12 @@ pub struct RegionEndpoint {
     vpc_endpoint: Option<VpcEndpoint>,
 }
 
+type NamedServices = Vec<(NodeName, Arc<Services>)>;
+
 /// Nodes, and a counter that selects the next one.
 #[derive(Debug, Default)]
 struct Nodes {
-    known: RwLock<Arc<Vec<(NodeName, Arc<Services>)>>>,
+    known: RwLock<Arc<NamedServices>>,
     next: AtomicUsize,
 }
 

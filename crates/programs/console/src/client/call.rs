@@ -171,7 +171,9 @@ fn remove_members(value: &mut Value, is_unwanted: fn(&Value) -> bool) {
         members.retain(|_, member| !is_unwanted(member));
         members.values_mut().for_each(|member| remove_members(member, is_unwanted));
     } else if let Value::Array(items) = value {
-        items.iter_mut().for_each(|item| remove_members(item, is_unwanted));
+        for item in items {
+            remove_members(item, is_unwanted);
+        }
     }
 }
 

@@ -116,13 +116,13 @@ impl Entity {
         self.operation(["UserName", "GroupName", "RoleName"])
     }
 
-    pub(crate) fn list(self, most: usize, marker: Option<String>) -> Call<Identities> {
+    pub(crate) fn list(self, most: usize, marker: Option<&str>) -> Call<Identities> {
         let operation = self.operation(["ListUsers", "ListGroups", "ListRoles"]);
         call(operation, json!({"MaxItems": most, "Marker": marker}))
     }
 
     /// Lists all of this kind with their policies.
-    pub(crate) fn details(self, marker: Option<String>) -> Call<IdentityDetails> {
+    pub(crate) fn details(self, marker: Option<&str>) -> Call<IdentityDetails> {
         let filter = self.operation(["User", "Group", "Role"]);
         call("GetAccountAuthorizationDetails", json!({"Filter": [filter], "Marker": marker}))
     }
@@ -179,7 +179,7 @@ pub(crate) fn policy_version(arn: &str, version: &str) -> Call<OneVersion> {
 }
 
 /// Lists the managed policies with their documents.
-pub(crate) fn managed_policies(marker: Option<String>) -> Call<ManagedPolicies> {
+pub(crate) fn managed_policies(marker: Option<&str>) -> Call<ManagedPolicies> {
     let filter = ["LocalManagedPolicy", "AWSManagedPolicy"];
     call("GetAccountAuthorizationDetails", json!({"Filter": filter, "Marker": marker}))
 }

@@ -122,9 +122,9 @@ fn failed(browser: &Browser, context: &RequestContext, failure: &Failure) -> Ans
             }
         }
     };
-    let content =
+    let markup =
         html! { (ui::heading(title, sentence, "")) (Card::new("Cause", Width::Full).with(cause)) };
     let is_live = failure.kind == Kind::Unavailable && context.posted.is_none();
-    let page = Page { is_live, ..Page::new(title, content) };
+    let page = Page { is_live, ..Page::new(title, markup) };
     browser.page(status, browser.frame().around(context, &page, None, None))
 }

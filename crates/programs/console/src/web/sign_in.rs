@@ -141,7 +141,7 @@ fn form(
             }
         }
     };
-    let content = html! {
+    let markup = html! {
         @if let Some(problem) = problem {
             div.problem role="alert" { (ui::notice(Tone::Bad, problem, "", None)) }
         }
@@ -159,5 +159,5 @@ fn form(
         }
     };
     browser
-        .page(status, bare(&browser.frame(), &format!("Sign in to {}", context.region()), &content))
+        .page(status, bare(&browser.frame(), &format!("Sign in to {}", context.region()), &markup))
 }

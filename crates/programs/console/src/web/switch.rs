@@ -22,7 +22,8 @@ pub(super) fn switch(browser: &Browser, context: &RequestContext, arn: &str) -> 
 }
 
 pub(super) async fn page(context: &RequestContext) -> Result<Page, Failure> {
-    let list = |entity: Entity| context.read_all(move |marker| entity.list(ITEMS_MAX, marker));
+    let list =
+        |entity: Entity| context.read_all(move |marker| entity.list(ITEMS_MAX, marker.as_deref()));
     let (users, roles) = tokio::try_join!(list(Entity::User), list(Entity::Role))?;
     let identities = [&users, &roles].into_iter().flat_map(|Items { items, .. }| items);
     let form = html! {
@@ -40,9 +41,9 @@ pub(super) async fn page(context: &RequestContext) -> Result<Page, Failure> {
     };
     let sentence = "See the console with the permissions of somebody else. Only development \
                     clusters allow it.";
-    let content = html! {
+    let markup = html! {
         (ui::heading("Switch user or role", sentence, ""))
         (Card::new("Principal", Width::Seven).with(form))
     };
-    Ok(Page::new("Switch user or role", content))
+    Ok(Page::new("Switch user or role", markup))
 }

@@ -149,7 +149,7 @@ impl Monitoring {
             // Records and metrics matter most during a failure, so they need no leader if this node
             // may use keys without one.
             Work::ReadRecords => {
-                drop(self.node.state_for_use(ErrorCode::ServiceUnavailable).await?)
+                self.node.state_for_use(ErrorCode::ServiceUnavailable).await?;
             }
             Work::ReadMetrics => {
                 self.node.state_for_use(ErrorCode::ServiceUnavailable).await?;

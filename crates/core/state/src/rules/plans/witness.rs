@@ -24,7 +24,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &WitnessChange) {
         WitnessChange::Decide(id, pairing, verdict) => {
             let case = state.case(id).filter(|it| it.pairing == *pairing && it.verdict.is_none());
             case.inspect(|case| {
-                record(draft, &case.plan.terms, *pairing, PlanStep::Decided(*verdict))
+                record(draft, &case.plan.terms, *pairing, PlanStep::Decided(*verdict));
             })
             .map(|case| Case { verdict: Some(*verdict), ..case.clone() })
         }

@@ -28,12 +28,12 @@ pub(super) async fn load(context: &RequestContext) -> Result<(Vec<Broad>, bool),
     let caller = context.caller()?;
     let partition = caller.arn.split(':').nth(1).unwrap_or_default();
     let prefix = format!("arn:{partition}:kms:{}:{}:key/", context.region(), caller.account);
-    let read = |entity: Entity| context.read_all(move |marker| entity.details(marker));
+    let read = |entity: Entity| context.read_all(move |marker| entity.details(marker.as_deref()));
     let (users, groups, roles, managed) = tokio::try_join!(
         read(Entity::User),
         read(Entity::Group),
         read(Entity::Role),
-        context.read_all(iam::managed_policies)
+        context.read_all(|marker| iam::managed_policies(marker.as_deref()))
     )?;
     let is_partial =
         users.is_partial || groups.is_partial || roles.is_partial || managed.is_partial;

@@ -28,12 +28,12 @@ pub(super) async fn page(context: &RequestContext) -> Outcome {
         (html! { "Findings" }, link.with("tab", "findings"), is_findings),
     ];
     let sentence = format!("The decisions of policies and grants in {}.", context.region());
-    let content = html! {
+    let markup = html! {
         (ui::heading("Access check", sentence, ""))
         (ui::tabs("Parts of the access check", tabs))
         (cards)
     };
-    Ok(Page::new("Access check", content).into())
+    Ok(Page::new("Access check", markup).into())
 }
 
 async fn check(context: &RequestContext) -> Markup {

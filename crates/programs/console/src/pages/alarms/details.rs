@@ -54,14 +54,14 @@ pub(super) async fn page(context: &RequestContext, name: &str) -> Result<Page, F
         html! { (page::updated(context)) (ui::menu("Alarm actions", menu)) (edit.main_button()) };
     let way = html! { a href=(context.link(&["alarms"])) { "Alarms" } " / Alarm" };
     let fired = history.as_ref().map(beginnings).unwrap_or_default();
-    let content = html! {
+    let markup = html! {
         (listing::heading(way, (name, alarm.badge()), &arn, buttons))
         (notices(&alarm))
         (chart::card(context, &alarm, &points, &fired))
         (Card::new("Details", Width::Five).with(facts(context, &alarm)))
         (Card::new("History", Width::Full).note("last 30 days").of(&history, |it| table(context, it)))
     };
-    Ok(Page::new(name, content).actions([edit, enable, disable, delete]).live())
+    Ok(Page::new(name, markup).actions([edit, enable, disable, delete]).live())
 }
 
 async fn load(context: &RequestContext, name: &str) -> Result<Alarm, Failure> {

@@ -33,12 +33,12 @@ pub(super) async fn page(context: &RequestContext) -> Page {
         (ui::filters(context, &filters))
         (alarms.as_ref().map_or_else(ui::missing, |it| table(context, it, &filters, &create)))
     };
-    let content = html! {
+    let markup = html! {
         (ui::heading("Alarms", sentence, html! { (page::updated(context)) (create.main_button()) }))
         (Card::new("Alarms", Width::Full).with(card))
         (Card::new("Recommended alarms", Width::Full).with(recommended(&create)))
     };
-    Page::new("Alarms", content).actions([create]).live()
+    Page::new("Alarms", markup).actions([create]).live()
 }
 
 async fn load(context: &RequestContext) -> Result<Items<MetricAlarm>, Failure> {

@@ -31,13 +31,13 @@ pub(super) async fn page(context: &RequestContext) -> Outcome {
         (found.as_ref().map_or_else(ui::missing, rows))
     };
     let sentence = format!("The names by which applications find keys in {}.", context.region());
-    let content = html! {
+    let markup = html! {
         (ui::heading("Aliases", sentence, actions.create.main_button()))
         (keys::manager_tabs(context, "aliases"))
         (Card::new("Aliases and their keys", Width::Full).note("grouped by key").with(list))
     };
     let Actions { create, retarget, delete } = actions;
-    Ok(Page::new("Aliases", content).actions([create, retarget, delete]).into())
+    Ok(Page::new("Aliases", markup).actions([create, retarget, delete]).into())
 }
 
 fn nothing(context: &RequestContext, is_managed: bool, actions: &Actions) -> Markup {

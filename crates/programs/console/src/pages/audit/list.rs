@@ -50,12 +50,12 @@ pub(super) async fn page(context: &RequestContext) -> Page {
         )) }
         (found.as_ref().map_or_else(ui::missing, |page| results(context, page)))
     };
-    let content = html! {
+    let markup = html! {
         (ui::heading("Audit trail", sentence, buttons))
         (Card::new("Records", Width::Full).note("newest first").with(results))
         @if let Ok(search) = &search { (command_card(context, search)) }
     };
-    Page::new("Audit trail", content).actions([download])
+    Page::new("Audit trail", markup).actions([download])
 }
 
 /// Returns the first page that has records, or the place at which the search has paused.

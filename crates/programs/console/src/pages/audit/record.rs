@@ -33,7 +33,7 @@ pub(super) async fn page(context: &RequestContext, id: &str) -> Result<Page, Fai
         let message = record.text("/errorMessage").unwrap_or_default();
         ui::notice(Tone::Bad, &format!("{code}:"), message, None)
     });
-    let content = html! {
+    let markup = html! {
         div.heading {
             div {
                 p.muted.small { (trail) }
@@ -49,7 +49,7 @@ pub(super) async fn page(context: &RequestContext, id: &str) -> Result<Page, Fai
             .with(ui::code_block("The record as JSON", &json)))
         (command_card(context, &search))
     };
-    Ok(Page::new(record.operation(), content))
+    Ok(Page::new(record.operation(), markup))
 }
 
 /// Returns the reason why a search has not found its record.

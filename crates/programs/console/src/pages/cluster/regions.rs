@@ -23,7 +23,7 @@ pub(crate) async fn page(context: &RequestContext) -> Outcome {
     // A status from the Region proves that the caller may see its configuration.
     let own = survey.of(context.region()).filter(|_| context.has_api());
     let endpoints = own.and_then(|seen| seen.answer.as_ref().err().cloned()).map_or(listed, Err);
-    let content = html! {
+    let markup = html! {
         (ui::heading("Regions", problems.summary(&survey), page::updated(context)))
         (problems.of_page(context))
         @for seen in &survey.regions { (region_card(&survey, seen, &transfer)) }
@@ -31,7 +31,7 @@ pub(crate) async fn page(context: &RequestContext) -> Outcome {
             .note(format!("of this node in {}", context.region()))
             .of(&endpoints, |endpoints| endpoint_table(endpoints)))
     };
-    Ok(problems.page("Regions", content).actions([transfer]).into())
+    Ok(problems.page("Regions", markup).actions([transfer]).into())
 }
 
 async fn endpoints(context: &RequestContext) -> Result<Vec<VpcEndpoint>, Failure> {

@@ -21,7 +21,7 @@ pub(crate) async fn page(context: &RequestContext) -> Outcome {
     let survey = Survey::load(context).await?;
     let problems = Problems::of(context, &survey);
     let sentence = "Each Region sends the changes of shared keys and of identities to the others.";
-    let content = html! {
+    let markup = html! {
         (ui::heading("Replication", sentence, page::updated(context)))
         (problems.of_page(context))
         (Card::new("Links", Width::Full).note("each direction").with(links(&survey)))
@@ -32,7 +32,7 @@ pub(crate) async fn page(context: &RequestContext) -> Outcome {
             .note("that a forced promotion has overridden")
             .with(lost_changes(&survey)))
     };
-    Ok(problems.page("Replication", content).into())
+    Ok(problems.page("Replication", markup).into())
 }
 
 fn links(survey: &Survey) -> Markup {

@@ -133,8 +133,8 @@ pub(super) async fn page(context: &RequestContext) -> Page {
         .submit("Test")
         .even_without_leader()
         .unless(permissions.missing(TEST));
-    let content = html! { (super::heading(context, "")) (ui::notices("Rule", notice.as_slice())) };
-    Page::new("Pattern test", content).form(form, html! {})
+    let markup = html! { (super::heading(context, "")) (ui::notices("Rule", notice.as_slice())) };
+    Page::new("Pattern test", markup).form(form, html! {})
 }
 
 fn plan(context: &RequestContext, values: &Values) -> Result<Plan, FieldError> {

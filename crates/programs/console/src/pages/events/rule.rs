@@ -46,28 +46,28 @@ pub(super) async fn page(context: &RequestContext, name: &str) -> Result<Page, F
     };
     let way = html! { a href=(context.link(&["events"])) { "Events" } " / Rule" };
     let buttons = html! { (ui::menu("Rule actions", menu)) (edit.main_button()) };
-    let content = html! {
+    let markup = html! {
         (listing::heading(way, (name, rules::badge(&rule)), &arn, buttons))
         (Card::new("Targets", Width::Full)
             .links(add.link("Add target"))
             .of(&listed, |listed| targets::table(context, listed, &remove)))
         (pattern_card(context, &rule))
     };
-    Ok(Page::new(name, content).actions([edit, enable, disable, delete, add, remove]))
+    Ok(Page::new(name, markup).actions([edit, enable, disable, delete, add, remove]))
 }
 
 fn pattern_card(context: &RequestContext, rule: &Rule) -> Markup {
     let pattern = &rule.event_pattern;
     let description = rule.description.as_deref().unwrap_or_default();
     let test = context.link(&["events", "test"]).with("rule", &rule.name);
-    let content = html! {
+    let markup = html! {
         @if !description.is_empty() { (ui::facts([("Description", html! { (description) })])) }
         (ui::code_block("The pattern", &patterns::readable(pattern)))
     };
     Card::new("Pattern", Width::Full)
         .note(patterns::title(pattern).unwrap_or_default())
         .links(html! { a href=(test) { "Test the pattern" } })
-        .with(content)
+        .with(markup)
 }
 
 fn edit(context: &RequestContext, rule: &Rule) -> Action {

@@ -54,11 +54,11 @@ pub(super) async fn page(context: &RequestContext) -> Page {
         (ui::filters(context, &filters))
         (rules.as_ref().map_or_else(ui::missing, |it| table(context, &it.items, &filters, &create)))
     };
-    let content = html! {
+    let markup = html! {
         (super::heading(context, create.main_button()))
         (Card::new("Rules", Width::Full).with(card))
     };
-    Page::new("Events", content).actions([create])
+    Page::new("Events", markup).actions([create])
 }
 
 fn table(context: &RequestContext, rules: &[Rule], filters: &[Filter], create: &Action) -> Markup {

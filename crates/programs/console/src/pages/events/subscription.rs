@@ -45,11 +45,11 @@ pub(super) async fn page(context: &RequestContext, topic: &str, id: &str) -> Res
         " / Subscription"
     };
     let buttons = html! { (page::updated(context)) (remove.button()) (edit.main_button()) };
-    let content = html! {
+    let markup = html! {
         (listing::heading(way, (&subscription.receiver, ""), &arn, buttons))
         (Card::new("Details", Width::Full).with(facts(context, &subscription, attributes, backlog)))
     };
-    Ok(Page::new("Subscription", content).actions([edit, remove]).live())
+    Ok(Page::new("Subscription", markup).actions([edit, remove]).live())
 }
 
 fn facts(

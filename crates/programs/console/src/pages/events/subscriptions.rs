@@ -96,8 +96,8 @@ pub(super) async fn page(context: &RequestContext) -> Page {
             Err(failure) => (ui::missing(failure)),
         }
     };
-    let content = html! { (super::heading(context, "")) (Card::new("Subscriptions", Width::Full).with(card)) };
-    Page::new("Subscriptions", content)
+    let markup = html! { (super::heading(context, "")) (Card::new("Subscriptions", Width::Full).with(card)) };
+    Page::new("Subscriptions", markup)
 }
 
 pub(super) async fn waiting_page(context: &RequestContext) -> Page {
@@ -118,8 +118,8 @@ pub(super) async fn waiting_page(context: &RequestContext) -> Page {
             }
         }
     });
-    let content = html! { (super::heading(context, page::updated(context))) (card) };
-    Page::new("Waiting deliveries", content).live()
+    let markup = html! { (super::heading(context, page::updated(context))) (card) };
+    Page::new("Waiting deliveries", markup).live()
 }
 
 pub(super) fn table(

@@ -41,8 +41,8 @@ pub(super) async fn page(context: &RequestContext, name: &str) -> Result<Page, F
         }
         subscriptions::table(context, listed, &backlogs)
     });
-    let content = html! { (listing::heading(way, (name, ""), &arn, buttons)) (card) };
-    Ok(Page::new(name, content).actions([subscribe, publish, delete]).live())
+    let markup = html! { (listing::heading(way, (name, ""), &arn, buttons)) (card) };
+    Ok(Page::new(name, markup).actions([subscribe, publish, delete]).live())
 }
 
 fn subscription(topic: &str, url: &str, is_raw: bool) -> Call {

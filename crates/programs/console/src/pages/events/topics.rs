@@ -81,11 +81,11 @@ pub(super) async fn page(context: &RequestContext) -> Page {
         (topics.as_ref().map_or_else(ui::missing, table))
         @if let (Ok(_), Err(failure)) = (&topics, &subscriptions) { footer { (failure.message) } }
     };
-    let content = html! {
+    let markup = html! {
         (super::heading(context, create.main_button()))
         (Card::new("Topics", Width::Full).with(card))
     };
-    Page::new("Topics", content).actions([create])
+    Page::new("Topics", markup).actions([create])
 }
 
 fn table(

@@ -41,7 +41,7 @@ pub(super) async fn page(context: &RequestContext, examples: &Examples) -> Outco
     let active = faults.as_ref().map_or(&[][..], |list| &list.faults);
     let remarks = remarks(active.iter().map(|listed| &listed.fault));
     let sentence = "Choose a Region, a node or a link on the map, and watch what happens.";
-    let content = html! {
+    let markup = html! {
         (ui::heading("Faults", sentence, page::updated(context)))
         (problems.worst(context))
         (Card::new("Regions and links", Width::Seven).with(map::render(context, &survey, &remarks)))
@@ -52,7 +52,7 @@ pub(super) async fn page(context: &RequestContext, examples: &Examples) -> Outco
         (recovery::roles_card(&survey, &promote, &fail_back))
     };
     let actions = [add, end, start, stop, promote, fail_back];
-    Ok(problems.page("Faults", content).actions(actions).into())
+    Ok(problems.page("Faults", markup).actions(actions).into())
 }
 
 async fn load(context: &RequestContext) -> Result<FaultList, Failure> {

@@ -25,7 +25,7 @@ pub(super) async fn page(context: &RequestContext, entity: Entity, name: &str) -
         }
     };
     let name = &identity.name;
-    let content = html! {
+    let markup = html! {
         (heading(context, entity, name, &identity.arn))
         (Card::new("Details", Width::Five).with(details(&identity, &policies)))
         (Card::new("Policies", Width::Seven).with(table(context, &policies, shown)))
@@ -35,7 +35,7 @@ pub(super) async fn page(context: &RequestContext, entity: Entity, name: &str) -
             (card.with(json_block("Trust policy", &trust.text())))
         }
     };
-    Ok(Page::new(name, content).into())
+    Ok(Page::new(name, markup).into())
 }
 
 fn heading(context: &RequestContext, entity: Entity, name: &str, arn: &str) -> Markup {

@@ -60,7 +60,7 @@ pub(super) async fn page(context: &RequestContext, rest: &[&str]) -> Outcome {
 }
 
 async fn list(context: &RequestContext, entity: Entity) -> Page {
-    let all = context.read_all(|marker| entity.list(ITEMS_MAX, marker)).await;
+    let all = context.read_all(|marker| entity.list(ITEMS_MAX, marker.as_deref())).await;
     let filters = [Filter::text("q", "Name or path")];
     let tab = |it: Entity| (html! { (it.plural()) }, it.list_link(context), it == entity);
     let list = html! {
@@ -68,12 +68,12 @@ async fn list(context: &RequestContext, entity: Entity) -> Page {
         (all.as_ref().map_or_else(ui::missing, |all| table(context, entity, all, &filters)))
     };
     let sentence = "The users and roles of this account. Change them with the IAM API.";
-    let content = html! {
+    let markup = html! {
         (ui::heading("Identities", sentence, ""))
         (ui::tabs("Kinds of identities", [Entity::User, Entity::Role].map(tab)))
         (Card::new(entity.plural(), Width::Full).with(list))
     };
-    Page::new("Identities", content)
+    Page::new("Identities", markup)
 }
 
 /// Returns the identities whose path and name contain a text, in the order that `sort` names.

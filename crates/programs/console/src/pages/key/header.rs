@@ -139,7 +139,7 @@ impl Key {
                 span.unavailable { "Schedule deletion" span.reason { (reason) } }
             } @else { a href=(self.link(context, "delete")) { "Schedule deletion" } }
         };
-        let content = html! {
+        let markup = html! {
             div.heading {
                 (self.title(context))
                 div.row.push {
@@ -151,7 +151,7 @@ impl Key {
             @if self.is_doomed() { (self.deletion_notice(context, cancel)) }
             (cards)
         };
-        Page::new(self.name(), content).actions(actions)
+        Page::new(self.name(), markup).actions(actions)
     }
 
     /// Returns whether its deletion is scheduled.

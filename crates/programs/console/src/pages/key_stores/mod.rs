@@ -45,12 +45,12 @@ async fn list(context: &RequestContext) -> Page {
     let failures: Vec<Markup> = all().filter_map(|it| failure(context, it)).collect();
     let title = format!("Key stores in {}", context.region());
     let sentence = "Keys in a key store also need a backing key outside of the cluster.";
-    let content = html! {
+    let markup = html! {
         (ui::heading("Key stores", sentence, buttons))
         (ui::notices("Failed connections", &failures))
         (Card::new(title, Width::Full).of(&stores, |it| table(context, it, &external)))
     };
-    Page { is_live: is_changing, ..Page::new("Key stores", content).actions([external, hsm]) }
+    Page { is_live: is_changing, ..Page::new("Key stores", markup).actions([external, hsm]) }
 }
 
 fn failure(context: &RequestContext, store: &Store) -> Option<Markup> {

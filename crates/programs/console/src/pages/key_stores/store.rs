@@ -50,14 +50,14 @@ pub(super) async fn page(context: &RequestContext, id: &str) -> Outcome {
     };
     let all = html! { a href=(context.link(&["keys"]).with("store", id)) { "All its keys" } };
     let keys = Card::new("Keys", Width::Seven).links(all);
-    let content = html! {
+    let markup = html! {
         (heading(context, &store, &actions, &create_key("button main")))
         (ui::notices("Connection", failure(&store, &actions[2]).as_slice()))
         (Card::new("Details", Width::Five).links(actions[0].link("Edit")).with(details(&store)))
         (keys.of(&found, |it| key_table(context, it, &create_key("button"))))
         @if store.xks_proxy_configuration.is_some() { (graphs::cards(context, range, &measured)) }
     };
-    let page = Page::new(&store.custom_key_store_name, content).actions(actions);
+    let page = Page::new(&store.custom_key_store_name, markup).actions(actions);
     Ok(Page { is_live: connection::is_changing(&store), ..page }.into())
 }
 

@@ -54,12 +54,12 @@ pub(super) async fn page(context: &RequestContext) -> Outcome {
         (found.as_ref().map_or_else(ui::missing, rows))
     };
     let sentence = format!("The keys of this account in {}.", context.region());
-    let content = html! {
+    let markup = html! {
         (ui::heading("Keys", sentence, create("button main")))
         (manager_tabs(context, "keys"))
         (Card::new(title, Width::Full).links(tools).with(list))
     };
-    Ok(Page::new("Keys", content).actions(action).into())
+    Ok(Page::new("Keys", markup).actions(action).into())
 }
 
 /// Returns the link to the creation of a key, or a disabled button with the reason.

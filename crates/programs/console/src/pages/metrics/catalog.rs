@@ -23,11 +23,11 @@ pub(super) async fn page(context: &RequestContext) -> Page {
         (ui::filters(context, &filters))
         (listed.as_ref().map_or_else(ui::missing, |listed| table(context, listed, &filters)))
     };
-    let content = html! {
+    let markup = html! {
         (super::heading(context, ""))
         (Card::new("All metrics", Width::Full).note("Choose one for its chart.").with(card))
     };
-    Page::new("Metrics", content)
+    Page::new("Metrics", markup)
 }
 
 fn table(context: &RequestContext, listed: &Listed, filters: &[Filter]) -> Markup {

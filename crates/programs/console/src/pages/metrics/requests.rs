@@ -96,7 +96,7 @@ pub(super) async fn page(context: &RequestContext) -> Page {
         card.of(&overall, |it| stack(context, range, index, it, divided.as_ref().ok()))
     };
     let operations = listed.as_ref().and(totals.as_ref()).map_err(Failure::clone);
-    let content = html! {
+    let markup = html! {
         (super::heading(context, html! { (page::updated(context)) (range.links(context)) }))
         @if let (Ok(overall), Ok(totals)) = (&overall, &totals) { (stats(range, overall, totals)) }
         (Card::new("Requests per second", Width::Half)
@@ -111,7 +111,7 @@ pub(super) async fn page(context: &RequestContext) -> Page {
             .note(format!("last {}", range.text))
             .of(&operations, |totals| table(context, range, totals)))
     };
-    Page::new("Metrics", content).live()
+    Page::new("Metrics", markup).live()
 }
 
 fn wanted_parts(known: &[Metric]) -> Vec<Metric> {

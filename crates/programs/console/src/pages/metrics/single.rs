@@ -49,7 +49,7 @@ pub(super) async fn page(context: &RequestContext, metric: &Metric) -> Page {
                 }
             },
         );
-    let content = html! {
+    let markup = html! {
         div.heading {
             (title(context, metric))
             div.row.push {
@@ -67,7 +67,7 @@ pub(super) async fn page(context: &RequestContext, metric: &Metric) -> Page {
         (Card::new("Command line", Width::Full)
             .with(ui::commands(&[context.client.command(&statistics(metric, range.span))])))
     };
-    Page::new(&metric.name, content).live()
+    Page::new(&metric.name, markup).live()
 }
 
 fn title(context: &RequestContext, metric: &Metric) -> Markup {

@@ -41,7 +41,7 @@ pub(super) async fn page(context: &RequestContext, range: Range) -> Page {
     let ending = deleted.and_then(|deleted| Ok([deleted, expiring?]));
     let sentence = format!("The keys of your account in {}, and their use.", context.region());
     let link = |segment, text| html! { a href=(context.link(&[segment])) { (text) } };
-    let content = html! {
+    let markup = html! {
         (ui::heading("Overview", sentence, html! { (page::updated(context)) (range.links(context)) }))
         (key_figure(&counts))
         (figures::of_requests(&usages, range))
@@ -53,7 +53,7 @@ pub(super) async fn page(context: &RequestContext, range: Range) -> Page {
             .of(&ending, |found| ends(context, found)))
         (alarms.card(context, Width::Five))
     };
-    Page::new("Overview", content).live()
+    Page::new("Overview", markup).live()
 }
 
 fn key_figure(counts: &Result<KeyCounts, Failure>) -> Markup {

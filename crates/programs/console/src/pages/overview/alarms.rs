@@ -64,13 +64,13 @@ impl Alarms {
 
     pub(super) fn card(&self, context: &RequestContext, width: Width) -> Markup {
         let failure = self.refusal().or_else(|| self.0.iter().find_map(|it| it.1.as_ref().err()));
-        let content = match (self.firing().next(), failure) {
+        let markup = match (self.firing().next(), failure) {
             (Some(_), _) => self.table(context),
             (None, Some(failure)) => ui::missing(failure),
             (None, None) => ui::empty("bell", "No alarm is firing.", "", &[]),
         };
         let all = html! { a href=(context.link(&["alarms"])) { "All alarms" } };
-        Card::new("Firing alarms", width).links(all).with(content)
+        Card::new("Firing alarms", width).links(all).with(markup)
     }
 
     fn table(&self, context: &RequestContext) -> Markup {

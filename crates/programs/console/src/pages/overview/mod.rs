@@ -49,7 +49,7 @@ pub(super) async fn page(context: &RequestContext, examples: &Examples) -> Outco
     let start = examples.start(context);
     let marks = [usages.elections(), examples.takeovers.marks()].concat();
     let buttons = html! { (page::updated(context)) (range.links(context)) };
-    let content = html! {
+    let markup = html! {
         (ui::heading("Overview", problems.summary(&survey) + &alarms.summary(), buttons))
         (problems.worst(context))
         (alarms.card_if_any(context))
@@ -63,14 +63,14 @@ pub(super) async fn page(context: &RequestContext, examples: &Examples) -> Outco
         (regions_card(context, &survey, Some(&usages)))
         (changes::card(context, &changes))
     };
-    Ok(problems.page("Overview", content).actions([start]).into())
+    Ok(problems.page("Overview", markup).actions([start]).into())
 }
 
 /// Returns the page of a console without an API, and so without metrics and audit records.
 async fn of_operator(context: &RequestContext) -> Outcome {
     let survey = Survey::load(context).await?;
     let problems = Problems::of(context, &survey);
-    let content = html! {
+    let markup = html! {
         (ui::heading("Overview", problems.summary(&survey), page::updated(context)))
         (problems.worst(context))
         (figures::of_status(&survey))
@@ -79,7 +79,7 @@ async fn of_operator(context: &RequestContext) -> Outcome {
         (matrix::card(context, &survey))
         (regions_card(context, &survey, None))
     };
-    Ok(problems.page("Overview", content).into())
+    Ok(problems.page("Overview", markup).into())
 }
 
 /// Returns the offer of examples, if the cluster has no keys and can have them.

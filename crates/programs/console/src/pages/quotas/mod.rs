@@ -39,7 +39,7 @@ pub(super) async fn page(context: &RequestContext) -> Outcome {
     let sentence = format!("The limits of this account in {}, and their use.", context.region());
     let show = ("show", if shows_all(context) { "all" } else { "used" });
     let choice = ui::choice(context, "Rates to show", show, &[("used", "In use"), ("all", "All")]);
-    let content = html! {
+    let markup = html! {
         (ui::heading("Quotas", sentence, ""))
         (notices(measured.as_ref().err(), &increase))
         (Card::new("Resources", Width::Full)
@@ -52,7 +52,7 @@ pub(super) async fn page(context: &RequestContext) -> Outcome {
         (Card::new("Requested increases", Width::Full)
             .of(&requests, |requests| increases::table(context, requests)))
     };
-    Ok(Page::new("Quotas", content).actions([increase]).into())
+    Ok(Page::new("Quotas", markup).actions([increase]).into())
 }
 
 fn shows_all(context: &RequestContext) -> bool {

@@ -28,7 +28,7 @@ pub(super) async fn page(context: &RequestContext) -> Outcome {
     let approve = approvals::approve(context, &survey);
     let withdraw = approvals::withdraw(context);
     let sentence = "The ways to go on after the loss of a Region, and their readiness.";
-    let content = html! {
+    let markup = html! {
         (ui::heading("Recovery", sentence, page::updated(context)))
         (problems.of_page(context))
         (roles_card(&survey, &promote, &fail_back))
@@ -37,7 +37,7 @@ pub(super) async fn page(context: &RequestContext) -> Outcome {
         (approvals::card(&survey, &approve, &withdraw))
         (Card::new("Risks and advice", Width::Full).with(risks(&survey)))
     };
-    Ok(problems.page("Recovery", content).actions([promote, fail_back, approve, withdraw]).into())
+    Ok(problems.page("Recovery", markup).actions([promote, fail_back, approve, withdraw]).into())
 }
 
 /// Returns the card with the roles that each Region has shared or lost.

@@ -133,8 +133,8 @@ fn elsewhere(context: &RequestContext, text: &str, arn: &KmsArn<'_>, is_foreign:
         format!("This ARN belongs to {region}. No console of that Region is known here.")
     };
     let link = html! { @if let Some(url) = url { a.button href=(url) { "Open in " (region) } } };
-    let content = ui::empty("globe", &sentence, link, &[]);
-    results(text, &Card::new("Matching keys", Width::Full).with(content))
+    let markup = ui::empty("globe", &sentence, link, &[]);
+    results(text, &Card::new("Matching keys", Width::Full).with(markup))
 }
 
 fn matches(context: &RequestContext, found: &FoundKeys) -> Markup {

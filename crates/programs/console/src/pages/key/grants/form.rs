@@ -238,7 +238,7 @@ fn replacement(
             return Ok(Done::at(here, "The grant has these terms already."));
         }
         Ok(match client.send(&revoke).await {
-            Ok(_) => Done::at(here, "The grant is replaced."),
+            Ok(()) => Done::at(here, "The grant is replaced."),
             Err(failure) => {
                 let notice = format!("The new grant exists. Revoke `{old_id}` yourself. {failure}");
                 Done::Go(here, Tone::Warn, notice)

@@ -31,7 +31,7 @@ pub(super) async fn page(context: &RequestContext, key: &Key) -> Outcome {
     let revoke = form::revoke(context, key);
     let is_filtered = ui::no_match(context, &FILTERS);
     let is_whole = is_filtered.is_none() && paging::marker(context).is_none();
-    let content = match &grants {
+    let markup = match &grants {
         Err(failure) if is_whole => ui::missing(failure),
         Ok(page) if is_whole && page.grants.is_empty() => empty(context, key, &create),
         Err(failure) => html! { (ui::filters(context, &FILTERS)) (ui::missing(failure)) },
@@ -43,7 +43,7 @@ pub(super) async fn page(context: &RequestContext, key: &Key) -> Outcome {
     };
     let card = Card::new("Grants", Width::Full)
         .note(revoke.reason().unwrap_or("allow operations in addition to the policies"))
-        .with(content);
+        .with(markup);
     Ok(key
         .page(context, Some(create.main_button()), card)
         .actions([create, replace, revoke])

@@ -150,9 +150,9 @@ fn download(
             format!("cut -f2 parameters.txt | base64 -d > {TOKEN}"),
         ];
         Ok(Plan::new(commands, async move {
-            let content = archive(&client.send(&call).await?, algorithm);
+            let file = archive(&client.send(&call).await?, algorithm);
             let name = format!("Import_Parameters_{id}_{}.zip", now.as_millis() / 1_000);
-            Ok(Done::Download(Download { name, content: content.ok_or_else(Failure::unreadable)? }))
+            Ok(Done::Download(Download { name, content: file.ok_or_else(Failure::unreadable)? }))
         }))
     };
     let specs = wrapping::specs(partition, key.metadata.key_spec, algorithm);

@@ -199,6 +199,6 @@ mod tests {
             parse_tag("a=b=d", &known),
             Tag { tag_key: "a".into(), tag_value: "b=d".into() }
         );
-        assert_eq!(parse_tag("a", &known), Tag { tag_key: "a".into(), tag_value: "".into() });
+        assert_eq!(parse_tag("a", &known), Tag { tag_key: "a".into(), tag_value: String::new() });
     }
 }

@@ -62,8 +62,8 @@ pub(super) fn download_public_key(context: &RequestContext, key: &Key) -> Action
         );
         Ok(Plan::new(vec![command], async move {
             let response = client.send(&call).await?;
-            let content = pem(&response.public_key.base64());
-            Ok(Done::Download(Download { name, content }))
+            let file = pem(&response.public_key.base64());
+            Ok(Done::Download(Download { name, content: file }))
         }))
     };
     let readable = [KeyState::Enabled, KeyState::Updating, KeyState::Disabled];
