@@ -78,12 +78,6 @@ impl SecretBlob {
         &self.0
     }
 
-    /// Returns the bytes without copying them. They are still wiped on drop.
-    #[must_use]
-    pub fn into_zeroizing(self) -> Zeroizing<Vec<u8>> {
-        self.0
-    }
-
     /// The number of bytes, which is not secret.
     #[must_use]
     pub fn len(&self) -> usize {

@@ -86,12 +86,6 @@ impl<'a> ContextValue<'a> {
         Self::One(value.into())
     }
 
-    /// Creates a boolean, in the spelling of policies.
-    #[must_use]
-    pub const fn from_bool(value: bool) -> Self {
-        Self::One(Cow::Borrowed(if value { "true" } else { "false" }))
-    }
-
     /// All values.
     pub(crate) fn all(&self) -> &[Cow<'a, str>] {
         match self {

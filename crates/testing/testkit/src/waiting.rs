@@ -19,15 +19,6 @@ use crate::place::Place;
 pub const WAIT_MAX: Duration = Duration::from_secs(30);
 
 impl Cluster {
-    /// Returns the current leader of `region` among the running nodes, if there is one. If several
-    /// nodes believe that they lead, it is the one with the highest term.
-    #[must_use]
-    pub fn leader_of(&self, region: &Region) -> Option<NodeName> {
-        let standing = |name: &NodeName| *self.group(name).leadership().borrow();
-        let leading = self.running(region).into_iter().filter(|name| standing(name).is_leader);
-        leading.max_by_key(|name| standing(name).term)
-    }
-
     /// Waits until `region` has a leader and returns it.
     ///
     /// # Panics

@@ -35,9 +35,6 @@ use crate::primitives::random::{self, RandomError};
 use crate::primitives::secret::{Secret, SecretBytes, on_wiped_stack};
 use crate::root_key::identity_secret::SecretTransportBinding;
 
-/// Length of an encoded public key in bytes.
-pub const PUBLIC_KEY_LEN: usize = 1216;
-
 /// Errors of sealing and opening envelopes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransportError {
