@@ -89,41 +89,41 @@ impl LocalCluster {
     /// Returns an error if the folder is in use or damaged, or a node cannot be started.
     #[must_use]
     pub fn start(config: LocalClusterConfig) -> BoxFuture<'static, Result<Self>> {
-Box::pin(async move {
-        ensure!(!config.regions.is_empty(), "a cluster has at least one Region");
-        private_folder(&config.data_dir)?;
-        let lock = lock_folder(&config.data_dir)?;
-        let authority = load_or_make_ca(&config.data_dir)?;
-        let identity_home = identity_home(&config.data_dir, &config.regions)?;
-        let mut regions = BTreeMap::new();
-        for region in &config.regions {
-            let files = RegionFiles::load_or_make(&authority, &config.data_dir, region, None)?;
-            check_size(&config.data_dir.join(region.as_str()), config.nodes_per_region)?;
-            let endpoint = Arc::new(RegionEndpoint::new(region.clone()));
-            regions.insert(region.clone(), LocalRegionFiles { endpoint, files });
-        }
-        let addresses = BTreeMap::new();
-        let key_workers =
-            KeyWorkers::start(config.key_workers).context("starting the threads for keys")?;
-        let nodes = BTreeMap::new();
-        let mut cluster = Self {
-            config,
-            authority,
-            regions,
-            addresses,
-            nodes,
-            witness: None,
-            witness_addresses: BTreeMap::new(),
-            key_workers: Arc::new(key_workers),
-            identity_home,
-            _lock: lock,
-        };
-        if let Some(name) = cluster.config.witness.clone() {
-            cluster.start_witness(NodeName { region: name, node: NodeId(1) }).await?;
-        }
-        cluster.start_all().await?;
-        Ok(cluster)
-})
+        Box::pin(async move {
+            ensure!(!config.regions.is_empty(), "a cluster has at least one Region");
+            private_folder(&config.data_dir)?;
+            let lock = lock_folder(&config.data_dir)?;
+            let authority = load_or_make_ca(&config.data_dir)?;
+            let identity_home = identity_home(&config.data_dir, &config.regions)?;
+            let mut regions = BTreeMap::new();
+            for region in &config.regions {
+                let files = RegionFiles::load_or_make(&authority, &config.data_dir, region, None)?;
+                check_size(&config.data_dir.join(region.as_str()), config.nodes_per_region)?;
+                let endpoint = Arc::new(RegionEndpoint::new(region.clone()));
+                regions.insert(region.clone(), LocalRegionFiles { endpoint, files });
+            }
+            let addresses = BTreeMap::new();
+            let key_workers =
+                KeyWorkers::start(config.key_workers).context("starting the threads for keys")?;
+            let nodes = BTreeMap::new();
+            let mut cluster = Self {
+                config,
+                authority,
+                regions,
+                addresses,
+                nodes,
+                witness: None,
+                witness_addresses: BTreeMap::new(),
+                key_workers: Arc::new(key_workers),
+                identity_home,
+                _lock: lock,
+            };
+            if let Some(name) = cluster.config.witness.clone() {
+                cluster.start_witness(NodeName { region: name, node: NodeId(1) }).await?;
+            }
+            cluster.start_all().await?;
+            Ok(cluster)
+        })
     }
 
     async fn start_witness(&mut self, name: NodeName) -> Result<()> {
@@ -217,33 +217,34 @@ Box::pin(async move {
     /// Stops a node cleanly; nothing happens if it does not run.
     #[must_use]
     pub fn stop<'a>(&'a mut self, name: &'a NodeName) -> BoxFuture<'a, ()> {
-Box::pin(async move {
-        if let Some(node) = self.take(name) {
-            node.shutdown().await;
-        }
-})
+        Box::pin(async move {
+            if let Some(node) = self.take(name) {
+                node.shutdown().await;
+            }
+        })
     }
 
     /// Stops a node like a crash.
     #[must_use]
     pub fn kill<'a>(&'a mut self, name: &'a NodeName) -> BoxFuture<'a, ()> {
-Box::pin(async move {
-        if let Some(node) = self.take(name) {
-            node.halt().await;
-        }
-})
+        Box::pin(async move {
+            if let Some(node) = self.take(name) {
+                node.halt().await;
+            }
+        })
     }
 
     /// Stops every node of a Region, to simulate its loss; returns their number.
     #[must_use]
     pub fn stop_region<'a>(&'a mut self, region: &'a Region) -> BoxFuture<'a, usize> {
-Box::pin(async move {
-        let names: Vec<NodeName> = self.nodes_of(region).map(|node| node.name().clone()).collect();
-        let nodes: Vec<Node> = names.iter().filter_map(|name| self.take(name)).collect();
-        let stopped = nodes.len();
-        futures::future::join_all(nodes.into_iter().map(Node::shutdown_with_region)).await;
-        stopped
-})
+        Box::pin(async move {
+            let names: Vec<NodeName> =
+                self.nodes_of(region).map(|node| node.name().clone()).collect();
+            let nodes: Vec<Node> = names.iter().filter_map(|name| self.take(name)).collect();
+            let stopped = nodes.len();
+            futures::future::join_all(nodes.into_iter().map(Node::shutdown_with_region)).await;
+            stopped
+        })
     }
 
     /// Starts the stopped nodes of a Region; returns their number.
@@ -252,17 +253,17 @@ Box::pin(async move {
     /// Returns an error if a node cannot be started; the nodes before it keep running.
     #[must_use]
     pub fn start_region<'a>(&'a mut self, region: &'a Region) -> BoxFuture<'a, Result<usize>> {
-Box::pin(async move {
-        let names: Vec<NodeName> = self
-            .names()
-            .into_iter()
-            .filter(|name| &name.region == region && !self.nodes.contains_key(name))
-            .collect();
-        for name in &names {
-            self.restart(name).await?;
-        }
-        Ok(names.len())
-})
+        Box::pin(async move {
+            let names: Vec<NodeName> = self
+                .names()
+                .into_iter()
+                .filter(|name| &name.region == region && !self.nodes.contains_key(name))
+                .collect();
+            for name in &names {
+                self.restart(name).await?;
+            }
+            Ok(names.len())
+        })
     }
 
     fn take(&mut self, name: &NodeName) -> Option<Node> {
@@ -276,17 +277,17 @@ Box::pin(async move {
     /// Returns an error if the node runs already or cannot be started.
     #[must_use]
     pub fn restart<'a>(&'a mut self, name: &'a NodeName) -> BoxFuture<'a, Result<()>> {
-Box::pin(async move {
-        if self.nodes.contains_key(name) {
-            bail!("{name} runs already");
-        }
-        let address =
-            *self.addresses.get(name).with_context(|| format!("there is no node {name}"))?;
-        let (tls, listener) = self.bind(name, address).await?;
-        let node = Node::start(self.setup(name, tls, listener)?).await?;
-        self.insert(node);
-        Ok(())
-})
+        Box::pin(async move {
+            if self.nodes.contains_key(name) {
+                bail!("{name} runs already");
+            }
+            let address =
+                *self.addresses.get(name).with_context(|| format!("there is no node {name}"))?;
+            let (tls, listener) = self.bind(name, address).await?;
+            let node = Node::start(self.setup(name, tls, listener)?).await?;
+            self.insert(node);
+            Ok(())
+        })
     }
 
     /// Waits until every running node has been ready and knows the home Region of identities. On a
@@ -361,19 +362,19 @@ Box::pin(async move {
     /// Stops every node cleanly.
     #[must_use]
     pub fn shutdown(mut self) -> BoxFuture<'static, ()> {
-Box::pin(async move {
-        // before the nodes stop: flushing usage records needs leaders
-        futures::future::join_all(
-            self.nodes.values().map(|node| node.services().kms.flush_usage()),
-        )
-        .await;
-        let nodes = std::mem::take(&mut self.nodes);
-        futures::future::join_all(nodes.into_values().map(Node::shutdown_with_region)).await;
-        if let Some(witness) = self.witness {
-            witness.shutdown().await;
-        }
-        stop_key_workers(self.key_workers).await;
-})
+        Box::pin(async move {
+            // before the nodes stop: flushing usage records needs leaders
+            futures::future::join_all(
+                self.nodes.values().map(|node| node.services().kms.flush_usage()),
+            )
+            .await;
+            let nodes = std::mem::take(&mut self.nodes);
+            futures::future::join_all(nodes.into_values().map(Node::shutdown_with_region)).await;
+            if let Some(witness) = self.witness {
+                witness.shutdown().await;
+            }
+            stop_key_workers(self.key_workers).await;
+        })
     }
 
     async fn bind(&self, name: &NodeName, address: SocketAddr) -> Result<(PeerTls, PeerListener)> {

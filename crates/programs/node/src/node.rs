@@ -107,75 +107,76 @@ impl Node {
     /// Names the part that could not be started, and the reason.
     #[must_use]
     pub fn start(setup: NodeSetup) -> BoxFuture<'static, Result<Self>> {
-Box::pin(async move {
-        let name = setup.tls.name().clone();
-        let region = name.region.clone();
-        let mut storage =
-            open_storage(&setup.data_dir, &setup.cluster_id, &name, setup.partition).await?;
-        let ring = checked_key_ring(setup.root_key, &mut storage).await?;
-        let trail_config = setup.audit.trail(&name, &setup.data_dir);
-        let trail = Arc::new(Trail::open(trail_config.clone()).context("opening the audit trail")?);
-        let config = GroupConfig {
-            members: setup.members,
-            timing: setup.timing,
-            transport: Arc::new(setup.tls.clone()),
-            clock: setup.clock,
-            facts: NodeFacts {
-                version: version().to_owned(),
-                is_sealed: ring.is_none(),
-                ..NodeFacts::default() // set later, once the files are read
-            },
-            faults: Arc::clone(&setup.gate),
-        };
-        let handle = storage.handle.clone();
-        let group = Group::start(config, storage).await.context("starting the Raft group")?;
-        let clock: Arc<dyn Clock> = Arc::new(group.clock());
-        let files = LocalFiles::new(Arc::clone(&trail), &setup.data_dir);
-        let region_names = setup.peers.keys().cloned().chain([region.clone()]).collect();
-        let regions = ClusterRegions { home: setup.identity_home, regions: region_names };
-        let services = Arc::new(Services::new(
-            setup.service,
-            regions,
-            group.clone(),
-            ring,
-            Arc::clone(&clock),
-            files,
-            setup.key_workers,
-        ));
-        let monitor = Monitor::new(&services.admin);
-        register(&setup.metrics, &name, &trail, &services, &monitor, &handle);
-        group.set_forward_handler(Arc::new(Forwarding::new(services.clone())));
-        group.set_question_handler(Arc::new(Questions::new(&services.monitoring)));
-        let identity = setup
-            .region_identity
-            .map(|pair| RegionIdentity::from_pem(&pair.cert_pem, &pair.key_pem));
-        let links = ReplicatorConfig {
-            cluster_id: setup.cluster_id,
-            peers: setup.peers,
-            tls: setup.tls,
-            identity: identity.transpose().context("the Region's identity")?,
-            authority: Authority(setup.authority_pem),
-            gate: setup.gate,
-            clock,
-            metrics: setup.link_metrics,
-            timing: setup.link_timing,
-            jitter_seed: name.node.0,
-        };
-        let local = Arc::new(group.clone());
-        let replicator = Replicator::start(links, local, services.clone(), services.clone())?;
-        replicator.set_witnesses(&setup.witnesses)?;
-        services.node.connect(replicator.clone());
-        let routes =
-            tonic::service::Routes::new(group.service()).add_service(replicator.link_service());
-        let server = setup.listener.serve(routes);
-        let mut shipping = None;
-        setup.metrics.register(|registry| {
-            let registry = node_registry(registry, &name);
-            shipping = Shipping::new(setup.audit.s3, &trail, &trail_config, registry);
-        });
-        let schedule = tokio::spawn(run_background(services.clone(), monitor, shipping));
-        Ok(Self { name, services, group, replicator, server, schedule, trail })
-})
+        Box::pin(async move {
+            let name = setup.tls.name().clone();
+            let region = name.region.clone();
+            let mut storage =
+                open_storage(&setup.data_dir, &setup.cluster_id, &name, setup.partition).await?;
+            let ring = checked_key_ring(setup.root_key, &mut storage).await?;
+            let trail_config = setup.audit.trail(&name, &setup.data_dir);
+            let trail =
+                Arc::new(Trail::open(trail_config.clone()).context("opening the audit trail")?);
+            let config = GroupConfig {
+                members: setup.members,
+                timing: setup.timing,
+                transport: Arc::new(setup.tls.clone()),
+                clock: setup.clock,
+                facts: NodeFacts {
+                    version: version().to_owned(),
+                    is_sealed: ring.is_none(),
+                    ..NodeFacts::default() // set later, once the files are read
+                },
+                faults: Arc::clone(&setup.gate),
+            };
+            let handle = storage.handle.clone();
+            let group = Group::start(config, storage).await.context("starting the Raft group")?;
+            let clock: Arc<dyn Clock> = Arc::new(group.clock());
+            let files = LocalFiles::new(Arc::clone(&trail), &setup.data_dir);
+            let region_names = setup.peers.keys().cloned().chain([region.clone()]).collect();
+            let regions = ClusterRegions { home: setup.identity_home, regions: region_names };
+            let services = Arc::new(Services::new(
+                setup.service,
+                regions,
+                group.clone(),
+                ring,
+                Arc::clone(&clock),
+                files,
+                setup.key_workers,
+            ));
+            let monitor = Monitor::new(&services.admin);
+            register(&setup.metrics, &name, &trail, &services, &monitor, &handle);
+            group.set_forward_handler(Arc::new(Forwarding::new(services.clone())));
+            group.set_question_handler(Arc::new(Questions::new(&services.monitoring)));
+            let identity = setup
+                .region_identity
+                .map(|pair| RegionIdentity::from_pem(&pair.cert_pem, &pair.key_pem));
+            let links = ReplicatorConfig {
+                cluster_id: setup.cluster_id,
+                peers: setup.peers,
+                tls: setup.tls,
+                identity: identity.transpose().context("the Region's identity")?,
+                authority: Authority(setup.authority_pem),
+                gate: setup.gate,
+                clock,
+                metrics: setup.link_metrics,
+                timing: setup.link_timing,
+                jitter_seed: name.node.0,
+            };
+            let local = Arc::new(group.clone());
+            let replicator = Replicator::start(links, local, services.clone(), services.clone())?;
+            replicator.set_witnesses(&setup.witnesses)?;
+            services.node.connect(replicator.clone());
+            let routes =
+                tonic::service::Routes::new(group.service()).add_service(replicator.link_service());
+            let server = setup.listener.serve(routes);
+            let mut shipping = None;
+            setup.metrics.register(|registry| {
+                let registry = node_registry(registry, &name);
+                shipping = Shipping::new(setup.audit.s3, &trail, &trail_config, registry);
+            });
+            let schedule = tokio::spawn(run_background(services.clone(), monitor, shipping));
+            Ok(Self { name, services, group, replicator, server, schedule, trail })
+        })
     }
 
     /// Returns the name of the node.
@@ -205,24 +206,24 @@ Box::pin(async move {
     /// Transfers leadership, and stops cleanly.
     #[must_use]
     pub fn shutdown(mut self) -> BoxFuture<'static, ()> {
-Box::pin(async move {
-        self.stop_background_work().await;
-        self.services.kms.flush_usage().await;
-        self.replicator.shutdown().await;
-        self.group.shutdown().await;
-        self.finish().await;
-})
+        Box::pin(async move {
+            self.stop_background_work().await;
+            self.services.kms.flush_usage().await;
+            self.replicator.shutdown().await;
+            self.group.shutdown().await;
+            self.finish().await;
+        })
     }
 
     /// Stops cleanly together with all nodes of its Region, without a transfer of leadership.
     #[must_use]
     pub fn shutdown_with_region(mut self) -> BoxFuture<'static, ()> {
-Box::pin(async move {
-        self.stop_background_work().await;
-        self.replicator.shutdown().await;
-        self.group.close().await;
-        self.finish().await;
-})
+        Box::pin(async move {
+            self.stop_background_work().await;
+            self.replicator.shutdown().await;
+            self.group.close().await;
+            self.finish().await;
+        })
     }
 
     /// Returns once the work has ended, so that it can't mistake the stop for a failure.

@@ -2,10 +2,15 @@
 
 use std::collections::VecDeque;
 
+pub use bounds::{Bounds, CommandCounts};
+pub use messages::Message;
+
 use crate::set::{Region, Set, Version};
 
 mod attacker;
+mod bounds;
 mod careless;
+mod messages;
 mod restore;
 mod search;
 mod trust;
@@ -137,59 +142,6 @@ impl Key {
     }
 }
 
-/// A message from one Region to another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Message {
-    /// Request to create a replica.
-    CreateReplica {
-        /// The membership, including the new replica.
-        set: Membership,
-        /// Versions that will follow.
-        materials: Set,
-        /// The version that is used to encrypt.
-        current: Version,
-    },
-    /// Request to a replica to join the set of the sender, if the replica exists. No replica is
-    /// created, because only the primary that requested one knows its policy.
-    Adopt {
-        /// The membership, including the replica.
-        set: Membership,
-        /// Versions that will follow.
-        materials: Set,
-    },
-    /// The replica that was requested in this epoch exists.
-    ReplicaCreated(Epoch),
-    /// The requested replica does not exist.
-    ReplicaRefused(Epoch),
-    /// A version of the key material.
-    TransferMaterial(Version, Epoch),
-    /// The current membership.
-    SetMembership(Membership),
-    /// The current state of the rotation.
-    SetRotation {
-        /// The epoch of the primary.
-        epoch: Epoch,
-        /// The version that is used to encrypt.
-        current: Version,
-        /// The staged version.
-        pending: Option<Pending>,
-    },
-    /// Request for this version: it is the current one, and the sender does not hold it.
-    Wants(Version, Epoch),
-    /// The sender holds the staged version.
-    MaterialInstalled(Version, Epoch),
-    /// Offer of the role of the primary.
-    HandOver(Membership),
-    /// Refusal of the role of the primary.
-    HandOverRefused(Epoch),
-    /// Announcement of the current primary.
-    PrimaryChanged(Membership),
-    /// Report of a replica that the membership of the receiver does not contain.
-    MemberUnknown(Region),
-    /// Request for the current primary.
-    WhoLeads,
-}
-
 /// The state of all Regions and all links.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Cluster {
@@ -203,56 +155,6 @@ pub struct Cluster {
     pub counts: CommandCounts,
     /// Approvals that operators have signed.
     pub signed: Signed,
-}
-
-/// Number of times that each command was executed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct CommandCounts {
-    updates: u8,
-    promotions: u8,
-    toggles: u8,
-    forgeries: u8,
-}
-
-/// Size of the cluster, and maximum number of times that each command is executed. The maximum
-/// makes the search finite.
-#[derive(Clone, Copy, Debug)]
-pub struct Bounds {
-    /// Number of Regions.
-    pub regions: Region,
-    /// Number of replicas at the start.
-    pub replicas: Region,
-    /// Changes of the primary.
-    pub updates: u8,
-    /// Rotations.
-    pub rotations: u8,
-    /// Forced failovers.
-    pub promotions: u8,
-    /// Number of times that a key is disabled or enabled.
-    pub toggles: u8,
-    /// Rules for accepting claims.
-    pub trust: Trust,
-    /// Forged messages of an attacker who controls the last Region.
-    pub forgeries: u8,
-}
-
-impl Bounds {
-    /// Three Regions with two replicas, and no commands. Base for struct updates.
-    pub const NONE: Self = Self {
-        regions: 3,
-        replicas: 2,
-        updates: 0,
-        rotations: 0,
-        promotions: 0,
-        toggles: 0,
-        trust: Trust::AnyRegion,
-        forgeries: 0,
-    };
-
-    /// Returns the Region that the attacker controls, if there is an attacker.
-    fn attacker(self) -> Option<Region> {
-        (self.forgeries > 0).then(|| self.regions - 1)
-    }
 }
 
 /// A step of the search.

@@ -8,6 +8,7 @@ pub(crate) mod core;
 pub(crate) mod discovery;
 pub(crate) mod divergence;
 pub(crate) mod elections;
+mod errors;
 pub(crate) mod forward;
 pub(crate) mod forwarder;
 mod generations;
@@ -34,12 +35,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+pub use errors::{ProposeError, StartError};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use meridian_model::{Clock, NodeId, NodeName};
 use meridian_state::{Command, Outcome, RegionState};
 use meridian_storage::raft_types::{LeaderId, Proposal, TypeConfig};
-use meridian_storage::{NodeStorage, StateReader, StorageError, StorageHandle};
+use meridian_storage::{NodeStorage, StateReader, StorageHandle};
 use meridian_system::fault_gate::FaultGate;
 use openraft::Raft;
 use openraft::async_runtime::WatchReceiver;
@@ -99,23 +101,6 @@ pub struct GroupConfig {
     pub faults: Arc<dyn FaultGate>,
 }
 
-/// A reason why a group did not start.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// The time limits contradict each other.
-    #[error("the time limits of the group are not usable")]
-    Timing(#[source] openraft::ConfigError),
-    /// This node is not among the members.
-    #[error("node {0} is not among the configured members")]
-    NotAMember(NodeId),
-    /// The data belongs to another deployment or group.
-    #[error(transparent)]
-    OtherData(StorageError),
-    /// The engine refused the stored data.
-    #[error("the stored log and state are inconsistent")]
-    Engine(#[source] Box<dyn std::error::Error + Send + Sync>),
-}
-
 /// A proposal that was committed and applied on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Committed {
@@ -123,32 +108,6 @@ pub struct Committed {
     pub log_index: u64,
     /// The result of applying it.
     pub outcome: Outcome,
-}
-
-/// A reason why a proposal has no outcome.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ProposeError {
-    /// This node does not lead, or leads without a quorum; nothing was written.
-    #[error("this node does not lead")]
-    NotLeader {
-        /// The leader, if known.
-        leader: Option<NodeId>,
-    },
-    /// The command is too long; nothing was written.
-    #[error("a command of {bytes} bytes is longer than {COMMAND_MAX}")]
-    TooLong {
-        /// Its length.
-        bytes: usize,
-    },
-    /// The disks of too many nodes are full; nothing was written.
-    #[error("the disks of the Region's nodes are full")]
-    NoSpace,
-    /// The command may or may not take effect: leadership was lost, or the time limit was exceeded.
-    #[error("it is not known whether the command takes effect")]
-    Unknown,
-    /// The group has stopped on this node. The command may still take effect.
-    #[error("the group has stopped on this node")]
-    Stopped,
 }
 
 /// The current leader, according to one node.

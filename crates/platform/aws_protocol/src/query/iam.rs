@@ -6,11 +6,13 @@
 
 mod actions;
 mod simulation;
+mod unsupported;
 
 use meridian_model::EntityKind;
 
-pub(super) use self::actions::{ACTIONS, UNSUPPORTED_ACTIONS};
+pub(super) use self::actions::ACTIONS;
 pub use self::simulation::PolicySimulation;
+pub(super) use self::unsupported::UNSUPPORTED_ACTIONS;
 use crate::query::error::QueryError;
 use crate::query::form::{Form, Tag};
 use crate::query::read;

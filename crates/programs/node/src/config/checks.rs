@@ -77,7 +77,7 @@ impl NodeConfig {
                 .map(move |(name, _)| format!("{section}.{name}"))
         });
         let mistake = |path: String| {
-            let right = super::variable(&path);
+            let right = super::reading::variable(&path);
             let wrong = right.replace("__", "_");
             std::env::var_os(&wrong)
                 .map(|_| format!("- the environment variable {wrong} must be {right}"))

@@ -150,9 +150,9 @@ pub(super) fn read_instead_of<T: DeserializeOwned, Other: DeserializeOwned>(
     file: &Path,
     command: &str,
 ) -> Result<T, ConfigError> {
-    super::read(file).map_err(|error| {
+    super::reading::read(file).map_err(|error| {
         let hint = format!("- this file configures a {command}; run it with `meridian {command}`");
-        match super::read::<Other>(file) {
+        match super::reading::read::<Other>(file) {
             Ok(_) => ConfigError::Load { file: file.to_owned(), mistakes: vec![hint] },
             Err(_) => error,
         }

@@ -9,7 +9,7 @@ use meridian_key_stores::Backends;
 use meridian_key_stores::config::KeyStoresSection;
 use serde::Deserialize;
 
-use super::describe_error;
+use super::reading::describe_error;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -8,7 +8,8 @@ use figment::providers::{Format, Toml};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{NodeConfig, environment, variable};
+use super::NodeConfig;
+use super::reading::{environment, variable};
 
 /// One setting.
 #[derive(Debug, Serialize)]

@@ -66,56 +66,56 @@ impl WitnessNode {
     /// Names the part that could not be started, and the reason.
     #[must_use]
     pub fn start(setup: WitnessSetup) -> BoxFuture<'static, Result<Self>> {
-Box::pin(async move {
-        let name = setup.tls.name().clone();
-        let cluster_id = &setup.notary.cluster_id;
-        let storage = open_storage(&setup.data_dir, cluster_id, &name, Partition::Aws).await?;
-        let trail = Trail::open(setup.audit.trail(&name, &setup.data_dir));
-        let trail = Arc::new(trail.context("opening the audit trail")?);
-        let config = GroupConfig {
-            members: setup.members,
-            timing: setup.timing,
-            transport: Arc::new(setup.tls),
-            clock: Arc::new(SystemClock),
-            facts: NodeFacts { version: version().to_owned(), ..NodeFacts::default() },
-            faults: Arc::new(NoFaults),
-        };
-        let group = Group::start(config, storage).await.context("starting the Raft group")?;
-        let witness = Arc::new(Witness::new(group.clone()));
-        let service = WitnessServer {
-            cluster_id: setup.notary.cluster_id.clone(),
-            group: group.clone(),
-            handler: Arc::new(DedicatedWitness {
-                witness: Arc::clone(&witness),
-                notary: setup.notary,
-            }),
-        };
-        let routes =
-            tonic::service::Routes::new(group.service()).add_service(service.into_service());
-        let publishing = publish_decisions(group.clone(), Arc::clone(&trail));
-        let work = tokio::spawn(async move {
-            tokio::join!(witness.run(), publishing);
-        });
-        Ok(Self {
-            group,
-            server: setup.listener.serve(routes),
-            work: AbortOnDropHandle::new(work),
-            trail,
+        Box::pin(async move {
+            let name = setup.tls.name().clone();
+            let cluster_id = &setup.notary.cluster_id;
+            let storage = open_storage(&setup.data_dir, cluster_id, &name, Partition::Aws).await?;
+            let trail = Trail::open(setup.audit.trail(&name, &setup.data_dir));
+            let trail = Arc::new(trail.context("opening the audit trail")?);
+            let config = GroupConfig {
+                members: setup.members,
+                timing: setup.timing,
+                transport: Arc::new(setup.tls),
+                clock: Arc::new(SystemClock),
+                facts: NodeFacts { version: version().to_owned(), ..NodeFacts::default() },
+                faults: Arc::new(NoFaults),
+            };
+            let group = Group::start(config, storage).await.context("starting the Raft group")?;
+            let witness = Arc::new(Witness::new(group.clone()));
+            let service = WitnessServer {
+                cluster_id: setup.notary.cluster_id.clone(),
+                group: group.clone(),
+                handler: Arc::new(DedicatedWitness {
+                    witness: Arc::clone(&witness),
+                    notary: setup.notary,
+                }),
+            };
+            let routes =
+                tonic::service::Routes::new(group.service()).add_service(service.into_service());
+            let publishing = publish_decisions(group.clone(), Arc::clone(&trail));
+            let work = tokio::spawn(async move {
+                tokio::join!(witness.run(), publishing);
+            });
+            Ok(Self {
+                group,
+                server: setup.listener.serve(routes),
+                work: AbortOnDropHandle::new(work),
+                trail,
+            })
         })
-})
     }
 
     /// Transfers leadership, and stops cleanly.
     #[must_use]
     pub fn shutdown(self) -> BoxFuture<'static, ()> {
-Box::pin(async move {
-        drop(self.work);
-        self.group.shutdown().await;
-        self.server.shutdown().await;
-        if let Err(error) = self.trail.close().await {
-            tracing::warn!(%error, "the audit trail could not be closed cleanly");
-        }
-})
+        Box::pin(async move {
+            drop(self.work);
+            self.group.shutdown().await;
+            self.server.shutdown().await;
+            if let Err(error) = self.trail.close().await {
+                tracing::warn!(%error, "the audit trail could not be closed cleanly");
+            }
+        })
     }
 }
 

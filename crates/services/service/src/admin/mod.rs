@@ -90,24 +90,24 @@ impl Admin {
         operator: Operator,
         request: Administration,
     ) -> BoxFuture<'_, Result<Response, ServiceError>> {
-Box::pin(async move {
-        let service = self.clone();
-        let task = self.node.detach(async move {
-            let answer = service.execute_on_any_node(&operator, &request).await;
-            let recorded =
-                service.record_administration(&operator, &request, answer.as_ref().err()).await;
-            // Operators need the status most when something is broken, for example the audit trail.
-            // So a failed record does not prevent the response.
-            if !matches!(request, Administration::Status { .. }) {
-                recorded?;
-            }
-            answer
-        });
-        task.await.unwrap_or_else(|panic| {
+        Box::pin(async move {
+            let service = self.clone();
+            let task = self.node.detach(async move {
+                let answer = service.execute_on_any_node(&operator, &request).await;
+                let recorded =
+                    service.record_administration(&operator, &request, answer.as_ref().err()).await;
+                // Operators need the status most when something is broken, for example the audit trail.
+                // So a failed record does not prevent the response.
+                if !matches!(request, Administration::Status { .. }) {
+                    recorded?;
+                }
+                answer
+            });
+            task.await.unwrap_or_else(|panic| {
             tracing::error!(%panic, "the task for an operator's request panicked or was cancelled");
             Err(ServiceError::internal())
         })
-})
+        })
     }
 
     pub(crate) async fn execute_on_any_node(

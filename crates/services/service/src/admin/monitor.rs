@@ -53,28 +53,28 @@ impl Monitor {
     /// Logs changes until the node is dropped.
     #[must_use]
     pub fn run(self) -> BoxFuture<'static, ()> {
-Box::pin(async move {
-        let Some(mut log) = self.admin.upgrade().map(|admin| StateLog::new(admin.node.state()))
-        else {
-            return;
-        };
-        let mut looks = tokio::time::interval(OBSERVATION_INTERVAL);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut counted: Option<(Instant, u64)> = None;
-        loop {
-            looks.tick().await;
-            let Some(admin) = self.admin.upgrade() else { return };
-            let state = admin.node.state();
-            let applied = admin.node.applied_index();
-            let is_due =
-                counted.is_none_or(|(at, index)| index != applied && at.elapsed() >= COUNT_EVERY);
-            if is_due && admin.node.is_leader() {
-                self.count(Arc::clone(&state)).await;
-                counted = Some((Instant::now(), applied));
+        Box::pin(async move {
+            let Some(mut log) = self.admin.upgrade().map(|admin| StateLog::new(admin.node.state()))
+            else {
+                return;
+            };
+            let mut looks = tokio::time::interval(OBSERVATION_INTERVAL);
+            looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            let mut counted: Option<(Instant, u64)> = None;
+            loop {
+                looks.tick().await;
+                let Some(admin) = self.admin.upgrade() else { return };
+                let state = admin.node.state();
+                let applied = admin.node.applied_index();
+                let is_due = counted
+                    .is_none_or(|(at, index)| index != applied && at.elapsed() >= COUNT_EVERY);
+                if is_due && admin.node.is_leader() {
+                    self.count(Arc::clone(&state)).await;
+                    counted = Some((Instant::now(), applied));
+                }
+                log.log_changes(observe(&admin, state, self.pending()));
             }
-            log.log_changes(observe(&admin, state, self.pending()));
-        }
-})
+        })
     }
 
     fn pending(&self) -> PendingCounts {

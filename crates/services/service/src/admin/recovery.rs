@@ -33,15 +33,15 @@ impl Admin {
     /// If the node is sealed or has the wrong root key, or the Region has no leader.
     #[must_use]
     pub fn backup_source(&self) -> BoxFuture<'_, Result<BackupSource, ServiceError>> {
-Box::pin(async move {
-        self.node.ring()?; // a sealed node says so without waiting for a leader
-        let at = self.node.now();
-        self.node.catch_up_or(no_leader).await?;
-        let log_index = self.node.applied_index();
-        let state = self.node.state();
-        let ring = Arc::clone(self.node.shared_ring()?);
-        Ok(BackupSource { state, at, log_index, ring })
-})
+        Box::pin(async move {
+            self.node.ring()?; // a sealed node says so without waiting for a leader
+            let at = self.node.now();
+            self.node.catch_up_or(no_leader).await?;
+            let log_index = self.node.applied_index();
+            let state = self.node.state();
+            let ring = Arc::clone(self.node.shared_ring()?);
+            Ok(BackupSource { state, at, log_index, ring })
+        })
     }
 
     pub(super) async fn record_backup(&self, at_ms: u64, node: u64) -> Result<Response, Rejected> {

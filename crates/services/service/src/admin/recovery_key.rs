@@ -33,22 +33,22 @@ impl Admin {
     /// same file, and the key was never the recipient.
     #[must_use]
     pub fn adopt_recovery_key<'a>(&'a self, key: &'a TransportPublicKey) -> BoxFuture<'a, ()> {
-Box::pin(async move {
-        let state = self.node.state();
-        let fingerprint = meridian_crypto::backup::fingerprint(key);
-        let is_new = state.has_safeguards() && !state.knows_recovery_key(&fingerprint);
-        let is_everywhere =
-            || self.recovery_keys_in_files().iter().all(|it| it.as_ref() == Some(&fingerprint));
-        if is_new && self.node.is_leader() && is_everywhere() {
-            let op = Op::AdoptRecoveryRecipient(recipient(key, BTreeSet::new()).into());
-            if self.node.commit(op).await.is_ok() {
-                tracing::info!(
-                    fingerprint,
-                    "backups are encrypted to this recovery key from now on"
-                );
+        Box::pin(async move {
+            let state = self.node.state();
+            let fingerprint = meridian_crypto::backup::fingerprint(key);
+            let is_new = state.has_safeguards() && !state.knows_recovery_key(&fingerprint);
+            let is_everywhere =
+                || self.recovery_keys_in_files().iter().all(|it| it.as_ref() == Some(&fingerprint));
+            if is_new && self.node.is_leader() && is_everywhere() {
+                let op = Op::AdoptRecoveryRecipient(recipient(key, BTreeSet::new()).into());
+                if self.node.commit(op).await.is_ok() {
+                    tracing::info!(
+                        fingerprint,
+                        "backups are encrypted to this recovery key from now on"
+                    );
+                }
             }
-        }
-})
+        })
     }
 
     /// Returns the fingerprint that each member has reported.

@@ -74,20 +74,20 @@ impl ConsoleBackend {
         context: CallContext,
         call: MonitoringCall,
     ) -> BoxFuture<'_, Result<Value, ServiceError>> {
-Box::pin(async move {
-        match call.operation.work {
-            Work::OfNode | Work::InOtherRegion => {
-                self.monitoring
-                    .execute_recorded(self.clone(), context, call, |console, context, call| {
-                        console.execute_on_node(context, call).boxed()
-                    })
-                    .await
+        Box::pin(async move {
+            match call.operation.work {
+                Work::OfNode | Work::InOtherRegion => {
+                    self.monitoring
+                        .execute_recorded(self.clone(), context, call, |console, context, call| {
+                            console.execute_on_node(context, call).boxed()
+                        })
+                        .await
+                }
+                Work::Read | Work::ReadRecords | Work::ReadMetrics | Work::Change => {
+                    self.monitoring.call(context, call).await
+                }
             }
-            Work::Read | Work::ReadRecords | Work::ReadMetrics | Work::Change => {
-                self.monitoring.call(context, call).await
-            }
-        }
-})
+        })
     }
 
     async fn execute_on_node(

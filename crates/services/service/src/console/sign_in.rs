@@ -47,28 +47,32 @@ impl ConsoleBackend {
     /// # Errors
     /// The credentials are wrong, or this node cannot check them.
     #[must_use]
-    pub fn sign_in<'a>(&'a self, given: SignIn<'a>) -> BoxFuture<'a, Result<TemporaryCredentials, SignInError>> {
-Box::pin(async move {
-        let SignIn { access_key_id, session_token, .. } = given;
-        let key = self
-            .authenticator
-            .look_up(|lookup| lookup.any_access_key(access_key_id, session_token));
-        // Without a leader too, an unknown access key must look like a wrong secret.
-        let uniform = |fault| match fault {
-            CredentialFault::Unavailable => CredentialFault::Unrecognized,
-            fault => fault,
-        };
-        let key = key.map_err(|fault| SignInError::Credentials(uniform(fault)))?;
-        let session = if key.secret.is_same(given.secret) {
-            let token = session_token.and_then(|token| STANDARD.decode(token).ok());
-            let source = Source::Credentials(access_key_id.to_owned(), token, digest(&key.secret));
-            self.open_console(source).map_err(SignInError::Service)
-        } else {
-            Err(SignInError::Credentials(CredentialFault::Unrecognized))
-        };
-        self.record_sign_in(&key.caller, given, session.is_ok()).await?;
-        session
-})
+    pub fn sign_in<'a>(
+        &'a self,
+        given: SignIn<'a>,
+    ) -> BoxFuture<'a, Result<TemporaryCredentials, SignInError>> {
+        Box::pin(async move {
+            let SignIn { access_key_id, session_token, .. } = given;
+            let key = self
+                .authenticator
+                .look_up(|lookup| lookup.any_access_key(access_key_id, session_token));
+            // Without a leader too, an unknown access key must look like a wrong secret.
+            let uniform = |fault| match fault {
+                CredentialFault::Unavailable => CredentialFault::Unrecognized,
+                fault => fault,
+            };
+            let key = key.map_err(|fault| SignInError::Credentials(uniform(fault)))?;
+            let session = if key.secret.is_same(given.secret) {
+                let token = session_token.and_then(|token| STANDARD.decode(token).ok());
+                let source =
+                    Source::Credentials(access_key_id.to_owned(), token, digest(&key.secret));
+                self.open_console(source).map_err(SignInError::Service)
+            } else {
+                Err(SignInError::Credentials(CredentialFault::Unrecognized))
+            };
+            self.record_sign_in(&key.caller, given, session.is_ok()).await?;
+            session
+        })
     }
 
     /// Opens a session of a user or role without its credentials. It works only in a cluster for

@@ -99,18 +99,19 @@ impl Iam {
         service: meridian_aws_protocol::sigv4::Service,
         form: Form,
     ) -> BoxFuture<'_, Result<ActionOutput, QueryError>> {
-Box::pin(async move {
-        let iam = self.clone();
-        let task =
-            self.node.detach(async move { iam.query_and_record(&context, service, &form).await });
-        task.await.unwrap_or_else(|panic| {
-            tracing::error!(
-                %panic,
-                "the task for a request to IAM or STS panicked or was cancelled"
-            );
-            Err(QueryError::internal())
+        Box::pin(async move {
+            let iam = self.clone();
+            let task = self
+                .node
+                .detach(async move { iam.query_and_record(&context, service, &form).await });
+            task.await.unwrap_or_else(|panic| {
+                tracing::error!(
+                    %panic,
+                    "the task for a request to IAM or STS panicked or was cancelled"
+                );
+                Err(QueryError::internal())
+            })
         })
-})
     }
 
     async fn query_and_record(

@@ -68,10 +68,10 @@ impl Kms {
     /// Sends the noted uses to the leader before an orderly shutdown.
     #[must_use]
     pub fn flush_usage(&self) -> BoxFuture<'_, ()> {
-Box::pin(async move {
-        // Uses that are not stored in time are lost, see the documentation of this module.
-        let _ = tokio::time::timeout(FLUSH_AT_STOP, self.flush_noted_uses()).await;
-})
+        Box::pin(async move {
+            // Uses that are not stored in time are lost, see the documentation of this module.
+            let _ = tokio::time::timeout(FLUSH_AT_STOP, self.flush_noted_uses()).await;
+        })
     }
 
     /// Sends the noted uses to the leader. Returns true if all of them are stored.

@@ -80,22 +80,22 @@ impl Scheduler {
     /// Runs the scheduled work until the future is dropped.
     #[must_use]
     pub fn run_schedule(&self) -> BoxFuture<'_, ()> {
-Box::pin(async move {
-        tokio::join!(
-            self.run_due_work(),
-            self.kms.run_usage_flush(),
-            self.kms.run_key_stores(),
-            self.greet_at_start(),
-            self.admin.run_comparisons(),
-            self.run_failover(),
-            self.monitoring.run_metrics(),
-            self.monitoring.run_shares(),
-            self.monitoring.run_alarms(),
-            self.monitoring.run_deliveries(),
-            self.run_divergence_records(),
-            self.monitoring.run_position_store()
-        );
-})
+        Box::pin(async move {
+            tokio::join!(
+                self.run_due_work(),
+                self.kms.run_usage_flush(),
+                self.kms.run_key_stores(),
+                self.greet_at_start(),
+                self.admin.run_comparisons(),
+                self.run_failover(),
+                self.monitoring.run_metrics(),
+                self.monitoring.run_shares(),
+                self.monitoring.run_alarms(),
+                self.monitoring.run_deliveries(),
+                self.run_divergence_records(),
+                self.monitoring.run_position_store()
+            );
+        })
     }
 
     async fn run_due_work(&self) {

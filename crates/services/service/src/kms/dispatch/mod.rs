@@ -49,16 +49,16 @@ impl Kms {
         context: CallContext,
         request: Request,
     ) -> BoxFuture<'_, Result<Vec<u8>, ServiceError>> {
-Box::pin(async move {
-        let is_change = Route::of(request.operation()) == Route::Change;
-        if is_change || self.needs_managed_key(&context, &request) {
-            return self.begin_change(context, request).await.unwrap_or_else(|panic| {
-                tracing::error!(%panic, "a change ended abnormally");
-                Err(ServiceError::internal())
-            });
-        }
-        self.execute_and_count(&context, &request).await
-})
+        Box::pin(async move {
+            let is_change = Route::of(request.operation()) == Route::Change;
+            if is_change || self.needs_managed_key(&context, &request) {
+                return self.begin_change(context, request).await.unwrap_or_else(|panic| {
+                    tracing::error!(%panic, "a change ended abnormally");
+                    Err(ServiceError::internal())
+                });
+            }
+            self.execute_and_count(&context, &request).await
+        })
     }
 
     /// Starts a change in a separate task. This is a separate function so that the futures of other

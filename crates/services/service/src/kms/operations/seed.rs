@@ -133,20 +133,20 @@ impl Kms {
     /// If the Region refuses a change.
     #[must_use]
     pub fn seed<'a>(&'a self, seed: &'a SeedKey) -> BoxFuture<'a, Result<bool, ServiceError>> {
-Box::pin(async move {
-        loop {
-            let op = match self.next_step(&self.node.state(), seed)? {
-                SeedStep::Commit(op) if self.node.is_leader() && self.node.is_fresh() => op,
-                SeedStep::Commit(_) | SeedStep::Wait => return Ok(false),
-                SeedStep::Done => return Ok(true),
-            };
-            match self.node.commit(*op).await {
-                Ok(_) => {}
-                Err(Rejected::NotLeader) => return Ok(false),
-                Err(Rejected::Refused(error)) => return Err(error),
+        Box::pin(async move {
+            loop {
+                let op = match self.next_step(&self.node.state(), seed)? {
+                    SeedStep::Commit(op) if self.node.is_leader() && self.node.is_fresh() => op,
+                    SeedStep::Commit(_) | SeedStep::Wait => return Ok(false),
+                    SeedStep::Done => return Ok(true),
+                };
+                match self.node.commit(*op).await {
+                    Ok(_) => {}
+                    Err(Rejected::NotLeader) => return Ok(false),
+                    Err(Rejected::Refused(error)) => return Err(error),
+                }
             }
-        }
-})
+        })
     }
 
     /// Returns whether `region` has the key of `seed` or will get it, as far as this Region knows.
