@@ -10,7 +10,7 @@
 
 mod paths;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::Result;
@@ -90,11 +90,11 @@ pub(crate) fn forbidden_dependencies() -> Result<Vec<String>> {
     let mut faults = Vec::new();
     for (name, layers) in CRATES {
         let source = workspace::root().join("crates").join(name).join("src");
-        let exports = paths::exports(&workspace::read(source.join("lib.rs"))?);
-        let mut missing: BTreeSet<&str> = layers.concat().into_iter().collect();
+        let root = workspace::read(source.join("lib.rs"))?;
+        let exports = paths::exports(&root);
         for file in workspace::rust_files(&source)? {
             let module = module_path(&source, &file);
-            missing.remove(module[0].as_str());
+
             if module[0] == "lib" || file.ends_with("tests.rs") || module[0] == "api_coverage" {
                 continue;
             }
@@ -102,9 +102,14 @@ pub(crate) fn forbidden_dependencies() -> Result<Vec<String>> {
                 faults.push(format!("{}: {fault}", file.display()));
             }
         }
-        faults.extend(missing.iter().map(|module| format!("{name} has no module {module}")));
+        let missing = layers.concat().into_iter().filter(|module| !declares(&root, module));
+        faults.extend(missing.map(|module| format!("{name} has no module {module}")));
     }
     Ok(faults)
+}
+
+fn declares(root: &str, module: &str) -> bool {
+    root.contains(&format!("mod {module};")) || root.contains(&format!("mod {module} {{"))
 }
 
 /// Returns the path of the module in a file, from the root of its crate.
