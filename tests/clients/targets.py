@@ -12,8 +12,9 @@ import typing
 
 from gateway_process import gateway, http
 from key_store_support import toml
-from local_cluster import free_ports, wait_until
+from local_cluster import free_ports
 from own_regions import EU, US, linked
+from processes import running, wait_until
 
 
 class Target(typing.NamedTuple):
@@ -29,21 +30,6 @@ def run(*command, fails=False, **options):
     done = subprocess.run(command, check=False, capture_output=True, text=True, **options)
     assert (done.returncode != 0) == fails, done.stdout + done.stderr
     return done.stderr if fails else done.stdout
-
-
-@contextlib.contextmanager
-def running(log, *command):
-    """Runs a server during a `with` block."""
-    with open(log, "ab") as output:
-        process = subprocess.Popen(command, stdout=output, stderr=output)
-    try:
-        yield process
-    except BaseException:
-        print(pathlib.Path(log).read_text()[-3000:])
-        raise
-    finally:
-        process.kill()
-        process.wait()
 
 
 @contextlib.contextmanager

@@ -16,7 +16,8 @@ import botocore.config
 import botocore.exceptions
 from botocore.client import BaseClient
 
-from local_cluster import is_ready, wait_until
+from local_cluster import is_ready
+from processes import wait_until
 
 FILE = pathlib.Path(__file__).parents[2] / "deploy" / "docker-compose.yml"
 REGIONS = ("us-east-1", "us-west-2", "eu-west-1")

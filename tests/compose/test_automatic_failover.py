@@ -3,7 +3,7 @@
 import json
 
 from deployment import FILE, NODES, START_SECONDS, Deployment
-from local_cluster import wait_until
+from processes import wait_until
 from own_deployment import eventually
 
 OWNER, STANDBY = "us-east-1", "us-west-2"

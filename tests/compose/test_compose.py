@@ -9,8 +9,9 @@ import pytest
 from meridian_kms import Faults
 
 from deployment import FILE, NODES, REGIONS, START_SECONDS, Deployment
-from gateway_process import Load, client
-from local_cluster import wait_until
+from gateway_process import Load
+from aws_clients import client
+from processes import wait_until
 
 HOME, AWAY = "us-east-1", "eu-west-1"
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from deployment import FILE, NODES, REGIONS, Deployment
-from local_cluster import wait_until
+from processes import wait_until
 from own_deployment import eventually
 
 DOCS = FILE.parents[1] / "docs"

@@ -5,7 +5,8 @@ import pathlib
 import subprocess
 
 from key_store_support import check_operations, client, connect, toml
-from local_cluster import is_ready, wait_until
+from local_cluster import is_ready
+from processes import wait_until
 from soft_hsms import SoftHsms, hsm_key, needs_softhsm
 
 

@@ -7,7 +7,7 @@ import botocore.exceptions
 import pytest
 
 from deployment import NODES, REGIONS, Deployment
-from local_cluster import wait_until
+from processes import wait_until
 
 POLICY = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "kms:ListKeys", "Resource": "*"}]}
 

@@ -4,11 +4,11 @@ import contextlib
 import json
 import pathlib
 import secrets
-import subprocess
 from collections.abc import Iterator
 from typing import Any
 
-from local_cluster import free_ports, wait_until
+from local_cluster import free_ports
+from processes import running
 from support import attempt, require, run
 
 Json = dict[str, Any]
@@ -54,14 +54,8 @@ class ControlPlane:
             "--leader-elect=false",
             "--secure-port=0",
         ]
-        with (
-            (self.folder / "controllers.log").open("a") as log,
-            subprocess.Popen(command, stdout=log, stderr=log) as process,
-        ):
-            try:
-                yield
-            finally:
-                process.kill()
+        with running(self.folder / "controllers.log", *command):
+            yield
 
     @contextlib.contextmanager
     def running(self, *options: str) -> Iterator[None]:
@@ -89,11 +83,9 @@ class ControlPlane:
             f"--service-account-key-file={folder}/accounts.key",
             f"--service-account-signing-key-file={folder}/accounts.key",
         ]
-        with contextlib.ExitStack() as stack:
-            log = stack.enter_context((folder / "control-plane.log").open("a"))
-            for command in (etcd, [*server, *options]):
-                stack.callback(
-                    stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log)).kill
-                )
-            wait_until(lambda: self.passes("/readyz"), f"the API server; see {log.name}", 120)
+        log = folder / "control-plane.log"
+        with (
+            running(log, *etcd),
+            running(log, *server, *options, until=lambda: self.passes("/readyz")),
+        ):
             yield

@@ -13,8 +13,8 @@ import pytest
 from botocore.client import BaseClient
 from botocore.config import Config
 
-from local_cluster import wait_until
 from own_deployment import eventually
+from processes import wait_until
 
 ROOT = pathlib.Path(__file__).parents[2]
 PACKAGES = pathlib.Path(os.environ.get("MERIDIAN_PACKAGES", ROOT / "target/packages")).resolve()

@@ -11,7 +11,7 @@ import sysconfig
 import pytest
 
 import chaos_runs
-from local_cluster import wait_until
+from processes import wait_until
 from support import ROOT, attempt, package, run
 
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from control_plane import ControlPlane, Json
-from local_cluster import wait_until
+from processes import wait_until
 from support import ROOT, US
 
 MANIFESTS = ROOT / "deploy/kubernetes"

@@ -8,8 +8,8 @@ import pytest
 from meridian_kms import Cluster
 
 from control_plane import ControlPlane
-from local_cluster import wait_until
 from plugin_process import running_plugin
+from processes import wait_until
 from support import EU, ROOT, US
 
 KEY = "mrk-0123456789abcdef0123456789abcdef"

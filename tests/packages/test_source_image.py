@@ -6,8 +6,9 @@ import shlex
 import subprocess
 
 import debian_systems
-from gateway_process import client
-from local_cluster import is_ready, wait_until
+from aws_clients import client
+from local_cluster import is_ready
+from processes import wait_until
 from support import EU, ROOT, US, container, encrypt_here_decrypt_there, run
 
 # With the crates that this machine has downloaded, the build needs no network.

@@ -9,14 +9,14 @@ import os
 import pathlib
 import re
 import statistics
-import subprocess
 import tempfile
 
 import wrk_load
 from gateway_process import gateway, http
-from local_cluster import free_ports, wait_until
+from local_cluster import free_ports
 from own_deployment import eventually
 from own_regions import US, linked
+from processes import running
 
 ROOT = pathlib.Path(__file__).parents[2]
 ROUNDS = 7
@@ -33,12 +33,9 @@ def haproxy(folder: pathlib.Path, nodes: list[str]):
     for number, url in enumerate(nodes, 1):
         text = text.replace(f"node-{number}.{US}:7600", url.removeprefix("http://"))
     (folder / "haproxy.cfg").write_text(text)
-    with subprocess.Popen(["haproxy", "-q", "-f", folder / "haproxy.cfg"]) as process:
-        try:
-            wait_until(lambda: http(f"http://127.0.0.1:{port}/healthz"), "HAProxy")
-            yield f"http://127.0.0.1:{port}"
-        finally:
-            process.terminate()
+    url, command = f"http://127.0.0.1:{port}", ["haproxy", "-q", "-f", folder / "haproxy.cfg"]
+    with running(folder / "haproxy.log", *command, until=lambda: http(f"{url}/healthz")):
+        yield url
 
 
 def rate(url: str, key: list[str], key_id: str) -> float:

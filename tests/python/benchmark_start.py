@@ -6,23 +6,17 @@ import subprocess
 import time
 from collections.abc import Callable
 
-import boto3
 from meridian_kms import Cluster, program
 
 from local_cluster import free_ports
+import aws_clients
 
 RUNS = 30
 
 
 def first_key(storage: str) -> float:
     address = f"127.0.0.1:{free_ports(2)}"
-    kms = boto3.client(
-        "kms",
-        "us-east-1",
-        endpoint_url=f"http://{address}",
-        aws_access_key_id="test",
-        aws_secret_access_key="test",
-    )
+    kms = aws_clients.client(f"http://{address}", attempts=5)
     command = [
         program.find(),
         "dev",

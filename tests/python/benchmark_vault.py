@@ -16,7 +16,8 @@ import time
 from collections.abc import Callable
 
 import wrk_load
-from gateway_process import ERRORS, client
+from gateway_process import ERRORS
+from aws_clients import client
 from own_regions import US, OwnRegion, linked
 from vault_cluster import NODES, VaultCluster, vault_cluster
 

@@ -7,14 +7,15 @@ cluster; so no test sees what another one left behind, and quotas are never met 
 import contextlib
 import itertools
 
-import boto3
 import botocore.config
 import botocore.exceptions
 import pytest
 
 from answered_codes import surprising_codes
-from local_cluster import REGIONS, LocalCluster, wait_for_every_node, wait_until
+from local_cluster import REGIONS, LocalCluster, wait_for_every_node
+from processes import wait_until
 from raw_wire import Wire
+from aws_clients import client
 
 _ACCOUNTS = itertools.count(200_000_000_001)
 
@@ -44,7 +45,6 @@ def cluster(tmp_path_factory):
     alarming = cluster.alarming_lines()
     surprising = surprising_codes(cluster.gateway)
     cluster.stop()
-    assert cluster.process.returncode == 0, f"exit code {cluster.process.returncode}\n{cluster.log_tail()}"
     assert alarming == []
     assert surprising == []
 
@@ -61,21 +61,8 @@ def client_for(cluster):
 
     def make(account, region=REGIONS[0], service="kms", endpoint=None, secret="test", **settings):
         # Retries stay on: a client of the real service has them too. Parameters are checked by the server alone.
-        config = botocore.config.Config(
-            connect_timeout=5,
-            read_timeout=30,
-            retries={"mode": "standard", "total_max_attempts": 3},
-            parameter_validation=False,
-            **settings,
-        )
-        return boto3.client(
-            service,
-            region_name=region,
-            endpoint_url=endpoint or cluster.gateway,
-            aws_access_key_id=account,
-            aws_secret_access_key=secret,
-            config=config,
-        )
+        settings |= {"attempts": 3, "connect_timeout": 5, "parameter_validation": False}
+        return client(endpoint or cluster.gateway, region, (account, secret), service, 30, **settings)
 
     return make
 

@@ -26,8 +26,9 @@ from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.remote.webelement import WebElement
 
-from local_cluster import wait_until
+from processes import wait_until
 from operated_regions import client_at, policy
+from processes import announced
 
 US, WEST, EU = "us-east-1", "us-west-2", "eu-west-1"
 # Text that becomes an element, leaves an attribute or runs in a shell if it is not escaped.
@@ -92,21 +93,6 @@ class DevConsole:
         if statements:
             iam.put_user_policy(UserName=name, PolicyName="own", PolicyDocument=policy(*statements))
         return arn
-
-
-@contextlib.contextmanager
-def announced(folder: pathlib.Path, *arguments: str) -> Iterator[dict[str, typing.Any]]:
-    """Runs a command of `meridian` that serves, and gives the line that it prints when ready."""
-    command = [os.environ["MERIDIAN_BIN"], *arguments, "--json"]
-    with (
-        (folder / f"{arguments[0]}.log").open("ab") as log,
-        subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, cwd=folder) as process,
-    ):
-        try:
-            assert process.stdout is not None
-            yield json.loads(process.stdout.readline())
-        finally:
-            process.terminate()
 
 
 @contextlib.contextmanager

@@ -1,7 +1,7 @@
 """Multi-Region keys for tests of the console, and the rows of its tables."""
 
 from console_browser import EU, US, WEST, Browser, DevConsole
-from local_cluster import wait_until
+from processes import wait_until
 
 REGIONS = f"--regions={US},{WEST},{EU}"
 

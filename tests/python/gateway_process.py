@@ -1,18 +1,17 @@
 """`meridian gateway` as a child process, and load on it."""
 
 import contextlib
-import os
 import pathlib
-import subprocess
 import threading
 import urllib.error
 import urllib.request
 
-import boto3
 import botocore.config
 import botocore.exceptions
 
-from local_cluster import STOP_SECONDS, free_ports, wait_until
+from local_cluster import free_ports
+from processes import wait_until
+from processes import binary, running
 
 ERRORS = (botocore.exceptions.ClientError, botocore.exceptions.BotoCoreError)
 
@@ -31,37 +30,19 @@ def http(url, method="GET", body=None, headers=None, context=None):
         return None
 
 
-def client(url, region, key=("test", "test"), service="kms", timeout=30, **settings):
-    """A client that repeats nothing."""
-    config = botocore.config.Config(retries={"total_max_attempts": 1}, read_timeout=timeout)
-    return boto3.client(
-        service,
-        region,
-        endpoint_url=url,
-        aws_access_key_id=key[0],
-        aws_secret_access_key=key[1],
-        config=config,
-        **settings,
-    )
-
-
 @contextlib.contextmanager
 def gateway(folder: pathlib.Path, nodes, *options, context=None):
     """Yields the URL. `nodes` has the URLs of each Region."""
     port = free_ports(1)
     url = f"{'https' if context else 'http'}://127.0.0.1:{port}"
     flags = [f"--nodes={region}={','.join(urls)}" for region, urls in nodes.items()]
-    command = [os.environ["MERIDIAN_BIN"], "gateway", f"--listen=127.0.0.1:{port}", *flags]
-    log = folder / "gateway.log"
-    with log.open("ab") as output:
-        process = subprocess.Popen([*command, *options], stdout=output, stderr=output)
-    try:
-        wait_until(lambda: process.poll() or http(f"{url}/healthz", context=context), url)
+    command = [binary(), "gateway", f"--listen=127.0.0.1:{port}", *flags, *options]
+
+    def answers():
+        return http(f"{url}/healthz", context=context)
+
+    with running(folder / "gateway.log", *command, until=answers, stops_cleanly=True):
         yield url
-    finally:
-        process.terminate()
-        print(log.read_text())
-        assert process.wait(STOP_SECONDS) == 0
 
 
 class Load:

@@ -10,13 +10,15 @@ import urllib.request
 from collections.abc import Callable, Iterator
 from typing import Any, Self
 
-import boto3
 import botocore.config
 import botocore.exceptions
 import pytest
 from botocore.client import BaseClient
 
-from local_cluster import free_ports, is_ready, wait_until
+from local_cluster import free_ports, is_ready
+from processes import wait_until
+from processes import await_start, binary, spawn, stop
+import aws_clients
 
 ACCOUNT = "111122223333"
 INVALID_STATE = "KMSInvalidStateException"
@@ -37,15 +39,7 @@ def client(
     url: str, account: str = ACCOUNT, secret: str = "test", service: str = "kms"
 ) -> BaseClient:
     """A client that tries each request once."""
-    config = botocore.config.Config(retries={"total_max_attempts": 1}, max_pool_connections=64)
-    return boto3.client(
-        service,
-        region_name="us-east-1",
-        endpoint_url=url,
-        config=config,
-        aws_access_key_id=account,
-        aws_secret_access_key=secret,
-    )
+    return aws_clients.client(url, key=(account, secret), service=service, max_pool_connections=64)
 
 
 class Region:
@@ -61,7 +55,7 @@ class Region:
 
     def __enter__(self) -> Self:
         command = [
-            os.environ["MERIDIAN_BIN"],
+            binary(),
             "dev",
             "--regions=us-east-1",
             "--nodes-per-region=1",
@@ -69,20 +63,16 @@ class Region:
             "--clock=virtual",
             "--key-stores=key-stores.toml",
         ]
-        with self.log.open("ab") as log:
-            self.process = subprocess.Popen(command, stdout=log, stderr=log, cwd=self.folder)
-        wait_until(lambda: self.process.poll() is not None or is_ready(self.port), "the Region")
-        assert self.process.poll() is None, self.log.read_text()
+        self.process = spawn(self.log, *command, cwd=self.folder)
+        await_start(self.process, lambda: is_ready(self.port), self.log)
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.process.terminate()
-        code = self.process.wait(30)
-        print(self.log.read_text()[-4000:])
-        assert code == 0 and "panicked" not in self.log.read_text()
+        stop(self.process, self.log)
+        assert "panicked" not in self.log.read_text()
 
     def advance(self, step: str) -> None:
-        command = [os.environ["MERIDIAN_BIN"], "clock", "advance", step]
+        command = [binary(), "clock", "advance", step]
         subprocess.run(command, cwd=self.folder, check=True, capture_output=True)
 
     def metric(self, name: str, store: str, **labels: str) -> float | None:

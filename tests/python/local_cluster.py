@@ -2,24 +2,19 @@
 
 import contextlib
 import http.client
-import os
 import pathlib
 import random
 import re
-import signal
 import socket
-import subprocess
-import threading
 import time
 
 from attestation_authority import Authority
+from processes import await_start, binary, kill, spawn, stop, wait_until
 
 REGIONS = ("us-east-1", "us-west-2", "eu-west-1", "cn-north-1")
 NODES = 3
-START_SECONDS = 90
-STOP_SECONDS = 30
 
-# Blocks of ports below those that Linux gives to outgoing connections. crates/cli/tests and xtask use the same ones.
+# Blocks of ports below those that Linux gives to outgoing connections. The Rust tests use the same ones.
 PORT_BLOCKS = range(10_240, 32_768, 16)
 _CLAIMS = []
 
@@ -31,18 +26,6 @@ EXPECTED = re.compile(
     re.IGNORECASE,
 )
 ANSI = re.compile(r"\x1b\[[0-9;]*m")
-
-
-def wait_until(condition, what, seconds=30.0):
-    """Asks until `condition` is true and returns what it returned; fails, naming `what`, after `seconds`."""
-    deadline = time.monotonic() + seconds
-    pause = threading.Event()
-    while True:
-        answer = condition()
-        if answer:
-            return answer
-        assert time.monotonic() < deadline, f"waited {seconds} s in vain for {what}"
-        pause.wait(0.05)
 
 
 def wait_for_every_node(condition, what, seconds=30.0):
@@ -138,39 +121,27 @@ class LocalCluster:
         self.first_port = free_ports(2 * (1 + len(REGIONS)))
         self._spawn()
         try:
-            wait_until(self._is_up, "a ready cluster", START_SECONDS)
-        except AssertionError as error:
-            self.process.kill()
-            raise AssertionError(f"{error}\n{self.log_tail()}") from None
+            await_start(self.process, self._is_up, self.log_path)
+        except AssertionError:
+            kill(self.process)
+            raise
 
     def _spawn(self):
         command = [
-            os.environ["MERIDIAN_BIN"], "dev", *self.options, "--nodes-per-region", str(NODES),
+            binary(), "dev", *self.options, "--nodes-per-region", str(NODES),
             "--listen", f"127.0.0.1:{self.first_port}", "--regions", ",".join(REGIONS),
             "--tls", "--tls-port", str(self.tls_port), "--tls-name", "kms.us-east-1.amazonaws.com",
             "--attestation-root", "attestation-root.pem",
         ]
         (self.folder / "attestation-root.pem").write_bytes(self.authority.root_pem)
-        with self.log_path.open("ab") as log:
-            self.process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT, cwd=self.folder
-            )
+        self.process = spawn(self.log_path, *command, cwd=self.folder)
 
     def _is_up(self):
-        assert self.process.poll() is None, "the cluster ends at its start"
         return all(is_ready(port) for port in (self.first_port, *self.ports.values()))
 
     def stop(self):
         """Asks the cluster to stop as an operator would; it must do so in time and report success."""
-        if self.process is None or self.process.poll() is not None:
-            return
-        self.process.send_signal(signal.SIGTERM)
-        try:
-            self.process.wait(STOP_SECONDS)
-        except subprocess.TimeoutExpired:
-            self.process.kill()
-            self.process.wait()
-            raise AssertionError(f"the cluster does not stop\n{self.log_tail()}") from None
+        stop(self.process, self.log_path)
 
     def log_tail(self, lines=60):
         """The end of the log, for a failure report."""

@@ -7,13 +7,12 @@ import os
 import typing
 from unittest import mock
 
-import boto3
-import botocore.config
 from botocore.client import BaseClient
 
 from key_import import import_material
-from local_cluster import wait_until
+from processes import wait_until
 from webhooks import Json
+import aws_clients
 
 REGION = "us-east-1"
 MINUTE = datetime.timedelta(minutes=1)
@@ -57,16 +56,7 @@ class Account:
         self.url, self.id, self.secret = url, access_key.strip(), secret.strip()
 
     def client(self, service: str) -> BaseClient:
-        return boto3.client(
-            service,
-            region_name=REGION,
-            endpoint_url=self.url,
-            aws_access_key_id=self.id,
-            aws_secret_access_key=self.secret,
-            config=botocore.config.Config(
-                retries={"total_max_attempts": 1}, parameter_validation=False
-            ),
-        )
+        return aws_clients.client(self.url, REGION, (self.id, self.secret), service, parameter_validation=False)
 
     kms = functools.cached_property(lambda self: self.client("kms"))
     sns = functools.cached_property(lambda self: self.client("sns"))

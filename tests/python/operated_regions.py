@@ -2,33 +2,23 @@
 
 import contextlib
 import json
-import os
 import pathlib
-import subprocess
 from collections.abc import Callable, Iterator
 from typing import Any
 
-import boto3
-import botocore.config
 from botocore.client import BaseClient
 
-from local_cluster import catch_up, free_ports, is_ready, wait_until
+from local_cluster import catch_up, free_ports, is_ready
 from own_deployment import REGION, Json, OwnDeployment, meridian
+from processes import binary, running
+import aws_clients
 
 ClientFor = Callable[..., BaseClient]
 
 
 def client_at(url: str, service: str, key: str, secret: str, region: str = REGION) -> BaseClient:
     """The client tries each request once, and leaves the checks of parameters to the server."""
-    config = botocore.config.Config(retries={"total_max_attempts": 1}, parameter_validation=False)
-    return boto3.client(
-        service,
-        region_name=region,
-        endpoint_url=url,
-        aws_access_key_id=key,
-        aws_secret_access_key=secret,
-        config=config,
-    )
+    return aws_clients.client(url, region, (key, secret), service, parameter_validation=False)
 
 
 def node_client(own: OwnDeployment, service: str, node: int = 1) -> BaseClient:
@@ -106,15 +96,8 @@ def virtual_regions(
     folder: pathlib.Path, *options: str, regions: str = REGION
 ) -> Iterator[VirtualRegions]:
     dev, log = VirtualRegions(folder), folder / "meridian.log"
-    command = [os.environ["MERIDIAN_BIN"], "dev", "--clock=virtual", f"--regions={regions}"]
+    command = [binary(), "dev", "--clock=virtual", f"--regions={regions}"]
     command += [f"--listen=127.0.0.1:{dev.port}", *options]
-    with log.open("wb") as file:
-        process = subprocess.Popen(command, stdout=file, stderr=file, cwd=folder)
-    try:
-        wait_until(lambda: process.poll() is not None or is_ready(dev.port), "the Regions", 90)
-        assert process.poll() is None, log.read_text()
+    with running(log, *command, until=lambda: is_ready(dev.port), cwd=folder):
         yield dev
-    finally:
-        process.kill()
-        process.wait()
     assert "panicked" not in log.read_text()

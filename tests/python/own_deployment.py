@@ -10,19 +10,21 @@ import subprocess
 from collections.abc import Callable, Iterator
 from typing import Any
 
-import boto3
 import botocore.config
 import botocore.exceptions
 from botocore.client import BaseClient
 
-from local_cluster import free_ports, is_ready_at, wait_until
+from local_cluster import free_ports, is_ready_at
+from processes import wait_until
+from processes import await_start, binary, kill, spawn
+import aws_clients
 
 REGION = "us-east-1"
 Json = dict[str, Any]
 
 
 def run(*arguments: object) -> subprocess.CompletedProcess[str]:
-    command = [os.environ["MERIDIAN_BIN"], *map(str, arguments)]
+    command = [binary(), *map(str, arguments)]
     return subprocess.run(
         command,
         stdin=subprocess.DEVNULL,
@@ -111,11 +113,9 @@ class OwnDeployment:
             )[1],
             "MERIDIAN_ADMIN__SOCKET": f"{self.folder}/{node}.sock",
         }
-        with (self.folder / "nodes.log").open("ab") as log:
-            command = [os.environ["MERIDIAN_BIN"], "node", self.config(node)]
-            self.processes[node] = subprocess.Popen(
-                command, stdout=log, stderr=log, env=os.environ | own | self.settings
-            )
+        self.processes[node] = spawn(
+            self.folder / "nodes.log", binary(), "node", self.config(node), env=os.environ | own | self.settings
+        )
 
     def start(self, *nodes: int) -> None:
         for node in nodes:
@@ -124,11 +124,8 @@ class OwnDeployment:
             self.await_ready(node)
 
     def await_ready(self, node: int = 1) -> None:
-        def is_ready() -> bool:
-            assert self.processes[node].poll() is None, f"node {node} has ended"
-            return is_ready_at(f"127.0.9.{node}", self.port)
-
-        wait_until(is_ready, f"node {node}", 60)
+        log = self.folder / "nodes.log"
+        await_start(self.processes[node], lambda: is_ready_at(f"127.0.9.{node}", self.port), log)
         eventually(self.kms(node).list_keys)
 
     def await_output(self, text: str, node: int = 1) -> None:
@@ -142,9 +139,7 @@ class OwnDeployment:
         wait_until(is_used, f"format {number}")
 
     def kill(self, *nodes: int) -> None:
-        for process in [self.processes.pop(node) for node in nodes]:
-            process.kill()
-            process.wait()
+        kill(*[self.processes.pop(node) for node in nodes])
 
     def lose(self, *nodes: int) -> None:
         self.kill(*nodes)
@@ -180,14 +175,7 @@ class OwnDeployment:
         return self.node_client("kms", node)
 
     def node_client(self, service: str, node: int = 1) -> BaseClient:
-        return boto3.client(
-            service,
-            region_name=self.region,
-            endpoint_url=self.url(node),
-            aws_access_key_id=self.access_key[0],
-            aws_secret_access_key=self.access_key[1],
-            config=botocore.config.Config(retries={"mode": "standard", "total_max_attempts": 1}),
-        )
+        return aws_clients.client(self.url(node), self.region, self.access_key, service)
 
     def message(self, node: int = 1) -> Json:
         """Encrypts with a new key."""

@@ -6,14 +6,15 @@ import pathlib
 import shutil
 from collections.abc import Iterator, Sequence
 
-import boto3
 import botocore.config
 import botocore.exceptions
 import pytest
 from botocore.client import BaseClient
 
-from local_cluster import is_ready_at, wait_until
+from local_cluster import is_ready_at
+from processes import wait_until
 from own_deployment import Json, OwnDeployment, eventually, meridian, run
+import aws_clients
 
 US, EU, WEST = "us-east-1", "eu-west-1", "us-west-2"
 
@@ -59,14 +60,7 @@ class OwnRegion(OwnDeployment):
         assert refusal.value.response["ResponseMetadata"]["HTTPStatusCode"] in {500, 503}
 
     def client(self, service: str, key: Sequence[str] | None = None) -> BaseClient:
-        names = ("aws_access_key_id", "aws_secret_access_key", "aws_session_token")
-        return boto3.client(
-            service,
-            region_name=self.region,
-            endpoint_url=self.url(),
-            config=botocore.config.Config(retries={"total_max_attempts": 1}),
-            **dict(zip(names, key or self.access_key, strict=False)),
-        )
+        return aws_clients.client(self.url(), self.region, key or self.access_key, service)
 
     def accepts(self, key: Sequence[str]) -> bool:
         code = error_of(self.client("sts", key).get_caller_identity)

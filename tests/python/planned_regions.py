@@ -10,9 +10,11 @@ from collections.abc import Iterator, Sequence
 from meridian_kms import Faults
 
 from gateway_process import gateway
-from local_cluster import free_ports, wait_until
+from local_cluster import free_ports
+from processes import wait_until
 from own_deployment import Json
 from own_regions import EU, US, WEST, OwnRegion, initialized, started
+from processes import binary, kill, spawn
 
 WITNESS = "meridian-witness-1"
 AFTER_SECONDS = 5
@@ -29,15 +31,13 @@ class WitnessProcess:
         self.process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
-        command = [os.environ["MERIDIAN_BIN"], "witness", f"--config={self.folder}/witness.toml"]
+        command = [binary(), "witness", f"--config={self.folder}/witness.toml"]
         environment = os.environ | {"MERIDIAN_PEER__LISTEN": self.address}
-        with self.log.open("ab") as log:
-            self.process = subprocess.Popen(command, stdout=log, stderr=log, env=environment)
+        self.process = spawn(self.log, *command, env=environment)
 
     def kill(self) -> None:
         if self.process:
-            self.process.kill()
-            self.process.wait()
+            kill(self.process)
 
 
 @dataclasses.dataclass

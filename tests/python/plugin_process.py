@@ -1,14 +1,12 @@
 """`meridian kms-plugin` as a child process, and a gRPC client of it."""
 
 import contextlib
-import os
 import pathlib
-import subprocess
 from collections.abc import Iterator
 
 import grpc
 
-from local_cluster import wait_until
+from processes import binary, running
 
 Fields = dict[int, bytes]
 
@@ -63,20 +61,8 @@ def running_plugin(
     folder: pathlib.Path, environment: dict[str, str], *options: str
 ) -> Iterator[Plugin]:
     plugin = Plugin(folder)
-    command = [
-        os.environ["MERIDIAN_BIN"],
-        "kms-plugin",
-        f"--listen=unix://{plugin.socket}",
-        *options,
-    ]
-    with (
-        plugin.log.open("w") as log,
-        subprocess.Popen(command, env=environment, stderr=log) as process,
-    ):
-        try:
-            wait_until(lambda: "serving" in plugin.log.read_text() or process.poll(), "the plugin")
-            assert process.poll() is None, plugin.log.read_text()
-            yield plugin
-        finally:
-            process.terminate()
-    assert process.returncode == 0, plugin.log.read_text()
+    command = [binary(), "kms-plugin", f"--listen=unix://{plugin.socket}", *options]
+    log = plugin.log
+    log.write_text("")  # an earlier plugin was serving too
+    with running(log, *command, until=lambda: "serving" in log.read_text(), stops_cleanly=True, env=environment):
+        yield plugin

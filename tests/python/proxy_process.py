@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import os
 import pathlib
 import subprocess
 from collections.abc import Iterator
@@ -10,14 +9,14 @@ from collections.abc import Iterator
 from botocore.client import BaseClient
 
 from key_store_support import ACCOUNT, Region, connect
-from local_cluster import wait_until
+from processes import binary, running
 
 
 @contextlib.contextmanager
 def running_proxy(region: Region, port: int, *options: str) -> Iterator[subprocess.Popen]:
     """A proxy for the keys of `region`, with `proxy.pem` and `proxy.json` in its folder."""
     command = [
-        os.environ["MERIDIAN_BIN"],
+        binary(),
         "xks-proxy",
         f"--listen=127.0.0.1:{port}",
         f"--endpoint={region.url}",
@@ -29,18 +28,10 @@ def running_proxy(region: Region, port: int, *options: str) -> Iterator[subproce
     ]
     log = region.folder / "proxy.log"
     environment = {"AWS_ACCESS_KEY_ID": ACCOUNT, "AWS_SECRET_ACCESS_KEY": "test"}
-    with log.open("wb") as output:
-        process = subprocess.Popen(command, stderr=output, cwd=region.folder, env=environment)
-    try:
-        wait_until(
-            lambda: process.poll() is not None or "is serving" in log.read_text(), "the proxy"
-        )
-        assert process.poll() is None, log.read_text()
+    log.write_text("")  # an earlier proxy was serving too
+    settings = {"stops_cleanly": True, "cwd": region.folder, "env": environment}
+    with running(log, *command, until=lambda: "is serving" in log.read_text(), **settings) as process:
         yield process
-    finally:
-        process.terminate()
-        code = process.wait(30)
-    assert code == 0
 
 
 def hmac_key(kms: BaseClient) -> str:

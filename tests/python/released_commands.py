@@ -6,7 +6,8 @@ import os
 import pathlib
 import subprocess
 
-from local_cluster import free_ports, wait_until
+from local_cluster import free_ports
+from processes import wait_until
 from own_deployment import run
 
 GOLDEN = pathlib.Path(__file__).parent / "golden"

@@ -6,7 +6,6 @@ Usage: python released_data.py VERSION
 import base64
 import contextlib
 import json
-import os
 import pathlib
 import re
 import subprocess
@@ -15,11 +14,13 @@ import tarfile
 import tempfile
 from collections.abc import Iterator
 
-import boto3
 from botocore.client import BaseClient
 
-from local_cluster import free_ports, is_ready, wait_until
+from local_cluster import free_ports, is_ready
+from processes import wait_until
 from own_deployment import Json, eventually, meridian
+from processes import binary, kill, spawn
+import aws_clients
 
 GOLDEN = pathlib.Path(__file__).parent / "golden"
 US, EU = REGIONS = ("us-east-1", "eu-west-1")
@@ -73,9 +74,7 @@ class TwoRegions:
         file.write_text(text)
 
     def spawn(self, region: str) -> None:
-        with (self.folder / f"{region}.log").open("ab") as log:
-            command = [os.environ["MERIDIAN_BIN"], "node", self.config(region)]
-            self.processes[region] = subprocess.Popen(command, stdout=log, stderr=log)
+        self.processes[region] = spawn(self.folder / f"{region}.log", binary(), "node", self.config(region))
 
     def start(self, *regions: str) -> None:
         for region in regions:
@@ -88,19 +87,11 @@ class TwoRegions:
         eventually(self.client(region).list_keys)
 
     def kill(self, *regions: str) -> None:
-        for process in [self.processes.pop(region) for region in regions]:
-            process.kill()
-            process.wait()
+        kill(*[self.processes.pop(region) for region in regions])
 
     def client(self, region: str, service: str = "kms", key: list[str] | None = None) -> BaseClient:
-        key_id, secret = key or self.access_key
-        return boto3.client(
-            service,
-            region_name=region,
-            endpoint_url=f"http://127.0.0.1:{self.ports[region]}",
-            aws_access_key_id=key_id,
-            aws_secret_access_key=secret,
-        )
+        url = f"http://127.0.0.1:{self.ports[region]}"
+        return aws_clients.client(url, region, key or self.access_key, service, attempts=5)
 
 
 @contextlib.contextmanager

@@ -11,8 +11,9 @@ from typing import Self
 
 from botocore.client import BaseClient
 
-from gateway_process import ERRORS, client
-from local_cluster import wait_until
+from gateway_process import ERRORS
+from aws_clients import client
+from processes import wait_until
 from own_deployment import eventually
 from own_regions import OwnRegion
 

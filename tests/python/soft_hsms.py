@@ -9,7 +9,7 @@ import pytest
 from botocore.client import BaseClient
 
 from key_store_support import ACCOUNT, Json
-from local_cluster import wait_until
+from processes import wait_until
 from tls_files import certificate
 
 INSTALLED_MODULE = "/usr/lib/softhsm/libsofthsm2.so"

@@ -4,13 +4,14 @@ import contextlib
 import itertools
 import json
 
-import boto3
 import botocore.exceptions
 import pytest
 
 from attestation_authority import Enclave
 from conftest import refused, refused_soon
-from local_cluster import catch_up, wait_until
+from local_cluster import catch_up
+from processes import wait_until
+import aws_clients
 
 _NAMES = itertools.count(1)
 _HOMES = []
@@ -618,10 +619,7 @@ def assuming(home, cluster, bob, role):
 
     def assumed(session="session", **members):
         given = sts.assume_role(RoleArn=made["Arn"], RoleSessionName=session, **members)["Credentials"]
-        return boto3.client(
-            "kms", region_name="us-east-1", endpoint_url=cluster.gateway, aws_access_key_id=given["AccessKeyId"],
-            aws_secret_access_key=given["SecretAccessKey"], aws_session_token=given["SessionToken"],
-        )
+        return aws_clients.client(cluster.gateway, key=aws_clients.session_key(given), attempts=5)
 
     return assumed
 
@@ -714,10 +712,7 @@ def test_a_key_policy_means_the_very_users_and_roles_that_it_named(home, cluster
 
     def session():
         given = assuming.client(service="sts").assume_role(RoleArn=role["Arn"], RoleSessionName="session")["Credentials"]
-        return boto3.client(
-            "kms", region_name="us-east-1", endpoint_url=cluster.gateway, aws_access_key_id=given["AccessKeyId"],
-            aws_secret_access_key=given["SecretAccessKey"], aws_session_token=given["SessionToken"],
-        )
+        return aws_clients.client(cluster.gateway, key=aws_clients.session_key(given), attempts=5)
 
     def shown():
         return home.root.get_key_policy(KeyId=key["KeyId"])["Policy"]

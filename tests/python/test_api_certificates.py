@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from local_cluster import wait_until
+from processes import wait_until
 from own_deployment import OwnDeployment, meridian
 
 NAME = "kms.us-east-1.example"

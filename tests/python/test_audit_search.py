@@ -10,7 +10,7 @@ from botocore.client import BaseClient
 
 from conftest import refused
 from imitated_stores import KEY, S3, Query, Refusal
-from local_cluster import wait_until
+from processes import wait_until
 from loopback_servers import Request, Response
 from operated_regions import (
     User,

@@ -10,7 +10,8 @@ import json
 import pytest
 
 from conftest import refused
-from local_cluster import catch_up, wait_until
+from local_cluster import catch_up
+from processes import wait_until
 
 NODES = 3
 PREDEFINED = [

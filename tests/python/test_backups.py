@@ -10,12 +10,14 @@ import shutil
 import subprocess
 from collections.abc import Callable, Iterator
 
-import boto3
 import pytest
 
 from conftest import key_state, refused
-from local_cluster import free_ports, wait_until
+from local_cluster import free_ports
+from processes import wait_until
 from own_deployment import OwnDeployment, deployed, meridian, run
+from processes import running
+from aws_clients import client
 
 GOLDEN = pathlib.Path(__file__).parent / "golden"
 
@@ -249,24 +251,10 @@ def bucket(tmp_path: pathlib.Path) -> Iterator[str]:
     }
     log = tmp_path / "minio.log"
     command = ["minio", "server", "--address", address, tmp_path / "minio"]
-    with (
-        log.open("w") as output,
-        subprocess.Popen(command, env=os.environ | settings, stdout=output, stderr=output) as server,
-    ):
-        try:
-            wait_until(lambda: "API:" in log.read_text() or server.poll() is not None, "MinIO", 90)
-            assert server.poll() is None, "MinIO ends at its start"
-            s3 = boto3.client(
-                "s3",
-                "us-east-1",
-                endpoint_url=f"http://{address}",
-                aws_access_key_id="meridian",
-                aws_secret_access_key="test-secret",
-            )
-            s3.create_bucket(Bucket="backups")
-            yield f"http://{address}"
-        finally:
-            server.kill()
+    with running(log, *command, until=lambda: "API:" in log.read_text(), env=os.environ | settings):
+        s3 = client(f"http://{address}", key=("meridian", "test-secret"), service="s3", attempts=5)
+        s3.create_bucket(Bucket="backups")
+        yield f"http://{address}"
 
 
 @pytest.mark.extended

@@ -4,10 +4,8 @@ import contextlib
 import json
 import pathlib
 import shutil
-import subprocess
 from collections.abc import Iterator
 
-import boto3
 import botocore.config
 import botocore.exceptions
 import pytest
@@ -22,9 +20,12 @@ from imitated_stores import (
     Query,
     Refusal,
 )
-from local_cluster import free_ports, wait_until
+from local_cluster import free_ports
+from processes import wait_until
 from loopback_servers import Request, Response
 from own_deployment import OwnDeployment, deployed, meridian
+from processes import running
+import aws_clients
 
 PREFIX = "kms ä+%20/"
 
@@ -172,35 +173,22 @@ def seaweedfs(tmp_path: pathlib.Path) -> Iterator[str]:
     folder.mkdir()
     port = free_ports(8)
     url = f"http://127.0.0.1:{port}"
-    s3 = boto3.client(
-        "s3",
-        S3.region,
-        endpoint_url=url,
-        aws_access_key_id=KEY.access_key,
-        aws_secret_access_key=KEY.secret_key,
-        config=botocore.config.Config(retries={"total_max_attempts": 1}),
-    )
+    s3 = aws_clients.client(url, S3.region, (KEY.access_key, KEY.secret_key), "s3")
 
     def is_created() -> bool:
-        assert server.poll() is None, "SeaweedFS ends at its start"
         with contextlib.suppress(botocore.exceptions.EndpointConnectionError):
             return bool(s3.create_bucket(Bucket="backups"))
         return False
 
     command = seaweedfs_command(folder, port)
-    with (
-        (tmp_path / "seaweedfs.log").open("w") as log,
-        subprocess.Popen(command, cwd=folder, stdout=log, stderr=log) as server,
-    ):
-        try:
-            wait_until(is_created, "SeaweedFS", 120)
+    try:
+        with running(tmp_path / "seaweedfs.log", *command, until=is_created, cwd=folder):
             yield url
-        finally:
-            server.kill()
-            # These have no setting.
-            for number in range(port, port + 8):
-                for file in pathlib.Path("/tmp").glob(f"seaweedfs-*-grpc-{number}.sock"):
-                    file.unlink()
+    finally:
+        # These have no setting.
+        for number in range(port, port + 8):
+            for file in pathlib.Path("/tmp").glob(f"seaweedfs-*-grpc-{number}.sock"):
+                file.unlink()
 
 
 @pytest.mark.extended

@@ -14,7 +14,7 @@ from meridian_kms import Cluster
 
 import chaos_runs
 from chaos_runs import EXAMPLE_APPLICATIONS, EXAMPLES, ONE_REGION, python, rto_ms
-from local_cluster import wait_until
+from processes import wait_until
 from own_deployment import meridian
 from own_regions import EU, US
 

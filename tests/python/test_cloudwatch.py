@@ -8,7 +8,7 @@ from meridian_kms import Cluster
 
 import scripted_proxy as script
 from key_store_support import ACCOUNT, Region, connect, fails
-from local_cluster import wait_until
+from processes import wait_until
 from monitored_accounts import MINUTE, PROTOCOLS, REGION, Account, metric, paged, query
 from own_deployment import meridian
 from own_regions import error_of

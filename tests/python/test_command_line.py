@@ -8,7 +8,8 @@ import subprocess
 
 import pytest
 
-from local_cluster import free_ports, wait_until
+from local_cluster import free_ports
+from processes import wait_until
 from own_deployment import REGION, deployed, meridian, run
 from released_commands import Operator
 

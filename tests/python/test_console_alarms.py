@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 from console_browser import MARKUP, US, browser, dev_console, every_view
 from key_import import import_material
 from key_store_support import connect, toml
-from local_cluster import wait_until
+from processes import wait_until
 from monitored_accounts import metric, now
 from operated_regions import allow
 from scripted_proxy import CREDENTIAL, ScriptedProxy

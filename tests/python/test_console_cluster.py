@@ -8,19 +8,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from console_browser import (
-    EU,
-    MARKUP,
-    US,
-    VIEWS,
-    Browser,
-    View,
-    announced,
-    browser,
-    dev_console,
-    every_view,
-)
-from local_cluster import wait_until
+from console_browser import EU, MARKUP, US, VIEWS, Browser, View, browser, dev_console, every_view
+from processes import announced
+from processes import wait_until
 from operated_regions import new_key
 from own_deployment import REGION, deployed, meridian
 from own_regions import linked

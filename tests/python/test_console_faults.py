@@ -19,7 +19,7 @@ from console_browser import (
     dev_console,
     every_view,
 )
-from local_cluster import wait_until
+from processes import wait_until
 from own_deployment import meridian
 
 pytestmark = pytest.mark.browser

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from console_browser import EU, MARKUP, US, View, browser, dev_console, every_view
-from local_cluster import wait_until
+from processes import wait_until
 
 pytestmark = pytest.mark.browser
 

@@ -6,7 +6,7 @@ import pytest
 
 from console_browser import EU, MARKUP, US, WEST, browser, dev_console, every_view, run_commands
 from console_keys import REGIONS, card_rows, key_set, state_of
-from local_cluster import wait_until
+from processes import wait_until
 from operated_regions import allow
 
 pytestmark = pytest.mark.browser

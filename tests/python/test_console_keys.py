@@ -8,7 +8,7 @@ from botocore.client import BaseClient
 from selenium.webdriver.common.keys import Keys
 
 from console_browser import EU, MARKUP, Browser, View, browser, dev_console, every_view
-from local_cluster import wait_until
+from processes import wait_until
 from operated_regions import allow
 
 pytestmark = pytest.mark.browser

@@ -4,7 +4,8 @@ import json
 
 import pytest
 from console_requests import call, new_key
-from local_cluster import catch_up, wait_until
+from local_cluster import catch_up
+from processes import wait_until
 from operated_regions import REGION, allow, policy
 
 

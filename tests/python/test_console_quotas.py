@@ -7,7 +7,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from console_browser import MARKUP, US, browser, dev_console, every_view, run_commands, run_shown
-from local_cluster import wait_until
+from processes import wait_until
 from operated_regions import allow
 from own_regions import linked
 

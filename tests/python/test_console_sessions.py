@@ -8,10 +8,11 @@ import ssl
 import string
 
 import pytest
-from console_browser import VIEWS, announced, browser, dev_console
+from console_browser import VIEWS, browser, dev_console
+from processes import announced
 from console_requests import Visitor, call, exchange, new_key
 from gateway_process import gateway
-from local_cluster import wait_until
+from processes import wait_until
 from operated_regions import allow, node_client, policy
 from own_deployment import OwnDeployment, deployed, eventually, meridian
 from own_regions import EU, US, initialized, started

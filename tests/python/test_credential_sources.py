@@ -12,7 +12,8 @@ from botocore.credentials import Credentials
 
 from imitated_issuers import ContainerMetadata, InstanceMetadata, Issuer, Sts
 from imitated_stores import KEY, S3
-from local_cluster import REGIONS, LocalCluster, free_ports, wait_until
+from local_cluster import REGIONS, LocalCluster, free_ports
+from processes import wait_until
 from loopback_servers import Proxy
 from own_deployment import REGION, OwnDeployment, deployed, eventually, meridian
 from plugin_process import running_plugin

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.asymmetric import padding
 from meridian_kms import Cluster
 
 from key_store_support import fails
-from local_cluster import wait_until
+from processes import wait_until
 from monitored_accounts import API_CALL, DELETION, EXPIRY, REGION, ROTATION, Account, body, paged
 from webhooks import ENDLESS, ENDLESS_HEADERS, HANG, Redirect, Webhook
 

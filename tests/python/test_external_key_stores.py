@@ -27,7 +27,8 @@ from key_store_support import (
     eventually,
     fails,
 )
-from local_cluster import free_ports, wait_until
+from local_cluster import free_ports
+from processes import wait_until
 from scripted_proxy import CREDENTIAL, NEXT_CREDENTIAL, ScriptedProxy
 from tls_files import certificate
 

@@ -12,7 +12,7 @@ import time
 
 import pytest
 
-from local_cluster import wait_until
+from processes import wait_until
 from own_deployment import run
 from own_regions import EU, US, WEST
 from planned_regions import AFTER_SECONDS, enable, failover, planned

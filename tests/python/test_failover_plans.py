@@ -9,7 +9,8 @@ import pytest
 from meridian_kms import Cluster
 
 import chaos_runs
-from local_cluster import free_ports, wait_until
+from local_cluster import free_ports
+from processes import wait_until
 from own_deployment import eventually, meridian
 from own_regions import EU, US, WEST, error_of, initialized, started
 from planned_regions import AFTER_SECONDS, WITNESS, enable, failover, planned

@@ -10,8 +10,9 @@ import botocore.exceptions
 import pytest
 from meridian_kms import Cluster, MeridianError
 
-from gateway_process import Load, client, http
-from local_cluster import wait_until
+from gateway_process import Load, http
+from aws_clients import client
+from processes import wait_until
 from own_deployment import eventually, meridian
 from own_regions import EU, US, error_of
 

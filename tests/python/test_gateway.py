@@ -9,7 +9,6 @@ import re
 import shutil
 import signal
 import ssl
-import subprocess
 import threading
 
 import botocore.auth
@@ -17,10 +16,13 @@ import botocore.awsrequest
 import botocore.credentials
 import pytest
 
-from gateway_process import Load, client, gateway, http
-from local_cluster import free_ports, wait_until
+from gateway_process import Load, gateway, http
+from aws_clients import client
+from local_cluster import free_ports
+from processes import wait_until
 from own_deployment import OwnDeployment, eventually, meridian
 from own_regions import EU, US, error_of, linked
+from processes import running
 
 ROOT = pathlib.Path(__file__).parents[2]
 CLIENT = "127.0.0.77"
@@ -207,20 +209,17 @@ def test_haproxy_with_the_documented_settings(secure, tmp_path):
             text = text.replace(f"node-{node}.{region}:7600", f"127.0.9.{number}:{secure.port}")
     (files / "haproxy.cfg").write_text(re.sub(r"sni str\(.*\)", "sni str(localhost)", text))
     url = f"https://127.0.0.1:{port}"
-    with subprocess.Popen(["haproxy", "-f", "haproxy.cfg"], cwd=files) as process:
-        try:
-            wait_until(lambda: http(f"{url}/readyz", context=secure.context), "HAProxy")
-            assert_policies_see_the_client(secure, url)
-            settings = {"key": secure.access_key, "verify": str(secure.ca)}
-            iam = client(url, US, service="iam", **settings)
-            eventually(lambda: iam.create_user(UserName="first"))  # after the first checks
-            assert error_of(client(url, EU, **settings).list_keys) == "503"
-            presigned = client(url, US, service="sts", **settings).generate_presigned_url(
-                "get_caller_identity", HttpMethod="GET"
-            )
-            assert http(presigned, context=secure.context)[0] == 200
-        finally:
-            process.terminate()
+    with running(files / "haproxy.log", "haproxy", "-f", "haproxy.cfg", cwd=files):
+        wait_until(lambda: http(f"{url}/readyz", context=secure.context), "HAProxy")
+        assert_policies_see_the_client(secure, url)
+        settings = {"key": secure.access_key, "verify": str(secure.ca)}
+        iam = client(url, US, service="iam", **settings)
+        eventually(lambda: iam.create_user(UserName="first"))  # after the first checks
+        assert error_of(client(url, EU, **settings).list_keys) == "503"
+        presigned = client(url, US, service="sts", **settings).generate_presigned_url(
+            "get_caller_identity", HttpMethod="GET"
+        )
+        assert http(presigned, context=secure.context)[0] == 200
 
 
 def test_servers_that_must_not_be_used_get_no_requests(tmp_path, monkeypatch):

@@ -22,9 +22,8 @@ from key_store_support import (
     fails,
     toml,
 )
-from local_cluster import wait_until
-from node_cluster import NodeCluster
-from own_deployment import OwnDeployment, deployed, meridian
+from processes import wait_until
+from own_deployment import OwnDeployment, deployed, meridian, run
 from soft_hsms import CLUSTER, MODULE, PASSWORD, SoftHsms, compiled_module, hsm_key, needs_softhsm
 from tls_files import certificate
 
@@ -344,25 +343,17 @@ def test_the_token_of_a_seal_is_not_used_for_a_key_store(hsms: SoftHsms) -> None
 
 
 def test_a_node_reloads_its_backends(hsms: SoftHsms, request: pytest.FixtureRequest) -> None:
-    nodes = NodeCluster(hsms.folder, nodes=1)
-    request.addfinalizer(nodes.stop)
-    nodes.init()
-    nodes.start(["us-east-1"])
-    kms, file = nodes.kms("us-east-1"), nodes.files / "us-east-1/node-1/meridian.toml"
+    own = OwnDeployment(hsms.folder)
+    request.addfinalizer(lambda: own.kill(*own.processes))
+    own.start(1)
+    kms, file = own.kms(), own.file("meridian.toml")
     original = file.read_text()
 
     def reload(**changes: object) -> str:
         section = hsms.section(account="000000000000", hsms=ONE_TOKEN) | changes
         file.write_text(f"key_stores.hsm_clusters = [{toml(section)}]\n{original}")
-        command = [
-            os.environ["MERIDIAN_BIN"],
-            "cluster",
-            "reload",
-            f"--socket={hsms.folder}/data/us-east-1/1/admin.sock",
-        ]
-        return subprocess.run(command, capture_output=True, text=True, check=False).stderr
+        return run("cluster", "reload", own.socket()).stderr
 
-    eventually(kms.list_keys)
     assert reload() == ""
     store = hsms.create_store(kms)
     assert connect(kms, store) == "CONNECTED"

@@ -7,7 +7,8 @@ import botocore.exceptions
 import pytest
 
 from conftest import refused, refused_soon
-from local_cluster import REGIONS, wait_until
+from local_cluster import REGIONS
+from processes import wait_until
 
 TRUST = {
     "Version": "2012-10-17",

@@ -15,7 +15,7 @@ from key_import import (
     HYBRID, OAEP, RAW, RSA, USAGES, WRAPPING_SPECS, import_material, is_offered, new_material, parameters, pkcs8,
     private_key, wrap, wrap_by_openssl,
 )
-from local_cluster import wait_until
+from processes import wait_until
 from openssl_command import OpenSsl
 
 COMBINATIONS = list(itertools.product(USAGES, WRAPPING_SPECS, OAEP + HYBRID))
@@ -35,7 +35,7 @@ def external(kms, spec="SYMMETRIC_DEFAULT", **request):
 
 
 def in_days(number):
-    return datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(days=number)
+    return datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=number)
 
 
 def metadata(kms, key_id):
@@ -320,7 +320,7 @@ def import_for_a_moment(kms, key_id, material, algorithm="RSAES_OAEP_SHA_256"):
     given = parameters(kms, key_id, algorithm)
     encrypted = wrap(algorithm, given["PublicKey"], material)
     # Far enough away for a slow machine to get the request through.
-    ends = (datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=6)).replace(microsecond=0)
+    ends = (datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=6)).replace(microsecond=0)
     kms.import_key_material(
         KeyId=key_id, ImportToken=given["ImportToken"], EncryptedKeyMaterial=encrypted, ValidTo=ends
     )
@@ -623,11 +623,11 @@ def test_a_set_is_rotated_to_material_that_was_imported_everywhere(kms, client_f
         import_material(there, key_id, os.urandom(32), ImportType="NEW_KEY_MATERIAL")
     import_material(there, key_id, second, ImportType="EXISTING_KEY_MATERIAL")
     for client in (kms, there):
-        wait_until(lambda: listed_versions(client, key_id)[current][0] == "PENDING_ROTATION", "the primary to know")
+        wait_until(lambda client=client: listed_versions(client, key_id)[current][0] == "PENDING_ROTATION", "the primary to know")
 
     kms.rotate_key_on_demand(KeyId=key_id)
     for client in (kms, there):
-        wait_until(lambda: metadata(client, key_id)["CurrentKeyMaterialId"] == current, "the rotation everywhere")
+        wait_until(lambda client=client: metadata(client, key_id)["CurrentKeyMaterialId"] == current, "the rotation everywhere")
         assert listed_versions(client, key_id) == {former: ("NON_CURRENT", "IMPORTED"), current: ("CURRENT", "IMPORTED")}
     blob = there.encrypt(KeyId=key_id, Plaintext=b"after")["CiphertextBlob"]
     assert kms.decrypt(CiphertextBlob=blob)["Plaintext"] == b"after"

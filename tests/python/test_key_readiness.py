@@ -12,7 +12,7 @@ from meridian_kms import Cluster
 from console_keys import key_set
 from console_browser import EU, US, dev_console
 from console_requests import Visitor
-from local_cluster import wait_until
+from processes import wait_until
 from own_deployment import meridian
 from own_regions import linked
 

@@ -8,7 +8,7 @@ from conftest import refused, refused_soon
 from key_import import new_material, parameters, wrap
 
 WRAPPING = "RSA_AES_KEY_WRAP_SHA_256"
-from local_cluster import wait_until
+from processes import wait_until
 
 STATES = ("Enabled", "Disabled", "PendingDeletion", "PendingReplicaDeletion", "PendingImport")
 

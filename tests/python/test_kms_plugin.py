@@ -10,7 +10,7 @@ import grpc
 import pytest
 from meridian_kms import Cluster
 
-from local_cluster import wait_until
+from processes import wait_until
 from own_deployment import run
 from plugin_process import Plugin, running_plugin
 

@@ -12,7 +12,7 @@ import grpc
 import pytest
 from meridian_kms import Cluster
 
-from local_cluster import wait_until
+from processes import wait_until
 from plugin_process import Plugin, running_plugin
 from test_kms_plugin import EU, KEY, PATIENT, SECRET, SEED, US
 

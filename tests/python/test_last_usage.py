@@ -5,7 +5,7 @@ import datetime
 import pytest
 
 from conftest import refused
-from local_cluster import wait_until
+from processes import wait_until
 
 
 def last(kms, key):
@@ -32,12 +32,12 @@ def test_a_key_that_was_never_used(kms, key):
 
 
 def test_the_last_success_counts(kms, key):
-    before = datetime.datetime.now(datetime.timezone.utc) - datetime.timedelta(seconds=1)
+    before = datetime.datetime.now(datetime.UTC) - datetime.timedelta(seconds=1)
     encrypted = kms.encrypt(KeyId=key["Arn"], Plaintext=b"x")
     entry = seen(kms, key["KeyId"], "Encrypt")
     assert entry["KmsRequestId"] == encrypted["ResponseMetadata"]["RequestId"]
     assert len(entry["CloudTrailEventId"]) == 36
-    assert before <= entry["Timestamp"] <= datetime.datetime.now(datetime.timezone.utc)
+    assert before <= entry["Timestamp"] <= datetime.datetime.now(datetime.UTC)
     with refused("InvalidCiphertextException"):
         kms.decrypt(KeyId=key["Arn"], CiphertextBlob=b"nonsense")
     with refused("DryRunOperationException"):

@@ -3,7 +3,7 @@
 import json
 
 from conftest import refused
-from local_cluster import wait_until
+from processes import wait_until
 from own_deployment import eventually, meridian
 from own_regions import EU, US, error_of, linked
 

@@ -5,7 +5,7 @@ import pathlib
 
 import pytest
 
-from local_cluster import wait_until
+from processes import wait_until
 from own_deployment import OwnDeployment, deployed, meridian, run
 
 

@@ -3,14 +3,13 @@
 The reader repeats a `grep` until it finds something, and so do these tests.
 """
 
-import os
 import re
-import subprocess
 
 import pytest
 
 from local_cluster import LocalCluster, free_ports
 from test_tours import COMMAND_RESULT, GATEWAY, ROOT, run, steps_of
+from processes import binary, spawn
 
 PAGE = ROOT / "docs/guides/monitoring-keys.md"
 SECTIONS = dict(section.split("\n", 1) for section in PAGE.read_text().split("\n## ")[1:])
@@ -25,12 +24,9 @@ class OneRegion(LocalCluster):
         return {}
 
     def _spawn(self):
-        command = [os.environ["MERIDIAN_BIN"], "dev", "--clock", "virtual"]
+        command = [binary(), "dev", "--clock", "virtual"]
         command += ["--regions", "us-east-1", "--listen", f"127.0.0.1:{self.first_port}"]
-        with self.log_path.open("ab") as log:
-            self.process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder
-            )
+        self.process = spawn(self.log_path, *command, cwd=self.folder)
 
 
 @pytest.fixture
@@ -39,7 +35,6 @@ def local(tmp_path):
     local.start()
     yield local
     local.stop()
-    assert local.process.returncode == 0, local.log_tail()
 
 
 def with_repetition(line):

@@ -6,7 +6,7 @@ import re
 import pytest
 
 from conftest import key_state, pages, refused, wait_for_state
-from local_cluster import wait_until
+from processes import wait_until
 
 
 @pytest.fixture

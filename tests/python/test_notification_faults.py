@@ -9,8 +9,6 @@ import contextlib
 import datetime
 import gzip
 import json
-import os
-import subprocess
 import uuid
 
 import pytest
@@ -18,11 +16,13 @@ from meridian_kms.faults import Faults
 
 from gateway_process import http
 from key_store_support import fails, toml
-from local_cluster import free_ports, is_ready, wait_until
+from local_cluster import free_ports, is_ready
+from processes import wait_until
 from monitored_accounts import DELETION, EXPIRY, REGION, ROTATION, Account, metric, now
 from own_deployment import deployed, eventually, meridian, run
 from tls_files import certificate
 from webhooks import HANG, Webhook
+from processes import binary, kill, spawn
 
 NODES = (1, 2, 3)
 
@@ -137,15 +137,12 @@ class Development:
 
     def start(self):
         options = [f"--regions={REGION}", f"--listen=127.0.0.1:{self.port}", "--clock=virtual"]
-        with (self.folder / "meridian.log").open("ab") as log:
-            command = [os.environ["MERIDIAN_BIN"], "dev", *options]
-            self.process = subprocess.Popen(command, stdout=log, stderr=log, cwd=self.folder)
+        self.process = spawn(self.folder / "meridian.log", binary(), "dev", *options, cwd=self.folder)
         wait_until(lambda: is_ready(self.port), "the Region")
         eventually(self.user.kms.list_keys)
 
     def kill(self):
-        self.process.kill()
-        self.process.wait()
+        kill(self.process)
 
     def advance(self, step):
         meridian("clock", "advance", step, f"--data-dir={self.folder}/data")

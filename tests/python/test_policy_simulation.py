@@ -2,7 +2,7 @@
 
 import botocore.exceptions
 import pytest
-from local_cluster import wait_until
+from processes import wait_until
 import contextlib
 import json
 from botocore.client import BaseClient

@@ -16,7 +16,8 @@ from botocore.client import BaseClient
 
 from conftest import key_state, refused, wait_for_state
 from key_store_support import toml
-from local_cluster import catch_up, wait_until
+from local_cluster import catch_up
+from processes import wait_until
 from operated_regions import (
     User,
     VirtualRegions,

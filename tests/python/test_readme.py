@@ -2,7 +2,8 @@
 
 import pytest
 
-from local_cluster import START_SECONDS, STOP_SECONDS, wait_until
+from local_cluster import START_SECONDS
+from processes import STOP_SECONDS, wait_until
 from readme_uses import Shell, Use, used_ports
 
 

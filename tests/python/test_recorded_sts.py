@@ -10,15 +10,16 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-import boto3
 import botocore.auth
 import botocore.awsrequest
 import botocore.credentials
 import pytest
 
 from conftest import refused
-from local_cluster import REGIONS, LocalCluster, wait_until
+from local_cluster import REGIONS, LocalCluster
+from processes import wait_until
 from test_identities import policy, succeeds, user_with_key
+import aws_clients
 
 Parameters = dict[str, typing.Any]
 
@@ -130,14 +131,7 @@ def client_with(cluster: LocalCluster) -> typing.Callable[[dict[str, str]], typi
     """Makes STS clients of temporary credentials."""
 
     def make(credentials: dict[str, str]) -> typing.Any:
-        return boto3.client(
-            "sts",
-            region_name=REGIONS[0],
-            endpoint_url=cluster.gateway,
-            aws_access_key_id=credentials["AccessKeyId"],
-            aws_secret_access_key=credentials["SecretAccessKey"],
-            aws_session_token=credentials["SessionToken"],
-        )
+        return aws_clients.client(cluster.gateway, key=aws_clients.session_key(credentials), service="sts", attempts=5)
 
     return make
 

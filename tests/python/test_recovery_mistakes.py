@@ -10,20 +10,19 @@ import threading
 import typing
 import urllib.parse
 
-import boto3
 import pytest
 
 from conftest import key_state, refused
-from local_cluster import await_later_second, free_ports, wait_until
+from local_cluster import await_later_second, free_ports
+from processes import wait_until
 from own_deployment import REGION, OwnDeployment, deployed, eventually, meridian, run
+import aws_clients
 
 XMLNS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 
 
 def client(own, service, credentials=None):
-    names = ("aws_access_key_id", "aws_secret_access_key", "aws_session_token")
-    keys = dict(zip(names, credentials or own.access_key, strict=False))
-    return boto3.client(service, region_name=REGION, endpoint_url=own.url(), **keys)
+    return aws_clients.client(own.url(), key=credentials or own.access_key, service=service, attempts=5)
 
 
 def approve(own, action, *options):

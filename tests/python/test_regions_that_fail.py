@@ -16,10 +16,10 @@ from aws_cryptographic_material_providers.mpl.models import CreateAwsKmsMrkKeyri
 from aws_encryption_sdk import CommitmentPolicy
 
 from conftest import wait_for_state
-from local_cluster import wait_until
-from node_cluster import REGIONS, NodeCluster
+from processes import wait_until
+from own_regions import linked
 
-HOME, WEST, EUROPE = REGIONS
+HOME, WEST, EUROPE = REGIONS = ("us-east-1", "us-west-2", "eu-west-1")
 ROUNDS_PER_PHASE = 4
 WAIT_SECONDS = 120
 # What a change of a set answers while another one is under way.
@@ -28,14 +28,8 @@ BUSY = {"KMSInvalidStateException", "ConflictException"}
 
 @pytest.fixture
 def regions(tmp_path):
-    cluster = NodeCluster(tmp_path)
-    cluster.init()
-    try:
-        cluster.start()
-        yield cluster
-        assert cluster.panics() == []
-    finally:
-        cluster.stop()
+    with linked(tmp_path, REGIONS, nodes=3) as started:
+        yield dict(zip(REGIONS, started, strict=True))
 
 
 class Answers:
@@ -73,7 +67,7 @@ class Client(threading.Thread):
         self.region, self.board = region, board
         self.sdk = aws_encryption_sdk.EncryptionSDKClient(commitment_policy=CommitmentPolicy.REQUIRE_ENCRYPT_REQUIRE_DECRYPT)
         providers = AwsCryptographicMaterialProviders(config=MaterialProvidersConfig())
-        self.kms = {there: cluster.kms(there) for there in REGIONS}
+        self.kms = {there: cluster[there].kms() for there in REGIONS}
         self.answers = {there: Answers(kms) for there, kms in self.kms.items()}
         self.arns = {there: key_arn.replace(HOME, there) for there in REGIONS}
         self.keyrings = {
@@ -90,7 +84,7 @@ class Client(threading.Thread):
             while not self.board.is_over.is_set():
                 self.one_round()
                 self.rounds += 1
-        except Exception:  # whatever it is, it is the result of the test
+        except Exception:  # noqa: BLE001  # whatever it is, it is the result of the test
             self.board.wrong.append(f"{self.name}: {traceback.format_exc()}")
 
     def one_round(self):
@@ -115,7 +109,7 @@ class Client(threading.Thread):
         self.answers[there].take()
         try:
             result = call()
-        except Exception as error:  # each SDK wraps what it was told in classes of its own
+        except Exception as error:  # noqa: BLE001  # each SDK wraps what it was told in classes of its own
             failures = self.answers[there].take()
             self.board.failures.extend(failures)
             if not failures or not all(may_be_retried(failure) for failure in failures):
@@ -149,8 +143,8 @@ class Scene:
     """A set in three Regions, its clients, and what is done to it."""
 
     def __init__(self, cluster):
-        self.cluster, self.board = cluster, Board()
-        self.control = {region: cluster.kms(region) for region in REGIONS}
+        self.board = Board()
+        self.control = {region: cluster[region].kms() for region in REGIONS}
         wait_until(lambda: all(self.knows_administrator(region) for region in REGIONS), "the administrator", WAIT_SECONDS)
         key = self.control[HOME].create_key(MultiRegion=True)["KeyMetadata"]
         self.key_id = key["KeyId"]
@@ -264,26 +258,26 @@ def test_encrypt_here_and_decrypt_there_whatever_happens(regions):
     scene.let_clients_work()
 
     # A node of the primary's Region dies and returns.
-    regions.kill(HOME, [3])
+    regions[HOME].kill(3)
     scene.let_clients_work()
-    regions.start([HOME])
+    regions[HOME].start(3)
 
     # A Region with a replica dies: a rotation waits for it, and nothing else does.
     third = scene.current(HOME)
-    regions.kill(WEST)
+    regions[WEST].kill(1, 2, 3)
     scene.rotate(HOME)
     scene.let_clients_work()
     assert scene.current(HOME) == scene.current(EUROPE) == third, "new material encrypts before every Region holds it"
-    regions.start([WEST])
+    regions[WEST].start(1, 2, 3)
     scene.wait_rotated(third)
     scene.let_clients_work()
 
     # The Region of the primary dies: the others go on without one, and it is the primary when it is back.
     fourth = scene.current(WEST)
     scene.move(HOME, WEST)
-    regions.kill(WEST)
+    regions[WEST].kill(1, 2, 3)
     scene.let_clients_work()
-    regions.start([WEST])
+    regions[WEST].start(1, 2, 3)
     scene.rotate(WEST)
     scene.wait_rotated(fourth)
     scene.move(WEST, EUROPE)
@@ -291,11 +285,11 @@ def test_encrypt_here_and_decrypt_there_whatever_happens(regions):
 
     # It dies for good, as far as an operator can tell, and another Region takes the role by force; then it returns, and is a replica.
     fifth = scene.current(HOME)
-    regions.kill(EUROPE)
-    regions.promote(HOME, EUROPE)
+    regions[EUROPE].kill(1, 2, 3)
+    regions[HOME].cluster("promote", f"--region={HOME}", f"--from={EUROPE}", "--yes")
     scene.rotate(HOME)
     scene.let_clients_work()
-    regions.start([EUROPE])
+    regions[EUROPE].start(1, 2, 3)
     scene.wait_agreed(lambda metadata: metadata["MultiRegionConfiguration"]["PrimaryKey"]["Region"] == HOME)
     scene.wait_rotated(fifth)
     scene.let_clients_work()

@@ -14,7 +14,8 @@ import boto3
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from local_cluster import free_ports, wait_until
+from local_cluster import free_ports
+from processes import wait_until
 from own_deployment import OwnDeployment, deployed, eventually, run
 from released_commands import Operator
 from tls_files import certificate

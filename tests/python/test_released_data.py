@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from conftest import key_state, refused
-from local_cluster import wait_until
+from processes import wait_until
 from own_deployment import eventually, meridian, run
 from released_data import (
     CONTEXT,

@@ -3,7 +3,7 @@
 import json
 import shutil
 
-from local_cluster import wait_until
+from processes import wait_until
 from own_deployment import meridian
 from own_regions import EU, US, WEST, linked
 from test_members import join

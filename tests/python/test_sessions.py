@@ -7,13 +7,13 @@ import sys
 import urllib.error
 import urllib.request
 
-import boto3
-import botocore.config
 import pytest
 
 from conftest import refused, refused_soon
-from local_cluster import REGIONS, wait_until
+from local_cluster import REGIONS
+from processes import wait_until
 from test_identities import policy, succeeds, user_with_key
+import aws_clients
 
 
 def trust(principal, actions=("sts:AssumeRole",), **statement):
@@ -33,15 +33,8 @@ def client_with(cluster):
     """Makes clients of temporary credentials: `client_with(credentials, service, region)`."""
 
     def make(credentials, service="kms", region=REGIONS[0]):
-        return boto3.client(
-            service,
-            region_name=region,
-            endpoint_url=cluster.gateway,
-            aws_access_key_id=credentials["AccessKeyId"],
-            aws_secret_access_key=credentials["SecretAccessKey"],
-            aws_session_token=credentials.get("SessionToken"),
-            config=botocore.config.Config(parameter_validation=False),
-        )
+        key = aws_clients.session_key(credentials)
+        return aws_clients.client(cluster.gateway, region, key, service, attempts=5, parameter_validation=False)
 
     return make
 
@@ -251,10 +244,7 @@ def test_a_presigned_request_tells_who_signed_it(cluster, client_for, alice, acc
             urllib.request.urlopen(url.replace("GetCallerIdentity", "GetSessionToken"))
         assert caught.value.code == 403 and b"SignatureDoesNotMatch" in caught.value.read()
     session = alice.get_session_token()["Credentials"]
-    temporary = boto3.client(
-        "sts", region_name=REGIONS[0], endpoint_url=cluster.gateway, aws_access_key_id=session["AccessKeyId"],
-        aws_secret_access_key=session["SecretAccessKey"], aws_session_token=session["SessionToken"],
-    )
+    temporary = aws_clients.client(cluster.gateway, key=aws_clients.session_key(session), service="sts", attempts=5)
     url = temporary.generate_presigned_url("get_caller_identity", HttpMethod="GET")
     with urllib.request.urlopen(url) as answer:
         assert "user/alice" in answer.read().decode()

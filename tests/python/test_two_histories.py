@@ -5,7 +5,8 @@ import shutil
 
 from botocore.exceptions import ClientError, EndpointConnectionError
 
-from local_cluster import await_later_second, wait_until
+from local_cluster import await_later_second
+from processes import wait_until
 from own_deployment import OwnDeployment, deployed, eventually, meridian, run
 
 DIVERGED = "This node's data differs"

@@ -21,7 +21,7 @@ from meridian_kms import Cluster, MeridianError
 
 import chaos_runs
 from conftest import refused
-from local_cluster import wait_until
+from processes import running
 
 ACCOUNT = "000000000000"
 
@@ -32,15 +32,8 @@ def moto(tmp_path_factory):
     log = tmp_path_factory.mktemp("moto") / "log"
     command = [sys.executable, "-m", "moto.server", "--host=127.0.0.1", "--port=0"]
     environment = os.environ | {"MOTO_ACCOUNT_ID": ACCOUNT}
-    with (
-        log.open("w") as output,
-        subprocess.Popen(command, env=environment, stdout=output, stderr=output) as process,
-    ):
-        try:
-            wait_until(lambda: "Running on" in log.read_text(), "moto", 120)
-            yield re.search(r"Running on (http://[\d.:]+)", log.read_text())[1]
-        finally:
-            process.kill()
+    with running(log, *command, until=lambda: "Running on" in log.read_text(), env=environment):
+        yield re.search(r"Running on (http://[\d.:]+)", log.read_text())[1]
 
 
 @pytest.fixture(scope="module")

@@ -16,7 +16,8 @@ import botocore.exceptions
 import pytest
 
 from conftest import refused
-from local_cluster import REGIONS, LocalCluster, wait_until
+from local_cluster import REGIONS, LocalCluster
+from processes import wait_until
 from token_issuer import EllipticKey, KeyServer, RsaKey, TokenIssuer, encoded
 
 ACCOUNT = "111122223333"

@@ -8,8 +8,10 @@ import uuid
 from collections.abc import Iterator
 
 from gateway_process import http
-from local_cluster import free_ports, wait_until
+from local_cluster import free_ports
+from processes import wait_until
 from wrk_load import PLAINTEXT, Request
+from processes import spawn
 
 NODES = range(3)
 
@@ -49,9 +51,7 @@ class VaultCluster:
             "disable_mlock": True,
         }
         (data / "vault.json").write_text(json.dumps(settings))
-        with (data / "vault.log").open("ab") as log:
-            command = ["vault", "server", f"-config={data}/vault.json"]
-            self.processes[node] = subprocess.Popen(command, stdout=log, stderr=log)
+        self.processes[node] = spawn(data / "vault.log", "vault", "server", f"-config={data}/vault.json")
 
     def start(self) -> None:
         for node in NODES:

@@ -8,7 +8,7 @@ import typing
 from collections.abc import Callable
 from email.message import Message
 
-from local_cluster import wait_until
+from processes import wait_until
 from loopback_servers import Handler, Server
 
 Json = dict[str, typing.Any]

@@ -15,7 +15,7 @@ import botocore.auth
 import botocore.awsrequest
 import botocore.credentials
 
-from gateway_process import client
+from aws_clients import client
 from own_deployment import eventually
 
 CONNECTIONS = 64

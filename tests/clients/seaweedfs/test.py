@@ -7,9 +7,10 @@ import pathlib
 import boto3
 import botocore.config
 import botocore.exceptions
-from targets import each, running
+from targets import each
 
-from local_cluster import free_ports, wait_until
+from local_cluster import free_ports
+from processes import running, wait_until
 
 SECRET = b"correct horse battery staple " * 1000
 SERVERS = ["master", "volume", "filer", "s3"]

@@ -6,10 +6,11 @@ import os
 import pathlib
 
 import boto3
-from targets import each, run, running
+from targets import each, run
 
 from gateway_process import http
-from local_cluster import free_ports, wait_until
+from local_cluster import free_ports
+from processes import running, wait_until
 
 
 @contextlib.contextmanager

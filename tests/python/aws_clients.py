@@ -1,0 +1,34 @@
+"""Makes the boto3 clients of the tests."""
+
+from collections.abc import Sequence
+from typing import Any
+
+import boto3
+import botocore.config
+from botocore.client import BaseClient
+
+KEY_NAMES = ("aws_access_key_id", "aws_secret_access_key", "aws_session_token")
+
+
+def client(
+    url: str,
+    region: str = "us-east-1",
+    key: Sequence[str] = ("test", "test"),
+    service: str = "kms",
+    timeout: float = 60,
+    *,
+    attempts: int = 1,
+    verify: str | None = None,
+    **settings: Any,
+) -> BaseClient:
+    """By default, the client tries each request once. The settings are those of botocore."""
+    retries = {"mode": "standard", "total_max_attempts": attempts}
+    config = botocore.config.Config(retries=retries, read_timeout=timeout, **settings)
+    credentials = dict(zip(KEY_NAMES, key, strict=False))
+    return boto3.client(service, region, endpoint_url=url, verify=verify, config=config, **credentials)
+
+
+def session_key(credentials: dict[str, str]) -> list[str]:
+    """The key for `client` in the credentials that STS or IAM has returned."""
+    names = ("AccessKeyId", "SecretAccessKey", "SessionToken")
+    return [credentials[name] for name in names if name in credentials]
