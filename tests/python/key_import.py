@@ -3,6 +3,7 @@
 The commands are those of the AWS KMS Developer Guide, "Encrypt the key material".
 """
 
+import datetime
 import functools
 import os
 import subprocess
@@ -11,6 +12,7 @@ from cryptography.hazmat.primitives import hashes, keywrap, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
 
 OAEP = ("RSAES_OAEP_SHA_1", "RSAES_OAEP_SHA_256")
+FOR_EVER = {"ExpirationModel": "KEY_MATERIAL_DOES_NOT_EXPIRE"}
 HYBRID = ("RSA_AES_KEY_WRAP_SHA_1", "RSA_AES_KEY_WRAP_SHA_256")
 WRAPPING_SPECS = ("RSA_2048", "RSA_3072", "RSA_4096")
 
@@ -110,3 +112,22 @@ def import_material(kms, key_id, material, algorithm="RSAES_OAEP_SHA_256", **req
         KeyId=key_id, ImportToken=given["ImportToken"],
         EncryptedKeyMaterial=wrap(algorithm, given["PublicKey"], material), **request,
     )
+
+
+def external(kms, spec="SYMMETRIC_DEFAULT", **request):
+    """The metadata of a new key that waits for its material."""
+    request.setdefault("KeyUsage", USAGES[spec])
+    return kms.create_key(Origin="EXTERNAL", KeySpec=spec, **request)["KeyMetadata"]
+
+
+def in_days(number):
+    return datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=number)
+
+
+def metadata(kms, key_id):
+    return kms.describe_key(KeyId=key_id)["KeyMetadata"]
+
+
+def listed_versions(kms, key_id):
+    listed = kms.list_key_rotations(KeyId=key_id, IncludeKeyMaterial="ALL_KEY_MATERIAL")["Rotations"]
+    return {entry["KeyMaterialId"]: (entry["KeyMaterialState"], entry["ImportState"]) for entry in listed}

@@ -17,29 +17,16 @@ from key_import import (
 )
 from processes import wait_until
 from openssl_command import OpenSsl
+from key_import import external, in_days, metadata
+from key_import import FOR_EVER, listed_versions
 
 COMBINATIONS = list(itertools.product(USAGES, WRAPPING_SPECS, OAEP + HYBRID))
 OFFERED = [combination for combination in COMBINATIONS if is_offered(*combination)]
 NOT_OFFERED = [combination for combination in COMBINATIONS if not is_offered(*combination)]
-FOR_EVER = {"ExpirationModel": "KEY_MATERIAL_DOES_NOT_EXPIRE"}
 
 
 def test_every_combination_is_tried():
     assert (len(OFFERED), len(NOT_OFFERED)) == (124, 20)
-
-
-def external(kms, spec="SYMMETRIC_DEFAULT", **request):
-    """The metadata of a new key that waits for its material."""
-    request.setdefault("KeyUsage", USAGES[spec])
-    return kms.create_key(Origin="EXTERNAL", KeySpec=spec, **request)["KeyMetadata"]
-
-
-def in_days(number):
-    return datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=number)
-
-
-def metadata(kms, key_id):
-    return kms.describe_key(KeyId=key_id)["KeyMetadata"]
 
 
 @pytest.fixture
@@ -478,11 +465,6 @@ def test_new_material_beside_the_current_one(kms, key):
     import_material(kms, key["KeyId"], os.urandom(32), ImportType="NEW_KEY_MATERIAL")
 
 
-def listed_versions(kms, key_id):
-    listed = kms.list_key_rotations(KeyId=key_id, IncludeKeyMaterial="ALL_KEY_MATERIAL")["Rotations"]
-    return {entry["KeyMaterialId"]: (entry["KeyMaterialState"], entry["ImportState"]) for entry in listed}
-
-
 def test_new_material_is_rotated_to(kms, key):
     first, second = os.urandom(32), os.urandom(32)
     former = import_material(kms, key["KeyId"], first)["KeyMaterialId"]
@@ -565,69 +547,3 @@ def test_every_node_finishes_what_another_began(kms, client_for, account, cluste
     for _ in range(4):
         import_material(kms, key["KeyId"], material)
     assert key_state(kms, key["KeyId"]) == "Enabled"
-
-
-def test_a_replica_waits_for_the_material_of_its_primary(kms, client_for, account):
-    there = client_for(account, "eu-west-1")
-    primary = external(kms, MultiRegion=True)
-    with refused("KMSInvalidStateException", f"{primary['Arn']} is pending import."):
-        kms.replicate_key(KeyId=primary["KeyId"], ReplicaRegion="eu-west-1")
-    material = os.urandom(32)
-    material_id = import_material(kms, primary["KeyId"], material, ValidTo=in_days(30))["KeyMaterialId"]
-    kms.replicate_key(KeyId=primary["KeyId"], ReplicaRegion="eu-west-1")
-    wait_for_state(there, primary["KeyId"], "PendingImport")
-    replica = metadata(there, primary["KeyId"])
-    assert (replica["Origin"], replica["Enabled"]) == ("EXTERNAL", False)
-    assert not {"ExpirationModel", "ValidTo"} & set(replica)
-
-    given = parameters(kms, primary["KeyId"])
-    encrypted = wrap("RSAES_OAEP_SHA_256", given["PublicKey"], material)
-    with refused("InvalidImportTokenException"):  # each Region has its own wrapping keys
-        there.import_key_material(
-            KeyId=primary["KeyId"], ImportToken=given["ImportToken"], EncryptedKeyMaterial=encrypted, **FOR_EVER
-        )
-    with refused("IncorrectKeyMaterialException"):
-        import_material(there, primary["KeyId"], os.urandom(32))
-    assert import_material(there, primary["KeyId"], material)["KeyMaterialId"] == material_id
-    replica = metadata(there, primary["KeyId"])
-    assert (replica["KeyState"], replica["ExpirationModel"]) == ("Enabled", "KEY_MATERIAL_DOES_NOT_EXPIRE")
-    blob = kms.encrypt(KeyId=primary["KeyId"], Plaintext=b"both")["CiphertextBlob"]
-    assert there.decrypt(CiphertextBlob=blob)["Plaintext"] == b"both"
-
-    # Each key has its material for itself.
-    kms.delete_imported_key_material(KeyId=primary["KeyId"])
-    assert there.decrypt(CiphertextBlob=blob)["Plaintext"] == b"both"
-    there.delete_imported_key_material(KeyId=primary["KeyId"])
-    import_material(there, primary["KeyId"], material)
-    assert (key_state(kms, primary["KeyId"]), key_state(there, primary["KeyId"])) == ("PendingImport", "Enabled")
-    with refused("IncorrectKeyMaterialException"):
-        import_material(kms, primary["KeyId"], os.urandom(32))
-
-
-def test_a_set_is_rotated_to_material_that_was_imported_everywhere(kms, client_for, account):
-    there = client_for(account, "eu-west-1")
-    key_id = external(kms, MultiRegion=True)["KeyId"]
-    first, second = os.urandom(32), os.urandom(32)
-    former = import_material(kms, key_id, first)["KeyMaterialId"]
-    kms.replicate_key(KeyId=key_id, ReplicaRegion="eu-west-1")
-    wait_for_state(there, key_id, "PendingImport")
-    import_material(there, key_id, first)
-
-    current = import_material(kms, key_id, second, ImportType="NEW_KEY_MATERIAL")["KeyMaterialId"]
-    waits = "PENDING_MULTI_REGION_IMPORT_AND_ROTATION"
-    assert listed_versions(kms, key_id)[current] == (waits, "IMPORTED")
-    with refused("KMSInvalidStateException"):
-        kms.rotate_key_on_demand(KeyId=key_id)
-    wait_until(lambda: listed_versions(there, key_id).get(current) == (waits, "PENDING_IMPORT"), "the replica to know")
-    with refused("UnsupportedOperationException"):
-        import_material(there, key_id, os.urandom(32), ImportType="NEW_KEY_MATERIAL")
-    import_material(there, key_id, second, ImportType="EXISTING_KEY_MATERIAL")
-    for client in (kms, there):
-        wait_until(lambda client=client: listed_versions(client, key_id)[current][0] == "PENDING_ROTATION", "the primary to know")
-
-    kms.rotate_key_on_demand(KeyId=key_id)
-    for client in (kms, there):
-        wait_until(lambda client=client: metadata(client, key_id)["CurrentKeyMaterialId"] == current, "the rotation everywhere")
-        assert listed_versions(client, key_id) == {former: ("NON_CURRENT", "IMPORTED"), current: ("CURRENT", "IMPORTED")}
-    blob = there.encrypt(KeyId=key_id, Plaintext=b"after")["CiphertextBlob"]
-    assert kms.decrypt(CiphertextBlob=blob)["Plaintext"] == b"after"
