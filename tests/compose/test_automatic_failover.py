@@ -3,8 +3,9 @@
 import json
 
 from deployment import FILE, NODES, START_SECONDS, Deployment
-from processes import wait_until
+
 from own_deployment import eventually
+from processes import wait_until
 
 OWNER, STANDBY = "us-east-1", "us-west-2"
 

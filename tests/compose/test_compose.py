@@ -6,11 +6,11 @@ import urllib.request
 
 import botocore.exceptions
 import pytest
+from deployment import FILE, NODES, REGIONS, START_SECONDS, Deployment
 from meridian_kms import Faults
 
-from deployment import FILE, NODES, REGIONS, START_SECONDS, Deployment
-from gateway_process import Load
 from aws_clients import client
+from gateway_process import Load
 from processes import wait_until
 
 HOME, AWAY = "us-east-1", "eu-west-1"

@@ -8,10 +8,10 @@ import subprocess
 from collections.abc import Iterator
 
 import pytest
-
 from deployment import FILE, NODES, REGIONS, Deployment
-from processes import wait_until
+
 from own_deployment import eventually
+from processes import wait_until
 
 DOCS = FILE.parents[1] / "docs"
 US, _, EU = REGIONS

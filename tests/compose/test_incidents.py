@@ -5,8 +5,8 @@ from collections.abc import Callable
 
 import botocore.exceptions
 import pytest
-
 from deployment import NODES, REGIONS, Deployment
+
 from processes import wait_until
 
 POLICY = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "kms:ListKeys", "Resource": "*"}]}

@@ -9,8 +9,9 @@ import subprocess
 import pytest
 
 from local_cluster import is_ready
+from paths import ROOT
 from processes import wait_until
-from readme_uses import ROOT, Shell, Use, used_ports
+from readme_uses import Shell, Use, used_ports
 
 PORTS = [7600] + [7600 + 10 * region + node for region in (1, 2, 3) for node in (1, 2, 3)]
 IMAGE = "meridian:dev"

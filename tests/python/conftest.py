@@ -4,18 +4,14 @@ Every test works in an account of its own, because any twelve digits are a root 
 cluster; so no test sees what another one left behind, and quotas are never met by accident.
 """
 
-import contextlib
 import itertools
 
-import botocore.config
-import botocore.exceptions
 import pytest
 
 from answered_codes import surprising_codes
-from local_cluster import REGIONS, LocalCluster, wait_for_every_node
-from processes import wait_until
-from raw_wire import Wire
 from aws_clients import client
+from local_cluster import REGIONS, LocalCluster
+from raw_wire import Wire
 
 _ACCOUNTS = itertools.count(200_000_000_001)
 
@@ -91,62 +87,3 @@ def other(client_for):
 def key(kms):
     """The metadata of a new symmetric key."""
     return kms.create_key()["KeyMetadata"]
-
-
-@contextlib.contextmanager
-def refused(code, message=None):
-    """The call inside is refused with this code and, where the wording is a contract, exactly this message."""
-    with pytest.raises(botocore.exceptions.ClientError) as caught:
-        yield caught
-    error = caught.value.response["Error"]
-    assert error["Code"] == code, error
-    if message is not None:
-        assert error["Message"] == message
-
-
-def refused_soon(code, message, call):
-    """As `refused`, for cryptography after a change that takes something away: every node knows of it within a second.
-
-    What a change gives, on the other hand, every node grants at once.
-    """
-
-    def is_refused():
-        try:
-            call()
-        except botocore.exceptions.ClientError as caught:
-            error = caught.response["Error"]
-            return error["Code"] == code and (message is None or error["Message"] == message)
-        return False
-
-    wait_for_every_node(is_refused, f"{code}: {message}", seconds=5)
-    with refused(code, message):
-        call()
-
-
-def key_state(kms, key_id):
-    """The state of a key."""
-    return kms.describe_key(KeyId=key_id)["KeyMetadata"]["KeyState"]
-
-
-def wait_for_state(kms, key_id, state):
-    """Waits until a key is in this state; the key itself may still be on its way into the Region."""
-
-    def arrived():
-        try:
-            return key_state(kms, key_id) == state
-        except kms.exceptions.NotFoundException:
-            return False
-
-    wait_until(arrived, f"{key_id} to be {state}")
-
-
-def pages(operation, member, **request):
-    """Every page of a list operation, following the markers."""
-    found = []
-    while True:
-        answer = operation(**request)
-        found.append(answer[member])
-        if not answer["Truncated"]:
-            assert "NextMarker" not in answer
-            return found
-        request["Marker"] = answer["NextMarker"]

@@ -12,6 +12,6 @@ import pytest
 TESTS = pathlib.Path(__file__).parents[2] / "python"
 
 files = [
-    str(path) for path in TESTS.glob("test_*.py") if "import service_model" in path.read_text()
+    str(path) for path in TESTS.glob("*/test_*.py") if "import service_model" in path.read_text()
 ]
 sys.exit(pytest.main(["-p", "no:cacheprovider", *sorted(files)]))

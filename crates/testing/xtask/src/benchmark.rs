@@ -1,4 +1,4 @@
-//! `cargo benchmark`: runs a script `tests/python/benchmark_NAME.py` with the optimized binary and
+//! `cargo benchmark`: runs a script `tests/benchmarks/benchmark_NAME.py` with the optimized binary and
 //! the programs that it needs.
 
 use std::ffi::OsString;
@@ -9,7 +9,7 @@ use clap::ValueEnum;
 
 use crate::image::{self, Profile};
 use crate::tools::{self, Tool};
-use crate::{command, python};
+use crate::{command, python, workspace};
 
 /// The benchmark and its arguments.
 #[derive(clap::Args)]
@@ -42,12 +42,12 @@ enum Benchmark {
 impl Benchmark {
     const fn script(self) -> &'static str {
         match self {
-            Self::Vault => "tests/python/benchmark_vault.py",
-            Self::Requests => "tests/python/benchmark_requests.py",
-            Self::Elections => "tests/python/benchmark_elections.py",
-            Self::Gateway => "tests/python/benchmark_gateway.py",
-            Self::Monitoring => "tests/python/benchmark_monitoring.py",
-            Self::Console => "tests/python/benchmark_console.py",
+            Self::Vault => "tests/benchmarks/benchmark_vault.py",
+            Self::Requests => "tests/benchmarks/benchmark_requests.py",
+            Self::Elections => "tests/benchmarks/benchmark_elections.py",
+            Self::Gateway => "tests/benchmarks/benchmark_gateway.py",
+            Self::Monitoring => "tests/benchmarks/benchmark_monitoring.py",
+            Self::Console => "tests/benchmarks/benchmark_console.py",
         }
     }
 
@@ -77,6 +77,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     }
     let mut script = python::tool("python")?;
     script.arg("-u").arg(options.benchmark.script()).args(&options.arguments);
+    script.env("PYTHONPATH", workspace::root().join(python::SUPPORT));
     python::cache_bytecode(&mut script);
     command::succeeds(script.env("MERIDIAN_BIN", binary).envs(tools::variables()?))
 }

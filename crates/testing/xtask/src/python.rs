@@ -9,6 +9,9 @@ use anyhow::{Context, Result, ensure};
 
 use crate::{command, workspace};
 
+/// The modules that all Python tests and benchmarks share.
+pub(crate) const SUPPORT: &str = "tests/python/support";
+
 /// Returns a command that runs pytest on a folder or file of the repository, in the environment of
 /// the client tests. The caller adds the environment variables that the tests need.
 pub(crate) fn pytest(folder: &str) -> Result<Command> {

@@ -2,7 +2,7 @@
 //! message of each refusal.
 //!
 //! Both states end as soon as the Regions can exchange messages, so the tests cut the link between
-//! them. The tests with real clients cover the other states (`tests/python/test_key_states.py`).
+//! them. The tests with real clients cover the other states (`tests/python/kms/test_key_states.py`).
 
 use std::collections::{BTreeMap, BTreeSet};
 

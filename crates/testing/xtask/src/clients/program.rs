@@ -108,7 +108,7 @@ impl Program {
         command.arg("--kill-after=10").arg(SECONDS_MAX.to_string()).args(*launcher).arg(&self.test);
         command.current_dir(&work).stdin(Stdio::null()).env_clear();
         command.env("PATH", path?).env("HOME", home).envs(SETTINGS);
-        let modules = ["tests/clients", "tests/python"].map(|it| workspace::root().join(it));
+        let modules = ["tests/clients", python::SUPPORT].map(|it| workspace::root().join(it));
         command.env("PYTHONPATH", std::env::join_paths(modules)?);
         python::cache_bytecode(&mut command);
         Ok(command)

@@ -50,7 +50,7 @@ mod tests {
             ("tools/cluster.py", true),
             ("tools/tests_of_speed.py", true),
             ("packaging/python/meridian_kms/cluster.py", false),
-            ("tests/python/local_cluster.py", false),
+            ("tests/python/support/local_cluster.py", false),
             ("packaging/python/tests/test_faults.py", false),
         ] {
             assert_eq!(is_checked(file), expected, "{file}");

@@ -1,7 +1,7 @@
 //! The table of actions and their condition keys, which is in `table.json`, and the search for keys
 //! that never have a value.
 //!
-//! `tests/python/test_condition_keys.py` compares the table with the Service Authorization
+//! `tests/python/iam/test_condition_keys.py` compares the table with the Service Authorization
 //! Reference of AWS, and with the decisions of a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};

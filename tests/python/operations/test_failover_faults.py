@@ -1,0 +1,220 @@
+"""Automatic failover under faults, with a check of the history of clients in all Regions.
+
+MERIDIAN_FAILOVER_MINUTES and MERIDIAN_FAILOVER_SEED set duration and seed of the random faults.
+"""
+
+import contextlib
+import itertools
+import os
+import random
+import signal
+import time
+
+import pytest
+
+from own_deployment import run
+from own_regions import EU, US, WEST
+from planned_regions import AFTER_SECONDS, enable, failover, planned
+from processes import wait_until
+from role_history import IDENTITIES, Attempt, Workload, moves, possible_values
+
+OWNER, STANDBY, WITNESS = US, EU, WEST
+DIRECTIONS = list(itertools.permutations((OWNER, STANDBY, WITNESS), 2))
+CUTS = [cuts for count in range(7) for cuts in itertools.combinations(DIRECTIONS, count)]
+PARTS = 4
+LONGER_THAN_A_TAKEOVER = AFTER_SECONDS + 4
+
+
+def acknowledged(region, start, end, value=None):
+    return Attempt(region, IDENTITIES, value, start, end, is_acknowledged=True)
+
+
+def test_the_checker_finds_two_owners_and_lost_settings():
+    first, late = acknowledged(US, 0, 1, 90), acknowledged(US, 4, 5, 92)
+    other = acknowledged(EU, 2, 3, 91)
+    assert moves([first, other]) == 1
+    assert moves([first, other, acknowledged(US, 2.5, 5)]) == 1
+    assert moves([first, other, late]) == 2
+    assert possible_values([first, other, late]) == {92}
+
+
+@contextlib.contextmanager
+def checked(cluster, workload, *, protected=()):
+    """Runs the workload during the block, and until the cluster has recovered."""
+    before = cluster.takeovers()
+    with workload:
+        workload.await_changes()
+        yield
+        cluster.faults.clear()
+        cluster.await_protection(*protected)
+        workload.await_changes()
+    cluster.await_rest(*protected)
+    workload.check(cluster.takeovers() - before)
+
+
+def fail_back(cluster, *protected):
+    cluster.regions[0].command("failover", "fail-back", f"--to={OWNER}")
+    cluster.await_rest(*protected)
+
+
+def survivor(cuts):
+    """The Region that accepts changes during these cuts."""
+
+    def talk(one, other):
+        return (one, other) not in cuts and (other, one) not in cuts
+
+    if talk(OWNER, STANDBY) or talk(OWNER, WITNESS):
+        return OWNER
+    return STANDBY if talk(STANDBY, WITNESS) else None
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("part", range(PARTS))
+def test_all_combinations_of_one_way_cuts(tmp_path, part):
+    with planned(tmp_path, plans=False) as cluster:
+        owner = cluster.regions[0]
+        enable(owner, STANDBY, WITNESS)
+        workload = Workload(cluster.regions)
+        for cuts in CUTS[part::PARTS]:
+            print(cuts, flush=True)
+            before = cluster.takeovers()
+            with checked(cluster, workload, protected=[owner]):
+                for direction in cuts:
+                    cluster.faults.add("partition", between=direction, oneWay=True, duration="5m")
+                let_the_time_of_a_takeover_pass()
+                if survivor(cuts):
+                    workload.await_changes(survivor(cuts))
+                else:
+                    assert workload.acknowledgers(IDENTITIES, time.monotonic() - 5) == set()
+            # If nobody could continue, the first one to reach the witness again does.
+            expected = {OWNER: {0}, STANDBY: {1}, None: {0, 1}}[survivor(cuts)]
+            assert cluster.takeovers() - before in expected
+            fail_back(cluster, owner)
+
+
+def let_the_time_of_a_takeover_pass():
+    end = time.monotonic() + LONGER_THAN_A_TAKEOVER
+    wait_until(lambda: time.monotonic() > end, "the time of a takeover")
+
+
+def has_ended(cluster, fault_id):
+    return all(fault["id"] != fault_id for fault in cluster.faults.active())
+
+
+@contextlib.contextmanager
+def killed(region):
+    region.kill(*region.nodes)
+    yield
+    for node in region.nodes:
+        region.spawn(node)
+
+
+@contextlib.contextmanager
+def frozen(region, *nodes):
+    processes = [region.processes[node] for node in nodes or region.nodes]
+    for process in processes:
+        process.send_signal(signal.SIGSTOP)
+    yield
+    for process in processes:
+        process.send_signal(signal.SIGCONT)
+
+
+@pytest.mark.parametrize("lost", [killed, pytest.param(frozen, marks=pytest.mark.extended)])
+def test_a_lost_region_is_taken_over_with_a_witness_process(tmp_path, lost):
+    with planned(tmp_path, (US, EU)) as cluster:
+        us, eu = cluster.regions
+        workload = Workload(cluster.regions)
+        with checked(cluster, workload), lost(us):
+            workload.await_changes(EU)
+        assert (cluster.takeovers(), us.primary(workload.common)) == (1, EU)
+        fail_back(cluster)
+        assert (eu.primary(workload.common), eu.status()["identityHome"]) == (US, US)
+
+        def recorded(folder):
+            return "".join(file.read_text() for file in folder.glob("audit/*.jsonl"))
+
+        assert '"eventName":"BeginTakeover"' in recorded(eu.file("data"))
+        assert '"eventName":"DecideFailover"' in recorded(cluster.witness.folder / "data")
+
+
+@pytest.mark.extended
+def test_elections_restarts_and_a_lost_witness_cause_no_takeover(tmp_path):
+    with planned(tmp_path, (US, EU), nodes=3) as cluster:
+        workload = Workload(cluster.regions)
+        with checked(cluster, workload):
+            for region in cluster.regions:
+                for node in region.nodes:
+                    region.kill(node)
+                    region.start(node)
+                    workload.await_changes(US)
+                leader = wait_until(lambda it=region: it.status()["leader"], "a leader")
+                with frozen(region, leader):
+                    let_the_time_of_a_takeover_pass()
+            cluster.await_protection()
+            cluster.witness.kill()
+            obstacle = wait_until(lambda: failover(cluster.regions[0])["obstacle"], "an obstacle")
+            assert "witness" in obstacle
+            workload.await_changes(US)
+            cluster.witness.start()
+        assert cluster.takeovers() == 0
+
+
+@pytest.mark.extended
+def test_flapping_links_move_no_role_twice(tmp_path):
+    with planned(tmp_path) as cluster:
+        workload = Workload(cluster.regions)
+        with checked(cluster, workload):
+            for seconds in (1, 4, 5, 6, 2, 7, 5, 7):
+                cluster.faults.add("partition", between=[US], duration=f"{seconds}s")
+                cluster.await_end_of_faults()
+                workload.await_changes()
+        assert cluster.takeovers() <= 1
+
+
+def random_fault(cluster, chance):
+    """Begins a fault that ends by itself."""
+    one, other = chance.sample([region.region for region in cluster.regions], 2)
+    kind, settings = chance.choice(
+        [
+            ("partition", {"between": [one]}),
+            ("partition", {"between": [one, other], "oneWay": chance.random() < 0.5}),
+            ("delay", {"between": [one], "time": f"{chance.choice([50, 400, 1500])}ms"}),
+            ("freeze", {"target": one}),
+            ("stop", {"target": one}),
+        ]
+    )
+    duration = f"{chance.randint(500, 12_000)}ms"
+    print(kind, settings, duration, flush=True)
+    return cluster.faults.add(kind, duration=duration, **settings)
+
+
+def random_round(cluster, workload, chance):
+    for _ in range(chance.randint(1, 3)):
+        faults = [random_fault(cluster, chance) for _ in range(chance.randint(1, 2))]
+        with contextlib.ExitStack() as lost:
+            if chance.random() < 0.5:
+                kind, region = chance.choice([killed, frozen]), chance.choice(cluster.regions)
+                print(kind.__name__, region.region, flush=True)
+                lost.enter_context(kind(region))
+            wait_until(lambda first=faults[0]: has_ended(cluster, first), "the end of a fault")
+        if chance.random() < 0.3:
+            to = chance.choice(cluster.regions)
+            print("fail-back", to.region, flush=True)
+            # It may be refused, or move only some roles.
+            run("failover", "fail-back", f"--to={to.region}", to.socket())
+            workload.planned_moves += 1
+    cluster.await_end_of_faults()
+
+
+@pytest.mark.extended
+def test_random_faults(tmp_path):
+    seed = int(os.environ.get("MERIDIAN_FAILOVER_SEED") or time.time())
+    print(f"MERIDIAN_FAILOVER_SEED={seed}")
+    chance = random.Random(seed)
+    end = time.monotonic() + 60 * float(os.environ.get("MERIDIAN_FAILOVER_MINUTES", "5"))
+    with planned(tmp_path) as cluster:
+        workload = Workload(cluster.regions)
+        while time.monotonic() < end:
+            with checked(cluster, workload):
+                random_round(cluster, workload, chance)
+            print(len(workload.attempts), "requests;", cluster.takeovers(), "takeovers", flush=True)

@@ -1,0 +1,324 @@
+"""Restores and resets by an operator who uses the wrong node, the wrong file, or is interrupted."""
+
+import http.server
+import json
+import os
+import posixpath
+import shutil
+import subprocess
+import threading
+import typing
+import urllib.parse
+
+import pytest
+
+import aws_clients
+from kms_checks import key_state, refused
+from local_cluster import await_later_second, free_ports
+from own_deployment import REGION, OwnDeployment, deployed, eventually, meridian, run
+from processes import wait_until
+
+XMLNS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
+
+
+def client(own, service, credentials=None):
+    return aws_clients.client(own.url(), key=credentials or own.access_key, service=service, attempts=5)
+
+
+def approve(own, action, *options):
+    meridian("approval", "sign", action, f"--operator={own.files}/admin", *options)
+
+
+def test_a_restore_repeats_revocations_from_its_own_trail(tmp_path):
+    with deployed(tmp_path) as own:
+        kms, iam = own.kms(), client(own, "iam")
+        disabled, kept, protected, deleted, granted = (own.message()["KeyId"] for _ in range(5))
+        user = iam.create_user(UserName="app")["User"]["Arn"]
+        gone, inactive = (
+            iam.create_access_key(UserName="app")["AccessKey"]["AccessKeyId"] for _ in range(2)
+        )
+        revoked, retired = (
+            kms.create_grant(KeyId=granted, GranteePrincipal=user, Operations=[operation])
+            for operation in ("Encrypt", "Decrypt")
+        )
+        token = eventually(client(own, "sts").get_session_token)["Credentials"]
+        session = [token[name] for name in ("AccessKeyId", "SecretAccessKey", "SessionToken")]
+        kms.schedule_key_deletion(KeyId=kept)
+        own.cluster("protect-key", deleted.split("/")[1])
+        backup = own.backup("backup")
+
+        kms.disable_key(KeyId=disabled)
+        kms.cancel_key_deletion(KeyId=kept)
+        kms.enable_key(KeyId=kept)
+        own.cluster("protect-key", protected.split("/")[1])
+        approve(own, f"delete-key:{deleted.split('/')[1]}", own.socket())
+        kms.schedule_key_deletion(KeyId=deleted)
+        kms.revoke_grant(KeyId=granted, GrantId=revoked["GrantId"])
+        kms.retire_grant(GrantToken=retired["GrantToken"])
+        iam.delete_access_key(UserName="app", AccessKeyId=gone)
+        iam.update_access_key(UserName="app", AccessKeyId=inactive, Status="Inactive")
+        iam.create_user(UserName="late")
+        own.cluster("renew-session-keys")
+        approve(own, "set-quorum:1", own.socket())
+        own.cluster("set-quorum", 1)
+        own.kill(1)
+
+        restore = ["node", "restore", backup, own.config(), own.recovery_key, "--replace-data"]
+        planned = run(*restore, "--dry-run", "--json")
+        plan = json.loads(planned.stdout)
+        assert (planned.returncode, "0 of 1 approvals" in planned.stderr) == (1, True)
+        assert (plan["nodesWithoutTrail"], "ticket" in plan) == ([], False)
+        missing = [(it["name"], it["resources"], it["objects"]) for it in plan["missingChanges"]]
+        assert ("CreateUser", [], {"userName": "late"}) in missing
+        assert ("EnableKey", [kept], {}) in missing
+        assert "Nodes without a complete audit trail of this time: 1." in meridian(
+            *restore, "--dry-run", "--ignore-own-trail"
+        )
+        assert not list(own.file("data").glob("reset-*"))
+
+        action = f"restore:{plan['backup']['checksum']}"
+        approve(own, action, f"--region={REGION}", f"--out={tmp_path}/approval")
+        report = meridian(*restore, "--yes", f"--approval={tmp_path}/approval")
+        assert f"the access key {gone} is deleted" in report
+        own.start(1)
+        states = [key_state(kms, key) for key in (disabled, kept, deleted)]
+        assert states == ["Disabled", "Disabled", "PendingDeletion"]
+        assert kms.list_grants(KeyId=granted)["Grants"] == []
+        left = iam.list_access_keys(UserName="app")["AccessKeyMetadata"]
+        assert [(key["AccessKeyId"], key["Status"]) for key in left] == [(inactive, "Inactive")]
+        with refused("UnrecognizedClientException"):
+            client(own, "kms", session).list_keys()
+        eventually(client(own, "sts").get_session_token)
+        assert own.status()["quorum"]["size"] == 1
+        with refused("AccessDeniedException"):
+            kms.schedule_key_deletion(KeyId=protected)
+
+
+def test_the_configuration_lets_an_administrator_in_whose_new_access_key_is_lost(tmp_path):
+    with deployed(tmp_path) as own:
+        message, backup, iam = own.message(), own.backup("backup"), client(own, "iam")
+        iam.create_access_key(UserName="admin")
+        iam.delete_access_key(UserName="admin", AccessKeyId=own.access_key[0])
+        own.kill(1)
+        report = own.restore(backup, "--replace-data")
+        assert "000000000000:user/admin will have no active access key" in report
+        own.access_key = ["AKIAEMERGENCY0000001", "a secret only for this emergency"]
+        own.configure(
+            f'[[credentials]]\naccess_key_id = "{own.access_key[0]}"\naccount = "000000000000"\n'
+            f'secret_access_key = "{own.access_key[1]}"'
+        )
+        own.start(1)
+        key = client(own, "iam").create_access_key(UserName="admin")["AccessKey"]
+        own.access_key = [key["AccessKeyId"], key["SecretAccessKey"]]
+        own.assert_decrypts(message)
+
+
+def test_the_backups_of_a_region_that_started_empty_are_not_taken(tmp_path):
+    with deployed(tmp_path, start=False) as own:
+        own.configure('[backup]\ndirectory = "backups"\ninterval = "1s"')
+        folder = own.file("backups")
+        folder.mkdir()
+
+        def newest():
+            return max(folder.glob("*.backup"), default=None)
+
+        def await_backup(keys):
+            def has_keys():
+                found = newest() and json.loads(meridian("backup", "inspect", newest(), "--json"))
+                return found and found["keys"] == keys
+
+            wait_until(has_keys, f"a backup with {keys} keys")
+
+        own.start(1)
+        message = own.message()
+        await_backup(1)
+        own.lose(1)
+        full = newest()
+        await_later_second()
+        own.spawn(1)
+        await_backup(0)
+        own.kill(1)
+
+        drill = ["backup", "drill", own.config(), own.recovery_key]
+        meridian("backup", "fetch", tmp_path / "fetched", own.config(), fails=full.name)
+        meridian(*drill, fails="started without its data")
+        assert "Keys:          0" in meridian(*drill, "--allow-fewer-keys", "--dry-run")
+        own.restore(newest(), "--replace-data", fails="--allow-fewer-keys")
+        assert f"the newest is {newest().name}" in own.restore(full, "--replace-data")
+        own.start(1)
+        own.assert_decrypts(message)
+
+
+def test_backups_pass_through_pipes(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    def piped(*arguments, given=b""):
+        command = [os.environ["MERIDIAN_BIN"], *map(str, arguments)]
+        return subprocess.run(command, input=given, capture_output=True, timeout=300, check=True)
+
+    with deployed(tmp_path) as own:
+        message = own.message()
+        created = piped("backup", "create", "-", own.socket(), "--json")
+        inspected = piped("backup", "inspect", "-", "--json", given=created.stdout)
+        assert json.loads(inspected.stdout)["checksum"] == json.loads(created.stderr)["checksum"]
+        assert not (tmp_path / "-").exists()
+        own.lose(1)
+        piped("node", "restore", "-", own.config(), own.recovery_key, "--yes", given=created.stdout)
+        own.start(1)
+        own.assert_decrypts(message)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+def test_root_restores_a_node_of_another_user(tmp_path):
+    with deployed(tmp_path) as own:
+        own.message()
+        backup, data = own.backup("backup"), own.file("data")
+        own.lose(1)
+
+        def owners():
+            return {(it.stat().st_uid, it.stat().st_gid) for it in [data, *data.rglob("*")]}
+
+        data.mkdir()
+        os.chown(data, 1234, 1235)
+        own.restore(backup, "--dry-run")
+        assert owners() == {(1234, 1235)}
+        own.restore(backup)
+        assert owners() == {(1234, 1235)}
+        shutil.rmtree(data)
+        os.chown(own.file("root.key"), 1236, 1236)
+        own.restore(backup)
+        assert owners() == {(1236, 1236)}
+
+        # The user of the node cannot get files of root through links.
+        foreign = tmp_path / "foreign"
+        foreign.mkdir()
+        for name in ("first", "second"):
+            (foreign / name).touch()
+        (data / "folder").symlink_to(foreign)
+        (data / "file").hardlink_to(foreign / "first")
+        own.restore(backup, "--replace-data")
+        assert {it.stat().st_uid for it in [foreign, *foreign.iterdir()]} == {0}
+
+
+@pytest.mark.skipif(not shutil.which("strace"), reason="install strace")
+def test_killed_commands_leave_no_clear_key_and_can_be_repeated(tmp_path):
+    def killed_at_rename(number, *arguments):
+        inject = f"inject=/^rename:signal=KILL:when={number}"
+        command = ["strace", "-f", "-o", os.devnull, "-e", inject, os.environ["MERIDIAN_BIN"]]
+        return subprocess.run([*command, *map(str, arguments)], timeout=300, check=False).returncode
+
+    with deployed(tmp_path) as own:
+        assert killed_at_rename(1, "backup", "create", tmp_path / "f", own.socket())
+        assert (tmp_path / "f.part").exists()
+        own.backup("f")
+
+        slot = ["deployment", "slot", f"--directory={own.files}", f"--region={REGION}"]
+        meridian(*slot, "add", "shamir", "--threshold=2", "--shares=2", f"--out={tmp_path}")
+        remove = [*slot, "remove", "file", *(f"--share-file={tmp_path}/share-{n}" for n in (1, 2))]
+        number = 1
+        while killed_at_rename(number, *remove):
+            assert not list(own.files.rglob("*.old")) and number < 20
+            number += 1
+        assert number > 2
+        assert not [it for it in own.files.rglob("root.key*") if b'"file"' in it.read_bytes()]
+
+
+def test_the_status_names_the_reason_why_there_is_no_leader(tmp_path):
+    with deployed(tmp_path, 3) as own:
+        message = own.message()
+        leader = own.status()["leader"]
+        survivor, third = sorted({1, 2, 3} - {leader})
+        own.assert_decrypts(message, survivor)
+        backup = own.backup("backup")
+        own.kms(third).disable_key(KeyId=message["KeyId"])
+        trail = own.file("data/audit", leader)
+        forwarded = '"eventName":"DisableKey","forwardedBy"'
+        wait_until(lambda: forwarded in next(trail.glob("*.jsonl")).read_text(), "the record")
+        shutil.copytree(trail, tmp_path / "trail")
+        own.lose(third, leader)
+        own.spawn(leader)
+        own.await_output(f"from node {third}, and node {leader} must copy the data", survivor)
+        own.spawn(third)
+        own.await_output(f"all nodes, and run `meridian node recover` on node {survivor}", leader)
+
+        own.kill(survivor)
+        meridian("node", "reset", own.config(survivor), fails="the last copy")
+        restore = ["node", "restore", backup, own.config(survivor), own.recovery_key, "--dry-run"]
+        plan = meridian(*restore, "--replace-data", f"--audit-trail={tmp_path}/trail")
+        assert f"DisableKey forwardedBy={REGION}/{third} (outcome unknown)" in plan
+        meridian("node", "recover", own.config(survivor), "--yes")
+        own.kill(leader, third)  # they would join at once
+        own.start(survivor)
+        own.cluster("seal", node=survivor)
+        own.await_output(f"only node {survivor} could be elected", survivor)
+        own.spawn(third)
+        own.await_output(f"this node is not in the group of node {survivor}", third)
+
+
+class NormalizingBucket(http.server.BaseHTTPRequestHandler):
+    """Like SeaweedFS, it stores objects under their normalized path, and lists them by it."""
+
+    protocol_version = "HTTP/1.1"
+    objects: typing.ClassVar = {}
+
+    def answer(self, body=""):
+        body = body if isinstance(body, bytes) else body.encode()
+        self.send_response(200)
+        self.send_header("ETag", '"1"')
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def parsed(self):
+        path, _, query = self.path.partition("?")
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        name = posixpath.normpath(urllib.parse.unquote(path)).removeprefix("/backups/")
+        return name, urllib.parse.parse_qs(query, keep_blank_values=True), body
+
+    def do_POST(self):
+        name, query, _ = self.parsed()
+        kind = "Initiate" if "uploads" in query else "Complete"
+        members = f"<Location>l</Location><Bucket>b</Bucket><Key>{name}</Key><ETag>1</ETag>"
+        result = f"{kind}MultipartUploadResult"
+        self.answer(f"<{result} {XMLNS}>{members}<UploadId>1</UploadId></{result}>")
+
+    def do_PUT(self):
+        name, _, body = self.parsed()
+        self.objects[name] = body
+        self.answer()
+
+    def do_GET(self):
+        name, query, _ = self.parsed()
+        if "prefix" in query:
+            assert not [it for it in self.objects if it.startswith(query["prefix"][0])]
+            self.answer(f"<ListBucketResult {XMLNS}></ListBucketResult>")
+        else:
+            self.answer(self.objects[name])
+
+
+def test_a_backup_that_its_bucket_does_not_list_does_not_count(tmp_path):
+    with (
+        http.server.ThreadingHTTPServer(("127.0.0.1", 0), NormalizingBucket) as bucket,
+        deployed(tmp_path, start=False) as own,
+    ):
+        threading.Thread(target=bucket.serve_forever, daemon=True).start()
+        own.configure(
+            '[backup]\ninterval = "1s"\n[backup.s3]\nregion = "us-east-1"\nbucket = "backups"\n'
+            f'endpoint = "http://127.0.0.1:{bucket.server_port}"\n'
+            'prefix = "/kms/"\ncredentials_file = "../../admin/credentials"'
+        )
+        own.start(1)
+        own.await_output("cannot be read back: the list of backups lacks it")
+        assert own.status()["recovery"]["lastBackupAtMs"] is None
+        bucket.shutdown()
+
+
+def test_a_new_deployment_can_listen_for_operators(tmp_path):
+    address = f"127.0.9.1:{free_ports(1)}"
+    own = OwnDeployment(tmp_path, api=f"--admin-listen={address}")
+    own.spawn(1)
+    try:
+        status = ["status", f"--connect={address}", f"--operator={own.files}/admin"]
+        wait_until(lambda: run(*status).returncode == 0, "the status")
+    finally:
+        own.kill(1)

@@ -1,0 +1,204 @@
+"""Restores, recoveries and starts without data, after which a Region could exist twice."""
+
+import json
+import shutil
+
+from own_deployment import join, meridian
+from own_regions import EU, US, WEST, linked
+from processes import wait_until
+
+ADMIT = ("region", "admit", "--yes")
+
+
+def ticket(region):
+    return f"--ticket={region.status()['recovery']['ticket']}"
+
+
+def restore(region, backup, *options):
+    region.lose(*region.processes)
+    region.restore(backup, *options)
+    region.start(*region.nodes)
+
+
+def test_a_restore_takes_five_steps_and_the_way_back_one(tmp_path):
+    with linked(tmp_path, nodes=3) as (us, eu):
+        key_id, single = us.share_key(eu), us.message()
+        backup = us.backup("backup")
+        later = us.rotate(key_id)
+        eu.assert_decrypts(later)
+
+        restore(us, backup)
+        assert "will admit us-east-1" in us.command("region", "admit", "--dry-run")
+        assert eu.primary(key_id) == US
+        us.command(*ADMIT, node=2)
+        us.await_voters(1, 2, 3)
+        for message in (single, later):
+            us.assert_decrypts(message, 3)
+        assert [us.primary(key_id), us.status()["identityHome"]] == [EU, EU]
+        assert "No Region waits" in eu.command(*ADMIT)
+
+        assert "1 primary keys and the identities" in eu.command("region", "fail-back", "--to", US)
+        assert [us.primary(key_id), us.status()["identityHome"]] == [US, US]
+        eu.assert_decrypts(us.rotate(key_id))
+        assert "cannot be decoded" not in us.log() + eu.log()
+        assert "No Region has a role" in us.command("region", "fail-back", "--to", US)
+
+        assert "its trail is incomplete" in us.command("status")
+        us.command("region", "acknowledge", "--yes")
+        assert "restore has lost" not in us.command("status")
+
+
+def test_one_command_admits_a_region_in_all_others_that_require_signatures(tmp_path):
+    with linked(tmp_path, (US, EU, WEST), admin="require_approvals = true") as (us, eu, west):
+        keys = [us.share_key(eu), us.share_key(west), us.share_key(eu, west)]
+        operator = f"--operator={us.files}/admin"
+        restore(us, us.backup("backup"))
+        eu.command(*ADMIT, fails="give --operator")
+        eu.command(*ADMIT, operator)
+        assert [us.primary(key_id) for key_id in keys] == [EU, WEST, EU]
+        us.command("region", "fail-back", "--to", US, fails="give --operator")
+        us.command("region", "fail-back", "--to", US, operator)
+        assert [us.primary(key_id) for key_id in keys] == [US] * 3
+        wait_until(lambda: west.status()["identityHome"] == US, "the home")
+
+
+def test_a_second_restore_corrects_the_first(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        wrong = us.backup("wrong")
+        key_id = us.share_key(eu)
+        right = us.backup("right")
+        restore(us, wrong)
+        eu.command(*ADMIT)
+        eu.await_output(f"missing in {US} until ReplicateKey here: {key_id}")
+        assert f"lacks {key_id}" in us.command("region", "fail-back", "--to", US)
+        restore(us, right)
+        eu.command(*ADMIT)
+        wait_until(lambda: us.primary(key_id) == EU, "one primary")
+        wait_until(lambda: "does not know this replica" not in us.command("status"), "the set")
+        us.assert_decrypts(eu.rotate(key_id))
+
+
+def test_a_region_that_starts_without_its_data_stops(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        message, backup = us.message(), us.backup("backup")
+        us.lose(1)
+        us.spawn(1)
+        us.assert_stopped("the Region has started without its data")
+        eu.await_output("runs without its data")
+        eu.assert_decrypts(eu.message())
+
+        eu.kill(1)
+        us.kill(1)
+        us.spawn(1)
+        us.assert_stopped("the Region has started without its data")
+        eu.start(1)
+        wait_until(lambda: us.status()["leader"], "a leader")
+        us.command("region", "resume", "--yes")
+        us.await_output("is linked with other data of this Region")
+        us.kill(1)
+        us.restore(backup, "--replace-data")
+        us.start(1)
+        us.command(*ADMIT)
+        us.assert_decrypts(message)
+
+
+def test_restores_on_all_nodes_make_one_region(tmp_path):
+    with linked(tmp_path, (US,), nodes=3) as [us]:
+        message, backup = us.message(), us.backup("backup")
+        us.lose(1, 2, 3)
+        for node in us.nodes:
+            meridian("node", "restore", backup, us.config(node), us.recovery_key, "--yes")
+        for node in us.nodes:
+            us.spawn(node)
+        for node in (1, 2):
+            us.assert_stopped("the Region was restored or recovered again", node)
+        us.await_output("the data of nodes 1 and 2 is from", 3)
+        us.kill(1, 2)
+        for node in (1, 2):
+            meridian("node", "reset", us.config(node), "--force")
+        us.start(1, 2)
+        us.await_voters(1, 2, 3)
+        us.assert_decrypts(message)
+
+
+def test_lost_nodes_that_return_after_a_recovery_stop(tmp_path):
+    with linked(tmp_path, (US,), nodes=3) as [us]:
+        message = us.message()
+        recover = ("node", "recover", us.config(), "--yes")
+        us.configure(f'[admin]\nsocket = "{us.folder}/1.sock"')
+        meridian(*recover, fails="add --restart")
+        meridian(*recover, "--restart", fails="needs no recovery")
+        us.set_aside("lost", 2, 3)
+        wait_until(lambda: us.status()["leader"] is None, "the loss of the leader")
+        meridian(*recover[:-1], "--restart", fails="Add --yes")
+        assert "This node starts again" in meridian(*recover, "--restart")
+        us.await_ready()
+        us.assert_decrypts(message)
+
+        us.put_back("lost", 2, 3)
+        for node in (2, 3):
+            us.spawn(node)
+        for node in (2, 3):
+            us.assert_stopped("the Region was restored or recovered", node)
+        us.await_output("the data of nodes 2 and 3 is from")
+        wait_until(lambda: us.status(2)["leader"], "a leader of the former nodes")
+        us.command("region", "resume", "--yes", node=2, fails="Stop node 1 first")
+
+        # The recovery was the mistake.
+        us.lose(1)
+        us.command("region", "resume", "--yes", node=2)
+        us.start(1)
+        us.await_voters(1, 2, 3)
+        us.assert_decrypts(message)
+
+
+def test_only_a_restore_that_replaces_the_region_is_admitted(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        key_id, _, backup = us.share_key(eu), eu.share_key(us), us.backup("backup")
+        us.set_aside("original", 1)
+        copy = json.loads(us.restore(backup, "--json").partition("\n}\n")[0] + "}")["ticket"]
+        shutil.rmtree(us.file("data"))
+        us.put_back("original", 1)
+        us.start(1)
+        eu.command("region", "admit", US, f"--ticket={copy}", fails="has shown this restore")
+        eu.assert_decrypts(us.rotate(key_id))
+
+        restore(us, backup)
+        promote = ("region", "promote", f"--region={US}", "--yes")
+        for roles in ("--identities", f"--from={EU}"):
+            us.command(*promote, roles, fails="may have newer data")
+        eu.command(*promote[:2], f"--region={EU}", "--yes", f"--from={US}", "--identities")
+        eu.command("region", "admit", US, ticket(us))
+        wait_until(lambda: us.primary(key_id) == EU, "the admission")
+
+
+def test_regions_learn_the_new_nodes_of_each_other(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        key_id = us.share_key(eu)
+        join(us, 2)
+        us.command("member", "remove", 1, node=2)
+        wait_until(lambda: 2 in eu.status()["links"][0]["peerNodes"], "the new node")
+        us.kill(1)
+        eu.kill(1)
+        eu.start(1)
+        us.kms(2).update_primary_region(KeyId=key_id, PrimaryRegion=EU)
+        wait_until(lambda: eu.primary(key_id) == EU, "the new primary")
+        us.assert_decrypts(eu.rotate(key_id), 2)
+
+def test_a_region_whose_disk_was_set_back_is_recovered(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        key_id = us.share_key(eu)
+        us.kill(1)
+        shutil.copytree(us.file("data"), us.file("copy"))
+        us.start(1)
+        later = us.rotate(key_id)
+        us.await_links()
+        us.kill(1)
+        us.put_back("copy", 1)
+        us.start(1)
+        us.await_output("until an operator repairs the link")
+        us.kill(1)
+        meridian("node", "recover", us.config(), "--yes")
+        us.start(1)
+        us.command(*ADMIT)
+        us.assert_decrypts(later)

@@ -1,0 +1,109 @@
+"""Runs command lines of the released versions, and notes which commands and flags they have used."""
+
+import contextlib
+import json
+import os
+import pathlib
+import subprocess
+
+from local_cluster import free_ports
+from own_deployment import run
+from paths import GOLDEN
+from processes import wait_until
+
+VERSIONS = ("0.1.0", "0.2.0")
+FIELDS = GOLDEN / "json-fields-0.2.0.json"
+
+
+def released():
+    """The flags of each command of the released versions."""
+    commands = {}
+    for version in VERSIONS:
+        for line in (GOLDEN / f"commands-{version}.txt").read_text().splitlines()[1:]:
+            command, *flags = line.split(" --")
+            commands.setdefault(command, set()).update(f"--{flag}" for flag in flags)
+    return commands
+
+
+def fields(value, path=""):
+    """The paths of all members of a JSON value."""
+    if isinstance(value, list):
+        return {field for item in value for field in fields(item, f"{path}[]")}
+    if isinstance(value, dict):
+        return {
+            field
+            for name, member in value.items()
+            for field in {f"{path}.{name}", *fields(member, f"{path}.{name}")}
+        }
+    return set()
+
+
+class Operator:
+    """Types lines in the current folder. Words are separated by spaces."""
+
+    def __init__(self):
+        self.unused = released()
+        self.unseen = set(self.unused)
+        self.fields = {}
+        self.nobody = f"127.0.0.1:{free_ports(1)}"
+
+    def note(self, line):
+        words = line.split(" -- ")[0].split()
+        flags = {word.split("=")[0] for word in words}
+        # Only `seal` has flags between its names, and they have the form --flag=value.
+        names = " ".join(word for word in words if not word.startswith("--")) + " "
+        matching = [command for command in self.unused if names.startswith(f"{command} ")]
+        longest = max(matching, key=len)
+        for command in matching if longest.startswith("seal") else [longest]:
+            self.unused[command] -= flags
+            self.unseen.discard(command)
+
+    def run(self, line, fails=None):
+        """Returns standard output. With `fails`, the line must end with this error."""
+        self.note(line)
+        done = run(*line.split())
+        shown = f"meridian {line}\n{done.stdout}{done.stderr}"
+        assert done.returncode == (0 if fails is None else 1), shown
+        assert (fails or "") in done.stdout + done.stderr, shown
+        return done.stdout
+
+    def ask(self, line, node, fails=None):
+        """Runs the line at a node's socket, after it has tried an address where nobody listens."""
+        self.run(f"{line} --connect={self.nobody} --operator=other/admin", fails=self.nobody)
+        return self.run(f"{line} {node}", fails=fails)
+
+    def json(self, name, text):
+        """Parses an output, and keeps the names of its members."""
+        value = json.loads(text)
+        self.fields[name] = sorted(fields(value))
+        return value
+
+    @contextlib.contextmanager
+    def serving(self, line, ready):
+        """Runs a server until the block ends. Yields the process and its output so far."""
+        self.note(line)
+        log = pathlib.Path(f"{line.split()[0]}.log")
+        with log.open("wb") as output:
+            process = subprocess.Popen(
+                [os.environ["MERIDIAN_BIN"], *line.split()],
+                stdin=subprocess.PIPE,
+                stdout=output,
+                stderr=output,
+            )
+        try:
+            wait_until(lambda: process.poll() is not None or ready in log.read_text(), line, 90)
+            assert process.poll() is None, f"meridian {line}"
+            yield process, log.read_text()
+        except BaseException:
+            print(log.read_text()[-4000:])
+            raise
+        finally:
+            process.terminate()
+            process.communicate(timeout=60)
+
+    def assert_complete(self):
+        """All commands and flags were used, and all members of the JSON of 0.2.0 are there."""
+        assert self.unseen == set()
+        assert {command: flags for command, flags in self.unused.items() if flags} == {}
+        for name, expected in json.loads(FIELDS.read_text()).items():
+            assert set(expected) - set(self.fields[name]) == set(), name
