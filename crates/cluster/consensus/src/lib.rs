@@ -12,8 +12,8 @@
 //! | layer | contents |
 //! |---|---|
 //! | `group` | the Raft group: start, proposals, reads, forwarding, membership |
-//! | `clock`, `transport` | the time of the Region and [`freshness`]; [`tls`] and calls of peers |
-//! | `names`, `proto`, `timing` | names of nodes, generated messages, time limits |
+//! | `clock`, `transport` | the time of the Region and [`freshness`]; listeners and calls of peers |
+//! | `proto`, `timing` | generated messages, time limits |
 //!
 //! Using a [`Group`] requires no types of openraft, rustls or tonic's generated code.
 //!

@@ -14,7 +14,7 @@
 //! | `send` | the sending side: sessions, maintenance of the outbox, lag, requests |
 //! | `receive` | the receiving side: handshake, sessions, answers |
 //! | `link` | what both sides share: settings, connections, [`status`], [`metrics`] |
-//! | [`envelope`], [`local`], `signatures` | messages and [`transport_keys`]; the own Region; signers |
+//! | [`envelope`], [`local`] | messages and [`transport_keys`]; the own Region |
 //! | [`wire`] | frames, generated from `proto/link.proto` |
 //!
 //! Not in this crate: the meaning of messages (`state`), the choice of the domain key that seals

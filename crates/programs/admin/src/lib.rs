@@ -1,7 +1,7 @@
 //! Access of operators to a node: a Unix socket that only its owner can open and, if configured,
 //! mutual TLS with operator certificates. Both use the same protocol. Clients cannot use them.
 //!
-//! One request per connection: `POST /v1/admin` with a request of `admin_api` as JSON. The response
+//! One request per connection: `POST /v1/admin` with a request of `api_types` as JSON. The response
 //! is JSON: the result with status 200, or a refusal. A backup is a stream of bytes. See
 //! docs/adr/0019.
 //!
