@@ -69,8 +69,8 @@ impl Alarm {
         let settings = self.0.settings.clone();
         let statistic = settings.statistic.or(settings.extended_statistic)?;
         let named = cloudwatch::Metric {
-            namespace: settings.namespace?,
-            metric_name: settings.metric_name?,
+            namespace: settings.namespace.unwrap_or_default(),
+            metric_name: settings.metric_name.unwrap_or_default(),
             dimensions: settings.dimensions,
         };
         Some(Metric { statistic, ..series::described(&named) })
