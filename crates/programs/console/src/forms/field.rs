@@ -224,7 +224,7 @@ impl Field {
                 @if !self.hint.is_empty() || field_error.is_some() {
                     div id={ "about-" (self.name) } {
                         @if !self.hint.is_empty() { p.hint { (prose(&self.hint)) } }
-                        @if let Some(message) = field_error { p.field_error role="alert" { (message) } }
+                        @if let Some(message) = field_error { p.mistake role="alert" { (message) } }
                     }
                 }
             }

@@ -226,7 +226,7 @@ fn explanation(context: &RequestContext, change: Change, targets: &[Target]) -> 
             tr {
                 td.wrap {
                     (target.name())
-                    @if let Some(reason) = &target.refusal { p.field_error { "Left out. " (reason) } }
+                    @if let Some(reason) = &target.refusal { p.mistake { "Left out. " (reason) } }
                 }
                 @if let Some(key) = &target.key {
                     (Column::State.cell(context, key)) (Column::LastUse.cell(context, key))
