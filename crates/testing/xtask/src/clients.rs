@@ -22,6 +22,9 @@ use refusing_proxy::RefusingProxy;
 use crate::counts::Counts;
 use crate::image;
 
+/// Programs that are installed and tested within a minute. `cargo verify` tests them as well.
+const QUICK: [&str; 4] = ["eks-token", "opentofu", "sops", "tuf"];
+
 /// Uses the newest packages, so its result can change without a change of the repository. It runs
 /// only if it is named.
 const NEWEST_MODELS: &str = "api-models";
@@ -47,6 +50,15 @@ pub(crate) struct Results {
     pub(crate) skipped: Vec<String>,
     /// The name of each program, and its seconds.
     pub(crate) times: Vec<(String, f64)>,
+}
+
+/// The programs of a step of `cargo verify`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Selection {
+    /// Those of [`QUICK`].
+    Quick,
+    /// All others, except [`NEWEST_MODELS`].
+    Slow,
 }
 
 /// The result of one program, with the reason if it did not pass.
@@ -75,9 +87,12 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     Ok(results.counts.failed == 0)
 }
 
-/// Tests all programs except [`NEWEST_MODELS`].
-pub(crate) fn test_all(binary: &Path) -> Result<Results> {
-    test(&choose(program::all()?, &[])?, binary)
+/// Tests the selected programs.
+pub(crate) fn test_selection(selection: Selection, binary: &Path) -> Result<Results> {
+    let mut programs = choose(program::all()?, &[])?;
+    let is_quick = selection == Selection::Quick;
+    programs.retain(|program| QUICK.contains(&program.name.as_str()) == is_quick);
+    test(&programs, binary)
 }
 
 fn choose(mut programs: Vec<Program>, names: &[String]) -> Result<Vec<Program>> {
@@ -144,13 +159,14 @@ const FIRST_ACCOUNT: u64 = 300_000_000_001;
 
 #[cfg(test)]
 mod tests {
-    use super::{NEWEST_MODELS, choose, program};
+    use super::{NEWEST_MODELS, QUICK, choose, program};
 
     #[test]
-    fn the_newest_models_are_tested_only_by_name() {
-        let chosen = |names: &[String]| choose(program::all().unwrap(), names).unwrap();
-        assert_eq!(chosen(&[NEWEST_MODELS.to_owned()]).len(), 1);
-        assert!(chosen(&[]).iter().all(|program| program.name != NEWEST_MODELS));
+    fn the_lists_name_programs_that_exist() {
+        let names = QUICK.iter().chain([&NEWEST_MODELS]).map(|name| (*name).to_owned());
+        let names: Vec<String> = names.collect();
+        let chosen = choose(program::all().expect("readable"), &names).expect("all exist");
+        assert_eq!(chosen.len(), names.len());
     }
 
     #[test]

@@ -72,6 +72,10 @@ impl<T> ApiRequest<Self> for Call<T> {
 }
 
 fn decode_kms(name: &str, mut members: Value) -> Option<Response> {
+    // An operation without output has an empty body.
+    if members.is_null() {
+        members = Value::Object(serde_json::Map::new());
+    }
     // A grant without a name is listed with an empty one, which the API model forbids.
     let grants = members.get_mut("Grants").and_then(Value::as_array_mut).into_iter().flatten();
     for grant in grants.filter_map(Value::as_object_mut) {
@@ -209,5 +213,11 @@ mod tests {
         );
         let expected = "Action=Do&Version=2010-05-08&A.member.1.B=x%26y&A.member.2.B=2";
         assert_eq!(call.encode(), (FORM, None, expected.to_owned()));
+    }
+
+    #[test]
+    fn an_empty_response_is_a_success() {
+        let call = meridian_model::EnableKeyRequest { key_id: "1".to_owned() }.call();
+        assert!((call.decode)(call.operation, Value::Null).is_some());
     }
 }
