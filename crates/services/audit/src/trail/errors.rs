@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::recovery;
 
-/// The error of [`Trail::open`].
+/// The error of [`super::Trail::open`].
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// A file or directory cannot be used.
@@ -17,7 +17,7 @@ pub enum OpenError {
         /// The cause.
         source: io::Error,
     },
-    /// Another process, or another [`Trail`] of this process, uses the directory.
+    /// Another process, or another [`super::Trail`] of this process, uses the directory.
     #[error("{} is in use", directory.display())]
     InUse {
         /// The directory.
