@@ -288,7 +288,7 @@ def test_a_remote_development_cluster_has_sessions_of_one_hour(tmp_path):
         assert "Your session has ended. Nothing was changed." in visitor.post("keys").text
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_tenants_and_nodes_without_the_setting_show_no_cluster(tmp_path):
     with deployed(tmp_path, start=False) as own:
         own.settings = {
@@ -301,7 +301,7 @@ def test_tenants_and_nodes_without_the_setting_show_no_cluster(tmp_path):
         assert "is not in [console] cluster_accounts" in refusal["message"]
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_a_region_without_a_leader_takes_sign_ins_and_says_what_is_missing(tmp_path):
     with deployed(tmp_path, nodes=3) as own:
         key_id = new_key(own.kms())
@@ -315,7 +315,7 @@ def test_a_region_without_a_leader_takes_sign_ins_and_says_what_is_missing(tmp_p
         assert "the Region has not confirmed it" in visitor.send("").text
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_a_sealed_node_says_so_and_its_operator_sees_it(tmp_path):
     passphrase = tmp_path / "passphrase"
     passphrase.write_text("a long passphrase")

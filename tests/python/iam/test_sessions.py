@@ -279,7 +279,7 @@ def aws(cluster, tmp_path):
     return run
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_aws_cli_with_a_role_of_one_account_and_a_key_of_another(aws, account):
     """Both accounts must let: the key's policy the role, and the role's own policy the use of the key."""
     guest = {"AccessKeyId": account, "SecretAccessKey": "test"}
@@ -310,7 +310,7 @@ def test_the_aws_cli_with_a_role_of_one_account_and_a_key_of_another(aws, accoun
     assert "because no identity-based policy allows the kms:DescribeKey action" in describe(fails=True)
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_aws_cli_across_two_accounts(aws, account):
     """`aws iam`, `aws sts` and `aws kms`: a key in one account, used by a user of another one through a role."""
     guest = {"AccessKeyId": account, "SecretAccessKey": "test"}

@@ -80,7 +80,7 @@ def test_an_error(aws):
     assert "NotFoundException" in error
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_signing_and_macs(aws, tmp_path):
     def key(spec, usage):
         return aws("kms", "create-key", "--key-spec", spec, "--key-usage", usage)["KeyMetadata"]["KeyId"]

@@ -324,7 +324,7 @@ def test_the_command_combines_filters_and_sums_up(
     assert [user.arn, "Encrypt", "-", "2", calls[1]["last"]] in map(str.split, table)
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_command_follows_its_pages(dev: VirtualRegions, kms: BaseClient) -> None:
     key = new_key(kms)
     uses = [use(kms, key) for _ in range(620)]
@@ -416,7 +416,7 @@ def closed_files(folder: pathlib.Path) -> list[pathlib.Path]:
 
 @pytest.mark.parametrize(
     ("suffix", "awaits_repair"),
-    [(".gz", False), *(pytest.param(it, True, marks=pytest.mark.extended) for it in (".gz", ".jsonl"))],
+    [(".gz", False), *(pytest.param(it, True, marks=pytest.mark.slow) for it in (".gz", ".jsonl"))],
 )
 def test_closed_files_are_searched_with_any_index(
     tmp_path: pathlib.Path, suffix: str, awaits_repair: bool
@@ -488,7 +488,7 @@ class Bucket(S3):
         return verified
 
 
-@pytest.mark.parametrize("compress", ["false", pytest.param("true", marks=pytest.mark.extended)])
+@pytest.mark.parametrize("compress", ["false", pytest.param("true", marks=pytest.mark.slow)])
 def test_shipped_files_are_a_verifiable_trail(tmp_path: pathlib.Path, compress: str) -> None:
     with Bucket() as bucket, deployed(tmp_path, start=False) as own:
         folder = start_with_small_files(own, f"compress = {compress}\n{bucket.section(own)}")
@@ -502,7 +502,7 @@ def test_shipped_files_are_a_verifiable_trail(tmp_path: pathlib.Path, compress: 
         meridian("audit", "verify", "--audit-trail", folder, "--head", verified["head"])
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_retention_waits_for_a_bucket_that_is_down(tmp_path: pathlib.Path) -> None:
     with Bucket() as bucket, deployed(tmp_path, start=False) as own:
         bucket.is_down = True

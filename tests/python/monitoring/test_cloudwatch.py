@@ -161,7 +161,7 @@ def test_an_alarm_warns_before_imported_material_expires(user, clock):
     assert user.metrics(MetricName=left["MetricName"]) == []
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_an_external_key_store_has_metrics(tmp_path):
     proxy = script.ScriptedProxy(certificate(tmp_path / "proxy.pem", "*.xks.test"))
     section = {"host": "a.xks.test", "timeout_ms": 20_000, "requests_per_second": 5}
@@ -304,7 +304,7 @@ def test_expressions(user, clock):
             compute(wrong)
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_a_page_has_at_most_100800_points(user, clock):
     clock.put(user, [1] * 202)
     queries = [query(f"q{number}", OWN) for number in range(500)]
@@ -517,7 +517,7 @@ def test_identity_policies_decide(user, clock, protocol):
     assert list(states(user)) == ["ann-1", "other"]
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_metrics_are_kept_for_15_days_and_history_for_30(user, clock):
     start, day = clock.minute, 24 * 60
     clock.put(user, [1])

@@ -100,7 +100,7 @@ def test_a_subscription_is_confirmed_at_once_and_ends(user, hook):
     assert [it.target for it in hook.requests] == ["/kept"]
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_topics_come_in_pages(user, stranger):
     topics = [{"TopicArn": user.topic(f"t{number:03}")} for number in range(101)]
     assert paged(user.sns, "list_topics", "Topics") == [topics[:100], topics[100:]]
@@ -412,7 +412,7 @@ def test_a_message_is_repeated_until_it_is_accepted(local, user, hook):
     assert len({it.body for it in hook.requests}) == 1
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_a_message_is_dropped_after_a_day_and_counted(local, user, hook):
     topic, hook.behaviour = user.topic(), 500
     subscription = user.subscribe(topic, hook.url)

@@ -357,7 +357,7 @@ def test_nodes_refuse_put_metric_data(unconfigured):
     assert user.metrics(Namespace="N") == []
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_only_cluster_accounts_see_the_metrics_of_the_cluster(tmp_path):
     available = metric("Meridian", "AvailableNodes")
     with deployed(tmp_path, 3) as own:
@@ -400,7 +400,7 @@ def test_config_check_reads_the_section(unconfigured, section, mistake):
     assert (mistake or "") in output and "hunter2" not in output
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_status_names_nodes_with_other_settings(tmp_path):
     with deployed(tmp_path, 3, start=False) as own:
         own.configure("[quotas]\nenforce_rates = true", 2)

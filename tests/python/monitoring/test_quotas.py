@@ -260,7 +260,7 @@ def test_aliases_are_limited_for_each_key(
     kms.update_alias(AliasName="alias/c", TargetKeyId=full)
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_a_raised_quota_allows_more_than_the_default(kms: BaseClient, quotas: BaseClient) -> None:
     ask_for(quotas, ALIASES, 51)
     key = new_key(kms)
@@ -464,7 +464,7 @@ def test_nodes_enforce_rates_if_configured(own: OwnDeployment, own_account: str)
     wait_until(lambda: admitted(kms.describe_custom_key_stores, 6) < 6, "a throttled request")
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [(2, 2, 2), (1, 2, 3)], ids=["one node", "all nodes"])
 def test_a_shared_rate_is_kept_within_ten_percent(
     own: OwnDeployment, own_account: str, nodes: tuple[int, ...]

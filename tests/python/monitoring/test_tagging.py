@@ -126,7 +126,7 @@ def test_a_token_outlasts_the_tags_of_its_key(kms: BaseClient, tagging: BaseClie
     assert list(resources(tagging, PaginationToken=token)) == [third]
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_many_tags_are_paged(kms: BaseClient, tagging: BaseClient) -> None:
     names = [f"tag-{number:04}" for number in range(1050)]
     for first in range(0, len(names), 50):

@@ -60,7 +60,7 @@ def test_a_forced_promotion_in_a_partition_loses_changes(local, tmp_path):
     assert states <= {"PendingDeletion", "PendingReplicaDeletion"}
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_rto_agrees_with_an_independent_client(local, tmp_path):
     scenario = f"""
         duration = "9s"
@@ -88,7 +88,7 @@ def test_the_rto_agrees_with_an_independent_client(local, tmp_path):
     assert violation.startswith("Encrypt was down for")
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_endless_output_stays_text_and_a_hung_application_ends(local, tmp_path):
     script = r"""if True:
         import boto3, os, signal, sys
@@ -131,7 +131,7 @@ def test_an_application_that_cannot_start_ends_the_run(local, tmp_path):
     assert report["steps"] == [] and "ModuleNotFoundError" in report["application"]["output"]
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("region", "verdict"),
     [(US, "Failed: ListKeys stopped working at"), (EU, "but the application used no Region")],
@@ -160,7 +160,7 @@ def test_an_outage_until_the_end(local, tmp_path, region, verdict):
     )
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_an_interrupted_run_undoes_its_promotion(local, tmp_path):
     scenario = chaos_runs.FORCED_PROMOTION.replace('"7s"', '"10m"')
     process = chaos_runs.start(tmp_path, scenario, local.flag)
@@ -223,14 +223,14 @@ def test_built_in_scenarios_are_listed():
     meridian("chaos", "run", "region_lost", fails="neither a file nor one of leader-lost")
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 @pytest.mark.parametrize("scenario", BUILT_IN)
 def test_the_example_survives_a_built_in_scenario(tmp_path, scenario):
     application = [sys.executable, EXAMPLES / EXAMPLE_APPLICATIONS[0]]
     assert chaos_runs.run(tmp_path, scenario, application=application)["violations"] == []
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_only_an_application_with_a_second_region_survives_a_lost_one(tmp_path):
     application = [sys.executable, EXAMPLES / EXAMPLE_APPLICATIONS[1]]
     assert chaos_runs.run(tmp_path, "region-lost", application=application)["violations"] == []

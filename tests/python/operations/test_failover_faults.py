@@ -119,7 +119,7 @@ def frozen(region, *nodes):
         process.send_signal(signal.SIGCONT)
 
 
-@pytest.mark.parametrize("lost", [killed, pytest.param(frozen, marks=pytest.mark.extended)])
+@pytest.mark.parametrize("lost", [killed, pytest.param(frozen, marks=pytest.mark.slow)])
 def test_a_lost_region_is_taken_over_with_a_witness_process(tmp_path, lost):
     with planned(tmp_path, (US, EU)) as cluster:
         us, eu = cluster.regions
@@ -137,7 +137,7 @@ def test_a_lost_region_is_taken_over_with_a_witness_process(tmp_path, lost):
         assert '"eventName":"DecideFailover"' in recorded(cluster.witness.folder / "data")
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_elections_restarts_and_a_lost_witness_cause_no_takeover(tmp_path):
     with planned(tmp_path, (US, EU), nodes=3) as cluster:
         workload = Workload(cluster.regions)
@@ -159,7 +159,7 @@ def test_elections_restarts_and_a_lost_witness_cause_no_takeover(tmp_path):
         assert cluster.takeovers() == 0
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_flapping_links_move_no_role_twice(tmp_path):
     with planned(tmp_path) as cluster:
         workload = Workload(cluster.regions)
@@ -206,7 +206,7 @@ def random_round(cluster, workload, chance):
     cluster.await_end_of_faults()
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_random_faults(tmp_path):
     seed = int(os.environ.get("MERIDIAN_FAILOVER_SEED") or time.time())
     print(f"MERIDIAN_FAILOVER_SEED={seed}")

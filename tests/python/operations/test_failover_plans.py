@@ -50,7 +50,7 @@ def test_plans_are_checked_reported_and_ended(tmp_path):
         create_user(us, "nothing-waits")
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_a_region_that_has_continued_alone_is_not_replaced(tmp_path):
     with planned(tmp_path, plans=False) as cluster:
         us, eu, _ = cluster.regions
@@ -65,7 +65,7 @@ def test_a_region_that_has_continued_alone_is_not_replaced(tmp_path):
         assert eu.status()["identityHome"] == US
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_an_unconfirmed_change_is_neither_acknowledged_nor_made_twice(tmp_path):
     with planned(tmp_path, plans=False) as cluster:
         us, eu, _ = cluster.regions
@@ -85,7 +85,7 @@ def test_an_unconfirmed_change_is_neither_acknowledged_nor_made_twice(tmp_path):
         eu.client("iam").get_user(UserName="bob")
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_a_signed_plan_stands_for_the_signature_of_a_promotion(tmp_path):
     with planned(tmp_path, plans=False, admin="require_approvals = true") as cluster:
         us, eu, west = cluster.regions
@@ -100,7 +100,7 @@ def test_a_signed_plan_stands_for_the_signature_of_a_promotion(tmp_path):
         assert (us.primary(key_id), us.status()["identityHome"]) == (EU, EU)
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 @pytest.mark.parametrize("state", ["sealed", "empty"])
 def test_a_region_that_runs_without_its_keys_is_replaced(tmp_path, state):
     with planned(tmp_path, (US, EU)) as cluster:
@@ -116,7 +116,7 @@ def test_a_region_that_runs_without_its_keys_is_replaced(tmp_path, state):
         eventually(lambda: create_user(eu, "ann"))
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_a_witness_that_is_lost_after_a_takeover_is_replaced(tmp_path):
     with planned(tmp_path, (US, EU)) as cluster:
         us, eu = cluster.regions
@@ -138,7 +138,7 @@ def test_a_witness_that_is_lost_after_a_takeover_is_replaced(tmp_path):
         create_user(us, "cid")
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_status_names_the_party_that_a_first_plan_waits_for(tmp_path):
     options = ["--failover", f"--witness=127.0.9.1:{free_ports(1)}"]
     with started(initialized(tmp_path, (US, EU), 1, "", *options)) as (us, _):
@@ -158,7 +158,7 @@ def test_a_witness_and_a_node_do_not_take_each_others_files(tmp_path):
     assert (tmp_path / WITNESS / "node-1/node.pem").read_text() != before
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_fixture_fails_over_and_its_witness_is_a_target_of_faults():
     with Cluster([US, EU], failover=True) as cluster:
         iam = cluster.client("iam")
@@ -179,7 +179,7 @@ def test_the_fixture_fails_over_and_its_witness_is_a_target_of_faults():
         eventually(lambda: cluster.client("iam", EU).update_user(UserName="ann", NewPath="/moved/"))
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_scenario_of_a_lost_region_needs_no_promotion(tmp_path):
     application = [sys.executable, chaos_runs.EXAMPLES / chaos_runs.EXAMPLE_APPLICATIONS[0]]
     report = chaos_runs.run(tmp_path, "region-lost", "--failover", application=application)

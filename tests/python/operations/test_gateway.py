@@ -91,7 +91,7 @@ def test_requests_reach_their_region_and_the_current_home(tmp_path):
         assert "meridian_gateway_unanswered_requests_total 0" not in metrics
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_loss_of_any_node_fails_no_encrypt(tmp_path):
     with linked(tmp_path, [US], 3) as [us], gateway(tmp_path, urls(us)) as url:
         kms = client(url, US, us.access_key)
@@ -192,7 +192,7 @@ def test_policies_see_the_client_with_tls_on_both_sides(secure, tmp_path):
         assert too_long[0] == 413
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_haproxy_with_the_documented_settings(secure, tmp_path):
     if not shutil.which("haproxy"):
         pytest.skip("install haproxy")
@@ -247,7 +247,7 @@ def test_production_nodes_and_gateways_refuse_faults(tmp_path):
             assert f"not a node of {EU}" in (tmp_path / "gateway.log").read_text()
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_faults_of_nodes_end_without_their_gateway(tmp_path, monkeypatch):
     monkeypatch.setenv("MERIDIAN_API__DANGER_ALLOW_FAULTS", "true")
     with linked(tmp_path, [US]) as [us]:

@@ -60,13 +60,13 @@ def follow(local, headings):
     return (local.folder / "received.txt").read_text().splitlines()
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_webhook_for_deletions(local):
     received = follow(local, ["Preparation", "A webhook for deletions", "Cleaning up"])
     assert len(set(received)) == 2, received
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_whole_page(local):
     received = follow(local, SECTIONS)
     alarms = {line.split('"')[1] for line in received if line.startswith("ALARM: ")}

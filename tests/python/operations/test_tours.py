@@ -91,7 +91,7 @@ def steps_of(lines):
     yield Step("\n".join(waiting))
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_tours(local):
     sections = dict(section.split("\n", 1) for page in PAGES for section in page.read_text().split("\n## ")[1:])
     assert LEFT_OUT.keys() <= sections.keys()

@@ -17,6 +17,7 @@ import shutil
 import subprocess
 import sys
 import typing
+import zlib
 from collections.abc import Callable, Iterator
 
 import pytest
@@ -68,10 +69,13 @@ VIEWS = [
     View(1440, "dark", by_keyboard=True),
     View(390, "light", by_keyboard=False),
 ]
-# The first two views have every width, scheme and kind of input. The others only combine them anew.
-every_view = pytest.mark.parametrize(
-    "view", [*VIEWS[:2], *(pytest.param(view, marks=pytest.mark.long) for view in VIEWS[2:])], ids=str
-)
+
+
+def every_view(test: Callable[..., None]) -> Callable[..., None]:
+    """Runs a test in all views with `--long`, and otherwise in one that depends on its name."""
+    usual = VIEWS[zlib.crc32(test.__name__.encode()) % len(VIEWS)]
+    views = [pytest.param(view, marks=[] if view == usual else pytest.mark.long) for view in VIEWS]
+    return pytest.mark.parametrize("view", views, ids=str)(test)
 
 
 class DevConsole:

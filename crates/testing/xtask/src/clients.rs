@@ -22,7 +22,7 @@ use refusing_proxy::RefusingProxy;
 use crate::counts::Counts;
 use crate::image;
 
-/// Programs that are installed and tested within a minute. `cargo verify` tests them as well.
+/// Programs that are installed and tested within a minute. CI tests them as well.
 const QUICK: [&str; 4] = ["eks-token", "opentofu", "sops", "tuf"];
 
 /// Uses the newest packages, so its result can change without a change of the repository. It runs

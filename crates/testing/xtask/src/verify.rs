@@ -41,11 +41,11 @@ pub(crate) struct Options {
     /// Only format, layers, clippy, and the tests that start no processes.
     #[arg(long, group = "tier")]
     quick: bool,
-    /// Only what CI runs after `cargo verify`: containers, packages, the browser, client programs,
-    /// runbooks and failover under faults.
+    /// Only what CI runs after `cargo verify`: containers, packages, the browser, client programs
+    /// and runbooks.
     #[arg(long, group = "tier")]
     extended: bool,
-    /// Everything, with more seeds and cases, optimized builds and old releases.
+    /// Everything, including the slowest tests, more seeds and cases, optimized builds and old releases.
     #[arg(long, group = "tier")]
     long: bool,
     /// Runs only this step, of any tier, and those that it needs. Can be given several times.

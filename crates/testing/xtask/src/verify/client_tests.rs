@@ -26,7 +26,7 @@ const KUBERNETES: [&str; 3] = [
 
 pub(super) fn python_clients(tier: Tier, findings: &mut Findings) -> Result<Ending> {
     tools::provide(&[&tools::SOFTHSM, &tools::OPENSC, &tools::STRACE]);
-    run_marked("not browser and not extended", tier, findings)
+    run_marked("not browser and not minio and not slow", tier, findings)
 }
 
 pub(super) fn browser(tier: Tier, findings: &mut Findings) -> Result<Ending> {
@@ -34,9 +34,14 @@ pub(super) fn browser(tier: Tier, findings: &mut Findings) -> Result<Ending> {
     run_marked("browser", tier, findings)
 }
 
-pub(super) fn extended_clients(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    tools::provide(&[&tools::MINIO, &tools::SEAWEEDFS, &tools::HAPROXY]);
-    run_marked("not browser and extended", tier, findings)
+pub(super) fn buckets(tier: Tier, findings: &mut Findings) -> Result<Ending> {
+    tools::provide(&[&tools::MINIO]);
+    run_marked("minio", tier, findings)
+}
+
+pub(super) fn slow_clients(tier: Tier, findings: &mut Findings) -> Result<Ending> {
+    tools::provide(&[&tools::SEAWEEDFS, &tools::HAPROXY]);
+    run_marked("slow", tier, findings)
 }
 
 /// Runs the tests of `tests/python` with these markers, which `pytest.ini` explains.
@@ -47,8 +52,8 @@ fn run_marked(markers: &str, tier: Tier, findings: &mut Findings) -> Result<Endi
     run(pytest, findings)
 }
 
-pub(super) fn programs(findings: &mut Findings) -> Result<Ending> {
-    let results = clients::test_all(&Binaries::load()?.meridian)?;
+pub(super) fn programs(selection: clients::Selection, findings: &mut Findings) -> Result<Ending> {
+    let results = clients::test_selection(selection, &Binaries::load()?.meridian)?;
     *findings = Findings { counts: results.counts, skipped: results.skipped, times: results.times };
     Ok(Ending::of(findings.counts.failed == 0))
 }

@@ -11,9 +11,9 @@ pub(super) enum Tier {
     Quick,
     /// Needs no Docker, browser, root or large download.
     Standard,
-    /// Every other behaviour, once. CI runs it after the standard tier.
+    /// Needs one of those. CI runs it after the standard tier.
     Extended,
-    /// Only more of the same: seeds, durations, optimized builds and old releases.
+    /// Takes too long for CI.
     Long,
 }
 

@@ -5,6 +5,7 @@ use super::plan::Step;
 use super::plan::Tier::{Extended, Long, Quick, Standard};
 use super::{binaries, checks, client_tests, rust_tests, types};
 use crate::chaos::released;
+use crate::clients::Selection;
 
 const AFTER_RUST: &str = "repeat one test with `cargo test -p CRATE NAME`";
 const AFTER_PYTHON: &str = "the logs are shown above; repeat one test with \
@@ -212,9 +213,9 @@ pub(super) static ALL: &[Step] = &[
         tier: Extended,
         lane: Waiting,
         needs: Some("build"),
-        about: "the client programs in tests/clients, unmodified",
+        about: "small client programs, unmodified",
         advice: AFTER_PROGRAM,
-        run: |_, findings| client_tests::programs(findings),
+        run: |_, findings| client_tests::programs(Selection::Quick, findings),
     },
     Step {
         name: "compose",
@@ -263,8 +264,8 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "compose-failover",
-        tier: Extended,
-        lane: Waiting,
+        tier: Long,
+        lane: Last,
         needs: Some("build"),
         about: "automatic failover after the containers of a Region are killed",
         advice: AFTER_PYTHON,
@@ -272,8 +273,8 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "compose-scenarios",
-        tier: Extended,
-        lane: Waiting,
+        tier: Long,
+        lane: Last,
         needs: Some("build"),
         about: "the README and the example applications in scenarios, against containers",
         advice: AFTER_PYTHON,
@@ -289,13 +290,31 @@ pub(super) static ALL: &[Step] = &[
         run: client_tests::browser,
     },
     Step {
-        name: "operations",
+        name: "buckets",
         tier: Extended,
         lane: Busy,
         needs: Some("build"),
-        about: "failover under faults, scenarios, tours, and buckets of other programs",
+        about: "scheduled backups in MinIO",
         advice: AFTER_PYTHON,
-        run: client_tests::extended_clients,
+        run: client_tests::buckets,
+    },
+    Step {
+        name: "operations",
+        tier: Long,
+        lane: Last,
+        needs: Some("build"),
+        about: "failover under faults, scenarios, tours, HAProxy and SeaweedFS",
+        advice: AFTER_PYTHON,
+        run: client_tests::slow_clients,
+    },
+    Step {
+        name: "more-programs",
+        tier: Long,
+        lane: Last,
+        needs: Some("build"),
+        about: "all other client programs",
+        advice: AFTER_PROGRAM,
+        run: |_, findings| client_tests::programs(Selection::Slow, findings),
     },
     Step {
         name: "upgrade-0.1.0",
