@@ -360,17 +360,19 @@ def test_nodes_refuse_put_metric_data(unconfigured):
 @pytest.mark.slow
 def test_only_cluster_accounts_see_the_metrics_of_the_cluster(tmp_path):
     available = metric("Meridian", "AvailableNodes")
-    with deployed(tmp_path, 3) as own:
+    with deployed(tmp_path, 3, start=False) as own:
+        own.settings["MERIDIAN_CONSOLE__CLUSTER_ACCOUNTS"] = "[]"
+        own.start(1, 2, 3)
         account = admin(own).client("sts").get_caller_identity()["Account"]
         own.kill(3)
-        own.configure(f'[console]\ncluster_accounts = ["{account}"]', 3)
+        own.settings["MERIDIAN_CONSOLE__CLUSTER_ACCOUNTS"] = f'["{account}"]'
         own.start(3)
         shown = admin(own, 3)
         eventually(shown.topic)
         wait_until(lambda: 3 in [it["Maximum"] for it in shown.points(available)], "a sample")
         assert available in shown.metrics(Namespace="Meridian")
         own.kill(2)
-        own.configure('[console]\ncluster_accounts = ["999999999999"]', 2)
+        own.settings["MERIDIAN_CONSOLE__CLUSTER_ACCOUNTS"] = '["999999999999"]'
         own.start(2)
         for hidden in (admin(own, 1), admin(own, 2)):
             assert hidden.points(available) == []
