@@ -3,7 +3,7 @@
 use crate::Operation;
 
 /// Pattern for all operations of a route. `route!(Read: Operation)` matches an [`Operation`],
-/// `route!(Read: Request(_))` a [`Request`].
+/// `route!(Read: Request(_))` a `Request`.
 ///
 /// The dispatch tables use it instead of `_`, so that a new operation does not compile before it
 /// has a route and a handler.

@@ -12,7 +12,7 @@ use crate::admin::policies::{PolicyCheck, Simulated};
 use crate::admin::status::{KeySetStatus, RegionStatus};
 
 /// The result of any request. Its JSON does not name the variant: a client knows the type from its
-/// [`AdminCall`](crate::admin::Call).
+/// [`AdminCall`](crate::admin::AdminCall).
 #[derive(Clone, Debug)]
 pub enum Response {
     /// The request has no result.

@@ -1,6 +1,6 @@
 //! `AssumeRoleWithWebIdentity`: sessions of roles for users of other identity providers.
 //!
-//! Such a request is not signed. [`Service::authenticate_web_identity`] verifies its token, as the
+//! Such a request is not signed. `authenticate_web_identity` verifies its token, as the
 //! server otherwise verifies a signature, and the result is the caller of the request.
 //!
 //! Source: AWS STS API Reference, `AssumeRoleWithWebIdentity`; AWS IAM User Guide, "IAM and AWS STS
