@@ -237,7 +237,7 @@ pub(super) static ALL: &[Step] = &[
     },
     Step {
         name: "links",
-        tier: Extended,
+        tier: Long,
         lane: Background,
         needs: None,
         about: "comments link to types, functions and modules that exist (rustdoc)",
