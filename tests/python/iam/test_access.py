@@ -1,11 +1,26 @@
 """Who may use a key: key policies, identity policies, boundaries, grants and other accounts."""
 
-
 import pytest
 
 from access_accounts import HIDDEN, ROOT, allow, denied, deny, encrypt, no_policy, permitted, policy
 from kms_checks import refused, refused_soon
 from processes import wait_until
+
+
+def test_a_user_may_nothing_until_a_policy_or_a_grant_says_so(home):
+    key, alice = home.key(), home.user()
+    with denied("Encrypt", no_policy("identity-based", "Encrypt")):
+        encrypt(alice, key)
+    alice.may(allow("kms:Encrypt", key["Arn"]))
+    encrypt(alice, key)
+    home.iam.delete_user_policy(UserName=alice.name, PolicyName="inline")
+    home.root.put_key_policy(KeyId=key["KeyId"], Policy=home.delegating(alice.named("Allow", "kms:Decrypt")))
+    blob = home.root.encrypt(KeyId=key["KeyId"], Plaintext=b"x")["CiphertextBlob"]
+    assert alice.kms.decrypt(CiphertextBlob=blob)["Plaintext"] == b"x"
+    home.root.create_grant(KeyId=key["KeyId"], GranteePrincipal=alice.arn, Operations=["DescribeKey"])
+    assert alice.kms.describe_key(KeyId=key["KeyId"])["KeyMetadata"]["Arn"] == key["Arn"]
+    with denied("DisableKey"):
+        alice.kms.disable_key(KeyId=key["KeyId"])
 
 
 def test_an_identity_policy_counts_only_where_the_key_policy_lets_the_account(home):
