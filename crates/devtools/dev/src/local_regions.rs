@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::Result;
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use meridian_admin::Administrator;
 use meridian_api_types::admin::{AdminRequest, Operator, Refusal, Request, Response};
 use meridian_model::Region;
@@ -30,9 +30,18 @@ pub(crate) struct LocalRegions {
     pub(crate) changes: mpsc::Sender<RegionChange>,
 }
 
-#[async_trait]
 impl Administrator for LocalRegions {
-    async fn execute(&self, operator: Operator, ask: AdminRequest) -> Result<Response, Refusal> {
+    fn execute(
+        &self,
+        operator: Operator,
+        ask: AdminRequest,
+    ) -> BoxFuture<'_, Result<Response, Refusal>> {
+        Box::pin(self.answer(operator, ask))
+    }
+}
+
+impl LocalRegions {
+    async fn answer(&self, operator: Operator, ask: AdminRequest) -> Result<Response, Refusal> {
         if matches!(ask.request, Request::Regions) {
             return Ok(Response::Regions(self.regions.keys().cloned().collect()));
         }
@@ -87,9 +96,7 @@ impl Administrator for LocalRegions {
             }
         }
     }
-}
 
-impl LocalRegions {
     async fn change(&self, region: Region, is_start: bool) -> Result<Response, Refusal> {
         send_to_owner(&self.changes, |reply| RegionChange { region, is_start, reply }).await
     }

@@ -1,21 +1,31 @@
 //! The interface through which a listener has requests executed.
 
-use async_trait::async_trait;
+use futures::StreamExt;
+use futures::future::BoxFuture;
 use meridian_api_types::admin::{AdminRequest, Operator, Refusal, Response};
 
 /// A long response, in parts.
 pub type Download = futures::stream::BoxStream<'static, std::io::Result<Vec<u8>>>;
 
 /// Executes the requests of operators.
-#[async_trait]
 pub trait Administrator: Send + Sync + 'static {
     /// Executes one request.
-    async fn execute(&self, operator: Operator, ask: AdminRequest) -> Result<Response, Refusal>;
+    fn execute(
+        &self,
+        operator: Operator,
+        ask: AdminRequest,
+    ) -> BoxFuture<'_, Result<Response, Refusal>>;
 
     /// Executes [`Request::Backup`](meridian_api_types::admin::Request::Backup).
-    async fn download(&self, operator: Operator, ask: AdminRequest) -> Result<Download, Refusal> {
-        let json = encode(self.execute(operator, ask).await?)?;
-        Ok(Box::pin(futures::stream::iter([Ok(json)])))
+    fn download(
+        &self,
+        operator: Operator,
+        ask: AdminRequest,
+    ) -> BoxFuture<'_, Result<Download, Refusal>> {
+        Box::pin(async move {
+            let json = encode(self.execute(operator, ask).await?)?;
+            Ok(futures::stream::iter([Ok(json)]).boxed())
+        })
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use meridian_admin::{AdminClient, AdminListener, Administrator, ClientError, NodeAddress};
 use meridian_api_types::admin::{
     AdminCall, AdminRequest, Operator, PromotedKeys, Refusal, Request, Response, calls,
@@ -25,14 +25,21 @@ struct EchoAdministrator {
     request_count: AtomicUsize,
 }
 
-#[async_trait]
 impl Administrator for EchoAdministrator {
-    async fn execute(&self, operator: Operator, ask: AdminRequest) -> Result<Response, Refusal> {
-        self.request_count.fetch_add(1, Ordering::Relaxed);
-        match ask.request {
-            Request::Reload => Err(Refusal::invalid("not today")),
-            _ => Ok(Response::Forwarded(serde_json::to_vec(&(operator.name, ask)).expect("JSON"))),
-        }
+    fn execute(
+        &self,
+        operator: Operator,
+        ask: AdminRequest,
+    ) -> BoxFuture<'_, Result<Response, Refusal>> {
+        Box::pin(async move {
+            self.request_count.fetch_add(1, Ordering::Relaxed);
+            match ask.request {
+                Request::Reload => Err(Refusal::invalid("not today")),
+                _ => Ok(Response::Forwarded(
+                    serde_json::to_vec(&(operator.name, ask)).expect("JSON"),
+                )),
+            }
+        })
     }
 }
 

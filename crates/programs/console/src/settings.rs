@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use meridian_admin::{AdminClient, OperatorKey};
 use meridian_aws_protocol::sigv4::{ClientCredentials, SecretAccessKey};
 use meridian_identity::VpcEndpoint;
@@ -113,13 +113,16 @@ pub enum Refused {
 }
 
 /// The sessions of the Regions that a host serves.
-#[async_trait]
 pub trait Sessions: Send + Sync {
     /// Checks credentials, and opens a session with their permissions.
     ///
     /// # Errors
     /// The credentials are wrong, or cannot be checked.
-    async fn open(&self, region: &Region, entered: Entered<'_>) -> Result<Credentials, Refused>;
+    fn open<'a>(
+        &'a self,
+        region: &'a Region,
+        entered: Entered<'a>,
+    ) -> BoxFuture<'a, Result<Credentials, Refused>>;
 
     /// Returns the credentials of the session with this token.
     ///

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use async_trait::async_trait;
+use futures::StreamExt;
+use futures::future::BoxFuture;
 use meridian_admin::{Administrator, Download};
 use meridian_api_types::admin::{
     AdminRequest, CertificateStatus, NodeStatus, Operator, Refusal, Request, Response,
@@ -50,20 +51,35 @@ pub(crate) struct NodeAdministrator {
     pub(crate) reload: mpsc::Sender<oneshot::Sender<Result<String>>>,
 }
 
-#[async_trait]
 impl Administrator for NodeAdministrator {
-    async fn download(&self, operator: Operator, ask: AdminRequest) -> Result<Download, Refusal> {
-        self.check_region(&ask)?;
-        let with_root_key = matches!(ask.request, Request::Backup { with_root_key: true });
-        let name = if with_root_key { "CreateBackupWithRootKey" } else { "CreateBackup" };
-        let (_, parts) =
-            self.record(&operator, name, self.start_backup(with_root_key).await).await?;
-        let next =
-            |mut parts: Parts| async move { Ok(parts.next().await?.map(|part| (part, parts))) };
-        Ok(Box::pin(futures::stream::try_unfold(parts, next)))
+    fn download(
+        &self,
+        operator: Operator,
+        ask: AdminRequest,
+    ) -> BoxFuture<'_, Result<Download, Refusal>> {
+        Box::pin(async move {
+            self.check_region(&ask)?;
+            let with_root_key = matches!(ask.request, Request::Backup { with_root_key: true });
+            let name = if with_root_key { "CreateBackupWithRootKey" } else { "CreateBackup" };
+            let (_, parts) =
+                self.record(&operator, name, self.start_backup(with_root_key).await).await?;
+            let next =
+                |mut parts: Parts| async move { Ok(parts.next().await?.map(|part| (part, parts))) };
+            Ok(futures::stream::try_unfold(parts, next).boxed())
+        })
     }
 
-    async fn execute(&self, operator: Operator, ask: AdminRequest) -> Result<Response, Refusal> {
+    fn execute(
+        &self,
+        operator: Operator,
+        ask: AdminRequest,
+    ) -> BoxFuture<'_, Result<Response, Refusal>> {
+        Box::pin(self.answer(operator, ask))
+    }
+}
+
+impl NodeAdministrator {
+    async fn answer(&self, operator: Operator, ask: AdminRequest) -> Result<Response, Refusal> {
         self.check_region(&ask)?;
         let unsealed = async |result: Result<String>| {
             Ok(Response::Message(self.record(&operator, "Unseal", result).await?))
@@ -116,9 +132,7 @@ impl Administrator for NodeAdministrator {
             )),
         }
     }
-}
 
-impl NodeAdministrator {
     /// Returns the reason for which an operator has stopped the node.
     pub(crate) fn ending(&self) -> Ending {
         if self.sealing.is_cancelled() { Ending::Sealed } else { Ending::Restarting }

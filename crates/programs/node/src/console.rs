@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_console::{Credentials, Entered, Refused, Sessions};
 use meridian_identity::CredentialFault;
@@ -26,12 +26,18 @@ impl RegionSessions {
     }
 }
 
-#[async_trait]
 impl Sessions for RegionSessions {
-    async fn open(&self, region: &Region, entered: Entered<'_>) -> Result<Credentials, Refused> {
-        let Entered { access_key_id, secret, session_token, address, user_agent } = entered;
-        let given = SignIn { access_key_id, secret: &secret, session_token, address, user_agent };
-        self.node(region)?.console.sign_in(given).await.map(credentials).map_err(refused)
+    fn open<'a>(
+        &'a self,
+        region: &'a Region,
+        entered: Entered<'a>,
+    ) -> BoxFuture<'a, Result<Credentials, Refused>> {
+        Box::pin(async move {
+            let Entered { access_key_id, secret, session_token, address, user_agent } = entered;
+            let given =
+                SignIn { access_key_id, secret: &secret, session_token, address, user_agent };
+            self.node(region)?.console.sign_in(given).await.map(credentials).map_err(refused)
+        })
     }
 
     fn resume(&self, region: &Region, token: &str) -> Result<Credentials, Refused> {

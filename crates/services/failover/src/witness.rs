@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use meridian_consensus::Group;
 use meridian_model::{Region, ServiceError};
 use meridian_pki::Notary;
@@ -141,21 +141,26 @@ pub struct DedicatedWitness {
     pub notary: Notary,
 }
 
-#[async_trait]
 impl AskHandler for DedicatedWitness {
-    async fn answer(&self, from: &Region, question: Bytes) -> Result<Bytes, CannotAnswer> {
-        let barrier = self.witness.group.read_barrier(Instant::now() + CALL_TIME);
-        barrier.await.map_err(|_| CannotAnswer)?;
-        let answer = match protocol::decode(&question) {
-            Some(Question::Witness(question)) => {
-                self.witness.answer(from, question, &self.notary).await
-            }
-            Some(Question::Standby(_) | Question::Format) | None => {
-                let name = &self.witness.group.name().region;
-                Err(invalid(format!("{name} is only a witness, and has no keys.")))
-            }
-        };
-        Ok(answer.unwrap_or_else(|error| protocol::refusal(&error)))
+    fn answer<'a>(
+        &'a self,
+        from: &'a Region,
+        question: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes, CannotAnswer>> {
+        Box::pin(async move {
+            let barrier = self.witness.group.read_barrier(Instant::now() + CALL_TIME);
+            barrier.await.map_err(|_| CannotAnswer)?;
+            let answer = match protocol::decode(&question) {
+                Some(Question::Witness(question)) => {
+                    self.witness.answer(from, question, &self.notary).await
+                }
+                Some(Question::Standby(_) | Question::Format) | None => {
+                    let name = &self.witness.group.name().region;
+                    Err(invalid(format!("{name} is only a witness, and has no keys.")))
+                }
+            };
+            Ok(answer.unwrap_or_else(|error| protocol::refusal(&error)))
+        })
     }
 }
 

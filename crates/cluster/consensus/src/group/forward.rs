@@ -1,7 +1,7 @@
 //! Requests that a node forwards to the leader. This crate does not interpret their bytes.
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use meridian_model::{NodeId, NodeName};
 
 /// Version of the forwarded requests. A leader that does not know the version refuses all of them
@@ -34,10 +34,9 @@ pub enum Effects {
 }
 
 /// Handler for requests that other nodes of the Region forward to this node while it leads.
-#[async_trait]
 pub trait ForwardHandler: Send + Sync + 'static {
     /// Handles one request of `from` and returns the response, which may be an error response.
-    async fn handle(&self, from: &NodeName, body: Bytes) -> Bytes;
+    fn handle<'a>(&'a self, from: &'a NodeName, body: Bytes) -> BoxFuture<'a, Bytes>;
 }
 
 /// A reason why a forwarded request has no response.

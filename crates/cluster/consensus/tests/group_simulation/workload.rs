@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use meridian_consensus::{Effects, ForwardError, ForwardHandler, Group, ProposeError, Unavailable};
 use meridian_crypto::{DomainKeyId, SealedMaterial};
 use meridian_ledger::{ABSENT, Change, Outcome, Read, Span};
@@ -150,22 +150,23 @@ const OUTCOMES: [Outcome; 3] = [Outcome::Acknowledged, Outcome::Refused, Outcome
 /// Proposes the commands that clients send to any node.
 struct Leader(Weak<Process>);
 
-#[async_trait]
 impl ForwardHandler for Leader {
-    async fn handle(&self, _: &NodeName, body: Bytes) -> Bytes {
-        let group = self.0.upgrade().unwrap().group.clone();
-        let outcome = match group.propose(&Command::decode(&body).unwrap()).await {
-            Ok(committed) if committed.outcome.is_ok() => Outcome::Acknowledged,
-            Ok(_)
-            | Err(
-                ProposeError::NotLeader { .. }
-                | ProposeError::TooLong { .. }
-                | ProposeError::NoSpace,
-            ) => Outcome::Refused,
-            Err(ProposeError::Unknown | ProposeError::Stopped) => Outcome::Unknown,
-        };
-        let position = OUTCOMES.iter().position(|known| *known == outcome).unwrap();
-        vec![u8::try_from(position).unwrap()].into()
+    fn handle<'a>(&'a self, _: &'a NodeName, body: Bytes) -> BoxFuture<'a, Bytes> {
+        Box::pin(async move {
+            let group = self.0.upgrade().unwrap().group.clone();
+            let outcome = match group.propose(&Command::decode(&body).unwrap()).await {
+                Ok(committed) if committed.outcome.is_ok() => Outcome::Acknowledged,
+                Ok(_)
+                | Err(
+                    ProposeError::NotLeader { .. }
+                    | ProposeError::TooLong { .. }
+                    | ProposeError::NoSpace,
+                ) => Outcome::Refused,
+                Err(ProposeError::Unknown | ProposeError::Stopped) => Outcome::Unknown,
+            };
+            let position = OUTCOMES.iter().position(|known| *known == outcome).unwrap();
+            vec![u8::try_from(position).unwrap()].into()
+        })
     }
 }
 

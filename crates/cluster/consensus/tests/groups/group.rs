@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use meridian_consensus::{
     Effects, ForwardError, ForwardHandler, Group, ProposeError, Timing, Unavailable,
 };
@@ -51,10 +51,9 @@ async fn a_barrier_on_a_follower_sees_what_was_acknowledged_before() {
 
 struct Echo;
 
-#[async_trait]
 impl ForwardHandler for Echo {
-    async fn handle(&self, from: &NodeName, body: Bytes) -> Bytes {
-        format!("{from}: {}", String::from_utf8_lossy(&body)).into()
+    fn handle<'a>(&'a self, from: &'a NodeName, body: Bytes) -> BoxFuture<'a, Bytes> {
+        Box::pin(async move { format!("{from}: {}", String::from_utf8_lossy(&body)).into() })
     }
 }
 
@@ -85,13 +84,14 @@ async fn requests_are_forwarded_to_the_leader() {
 /// permit.
 struct Gate(tokio::sync::Semaphore);
 
-#[async_trait]
 impl ForwardHandler for Gate {
-    async fn handle(&self, _from: &NodeName, body: Bytes) -> Bytes {
-        if body.starts_with(b"slow") {
-            drop(self.0.acquire().await);
-        }
-        body
+    fn handle<'a>(&'a self, _from: &'a NodeName, body: Bytes) -> BoxFuture<'a, Bytes> {
+        Box::pin(async move {
+            if body.starts_with(b"slow") {
+                drop(self.0.acquire().await);
+            }
+            body
+        })
     }
 }
 
@@ -227,12 +227,13 @@ struct Stuck {
     released: tokio::sync::Notify,
 }
 
-#[async_trait]
 impl ForwardHandler for Stuck {
-    async fn handle(&self, _from: &NodeName, body: Bytes) -> Bytes {
-        self.asked.notify_one();
-        self.released.notified().await;
-        body
+    fn handle<'a>(&'a self, _from: &'a NodeName, body: Bytes) -> BoxFuture<'a, Bytes> {
+        Box::pin(async move {
+            self.asked.notify_one();
+            self.released.notified().await;
+            body
+        })
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use meridian_consensus::{Effects, ForwardError, ForwardHandler, Group, ProposeError, Timing};
 use meridian_model::{NodeId, NodeName};
 use tokio::sync::{Notify, mpsc};
@@ -44,14 +44,15 @@ struct Handler {
     released: Notify,
 }
 
-#[async_trait]
 impl ForwardHandler for Handler {
-    async fn handle(&self, _from: &NodeName, body: Bytes) -> Bytes {
-        let propose = async || Some(self.group.propose(&create_key(1)).await.map(drop));
-        self.steps.send(if self.proposes_first { propose().await } else { None }).unwrap();
-        self.released.notified().await;
-        self.steps.send(propose().await).unwrap();
-        body
+    fn handle<'a>(&'a self, _from: &'a NodeName, body: Bytes) -> BoxFuture<'a, Bytes> {
+        Box::pin(async move {
+            let propose = async || Some(self.group.propose(&create_key(1)).await.map(drop));
+            self.steps.send(if self.proposes_first { propose().await } else { None }).unwrap();
+            self.released.notified().await;
+            self.steps.send(propose().await).unwrap();
+            body
+        })
     }
 }
 

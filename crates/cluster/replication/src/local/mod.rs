@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use meridian_consensus::Leadership;
 use meridian_crypto::{MaterialBinding, SealedMaterial, SealedSecret, SecretBytes};
 use meridian_model::{NodeId, Region};
@@ -141,14 +142,17 @@ pub enum ResealError {
 }
 
 /// Handles requests of other Regions. Called only while this node leads its Region.
-#[async_trait]
 pub trait AskHandler: Send + Sync {
     /// Returns the response to `question`, at most 1 MiB. Must be idempotent, because the other
     /// Region may repeat a request.
     ///
     /// # Errors
     /// After [`CannotAnswer`], the other Region repeats the request until its time limit.
-    async fn answer(&self, from: &Region, question: Bytes) -> Result<Bytes, CannotAnswer>;
+    fn answer<'a>(
+        &'a self,
+        from: &'a Region,
+        question: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes, CannotAnswer>>;
 }
 
 /// The request cannot be handled at the moment.

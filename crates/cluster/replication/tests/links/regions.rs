@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use meridian_consensus::{Leadership, PeerListener, PeerServer};
 use meridian_crypto::{
     DomainKey, KeyMaterial, MaterialBinding, SealedMaterial, SealedSecret, SecretBinding,
@@ -310,13 +311,18 @@ pub(crate) fn reserve(key_id: KeyId, to: &str) -> Op {
 /// Responds with the name of the Region and the text of the request.
 struct Echo(Region);
 
-#[async_trait]
 impl AskHandler for Echo {
-    async fn answer(&self, from: &Region, question: Bytes) -> Result<Bytes, CannotAnswer> {
-        if &question[..] == b"not now" {
-            return Err(CannotAnswer);
-        }
-        Ok(format!("{} to {from}: {}", self.0, String::from_utf8_lossy(&question)).into())
+    fn answer<'a>(
+        &'a self,
+        from: &'a Region,
+        question: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes, CannotAnswer>> {
+        Box::pin(async move {
+            if &question[..] == b"not now" {
+                return Err(CannotAnswer);
+            }
+            Ok(format!("{} to {from}: {}", self.0, String::from_utf8_lossy(&question)).into())
+        })
     }
 }
 

@@ -3,9 +3,8 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use meridian_audit::search::Filter;
 use meridian_consensus::ForwardHandler;
 use meridian_model::{AccountId, NodeId, NodeName};
@@ -43,15 +42,16 @@ impl Questions {
     }
 }
 
-#[async_trait]
 impl ForwardHandler for Questions {
-    async fn handle(&self, from: &NodeName, body: Bytes) -> Bytes {
-        match (self.0.upgrade(), postcard::from_bytes(&body)) {
-            (Some(service), Ok(question)) => {
-                service.answer(from.node, question).await.unwrap_or_default()
+    fn handle<'a>(&'a self, from: &'a NodeName, body: Bytes) -> BoxFuture<'a, Bytes> {
+        Box::pin(async move {
+            match (self.0.upgrade(), postcard::from_bytes(&body)) {
+                (Some(service), Ok(question)) => {
+                    service.answer(from.node, question).await.unwrap_or_default()
+                }
+                (None, _) | (_, Err(_)) => Bytes::new(),
             }
-            (None, _) | (_, Err(_)) => Bytes::new(),
-        }
+        })
     }
 }
 

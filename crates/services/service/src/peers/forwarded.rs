@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use meridian_consensus::ForwardHandler;
 use meridian_model::{NodeName, ServiceError};
 
@@ -27,27 +27,28 @@ impl Forwarding {
     }
 }
 
-#[async_trait]
 impl ForwardHandler for Forwarding {
-    async fn handle(&self, from: &NodeName, payload: Bytes) -> Bytes {
-        let reply = match signed_calls::decode(&payload) {
-            Ok((
-                Forwarded::Call(ForwardedCall { origin, .. })
-                | Forwarded::Identities { origin, .. }
-                | Forwarded::Monitoring(origin),
-                Some(attachment),
-            )) => self.0.execute_forwarded(from, attachment, origin).await,
-            // From format 6 on, every node of the Region sends signatures. A change without one
-            // does not come from such a node.
-            Ok((Forwarded::Call(_) | Forwarded::Identities { .. }, None))
-                if self.0.node.state().has_rules_of_format_6() =>
-            {
-                LeaderReply::NotLeader
-            }
-            Ok((forwarded, _)) => self.0.handle_forwarded(from, forwarded).await,
-            Err(error) => LeaderReply::Refused(decode_error(&error), AuditContext::default()),
-        };
-        reply.encode().into()
+    fn handle<'a>(&'a self, from: &'a NodeName, payload: Bytes) -> BoxFuture<'a, Bytes> {
+        Box::pin(async move {
+            let reply = match signed_calls::decode(&payload) {
+                Ok((
+                    Forwarded::Call(ForwardedCall { origin, .. })
+                    | Forwarded::Identities { origin, .. }
+                    | Forwarded::Monitoring(origin),
+                    Some(attachment),
+                )) => self.0.execute_forwarded(from, attachment, origin).await,
+                // From format 6 on, every node of the Region sends signatures. A change without one
+                // does not come from such a node.
+                Ok((Forwarded::Call(_) | Forwarded::Identities { .. }, None))
+                    if self.0.node.state().has_rules_of_format_6() =>
+                {
+                    LeaderReply::NotLeader
+                }
+                Ok((forwarded, _)) => self.0.handle_forwarded(from, forwarded).await,
+                Err(error) => LeaderReply::Refused(decode_error(&error), AuditContext::default()),
+            };
+            reply.encode().into()
+        })
     }
 }
 

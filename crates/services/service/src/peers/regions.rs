@@ -1,8 +1,8 @@
 //! Functions of the service for the links to other Regions: opening and sealing key material, and
 //! handling requests.
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use meridian_crypto::{KeyMaterial, MaterialBinding, SealedMaterial, SealedSecret, SecretBytes};
 use meridian_model::{Region, ServiceError};
 use meridian_replication::{AskHandler, CannotAnswer, MaterialResealer, ResealError};
@@ -70,23 +70,28 @@ fn refused(error: ServiceError) -> ResealError {
     ResealError::Refused(Box::new(error))
 }
 
-#[async_trait]
 impl AskHandler for Services {
-    async fn answer(&self, from: &Region, question: Bytes) -> Result<Bytes, CannotAnswer> {
-        // The response is only a preliminary check. The state machine checks everything again when
-        // it applies the message.
-        self.node.group().read_barrier(read_deadline()).await.map_err(|_| CannotAnswer)?;
-        if let Some(answer) = self.admin.answer_for_operator(from, &question).await {
-            return Ok(answer);
-        }
-        self.node.require_not_superseded().map_err(|_| CannotAnswer)?;
-        if let Some(answer) = self.console.answer_read(from, &question).await {
-            return Ok(answer);
-        }
-        let failover = self.node.failover().map_err(|_| CannotAnswer)?;
-        if let Some(answer) = failover.answer(from, &question).await {
-            return Ok(answer);
-        }
-        Ok(self.kms.handle_region_request(from, &question).await)
+    fn answer<'a>(
+        &'a self,
+        from: &'a Region,
+        question: Bytes,
+    ) -> BoxFuture<'a, Result<Bytes, CannotAnswer>> {
+        Box::pin(async move {
+            // The response is only a preliminary check. The state machine checks everything again when
+            // it applies the message.
+            self.node.group().read_barrier(read_deadline()).await.map_err(|_| CannotAnswer)?;
+            if let Some(answer) = self.admin.answer_for_operator(from, &question).await {
+                return Ok(answer);
+            }
+            self.node.require_not_superseded().map_err(|_| CannotAnswer)?;
+            if let Some(answer) = self.console.answer_read(from, &question).await {
+                return Ok(answer);
+            }
+            let failover = self.node.failover().map_err(|_| CannotAnswer)?;
+            if let Some(answer) = failover.answer(from, &question).await {
+                return Ok(answer);
+            }
+            Ok(self.kms.handle_region_request(from, &question).await)
+        })
     }
 }
