@@ -28,7 +28,7 @@ fn text() -> Result<String> {
         "--locked",
         "--package=meridian",
         "--package=meridian-hsm-agent",
-        "--all-features",
+        "--features=meridian-hsm-agent/program",
         "--edges=normal,no-proc-macro",
         "--prefix=none",
     ];
