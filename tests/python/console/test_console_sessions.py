@@ -9,7 +9,7 @@ import string
 
 import pytest
 
-from console_browser import VIEWS, browser, dev_console
+from console_browser import browser, dev_console, every_view
 from console_requests import Visitor, call, exchange, new_key
 from gateway_process import gateway
 from operated_regions import allow, node_client, policy
@@ -338,7 +338,7 @@ def test_a_sealed_node_says_so_and_its_operator_sees_it(tmp_path):
 
 
 @pytest.mark.browser
-@pytest.mark.parametrize("view", VIEWS, ids=str)
+@every_view
 def test_sign_in_with_a_browser_over_tls(tmp_path, view):
     own = OwnDeployment(tmp_path, api="--api-name=127.0.9.{node}")
     context = ssl.create_default_context(cafile=own.files / "admin/api-ca.pem")

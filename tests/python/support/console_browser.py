@@ -34,6 +34,22 @@ US, WEST, EU = "us-east-1", "us-west-2", "eu-west-1"
 # Text that becomes an element, leaves an attribute or runs in a shell if it is not escaped.
 MARKUP = "<img src=x onerror=alert(1)>\"'&amp;</textarea>$(id)`id`"
 
+CHROMIUM_OPTIONS = [
+    "--headless",
+    "--no-sandbox",  # it does not start for root
+    "--disable-gpu",
+    "--disable-dev-shm-usage",
+    # Only local names resolve, so that nothing leaves the machine.
+    "--no-proxy-server",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*, EXCLUDE localhost",
+    # Further processes and optimized scripts cost more time than they save in a short test.
+    "--in-process-gpu",
+    "--disable-site-isolation-trials",
+    "--disable-features=RenderDocument,SpareRendererForSitePerProcess",
+    "--enable-features=NetworkServiceInProcess2",
+    "--js-flags=--no-opt --no-maglev",
+]
+
 # Finds the visible control with a text or a label. An open dialog hides all others.
 FIND = """
 const [selector, text] = arguments;
@@ -44,8 +60,14 @@ const names = [...(document.querySelector("dialog") ?? document).querySelectorAl
   .sort(([a], [b]) => Boolean(b.closest("main")) - Boolean(a.closest("main")));
 return (names.find(([, it]) => it === text) ?? names.find(([, it]) => it.startsWith(text)))?.[0];
 """
+FORM_AND_STATES = """
+const states = ["mistake", "problem", "review", "empty"];
+const shown = states.filter((state) => document.querySelector(`.${state}`));
+return [document.querySelector("[data-form]")?.dataset.form, ...shown].filter(Boolean);
+"""
+# To preload style sheets, axe-core would violate the content policy of the page.
 AXE = """
-axe.run({resultTypes: ["violations"]}).then(({violations}) => arguments[0](
+axe.run({resultTypes: ["violations"], preload: false}).then(({violations}) => arguments[0](
   violations.flatMap((it) => it.nodes.map((node) => `${it.id}: ${node.html} ${node.failureSummary}`))
 ));
 """
@@ -270,11 +292,8 @@ class Browser:
         """The path of the page without IDs, its open form, and the state of this."""
         path = self.driver.current_url.split("/console/")[1].split("?")[0]
         path = re.sub(r"(mrk-|cks-)?[0-9a-f-]{17,}", "id", path) or "overview"
-        form = self.driver.execute_script(
-            "return document.querySelector('[data-form]')?.dataset.form"
-        )
-        states = [it for it in ("mistake", "problem", "review", "empty") if self.texts(f".{it}")]
-        return re.sub(r"[^\w-]+", "-", "-".join([path[:60], *([form] if form else []), *states]))
+        details = self.driver.execute_script(FORM_AND_STATES)
+        return re.sub(r"[^\w-]+", "-", "-".join([path[:60], *details]))
 
     def _save_picture(self, name: str) -> None:
         if folder := os.environ.get("MERIDIAN_SCREENSHOTS"):
@@ -299,21 +318,12 @@ def browser(
     url: str, folder: pathlib.Path, view: View = VIEWS[0], *options: str
 ) -> Iterator[Browser]:
     """Starts Chromium for the console at `url`. The test is skipped without it."""
-    program, driver_program = shutil.which("chromium"), shutil.which("chromedriver")
+    program, driver_program = shutil.which("chromium-headless-shell"), shutil.which("chromedriver")
     if program is None or driver_program is None:
-        pytest.skip("Chromium is missing; install the packages chromium and chromium-driver")
+        pytest.skip("install the packages chromium-headless-shell and chromium-driver")
     settings = webdriver.ChromeOptions()
     settings.binary_location = program
-    # The sandbox does not start for root. No name but localhost resolves, so nothing leaves.
-    own = [
-        "--headless",
-        "--no-sandbox",
-        "--disable-gpu",
-        "--disable-dev-shm-usage",
-        "--no-proxy-server",
-    ]
-    resolver = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*, EXCLUDE localhost"
-    for option in [*own, resolver, *options]:
+    for option in [*CHROMIUM_OPTIONS, *options]:
         settings.add_argument(option)
     settings.set_capability("goog:loggingPrefs", {"browser": "WARNING"})
     with webdriver.Chrome(settings, webdriver.ChromeService(driver_program)) as driver:

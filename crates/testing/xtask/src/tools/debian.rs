@@ -66,7 +66,7 @@ fn apt() -> Command {
 
 fn write_launcher(name: &str) -> Result<PathBuf> {
     // In usr/bin, Chromium has a script that starts the one of the machine.
-    let folder = if name == "chromium" { "usr/lib/chromium" } else { "usr/bin" };
+    let folder = if name == "chromium-headless-shell" { "usr/lib/chromium" } else { "usr/bin" };
     let program = root().join(folder).join(name);
     ensure!(program.exists(), "Debian's package has no {name}");
     // Without the option, this program loads the module from the folder of the machine.

@@ -31,9 +31,10 @@ pub(crate) const SOFTHSM: Tool = any_version(&["softhsm2-util"], &[Debian("softh
 pub(crate) const OPENSC: Tool = any_version(&["pkcs11-tool"], &[Debian("opensc")]);
 /// The alternative to the gateway.
 pub(crate) const HAPROXY: Tool = any_version(&["haproxy"], &[Debian("haproxy")]);
-/// The browser for the tests of the console, with its driver.
+/// The browser for the tests of the console. It needs half the CPU time of the one with windows.
 pub(crate) const CHROMIUM: Tool =
-    any_version(&["chromedriver", "chromium"], &[Debian("chromium-driver")]);
+    any_version(&["chromium-headless-shell"], &[Debian("chromium-headless-shell")]);
+pub(crate) const CHROMEDRIVER: Tool = any_version(&["chromedriver"], &[Debian("chromium-driver")]);
 
 /// Checks the types of the console's script.
 pub(crate) const TYPESCRIPT: Tool = any_version(&["tsc", "node"], &[Conda(&["typescript=5.9.3"])]);
