@@ -6,7 +6,7 @@ The deployment around the data is new, so that no test depends on a certificate 
 import base64
 import json
 import shutil
-import tarfile
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -43,8 +43,7 @@ def known(stored):
 def regions(stored, known) -> Iterator[TwoRegions]:
     """Stopped nodes with the stored data folders and root keys."""
     with two_regions() as regions:
-        with tarfile.open(stored / "nodes.tar.xz") as archive:
-            archive.extractall(regions.folder, filter="data")
+        subprocess.run(["tar", "-xf", stored / "nodes.tar.xz", "-C", regions.folder], check=True)
         for region in REGIONS:
             regions.edit(region, 'cluster_id = ".+"', f'cluster_id = "{known["clusterId"]}"')
         for name, secret in (known["secrets"] | {"recovery.key": known["recoveryKey"]}).items():

@@ -103,5 +103,6 @@ fn is_usable(python: &str) -> bool {
     command::succeeds_silently(command::command(python).args(["-c", question]))
 }
 
+/// The Python of the distribution is first, because it is faster than one that pyenv has compiled.
 const INTERPRETERS: [&str; 5] =
-    ["python3", "/usr/bin/python3", "python3.13", "python3.12", "python3.11"];
+    ["/usr/bin/python3", "python3", "python3.13", "python3.12", "python3.11"];
