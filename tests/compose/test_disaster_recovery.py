@@ -52,14 +52,17 @@ def examples(heading: str, page: str = "operation/disaster-recovery.md") -> list
 def bash(own: Deployment, folder: pathlib.Path, script: str) -> None:
     program = os.environ.get("MERIDIAN_COMPOSE", "docker compose")
     compose = f"""compose() {{ {program} -p {own.project} -f '{FILE}' "$@"; }}\n"""
-    subprocess.run(
+    done = subprocess.run(
         ["bash", "-e", "-o", "pipefail", "-c", compose + script],
         cwd=folder,
         env=own.environment,
         stdin=subprocess.DEVNULL,
+        stderr=subprocess.PIPE,
+        text=True,
         timeout=600,
-        check=True,
+        check=False,
     )
+    assert done.returncode == 0, f"{done.stderr[-700:]}\n{script}"
     own.containers.clear()
 
 

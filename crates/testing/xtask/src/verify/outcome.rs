@@ -45,6 +45,8 @@ pub(super) struct Findings {
     pub(super) counts: Counts,
     /// The messages of tests that could not run.
     pub(super) skipped: Vec<String>,
+    /// The name of each test that has failed, with its message.
+    pub(super) failures: Vec<String>,
     /// The name of each test, and its seconds.
     pub(super) times: Vec<(String, f64)>,
 }
@@ -90,12 +92,17 @@ impl Findings {
         Ok(Ending::of(succeeded))
     }
 
-    /// Adds the times of the tests in a JUnit report, and returns the tests.
+    /// Adds the times and failures of the tests in a JUnit report, and returns the tests.
     pub(super) fn read_report(&mut self, file: &Path) -> Result<Vec<Case>> {
         let text = std::fs::read_to_string(file)
             .with_context(|| format!("the runner has not written {}", file.display()))?;
         let cases = junit::cases(&text);
-        self.times.extend(cases.iter().map(|case| (case.name.clone(), case.seconds)));
+        for case in &cases {
+            self.times.push((case.name.clone(), case.seconds));
+            if let Some(message) = &case.failure {
+                self.failures.push(format!("FAILED: {}: {message}", case.name));
+            }
+        }
         Ok(cases)
     }
 
@@ -123,6 +130,7 @@ mod tests {
             name: "disk".to_owned(),
             seconds: 0.1,
             skip_message: message.map(str::to_owned),
+            failure: None,
         };
         let counts = Counts { passed: 2, failed: 0, skipped: 900 };
         let mut findings = Findings { counts, ..Findings::default() };

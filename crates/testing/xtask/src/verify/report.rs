@@ -58,7 +58,8 @@ fn remarks(step: &Step, outcome: &Outcome) -> Vec<String> {
         Ending::Failed => Some(format!("FAILED: {}. What to do: {}", step.name, step.advice)),
         Ending::Skipped(reason) => Some(format!("SKIPPED: {}: {reason}", step.name)),
     };
-    outcome.findings.skipped.iter().cloned().chain(of_step).collect()
+    let of_tests = outcome.findings.skipped.iter().chain(&outcome.findings.failures);
+    of_tests.cloned().chain(of_step).collect()
 }
 
 #[cfg(test)]
