@@ -80,8 +80,8 @@ def test_parameters(kms, key):
 
 
 def in_tier(spec, wrapping_spec, algorithm):
-    """A large wrapping key takes seconds. Each one is tried with every algorithm, but only two specs."""
-    is_quick = wrapping_spec == "RSA_2048" or spec in ("SYMMETRIC_DEFAULT", "ECC_NIST_P521")
+    """A large wrapping key takes seconds. Each one is tried with every algorithm, but only one spec."""
+    is_quick = wrapping_spec == "RSA_2048" or spec == "ECC_NIST_P521"
     return pytest.param(spec, wrapping_spec, algorithm, marks=[] if is_quick else [pytest.mark.long])
 
 
@@ -159,11 +159,15 @@ def test_algorithms_that_are_no_more_or_elsewhere(kms, spec, algorithm, wrapping
         parameters(kms, key["KeyId"], algorithm, wrapping_spec)
 
 
-WRONG_LENGTHS = [(spec, length) for spec, right in RAW.items() for length in (1, 16, 28, 31, 32, 33, 48, 64, 100) if length != right]
+WRONG_LENGTHS = [
+    pytest.param(spec, length, marks=[] if length in (31, 33) else [pytest.mark.long])
+    for spec, right in RAW.items()
+    for length in (1, 16, 28, 31, 32, 33, 48, 64, 100)
+    if length != right
+]
 
 
 @pytest.mark.parametrize(("spec", "length"), WRONG_LENGTHS)
-@pytest.mark.long
 def test_material_of_another_length(kms, spec, length):
     key = external(kms, spec)
     with refused("IncorrectKeyMaterialException"):

@@ -6,10 +6,9 @@ import pytest
 
 from key_import import new_material, parameters, wrap
 from kms_checks import refused, refused_soon
-
-WRAPPING = "RSA_AES_KEY_WRAP_SHA_256"
 from processes import wait_until
 
+WRAPPING = "RSA_AES_KEY_WRAP_SHA_256"
 STATES = ("Enabled", "Disabled", "PendingDeletion", "PendingReplicaDeletion", "PendingImport")
 
 # ok: succeeds. disabled, pending, not_pending, import, external: see REFUSALS. -: no key that has the operation is ever in the state.
@@ -113,23 +112,35 @@ REFUSALS = {
 }
 
 
+@pytest.fixture(scope="module")
+def unchanged():
+    """The subjects of the calls that change nothing, which can share them."""
+    return {}
+
+
 @pytest.mark.parametrize(("operation", "state", "cell"), CELLS)
-def test_operation_by_key_state(kms, operation, state, cell):
+def test_operation_by_key_state(kms, unchanged, operation, state, cell):
     kind = KINDS.get(operation, ("SYMMETRIC_DEFAULT", "ENCRYPT_DECRYPT"))
-    subject = Subject(kms, *kind, is_imported=operation in IMPORTS or state == "PendingImport")
-    subject.bring_into(state)
+    is_imported = operation in IMPORTS or state == "PendingImport"
+    is_read = operation in CRYPTOGRAPHY or operation.startswith(("Describe", "Get", "List"))
+    subjects = {} if cell == "ok" and not is_read else unchanged
+    if (kind, is_imported, state) not in subjects:
+        subject = Subject(kms, *kind, is_imported)
+        subject.bring_into(state)
+        subjects[kind, is_imported, state] = subject
+    subject = subjects[kind, is_imported, state]
     call = getattr(subject, operation)
     if cell == "ok":
         call()
         return
     code, words = REFUSALS[cell](state)
-    before = kms.describe_key(KeyId=subject.arn)["KeyMetadata"]
+    before = subject.kms.describe_key(KeyId=subject.arn)["KeyMetadata"]
     if operation in CRYPTOGRAPHY:
         refused_soon(code, f"{subject.arn} {words}", call)
     else:
         with refused(code, f"{subject.arn} {words}"):
             call()
-    assert kms.describe_key(KeyId=subject.arn)["KeyMetadata"] == before
+    assert subject.kms.describe_key(KeyId=subject.arn)["KeyMetadata"] == before
 
 
 class Subject:
