@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 
 use crate::{command, workspace};
 
@@ -65,10 +65,10 @@ fn apt() -> Command {
 }
 
 fn write_launcher(name: &str) -> Result<PathBuf> {
-    // In usr/bin, Chromium has a script that starts the one of the machine.
-    let folder = if name == "chromium-headless-shell" { "usr/lib/chromium" } else { "usr/bin" };
-    let program = root().join(folder).join(name);
-    ensure!(program.exists(), "Debian's package has no {name}");
+    // Chromium's folder is first, because its script in usr/bin starts the one of the machine.
+    let paths = ["usr/lib/chromium", "usr/bin", "usr/sbin"].map(|folder| root().join(folder));
+    let program = super::find_in(&paths, name);
+    let program = program.with_context(|| format!("Debian's package has no {name}"))?;
     // Without the option, this program loads the module from the folder of the machine.
     let module = library(super::SOFTHSM_MODULE).filter(|_| name == "softhsm2-util");
     let file = root().join(name);
