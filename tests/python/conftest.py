@@ -18,14 +18,15 @@ _ACCOUNTS = itertools.count(200_000_000_001)
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """One process runs all tests of a file, in their order.
+    """One process runs all tests of a file, in their order. Only slow ones are spread.
 
     Files with processes of their own are first, so that no idle cluster takes processor time from them.
     """
     shared = {item.path for item in items if "cluster" in item.fixturenames}
     items.sort(key=lambda item: item.path in shared)
     for item in items:
-        item.add_marker(pytest.mark.xdist_group(item.path.stem))
+        if not (item.get_closest_marker("slow") or item.get_closest_marker("timed")):
+            item.add_marker(pytest.mark.xdist_group(item.path.stem))
 
 
 @pytest.fixture(scope="session")

@@ -464,7 +464,7 @@ def test_nodes_enforce_rates_if_configured(own: OwnDeployment, own_account: str)
     wait_until(lambda: admitted(kms.describe_custom_key_stores, 6) < 6, "a throttled request")
 
 
-@pytest.mark.slow
+@pytest.mark.timed
 @pytest.mark.parametrize("nodes", [(2, 2, 2), (1, 2, 3)], ids=["one node", "all nodes"])
 def test_a_shared_rate_is_kept_within_ten_percent(
     own: OwnDeployment, own_account: str, nodes: tuple[int, ...]

@@ -255,7 +255,7 @@ def bucket(tmp_path: pathlib.Path) -> Iterator[str]:
         yield f"http://{address}"
 
 
-@pytest.mark.minio
+@pytest.mark.slow
 def test_scheduled_backups_of_several_parts_in_a_bucket(
     tmp_path: pathlib.Path, bucket: str
 ) -> None:

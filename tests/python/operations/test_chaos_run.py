@@ -15,18 +15,17 @@ from meridian_kms import Cluster
 import chaos_runs
 from chaos_runs import EXAMPLE_APPLICATIONS, EXAMPLES, ONE_REGION, python, rto_ms
 from own_deployment import meridian
-from own_regions import EU, US
+from own_regions import EU, US, WEST
 from processes import wait_until
 
-BUILT_IN = [
-    "leader-lost",
+BETWEEN_REGIONS = [
     "region-hangs",
     "region-isolated",
     "partial-partition",
     "slow-links",
     "throttled",
-    "random",
 ]
+BUILT_IN = {*BETWEEN_REGIONS, "region-lost", "leader-lost", "random"}
 
 SHORT = """
 duration = "4s"
@@ -60,7 +59,7 @@ def test_a_forced_promotion_in_a_partition_loses_changes(local, tmp_path):
     assert states <= {"PendingDeletion", "PendingReplicaDeletion"}
 
 
-@pytest.mark.slow
+@pytest.mark.timed
 def test_the_rto_agrees_with_an_independent_client(local, tmp_path):
     scenario = f"""
         duration = "9s"
@@ -131,7 +130,7 @@ def test_an_application_that_cannot_start_ends_the_run(local, tmp_path):
     assert report["steps"] == [] and "ModuleNotFoundError" in report["application"]["output"]
 
 
-@pytest.mark.slow
+@pytest.mark.timed
 @pytest.mark.parametrize(
     ("region", "verdict"),
     [(US, "Failed: ListKeys stopped working at"), (EU, "but the application used no Region")],
@@ -218,21 +217,42 @@ def test_the_scenario_of_the_guide_is_valid(tmp_path):
 
 
 def test_built_in_scenarios_are_listed():
-    assert set(json.loads(meridian("chaos", "list", "--json"))) == {*BUILT_IN, "region-lost"}
+    assert set(json.loads(meridian("chaos", "list", "--json"))) == BUILT_IN
     assert "[[steps]]" in meridian("chaos", "show", "random", "--seed=3")
     meridian("chaos", "run", "region_lost", fails="neither a file nor one of leader-lost")
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("scenario", BUILT_IN)
+@pytest.mark.parametrize(
+    ("scenario", "example"),
+    [
+        *((name, EXAMPLE_APPLICATIONS[0]) for name in BETWEEN_REGIONS),
+        ("region-lost", EXAMPLE_APPLICATIONS[1]),
+    ],
+)
+def test_an_example_survives_a_scenario_in_regions_of_one_node(tmp_path, scenario, example):
+    with Cluster([US, WEST, EU], virtual_clock=False) as cluster:
+        endpoint = f"--endpoint={cluster.endpoint_url}"
+        application = [sys.executable, EXAMPLES / example]
+        report = chaos_runs.run(tmp_path, scenario, endpoint, application=application)
+    assert report["violations"] == []
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        "leader-lost",
+        *(pytest.param(name, marks=pytest.mark.long) for name in [*BETWEEN_REGIONS, "random"]),
+    ],
+)
 def test_the_example_survives_a_built_in_scenario(tmp_path, scenario):
     application = [sys.executable, EXAMPLES / EXAMPLE_APPLICATIONS[0]]
     assert chaos_runs.run(tmp_path, scenario, application=application)["violations"] == []
 
 
-@pytest.mark.slow
-def test_only_an_application_with_a_second_region_survives_a_lost_one(tmp_path):
-    application = [sys.executable, EXAMPLES / EXAMPLE_APPLICATIONS[1]]
-    assert chaos_runs.run(tmp_path, "region-lost", application=application)["violations"] == []
+@pytest.mark.timed
+@pytest.mark.long
+def test_an_application_with_one_region_does_not_survive_its_loss(tmp_path):
     report = chaos_runs.run(tmp_path, "region-lost", application=python(ONE_REGION))
     assert report["verdict"].startswith("Failed: the application ended with exit code 1")

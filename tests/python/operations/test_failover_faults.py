@@ -22,6 +22,8 @@ OWNER, STANDBY, WITNESS = US, EU, WEST
 DIRECTIONS = list(itertools.permutations((OWNER, STANDBY, WITNESS), 2))
 CUTS = [cuts for count in range(7) for cuts in itertools.combinations(DIRECTIONS, count)]
 PARTS = 4
+# A cut that must cause no takeover, and one that must cause one.
+SAMPLE = [((OWNER, STANDBY),), ((OWNER, STANDBY), (WITNESS, OWNER))]
 LONGER_THAN_A_TAKEOVER = AFTER_SECONDS + 4
 
 
@@ -68,14 +70,17 @@ def survivor(cuts):
     return STANDBY if talk(STANDBY, WITNESS) else None
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("part", range(PARTS))
-def test_all_combinations_of_one_way_cuts(tmp_path, part):
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "combinations",
+    [SAMPLE, *(pytest.param(CUTS[part::PARTS], marks=pytest.mark.long) for part in range(PARTS))],
+)
+def test_one_way_cuts(tmp_path, combinations):
     with planned(tmp_path, plans=False) as cluster:
         owner = cluster.regions[0]
         enable(owner, STANDBY, WITNESS)
         workload = Workload(cluster.regions)
-        for cuts in CUTS[part::PARTS]:
+        for cuts in combinations:
             print(cuts, flush=True)
             before = cluster.takeovers()
             with checked(cluster, workload, protected=[owner]):
@@ -207,6 +212,15 @@ def random_round(cluster, workload, chance):
 
 
 @pytest.mark.slow
+def test_a_round_of_random_faults(tmp_path):
+    with planned(tmp_path) as cluster:
+        workload = Workload(cluster.regions)
+        with checked(cluster, workload):
+            random_round(cluster, workload, random.Random(1))
+
+
+@pytest.mark.slow
+@pytest.mark.long
 def test_random_faults(tmp_path):
     seed = int(os.environ.get("MERIDIAN_FAILOVER_SEED") or time.time())
     print(f"MERIDIAN_FAILOVER_SEED={seed}")

@@ -179,7 +179,7 @@ def test_the_fixture_fails_over_and_its_witness_is_a_target_of_faults():
         eventually(lambda: cluster.client("iam", EU).update_user(UserName="ann", NewPath="/moved/"))
 
 
-@pytest.mark.slow
+@pytest.mark.timed
 def test_the_scenario_of_a_lost_region_needs_no_promotion(tmp_path):
     application = [sys.executable, chaos_runs.EXAMPLES / chaos_runs.EXAMPLE_APPLICATIONS[0]]
     report = chaos_runs.run(tmp_path, "region-lost", "--failover", application=application)

@@ -61,6 +61,7 @@ def follow(local, headings):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_the_webhook_for_deletions(local):
     received = follow(local, ["Preparation", "A webhook for deletions", "Cleaning up"])
     assert len(set(received)) == 2, received

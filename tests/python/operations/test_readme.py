@@ -32,7 +32,7 @@ def test_encrypt_here_decrypt_there(tmp_path):
 
 
 @pytest.mark.parametrize(
-    "heading", [pytest.param("Test a failover", marks=pytest.mark.slow), "Measure replication"]
+    "heading", [pytest.param("Test a failover", marks=pytest.mark.timed), "Measure replication"]
 )
 def test_a_use_with_its_own_cluster(heading, tmp_path):
     check(Use.named(heading), Shell(tmp_path))

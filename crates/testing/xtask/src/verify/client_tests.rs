@@ -13,7 +13,6 @@ use crate::image::{self, Profile};
 use crate::{clients, command, packages, python, tools, workspace};
 
 const RUNBOOK: &str = "tests/compose/test_disaster_recovery.py";
-const INCIDENTS: &str = "tests/compose/test_incidents.py";
 const FAILOVER: &str = "tests/compose/test_automatic_failover.py";
 const README_USE: &str = "tests/compose/test_readme_use.py";
 const SCENARIOS: &str = "tests/compose/test_scenarios.py";
@@ -26,42 +25,45 @@ const KUBERNETES: [&str; 3] = [
 
 pub(super) fn python_clients(tier: Tier, findings: &mut Findings) -> Result<Ending> {
     tools::provide(&[&tools::SOFTHSM, &tools::OPENSC, &tools::STRACE]);
-    run_marked("not browser and not minio and not slow", tier, findings)
+    run(marked("not browser and not slow and not timed", tier)?, findings)
 }
 
 pub(super) fn browser(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    tools::provide(&[&tools::CHROMIUM]);
-    run_marked("browser", tier, findings)
-}
-
-pub(super) fn buckets(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    tools::provide(&[&tools::MINIO]);
-    run_marked("minio", tier, findings)
+    tools::provide(&[&tools::CHROMIUM, &tools::CHROMEDRIVER]);
+    run(marked("browser", tier)?, findings)
 }
 
 pub(super) fn slow_clients(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    tools::provide(&[&tools::SEAWEEDFS, &tools::HAPROXY]);
-    run_marked("slow", tier, findings)
+    tools::provide(&[&tools::MINIO, &tools::SEAWEEDFS, &tools::HAPROXY, &tools::SOFTHSM]);
+    let mut pytest = marked("slow", tier)?;
+    pytest.arg("--numprocesses=3"); // they mostly wait
+    run(pytest, findings)
 }
 
-/// Runs the tests of `tests/python` with these markers, which `pytest.ini` explains.
-fn run_marked(markers: &str, tier: Tier, findings: &mut Findings) -> Result<Ending> {
+pub(super) fn timed(tier: Tier, findings: &mut Findings) -> Result<Ending> {
+    run(marked("timed", tier)?, findings)
+}
+
+/// Returns pytest for the tests of `tests/python` with these markers, which `pytest.ini` explains.
+fn marked(markers: &str, tier: Tier) -> Result<Command> {
     let mut pytest = python::pytest("tests/python")?;
     let limit = if tier == Tier::Long { "" } else { " and not long" };
     pytest.args(["-m", &format!("{markers}{limit}")]);
-    run(pytest, findings)
+    Ok(pytest)
 }
 
 pub(super) fn programs(selection: clients::Selection, findings: &mut Findings) -> Result<Ending> {
     let results = clients::test_selection(selection, &Binaries::load()?.meridian)?;
-    *findings = Findings { counts: results.counts, skipped: results.skipped, times: results.times };
+    findings.counts = results.counts;
+    findings.skipped = results.skipped;
+    findings.times = results.times;
     Ok(Ending::of(findings.counts.failed == 0))
 }
 
 pub(super) fn compose(findings: &mut Findings) -> Result<Ending> {
     tools::provide(&[&tools::SOFTHSM, &tools::OPENSC]);
     let mut pytest = python::pytest("tests/compose")?;
-    for file in [RUNBOOK, INCIDENTS, FAILOVER, README_USE, SCENARIOS] {
+    for file in [RUNBOOK, FAILOVER, README_USE, SCENARIOS] {
         pytest.args(["--ignore", file]);
     }
     run_with_image(pytest, findings)
@@ -71,18 +73,14 @@ pub(super) fn runbook(findings: &mut Findings) -> Result<Ending> {
     run_with_image(python::pytest(RUNBOOK)?, findings)
 }
 
-pub(super) fn incidents(findings: &mut Findings) -> Result<Ending> {
-    run_with_image(python::pytest(INCIDENTS)?, findings)
-}
-
-pub(super) fn compose_failover(findings: &mut Findings) -> Result<Ending> {
-    run_with_image(python::pytest(FAILOVER)?, findings)
+pub(super) fn compose_uses(findings: &mut Findings) -> Result<Ending> {
+    let mut pytest = python::pytest(README_USE)?;
+    pytest.args([FAILOVER, "--numprocesses=1"]); // one set of containers at a time
+    run_with_image(pytest, findings)
 }
 
 pub(super) fn compose_scenarios(findings: &mut Findings) -> Result<Ending> {
-    let mut pytest = python::pytest(SCENARIOS)?;
-    pytest.arg(README_USE);
-    run_with_image(pytest, findings)
+    run_with_image(python::pytest(SCENARIOS)?, findings)
 }
 
 fn run_with_image(mut pytest: Command, findings: &mut Findings) -> Result<Ending> {

@@ -11,9 +11,9 @@ pub(super) enum Tier {
     Quick,
     /// Needs no Docker, browser, root or large download.
     Standard,
-    /// Needs one of those. CI runs it after the standard tier.
+    /// Needs one of those, or waits for long faults. CI runs it after the standard tier.
     Extended,
-    /// Takes too long for CI.
+    /// More seeds, cases and client programs, optimized builds, and old releases.
     Long,
 }
 
