@@ -1,9 +1,6 @@
 """STS: roles assumed within an account and across accounts, session tokens, presigned requests - with boto3, and the AWS CLI."""
 
 import json
-import os
-import subprocess
-import sys
 import urllib.error
 import urllib.request
 
@@ -254,27 +251,9 @@ def test_a_presigned_request_tells_who_signed_it(cluster, client_for, alice, acc
 def aws(cluster, tmp_path):
     """Runs `aws ...` with these credentials and returns its parsed output, or the text of its error."""
 
-    def run(credentials, *arguments, region=REGIONS[0], fails=False):
-        environment = {
-            "PATH": os.environ["PATH"],
-            "HOME": str(tmp_path),
-            "AWS_ACCESS_KEY_ID": credentials["AccessKeyId"],
-            "AWS_SECRET_ACCESS_KEY": credentials["SecretAccessKey"],
-            "AWS_EC2_METADATA_DISABLED": "true",
-            "NO_PROXY": "127.0.0.1",
-        }
-        if "SessionToken" in credentials:
-            environment["AWS_SESSION_TOKEN"] = credentials["SessionToken"]
-        command = [sys.executable, "-m", "awscli", "--endpoint-url", cluster.gateway, "--region", region, "--output", "json"]
-        done = subprocess.run(
-            command + list(arguments), env=environment, cwd=tmp_path, stdin=subprocess.DEVNULL, capture_output=True,
-            text=True, timeout=120, check=False,
-        )
-        if fails:
-            assert done.returncode != 0, done.stdout
-            return done.stderr
-        assert done.returncode == 0, done.stderr
-        return json.loads(done.stdout) if done.stdout.strip() else None
+    def run(credentials, *arguments, **options):
+        key = aws_clients.session_key(credentials)
+        return aws_clients.cli(cluster.gateway, tmp_path, key, *arguments, **options)
 
     return run
 

@@ -1,13 +1,11 @@
 """The AWS CLI, unmodified, with nothing but an endpoint and credentials."""
 
 import base64
-import json
-import os
-import subprocess
-import sys
+import functools
 
 import pytest
 
+from aws_clients import cli
 from local_cluster import catch_up
 
 ACCOUNT = "111122223333"
@@ -16,28 +14,7 @@ ACCOUNT = "111122223333"
 @pytest.fixture
 def aws(cluster, tmp_path):
     """Runs `aws ...` in an empty home and returns its parsed output, or the text of its error."""
-
-    def run(*arguments, region="us-east-1", fails=False):
-        environment = {
-            "PATH": os.environ["PATH"],
-            "HOME": str(tmp_path),
-            "AWS_ACCESS_KEY_ID": ACCOUNT,
-            "AWS_SECRET_ACCESS_KEY": "test",
-            "AWS_EC2_METADATA_DISABLED": "true",
-            "NO_PROXY": "127.0.0.1",
-        }
-        command = [sys.executable, "-m", "awscli", "--endpoint-url", cluster.gateway, "--region", region, "--output", "json"]
-        done = subprocess.run(
-            command + list(arguments), env=environment, cwd=tmp_path, stdin=subprocess.DEVNULL, capture_output=True,
-            text=True, timeout=120, check=False,
-        )
-        if fails:
-            assert done.returncode != 0, done.stdout
-            return done.stderr
-        assert done.returncode == 0, done.stderr
-        return json.loads(done.stdout) if done.stdout.strip() else None
-
-    return run
+    return functools.partial(cli, cluster.gateway, tmp_path, (ACCOUNT, "test"))
 
 
 def test_who_am_i(aws):

@@ -1,5 +1,10 @@
-"""Makes the boto3 clients of the tests."""
+"""Makes the boto3 clients of the tests, and runs the AWS CLI."""
 
+import json
+import os
+import pathlib
+import subprocess
+import sys
 from collections.abc import Sequence
 from typing import Any
 
@@ -32,3 +37,36 @@ def session_key(credentials: dict[str, str]) -> list[str]:
     """The key for `client` in the credentials that STS or IAM has returned."""
     names = ("AccessKeyId", "SecretAccessKey", "SessionToken")
     return [credentials[name] for name in names if name in credentials]
+
+
+def cli(
+    url: str,
+    home: pathlib.Path,
+    key: Sequence[str],
+    *arguments: str,
+    region: str = "us-east-1",
+    fails: bool = False,
+) -> Any:
+    """Runs `aws ...`, and returns its parsed output. With `fails`, returns its error instead."""
+    environment = {
+        "PATH": os.environ["PATH"],
+        "HOME": str(home),
+        "AWS_EC2_METADATA_DISABLED": "true",
+        "NO_PROXY": "127.0.0.1",
+    }
+    environment.update(zip(map(str.upper, KEY_NAMES), key, strict=False))
+    options = [f"--endpoint-url={url}", f"--region={region}", "--output=json"]
+    done = subprocess.run(
+        [sys.executable, "-m", "awscli", *options, *arguments],
+        env=environment,
+        cwd=home,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=False,
+    )
+    assert (done.returncode != 0) == fails, done.stdout + done.stderr
+    if fails:
+        return done.stderr
+    return json.loads(done.stdout) if done.stdout.strip() else None
