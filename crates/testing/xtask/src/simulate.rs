@@ -4,8 +4,8 @@
 //! operator a test of `state`, and that of one Raft group a test of `consensus`. `cargo verify`
 //! runs all three.
 //!
-//! This task chooses the seeds and builds the tests with optimizations. Overflow checks and debug
-//! assertions stay enabled.
+//! This task chooses the seeds and builds the tests with optimizations. Overflow checks, and the
+//! debug assertions of our own crates, stay enabled.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -64,7 +64,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         .args(["--package", "meridian-consensus", "--test", "group_simulation"])
         // This package has no such test, so nothing of it is built. But Cargo then selects the same
         // features of shared dependencies as in other builds.
-        .args(["--package", "meridian"])
+        .args(["--package", "meridian", crate::image::TEST_FEATURES])
         .args(OPTIMIZED.iter().flat_map(|name| {
             ["--config".to_owned(), format!("profile.dev.package.{name}.opt-level=3")]
         }))
