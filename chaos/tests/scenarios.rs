@@ -18,7 +18,11 @@ async fn run(scenario: Scenario, settings: Vec<(&'static str, &'static str)>) ->
 /// Returns the path of `meridian`, which a build of the workspace creates.
 fn binary() -> PathBuf {
     let binary = Path::new(env!("CARGO_BIN_EXE_meridian-chaos")).with_file_name("meridian");
-    assert!(binary.exists(), "{} is missing: cargo build --package meridian --features test-features", binary.display());
+    assert!(
+        binary.exists(),
+        "{} is missing: cargo build --package meridian --features test-features",
+        binary.display()
+    );
     binary
 }
 

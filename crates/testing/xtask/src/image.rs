@@ -14,7 +14,7 @@ use crate::{command, hsm_agent, workspace};
 /// The build profile of the binary, and the name of the image.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Profile of the binary: `release`, or `dev` to use the binary of the tests.
+    /// Profile of the binary: `release` for that of the packages, or `dev` for that of the tests.
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     pub(crate) profile: Profile,
     /// Name and tag of the image.
