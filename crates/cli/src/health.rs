@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
 use http::{Method, StatusCode};
-use meridian_client::{Endpoint, Url, authorities, send_once};
+use meridian_client::{Endpoint, Stream, Url, authorities, send_once};
 use meridian_node::config::{NodeConfig, USUAL_FILE};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
@@ -42,26 +42,46 @@ pub(crate) fn check(arguments: &HealthArguments) -> Result<Output> {
     let url = arguments.url.clone().map_or_else(local_url, Ok)?;
     let parsed = Url::parse(&url).with_context(|| format!("the URL {url} is not valid"))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let response = runtime.block_on(fetch(arguments, &parsed));
+    let checked = runtime.block_on(require_ok(arguments, &parsed));
     runtime.shutdown_background(); // a lookup may still wait for a silent name server
-    let (status, body) = response?;
-    ensure!(status == StatusCode::OK, "HTTP/1.1 {status}\n{}", String::from_utf8_lossy(&body));
+    checked?;
     Output::new(&json!({"url": url, "isReady": true}), "")
 }
 
-async fn fetch(arguments: &HealthArguments, url: &Url) -> Result<(StatusCode, Vec<u8>)> {
+async fn require_ok(arguments: &HealthArguments, url: &Url) -> Result<()> {
     let addresses = meridian_system::dns::resolve(url.bare_host(), url.port).await;
     let addresses = addresses.with_context(|| format!("resolving {}", url.authority))?;
     let tls = url.is_tls().then(|| client_config(arguments, &addresses)).transpose()?;
-    let endpoint = Endpoint::with_tls(url, tls.map(Arc::new))?.at(addresses);
-    let stream = timeout(TIMEOUT, endpoint.connect()).await;
-    let stream = stream.with_context(|| format!("connecting to {}", url.authority))??;
+    let endpoint = Endpoint::with_tls(url, tls.map(Arc::new))?;
+    let stream = connect(&endpoint, url, &addresses).await?;
     let request = endpoint.request(Method::GET, url.path.clone().into(), Vec::new());
-    let exchange = async {
-        let response = send_once(stream, request).await?;
-        anyhow::Ok((response.status, response.bytes(ANSWER_BYTES_MAX).await?.into()))
-    };
-    timeout(TIMEOUT, exchange).await.context("reading the response")?
+    let response = timeout(TIMEOUT, send_once(stream, request)).await;
+    let response = response.context("reading the response")??;
+    let status = response.status;
+    if status == StatusCode::OK {
+        return Ok(());
+    }
+    // The body only explains the status, so an error in it must not hide that.
+    let body = timeout(TIMEOUT, response.bytes(ANSWER_BYTES_MAX)).await;
+    let body = body.ok().and_then(Result::ok).unwrap_or_default();
+    bail!("HTTP/1.1 {status}\n{}", String::from_utf8_lossy(&body))
+}
+
+/// Gives each address its own time, because a firewall may drop the packets for one of them.
+async fn connect(
+    endpoint: &Endpoint,
+    url: &Url,
+    addresses: &[SocketAddr],
+) -> Result<Box<dyn Stream>> {
+    let mut first_error = None;
+    for address in addresses {
+        let stream = timeout(TIMEOUT, endpoint.clone().at(vec![*address]).connect()).await;
+        match stream.with_context(|| format!("connecting to {}", url.authority)).flatten() {
+            Ok(stream) => return Ok(stream),
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
+    }
+    Err(first_error.unwrap_or_else(|| anyhow!("{} has no address", url.authority)))
 }
 
 /// Returns the URL of the readiness check of the server on this machine.

@@ -9,6 +9,7 @@ import subprocess
 import pytest
 
 from local_cluster import free_ports
+from loopback_servers import Response, Server
 from own_deployment import REGION, deployed, meridian, run
 from processes import wait_until
 from released_commands import Operator
@@ -182,3 +183,10 @@ def test_a_reader_that_stops_early_is_no_error():
     done = subprocess.run(command, stdout=writer, stderr=subprocess.PIPE, timeout=60, check=False)
     os.close(writer)
     assert (done.returncode, done.stderr) == (0, b"")
+
+
+@pytest.mark.parametrize(("status", "error"), [(200, None), (503, "503 Service Unavailable")])
+def test_health_follows_the_status_of_a_long_response(status, error):
+    with Server() as server:
+        server.answer = lambda _: Response(status, "x" * 100_000)
+        meridian("health", f"--url={server.url}", fails=error)
