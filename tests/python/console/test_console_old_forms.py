@@ -65,3 +65,15 @@ def test_the_commands_keep_a_grant_whose_replacement_is_refused(console):
     with pytest.raises(AssertionError, match="InvalidArnException"):
         run_commands(page.folder, "set +e\n" + page.text("[data-command] pre"))
     assert len(kms.list_grants(KeyId=key)["Grants"]) == 1
+
+
+def test_an_empty_state_does_not_enable_a_rule(console):
+    dev, page = console
+    events = dev.client("events")
+    events.put_rule(Name="off", EventPattern=PATTERN, State="DISABLED")
+    page.open("events/rules/off?action=edit")
+    empty = "for (const field of document.querySelectorAll('[name=State], [name=State] option'))"
+    page.driver.execute_script(f"{empty} if (!field.options) field.value = ''")
+    page.submit()
+    assert page.mistake()
+    assert events.describe_rule(Name="off")["State"] == "DISABLED"

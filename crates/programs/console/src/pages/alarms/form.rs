@@ -162,8 +162,9 @@ fn condition_fields(alarm: &Alarm) -> [Field; 6] {
 fn settings_in(values: &Values, former: &AlarmSettings) -> Result<AlarmSettings, FieldError> {
     let watched = if values.text("kind") == "queries" {
         let queries = serde_json::from_str::<Vec<Query>>(values.text("Metrics"));
-        let field_error =
-            |error| FieldError::new("Metrics", format!("This is no list in JSON: {error}."));
+        let field_error = |error| {
+            FieldError::new("Metrics", format!("This must be a JSON list of queries: {error}."))
+        };
         AlarmSettings { metrics: Some(queries.map_err(field_error)?), ..AlarmSettings::default() }
     } else {
         of_metric(values, former)?
@@ -173,7 +174,7 @@ fn settings_in(values: &Values, former: &AlarmSettings) -> Result<AlarmSettings,
     Ok(AlarmSettings {
         alarm_description: values.owned("AlarmDescription"),
         comparison_operator: values.text("ComparisonOperator").to_owned(),
-        treat_missing_data: values.owned("TreatMissingData"),
+        treat_missing_data: Some(values.text("TreatMissingData").to_owned()),
         evaluate_low_sample_count_percentile: former.evaluate_low_sample_count_percentile.clone(),
         evaluation_periods: values.number("EvaluationPeriods")?.unwrap_or_default(),
         datapoints_to_alarm: values.number("DatapointsToAlarm")?,

@@ -78,7 +78,7 @@ fn edit(context: &RequestContext, rule: &Rule) -> Action {
             role_arn: former.role_arn.clone(),
             description: values.owned("Description"),
             event_pattern: values.text("EventPattern").into(),
-            state: values.owned("State"),
+            state: Some(values.text("State").to_owned()),
         };
         Ok(Plan::call(context, Call::of(request), "The rule is changed."))
     };

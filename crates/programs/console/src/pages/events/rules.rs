@@ -119,7 +119,7 @@ fn plan(context: &RequestContext, values: &Values) -> Result<Plan, FieldError> {
         name: name.into(),
         description: values.owned("Description"),
         event_pattern: pattern,
-        state: values.owned("State"),
+        state: Some(values.text("State").to_owned()),
         role_arn: None,
     };
     let target = |(arn, number): (&str, u32)| Target {
