@@ -80,8 +80,8 @@ def test_parameters(kms, key):
 
 
 def in_tier(spec, wrapping_spec, algorithm):
-    """A large wrapping key takes seconds. Each one is tried with every algorithm, but only one spec."""
-    is_quick = wrapping_spec == "RSA_2048" or spec == "ECC_NIST_P521"
+    """A large wrapping key takes seconds. Each one is tried with every algorithm, but only two specs."""
+    is_quick = wrapping_spec == "RSA_2048" or spec in ("SYMMETRIC_DEFAULT", "ECC_NIST_P521")
     return pytest.param(spec, wrapping_spec, algorithm, marks=[] if is_quick else [pytest.mark.long])
 
 
