@@ -318,7 +318,10 @@ def browser(
     url: str, folder: pathlib.Path, view: View = VIEWS[0], *options: str
 ) -> Iterator[Browser]:
     """Starts Chromium for the console at `url`. The test is skipped without it."""
-    program, driver_program = shutil.which("chromium-headless-shell"), shutil.which("chromedriver")
+    # The driver would end only Debian's script in /usr/bin, and leave the browser running.
+    places = f"/usr/lib/chromium:{os.environ['PATH']}"
+    program = shutil.which("chromium-headless-shell", path=places)
+    driver_program = shutil.which("chromedriver")
     if program is None or driver_program is None:
         pytest.skip("install the packages chromium-headless-shell and chromium-driver")
     settings = webdriver.ChromeOptions()
