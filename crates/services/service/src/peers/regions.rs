@@ -77,8 +77,8 @@ impl AskHandler for Services {
         question: Bytes,
     ) -> BoxFuture<'a, Result<Bytes, CannotAnswer>> {
         Box::pin(async move {
-            // The response is only a preliminary check. The state machine checks everything again when
-            // it applies the message.
+            // The response is only a preliminary check. The state machine checks everything again
+            // when it applies the message.
             self.node.group().read_barrier(read_deadline()).await.map_err(|_| CannotAnswer)?;
             if let Some(answer) = self.admin.answer_for_operator(from, &question).await {
                 return Ok(answer);

@@ -65,7 +65,8 @@ mod tests {
                 <system-err>SKIPPED: it&apos;s not permitted
             </system-err></testcase>
             <testcase name="two" classname="meridian" time="2">
-                <failure message="1 &lt; 0&#10;here"/><system-out>SKIPPED: a part</system-out></testcase>"#;
+                <failure message="1 &lt; 0&#10;here"/>
+                <system-out>SKIPPED: a part</system-out></testcase>"#;
         let case = |name: &str, seconds, message: Option<&str>| Case {
             name: name.to_owned(),
             seconds,
