@@ -129,7 +129,7 @@ def test_lost_nodes_that_return_after_a_recovery_stop(tmp_path):
         meridian(*recover, fails="add --restart")
         meridian(*recover, "--restart", fails="needs no recovery")
         us.set_aside("lost", 2, 3)
-        wait_until(lambda: us.status()["leader"] is None, "the loss of the leader")
+        # At once, while the status of node 1 still names a leader.
         meridian(*recover[:-1], "--restart", fails="Add --yes")
         assert "This node starts again" in meridian(*recover, "--restart")
         us.await_ready()

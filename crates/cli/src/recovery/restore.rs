@@ -120,7 +120,10 @@ async fn pause(client: &AdminClient, config: &NodeConfig) -> Result<()> {
     let status = client.call(None, calls::GetStatus).await?;
     let is_refused = status.nodes.len() > 1 || config.peer_regions.is_empty();
     if let Some(leader) = status.leader.filter(|_| is_refused) {
-        anyhow::bail!(
+        let voters = status.nodes.into_iter().filter(|member| member.is_voter);
+        let voters = voters.map(|member| (member.node, member.address)).collect();
+        ensure!(
+            !meridian_recovery::reaches_majority(config, &voters).await?,
             "node {leader} leads a majority, so the Region needs no recovery. If the status \
              demands one, stop all nodes first"
         );

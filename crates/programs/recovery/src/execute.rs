@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use meridian_consensus::probe;
+use meridian_consensus::{PeerData, probe};
 use meridian_model::{Clock, NodeId, NodeName};
 use meridian_node::config::NodeConfig;
 use meridian_node::seal;
+use meridian_state::RegionState;
 use meridian_storage::{DataDir, StoppedNode, StorageError, Survivor};
 use meridian_system::SystemClock;
 use serde::Serialize;
@@ -142,13 +143,36 @@ impl LockedNode {
 
 /// Asks the configured nodes, and the voters that `survivor` knows.
 pub(crate) async fn running(config: &NodeConfig, survivor: Option<&Survivor>) -> Result<Running> {
-    let stored = survivor.iter().flat_map(|survivor| &survivor.voters);
+    match survivor {
+        Some(survivor) => ask(config, &survivor.voters, Some(&survivor.state)).await,
+        None => ask(config, &BTreeMap::new(), None).await,
+    }
+}
+
+/// Asks the other `voters`, and returns whether those that still have data make a majority with
+/// this node. The node's own status shows a lost majority only after a few seconds.
+///
+/// # Errors
+/// If the node's certificate or cluster ID cannot be read.
+pub async fn reaches_majority(config: &NodeConfig, voters: &BTreeMap<u64, String>) -> Result<bool> {
+    let running = ask(config, voters, None).await?;
+    let has_data =
+        |node: &&u64| running.get(&NodeId(**node)).is_some_and(|data| *data != PeerData::Empty);
+    let left = 1 + voters.keys().filter(has_data).count();
+    Ok(left * 2 > voters.len())
+}
+
+async fn ask(
+    config: &NodeConfig,
+    voters: &BTreeMap<u64, String>,
+    own: Option<&RegionState>,
+) -> Result<Running> {
     let mut addresses: BTreeMap<NodeId, String> =
-        stored.map(|(node, address)| (NodeId(*node), address.clone())).collect();
+        voters.iter().map(|(node, address)| (NodeId(*node), address.clone())).collect();
     addresses.extend(config.member_addresses());
     let tls = config.peer_tls().map_err(RecoveryError::configuration)?;
     let cluster_id = config.cluster_id().map_err(RecoveryError::configuration)?.into();
-    Ok(probe(tls, addresses, survivor.map(|survivor| &survivor.state), &cluster_id).await)
+    Ok(probe(tls, addresses, own, &cluster_id).await)
 }
 
 /// Returns whether a process has the data of the node open.
