@@ -25,6 +25,29 @@ pub(crate) fn cargo() -> Command {
     command(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
 
+/// Returns the same command in a network of its own, which has only a loopback interface. Returns
+/// `None` if this machine or user cannot make one.
+pub(crate) fn in_own_network(original: &Command) -> Option<Command> {
+    let unshare = || {
+        let mut unshare = command("unshare");
+        let script = r#"PATH=$PATH:/usr/sbin ip link set lo up && exec "$@""#;
+        unshare.args(["--net", "--map-root-user", "sh", "-c", script, "sh"]);
+        unshare
+    };
+    if !succeeds_silently(unshare().arg("true")) {
+        return None;
+    }
+    let mut isolated = unshare();
+    isolated.arg(original.get_program()).args(original.get_args());
+    for (name, value) in original.get_envs() {
+        match value {
+            Some(value) => isolated.env(name, value),
+            None => isolated.env_remove(name),
+        };
+    }
+    Some(isolated)
+}
+
 /// Runs a command with its output on the terminal. Returns whether it succeeded.
 pub(crate) fn succeeds(command: &mut Command) -> Result<bool> {
     let status =

@@ -30,7 +30,14 @@ pub(super) fn python_clients(tier: Tier, findings: &mut Findings) -> Result<Endi
 
 pub(super) fn browser(tier: Tier, findings: &mut Findings) -> Result<Ending> {
     tools::provide(&[&tools::CHROMIUM, &tools::CHROMEDRIVER]);
-    run(marked("browser", tier)?, findings)
+    let pytest = marked("browser", tier)?;
+    // Chromium cancels its requests whenever an address of the machine changes, and other steps
+    // start containers all the time.
+    let pytest = command::in_own_network(&pytest).unwrap_or_else(|| {
+        println!("no network namespace is available, so a starting container may fail a test");
+        pytest
+    });
+    run(pytest, findings)
 }
 
 pub(super) fn slow_clients(tier: Tier, findings: &mut Findings) -> Result<Ending> {
