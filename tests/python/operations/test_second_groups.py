@@ -1,10 +1,17 @@
 """Restores, recoveries and starts without data, after which a Region could exist twice."""
 
+import datetime
 import json
 import shutil
+import signal
 
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import serialization
+
+from local_cluster import free_ports
 from own_deployment import join, meridian
-from own_regions import EU, US, WEST, linked
+from own_regions import EU, US, WEST, initialized, linked
 from processes import wait_until
 
 ADMIT = ("region", "admit", "--yes")
@@ -150,6 +157,94 @@ def test_lost_nodes_that_return_after_a_recovery_stop(tmp_path):
         us.start(1)
         us.await_voters(1, 2, 3)
         us.assert_decrypts(message)
+
+
+def test_edited_addresses_do_not_hide_a_majority(tmp_path):
+    with linked(tmp_path, (US,), nodes=3) as [us]:
+        message = us.message()
+        us.configure(f'[admin]\nsocket = "{us.folder}/1.sock"')
+        # The operator prepares a move of the other nodes, and has not reloaded the file yet.
+        file, unused = us.file("meridian.toml"), free_ports(1)
+        for node in (2, 3):
+            file.write_text(file.read_text().replace(us.address(node), f"127.0.9.{node}:{unused}"))
+        recover = ("node", "recover", us.config(), "--yes")
+
+        meridian(*recover, "--restart", fails="needs no recovery")
+        us.kill(1)
+        meridian(*recover, fails="3 of 3 nodes have their data")
+
+        for node in (2, 3):
+            us.assert_decrypts(message, node)
+
+
+def test_a_running_node_is_recovered_while_the_others_hang(tmp_path):
+    with linked(tmp_path, (US,), nodes=3) as [us]:
+        message = us.message()
+        us.configure(f'[admin]\nsocket = "{us.folder}/1.sock"')
+        for node in (2, 3):
+            us.processes[node].send_signal(signal.SIGSTOP)
+
+        meridian("node", "recover", us.config(), "--restart", "--yes")
+
+        us.await_ready()
+        us.await_voters(1)
+        us.assert_decrypts(message)
+
+
+def expire_certificate(region, _):
+    file = region.file("node.pem")
+    valid = x509.load_pem_x509_certificate(file.read_bytes())
+    authority = serialization.load_pem_private_key((region.files / "ca/ca.key").read_bytes(), None)
+    end = datetime.datetime.now(datetime.UTC) - datetime.timedelta(days=1)
+    expired = x509.CertificateBuilder(
+        valid.issuer,
+        valid.subject,
+        valid.public_key(),
+        valid.serial_number,
+        end - datetime.timedelta(days=1),
+        end,
+        list(valid.extensions),
+    ).sign(authority, valid.signature_hash_algorithm)
+    file.write_bytes(expired.public_bytes(serialization.Encoding.PEM))
+
+
+def use_certificates_of_another_deployment(region, folder):
+    folder.mkdir()
+    [other] = initialized(folder, (US,), nodes=3, admin="")
+    for name in ("ca.pem", "node.pem", "node.key", "region.pem", "region.key"):
+        shutil.copy(other.file(name), region.file(name))
+
+
+def use_certificate_of_node_2(region, _):
+    for name in ("node.pem", "node.key"):
+        shutil.copy(region.file(name, 2), region.file(name))
+
+
+@pytest.mark.parametrize(
+    ("mistake", "error"),
+    [
+        (expire_certificate, "node 2 can't be asked"),
+        (use_certificates_of_another_deployment, "node 2 can't be asked"),
+        (use_certificate_of_node_2, "but the certificate in [tls] is for"),
+    ],
+)
+def test_nodes_do_not_count_as_lost_because_of_a_certificate(tmp_path, mistake, error):
+    with linked(tmp_path, (US,), nodes=3) as [us]:
+        us.kill(1)
+        mistake(us, tmp_path / "other")
+
+        meridian("node", "recover", us.config(), "--yes", fails=error)
+
+
+def test_the_last_node_is_not_stopped_if_it_could_not_start_again(tmp_path):
+    with linked(tmp_path, (US,), nodes=3) as [us]:
+        us.configure(f'[admin]\nsocket = "{us.folder}/1.sock"')
+        us.lose(2, 3)
+        expire_certificate(us, tmp_path)
+
+        meridian("node", "recover", us.config(), "--restart", "--yes", fails="would not start")
+
+        assert us.status()["region"] == US
 
 
 def test_only_a_restore_that_replaces_the_region_is_admitted(tmp_path):

@@ -4,10 +4,9 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use meridian_admin::{AdminClient, NodeAddress};
 use meridian_api_types::admin::calls;
-use meridian_model::{NodeId, NodeName};
 use meridian_node::config::NodeConfig;
 use meridian_node::maintenance::Maintenance;
 use meridian_recovery::{NewGroup, OtherCopy, Preview, Started, Trails};
@@ -20,6 +19,8 @@ use crate::output::{Confirmation, Console, Output, progress};
 
 /// Time in which a node ends its requests and closes its data.
 const STOP_TIME: Duration = Duration::from_mins(1);
+/// Number of election timeouts for which a running node must have no leader before its recovery.
+const ELECTIONS_TO_WATCH: u32 = 4;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RecoverArguments {
@@ -77,8 +78,7 @@ struct Report<'a> {
 
 impl NodeArguments {
     fn trails(&self, config: &NodeConfig) -> Trails {
-        let name = NodeName { region: config.node.region.clone(), node: NodeId(config.node.id) };
-        let own = config.audit.trail(&name, &config.node.data_dir).directory;
+        let own = meridian_recovery::own_trail(config).directory;
         Trails { given: self.audit_trail.clone(), own: (!self.ignore_own_trail).then_some(own) }
     }
 }
@@ -117,16 +117,10 @@ pub(crate) async fn recover(arguments: &RecoverArguments, console: Console) -> R
 
 /// Makes a running node close its data. It starts again when the maintenance ends.
 async fn pause(client: &AdminClient, config: &NodeConfig) -> Result<()> {
+    config.check_certificates().context("the node would not start again")?;
     let status = client.call(None, calls::GetStatus).await?;
-    let is_refused = status.nodes.len() > 1 || config.peer_regions.is_empty();
-    if let Some(leader) = status.leader.filter(|_| is_refused) {
-        let voters = status.nodes.into_iter().filter(|member| member.is_voter);
-        let voters = voters.map(|member| (member.node, member.address)).collect();
-        ensure!(
-            !meridian_recovery::reaches_majority(config, &voters).await?,
-            "node {leader} leads a majority, so the Region needs no recovery. If the status \
-             demands one, stop all nodes first"
-        );
+    if status.nodes.len() > 1 || config.peer_regions.is_empty() {
+        require_no_leader(client, config).await?;
     }
 
     progress("Stopping the node");
@@ -134,6 +128,23 @@ async fn pause(client: &AdminClient, config: &NodeConfig) -> Result<()> {
     let started = Instant::now();
     while meridian_recovery::is_in_use(config) && started.elapsed() < STOP_TIME {
         tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    Ok(())
+}
+
+/// Fails unless the running node stays without a leader for longer than an election takes.
+async fn require_no_leader(client: &AdminClient, config: &NodeConfig) -> Result<()> {
+    let election = Duration::from_millis(config.raft.election_timeout_ms_max);
+    // The status still names a leader for two election timeouts after the majority is lost.
+    tokio::time::sleep(election.saturating_mul(2)).await;
+    for _ in 0..ELECTIONS_TO_WATCH {
+        tokio::time::sleep(election).await;
+        if let Some(leader) = client.call(None, calls::GetStatus).await?.leader {
+            bail!(
+                "node {leader} leads a majority, so the Region needs no recovery. If the status \
+                 demands one, stop all nodes first"
+            );
+        }
     }
     Ok(())
 }

@@ -60,6 +60,13 @@ pub enum Refusal {
     /// This other node runs with data.
     #[error("node {0} of this Region runs and has data; stop all nodes of the Region first")]
     NodeRuns(NodeId),
+    /// This other node runs, and may have data.
+    #[error(
+        "node {0} can't be asked for its data, although a server runs at its address. It may have \
+         keys that this node lacks, so check that both have valid certificates of the same \
+         authority. If that server is not node {0}, correct the address under [[members]]"
+    )]
+    UnknownData(NodeId),
     /// The node has nothing to recover.
     #[error("this node has no data; use another one, or `meridian node restore`")]
     NoData,
@@ -216,6 +223,7 @@ pub(crate) fn region_is_lost(
     for (node, data) in running {
         match data {
             PeerData::Empty => {}
+            PeerData::Unknown => return Err(Refusal::UnknownData(*node)),
             PeerData::Until(..) | PeerData::OtherGroup | PeerData::Unrelated => {
                 return Err(Refusal::NodeRuns(*node));
             }
@@ -254,6 +262,7 @@ pub(crate) fn has_newest_data(last: (u64, u64), running: &Running) -> Result<(),
         match *data {
             PeerData::OtherGroup => return Err(Refusal::OtherGroup(*node)),
             PeerData::Unrelated => return Err(Refusal::NodeRuns(*node)),
+            PeerData::Unknown => return Err(Refusal::UnknownData(*node)),
             PeerData::Until(term, index) if (term, index) > last => {
                 return Err(Refusal::NewerData(*node));
             }
@@ -282,9 +291,13 @@ pub(crate) fn other_copy(
 ) -> Result<OtherCopy, Refusal> {
     let mut others = voters.iter().filter(|node| **node != own).peekable();
     let has_all = |data: &PeerData| match *data {
-        PeerData::Empty | PeerData::Unrelated => false,
+        PeerData::Empty | PeerData::Unrelated | PeerData::Unknown => false,
         PeerData::Until(term, index) => Some((term, index)) >= last,
         PeerData::OtherGroup => true,
+    };
+    let has_some = |data: &PeerData| match *data {
+        PeerData::Empty | PeerData::Unknown => false,
+        PeerData::Until(..) | PeerData::OtherGroup | PeerData::Unrelated => true,
     };
     if others.peek().is_none() {
         Err(Refusal::OnlyNode(own.0))
@@ -292,7 +305,7 @@ pub(crate) fn other_copy(
         Err(Refusal::LastCopy)
     } else if running.values().any(has_all) {
         Ok(OtherCopy::Seen)
-    } else if running.values().any(|data| *data != PeerData::Empty) {
+    } else if running.values().any(has_some) {
         Err(Refusal::NewestCopy)
     } else {
         Ok(OtherCopy::Possible)

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use meridian_audit::{Trail, TrailConfig};
 use meridian_consensus::{PeerData, probe};
 use meridian_model::{Clock, NodeId, NodeName};
 use meridian_node::config::NodeConfig;
 use meridian_node::seal;
-use meridian_state::RegionState;
 use meridian_storage::{DataDir, StoppedNode, StorageError, Survivor};
 use meridian_system::SystemClock;
 use serde::Serialize;
@@ -103,8 +103,7 @@ impl<'a> NewGroup<'a> {
         let Self { config, plan, node } = self;
         let event = if plan.preview.backup.is_some() { "RestoreRegion" } else { "RecoverRegion" };
         let approved = approved.with("repeatedChanges", plan.preview.losses.repeated.len().into());
-        let name = NodeName { region: config.node.region.clone(), node: NodeId(config.node.id) };
-        approved.record(config.audit.trail(&name, &config.node.data_dir), event).await?;
+        approved.record(own_trail(config), event).await?;
         let log_index = plan.log_index;
         let state = plan.into_state(SystemClock.now());
         let former_data = node.data.start_group(&state, log_index, &config.peer.advertise).await?;
@@ -143,40 +142,36 @@ impl LockedNode {
 
 /// Asks the configured nodes, and the voters that `survivor` knows.
 pub(crate) async fn running(config: &NodeConfig, survivor: Option<&Survivor>) -> Result<Running> {
-    match survivor {
-        Some(survivor) => ask(config, &survivor.voters, Some(&survivor.state)).await,
-        None => ask(config, &BTreeMap::new(), None).await,
-    }
-}
-
-/// Asks the other `voters`, and returns whether those that still have data make a majority with
-/// this node. The node's own status shows a lost majority only after a few seconds.
-///
-/// # Errors
-/// If the node's certificate or cluster ID cannot be read.
-pub async fn reaches_majority(config: &NodeConfig, voters: &BTreeMap<u64, String>) -> Result<bool> {
-    let running = ask(config, voters, None).await?;
-    let has_data =
-        |node: &&u64| running.get(&NodeId(**node)).is_some_and(|data| *data != PeerData::Empty);
-    let left = 1 + voters.keys().filter(has_data).count();
-    Ok(left * 2 > voters.len())
-}
-
-async fn ask(
-    config: &NodeConfig,
-    voters: &BTreeMap<u64, String>,
-    own: Option<&RegionState>,
-) -> Result<Running> {
-    let mut addresses: BTreeMap<NodeId, String> =
-        voters.iter().map(|(node, address)| (NodeId(*node), address.clone())).collect();
+    let voters = survivor.iter().flat_map(|survivor| &survivor.voters);
+    let mut stored: BTreeMap<NodeId, String> =
+        voters.map(|(node, address)| (NodeId(*node), address.clone())).collect();
+    let mut addresses = stored.clone();
     addresses.extend(config.member_addresses());
+    stored.retain(|node, address| addresses[node] != *address);
     let tls = config.peer_tls().map_err(RecoveryError::configuration)?;
     let cluster_id = config.cluster_id().map_err(RecoveryError::configuration)?.into();
-    Ok(probe(tls, addresses, own, &cluster_id).await)
+    let own = survivor.map(|survivor| &survivor.state);
+
+    // The configuration may name an address to which a node has not moved yet. But its former
+    // address may belong to another server by now, so only an answer counts there.
+    let mut running = probe(tls.clone(), stored, own, &cluster_id).await;
+    running.retain(|_, data| *data != PeerData::Unknown);
+    for (node, data) in probe(tls, addresses, own, &cluster_id).await {
+        running.entry(node).or_insert(data);
+    }
+    Ok(running)
 }
 
-/// Returns whether a process has the data of the node open.
+/// Returns the settings of the node's audit trail.
+#[must_use]
+pub fn own_trail(config: &NodeConfig) -> TrailConfig {
+    let name = NodeName { region: config.node.region.clone(), node: NodeId(config.node.id) };
+    config.audit.trail(&name, &config.node.data_dir)
+}
+
+/// Returns whether a process has the data or the audit trail of the node open.
 #[must_use]
 pub fn is_in_use(config: &NodeConfig) -> bool {
     matches!(DataDir::open(&config.node.data_dir), Err(StorageError::InUse { .. }))
+        || Trail::is_in_use(&own_trail(config))
 }

@@ -36,7 +36,7 @@ mod reset;
 pub use checks::{OtherCopy, Refusal};
 pub use drill::{Drill, Drilled};
 pub use error::{Cause, RecoveryError};
-pub use execute::{NewGroup, Started, is_in_use, reaches_majority};
+pub use execute::{NewGroup, Started, is_in_use, own_trail};
 pub use export::{Export, export_key};
 pub use losses::{Losses, MissingChange, Trails};
 pub use opening::{BackupFile, Keys, SealOpener};

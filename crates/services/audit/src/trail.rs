@@ -117,6 +117,12 @@ impl std::fmt::Debug for Trail {
 }
 
 impl Trail {
+    /// Returns whether the trail in `config.directory` is open, in any process.
+    #[must_use]
+    pub fn is_in_use(config: &TrailConfig) -> bool {
+        matches!(lock(config), Err(OpenError::InUse { .. }))
+    }
+
     /// Opens the trail in `config.directory` and continues its chain. Blocks while it reads the
     /// newest file.
     ///

@@ -25,7 +25,7 @@ use crate::group::core::{Core, Engine};
 use crate::group::reports::NodeReport;
 use crate::proto::{Address, DescribeReply};
 use crate::transport::group_name::{GroupName, OtherGroup, OwnGroup, relation};
-use crate::transport::peers::Peers;
+use crate::transport::peers::{CallError, Peers, presents_certificate};
 use crate::transport::wire;
 
 /// Minimum time between two searches.
@@ -222,9 +222,11 @@ pub enum PeerData {
     OtherGroup,
     /// Its data is from another deployment or installation, or it has diverged.
     Unrelated,
+    /// It runs, but has not answered. Usually one side rejects the other's certificate.
+    Unknown,
 }
 
-/// Asks the other nodes in `addresses` for their data. Nodes that do not respond are left out.
+/// Asks the other nodes in `addresses` for their data. Nodes that seem to be down are left out.
 /// `own` is the state of the asking node, if it has one, and `cluster_id` is in its configuration.
 pub async fn probe(
     tls: PeerTls,
@@ -234,12 +236,20 @@ pub async fn probe(
 ) -> BTreeMap<NodeId, PeerData> {
     let others: Vec<NodeId> =
         addresses.keys().copied().filter(|node| *node != tls.name().node).collect();
-    let peers = Peers::new(Arc::new(tls), Arc::new(NoFaults), addresses, OwnGroup::new(None));
+    let transport = Arc::new(tls.clone());
+    let peers = Peers::new(transport, Arc::new(NoFaults), addresses.clone(), OwnGroup::new(None));
     let own = own.map(GroupName::of).unwrap_or_default();
-    let ask = async |node: NodeId| match peers.describe(&*peers.peer(node, None).ok()?).await {
-        Ok(reply) => Some((node, peer_data(reply, &own, cluster_id))),
-        Err(crate::transport::peers::CallError::Refused(_)) => Some((node, PeerData::OtherGroup)),
-        Err(_) => None,
+    let ask = async |node: NodeId| {
+        let peer = peers.peer(node, None).ok()?;
+        let data = match peers.describe(&peer).await {
+            Ok(reply) => peer_data(reply, &own, cluster_id),
+            Err(CallError::Refused(_)) => PeerData::OtherGroup,
+            Err(_) => {
+                let runs = presents_certificate(&tls, &peer.name, &addresses[&node]).await;
+                runs.then_some(PeerData::Unknown)?
+            }
+        };
+        Some((node, data))
     };
     join_all(others.into_iter().map(ask)).await.into_iter().flatten().collect()
 }

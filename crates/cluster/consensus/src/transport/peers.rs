@@ -16,7 +16,9 @@ use meridian_pki::tls::PeerTls;
 use meridian_system::fault_gate::FaultGate;
 use parking_lot::{Mutex, MutexGuard};
 use rustls::pki_types::ServerName;
+use tokio::net::TcpStream;
 use tokio::time::Instant;
+use tokio_rustls::client::TlsStream;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http;
@@ -57,14 +59,8 @@ pub fn connect(
     let connector = tower::service_fn(move |uri: Uri| {
         let tls = tls.clone();
         let address = address.clone();
-        async move {
-            let name = ServerName::try_from(uri.host().unwrap_or_default().to_owned())
-                .map_err(io::Error::other)?;
-            let tcp_stream = meridian_system::dns::connect_to(&address).await?;
-            tcp_stream.set_nodelay(true)?;
-            let tls_stream = tls.connector().connect(name, tcp_stream).await?;
-            Ok::<_, io::Error>(TokioIo::new(tls_stream))
-        }
+        let name = uri.host().unwrap_or_default().to_owned();
+        async move { handshake(&tls, name, &address).await.map(TokioIo::new) }
     });
     let endpoint = Endpoint::from_shared(format!("http://{name}"))?
         .connect_timeout(CONNECT)
@@ -72,6 +68,23 @@ pub fn connect(
         .keep_alive_timeout(KEEP_ALIVE)
         .keep_alive_while_idle(true);
     Ok(endpoint.connect_with_connector_lazy(connector))
+}
+
+async fn handshake(tls: &PeerTls, name: String, address: &str) -> io::Result<TlsStream<TcpStream>> {
+    let name = ServerName::try_from(name).map_err(io::Error::other)?;
+    let tcp_stream = meridian_system::dns::connect_to(address).await?;
+    tcp_stream.set_nodelay(true)?;
+    tls.connector().connect(name, tcp_stream).await
+}
+
+/// Returns whether a server at `address` presents a certificate, even if either side then rejects
+/// the other's. A proxy without a node behind it accepts connections, but presents none.
+pub(crate) async fn presents_certificate(tls: &PeerTls, node: &NodeName, address: &str) -> bool {
+    match tokio::time::timeout(CONNECT, handshake(tls, node.dns_name(), address)).await {
+        Ok(Ok(_)) => true,
+        Ok(Err(error)) => matches!(error.downcast(), Ok(rustls::Error::InvalidCertificate(_))),
+        Err(_timeout) => false,
+    }
 }
 
 /// A connection to a peer, over which gRPC requests are sent.

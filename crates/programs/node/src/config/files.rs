@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use meridian_deployment::certificates::cluster_id;
-use meridian_model::NodeId;
+use meridian_model::{NodeId, NodeName};
 use meridian_pki::tls::PeerTls;
 
 use super::NodeConfig;
@@ -36,9 +36,26 @@ impl NodeConfig {
     /// Reads the certificates for connections to other nodes.
     ///
     /// # Errors
-    /// Names the file.
+    /// If a file cannot be read, or the certificate is for another node.
     pub fn peer_tls(&self) -> Result<PeerTls> {
         let own = certified(&self.tls.certificate, &self.tls.key)?;
-        PeerTls::new(&self.authority_pem()?, &own).context("the certificates in [tls]")
+        let tls =
+            PeerTls::new(&self.authority_pem()?, &own).context("the certificates in [tls]")?;
+        let configured = NodeName { region: self.node.region.clone(), node: NodeId(self.node.id) };
+        ensure!(
+            *tls.name() == configured,
+            "[node] configures {configured}, but the certificate in [tls] is for {}",
+            tls.name()
+        );
+        Ok(tls)
+    }
+
+    /// Checks that the node would start with its certificates.
+    ///
+    /// # Errors
+    /// If one cannot be read, has expired, or is for another node.
+    pub fn check_certificates(&self) -> Result<()> {
+        crate::certificates::read(self)?;
+        self.peer_tls().map(drop)
     }
 }

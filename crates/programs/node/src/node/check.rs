@@ -8,7 +8,7 @@ use meridian_seals::SealFile;
 use tracing_subscriber::EnvFilter;
 
 use super::process::tls_for_clients;
-use super::setup::{credentials, own_tls};
+use super::setup::credentials;
 use super::sockets::vpc_endpoint;
 use crate::config::NodeConfig;
 use crate::openid_issuers::OpenIdIssuers;
@@ -21,7 +21,7 @@ pub async fn file_mistakes(config: &NodeConfig) -> Vec<String> {
     issuers.retain(|issuer| issuer.keys_file.is_some());
     let results = [
         certificates::read(config).map(drop),
-        own_tls(config).map(drop),
+        config.peer_tls().map(drop),
         check_region_identity(config),
         tls_for_clients(config).map(drop).context("[api]"),
         SealFile::read(config.seal.path()).map(drop).context("[seal]"),

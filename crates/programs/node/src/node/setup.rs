@@ -9,8 +9,8 @@ use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_consensus::{PeerListener, Timing};
 use meridian_identity::{CredentialStore, StaticCredentials};
 use meridian_key_stores::Backends;
-use meridian_model::{NodeId, NodeName};
-use meridian_pki::tls::{CertifiedPem, PeerTls};
+use meridian_model::NodeId;
+use meridian_pki::tls::CertifiedPem;
 use meridian_replication::{LinkTiming, PeerAddress};
 use meridian_server::Limits;
 use meridian_service::{KeyWorkers, ServiceConfig};
@@ -42,7 +42,7 @@ pub(super) async fn setup(
     gate: Arc<dyn FaultGate>,
 ) -> Result<NodeSetup> {
     let authority_pem = read(&config.tls.ca, "ca")?;
-    let tls = own_tls(&config)?;
+    let tls = config.peer_tls()?;
     let root_key = seal::open_at_start(&config.seal)?;
     let listener =
         PeerListener::bind(config.peer.listen, tls.clone()).await.with_context(|| {
@@ -166,14 +166,4 @@ pub(super) fn limits(config: &NodeConfig) -> Limits {
         connections_per_address_max: per_address_max.unwrap_or(connections_max.div_ceil(2)),
         ..Limits::default()
     }
-}
-
-/// Reads the certificate of the node, and checks that it is for this node.
-pub(super) fn own_tls(config: &NodeConfig) -> Result<PeerTls> {
-    let tls = config.peer_tls()?;
-    let configured = NodeName { region: config.node.region.clone(), node: NodeId(config.node.id) };
-    if tls.name() != &configured {
-        bail!("[node] configures {configured}, but the certificate in [tls] is for {}", tls.name());
-    }
-    Ok(tls)
 }

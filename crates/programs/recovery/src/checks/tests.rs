@@ -1,6 +1,6 @@
 //! One table for each check. The node under test is node 1.
 
-use PeerData::{Empty, OtherGroup, Until};
+use PeerData::{Empty, OtherGroup, Unknown, Until};
 
 use super::*;
 
@@ -79,6 +79,7 @@ fn a_restore_needs_a_lost_region() {
         (true, false, &[], Err(Refusal::HasData)),
         (false, true, &[(2, Empty), (3, Until(1, 1))], runs.clone()),
         (false, true, &[(3, OtherGroup)], runs),
+        (false, true, &[(3, Unknown)], Err(Refusal::UnknownData(NodeId(3)))),
     ] {
         assert_eq!(region_is_lost(has_data, may_replace, &running(others)), expected, "{others:?}");
     }
@@ -97,6 +98,7 @@ fn a_recovery_needs_a_lost_majority_and_the_newest_data() {
         (five, &[(2, Until(2, 11))], Err(Refusal::NewerData(NodeId(2)))),
         (five, &[(2, Until(3, 1))], Err(Refusal::NewerData(NodeId(2)))),
         (three, &[(3, OtherGroup)], Err(Refusal::OtherGroup(NodeId(3)))),
+        (three, &[(2, Empty), (3, Unknown)], Err(Refusal::UnknownData(NodeId(3)))),
     ] {
         let checked = majority_is_lost(&nodes(voters), (2, 10), &running(others));
         assert_eq!(checked, expected, "{voters:?} {others:?}");
@@ -110,6 +112,7 @@ fn a_reset_leaves_a_copy() {
         (three, &[][..], Ok(OtherCopy::Possible)),
         (three, &[(2, Empty), (3, PeerData::Unrelated)], Err(Refusal::NewestCopy)),
         (three, &[(2, Empty)], Ok(OtherCopy::Possible)),
+        (three, &[(2, Empty), (3, Unknown)], Ok(OtherCopy::Possible)),
         (three, &[(2, Empty), (3, Until(2, 10))], Ok(OtherCopy::Seen)),
         (three, &[(2, Until(2, 9)), (3, Until(3, 11))], Ok(OtherCopy::Seen)),
         (three, &[(2, Until(2, 9))], Err(Refusal::NewestCopy)),
