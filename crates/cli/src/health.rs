@@ -178,3 +178,33 @@ impl ServerCertVerifier for AnyCertificate {
         self.0.signature_verification_algorithms.supported_schemes()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::{TcpListener, TcpStream};
+
+    use tokio::net::TcpSocket;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_address_that_drops_packets_does_not_hide_the_next_one() {
+        // The kernel drops packets for a listener whose queue is full, as a firewall would.
+        let socket = TcpSocket::new_v4().expect("loopback works");
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into()).expect("loopback works");
+        let silent = socket.listen(1).expect("loopback works");
+        let silent_address = silent.local_addr().expect("loopback works");
+        let join_queue = || TcpStream::connect_timeout(&silent_address, Duration::from_secs(1));
+        let _queue: Vec<TcpStream> = std::iter::from_fn(|| join_queue().ok()).collect();
+        let working = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("loopback works");
+        let url = Url::parse("http://node/readyz").expect("a valid URL");
+        let endpoint = Endpoint::with_tls(&url, None).expect("no TLS is needed");
+        let addresses = [silent_address, working.local_addr().expect("loopback works")];
+
+        let connected = timeout(TIMEOUT * 6, connect(&endpoint, &url, &addresses)).await;
+
+        connected.expect("the first address took all the time").expect("connected");
+        working.set_nonblocking(true).expect("loopback works");
+        working.accept().expect("the second address has the connection");
+    }
+}
