@@ -266,3 +266,23 @@ fn forget_last_replica(world: &World, at: &str) -> Vec<u8> {
     set.replicas.pop_last();
     meridian_state::records::rows::Row::Key(key.into()).encode()
 }
+
+#[test]
+fn digests_reach_a_replica_that_heard_of_the_new_primary_before_its_membership() {
+    const NEW: &str = "sa-east-1";
+    let mut world = World::with_set(&[US, EU, SOUTH]);
+    world.hold(US, SOUTH);
+    world.replicate(US, NEW).expect("reserved");
+    world.settle();
+    // The old primary can't answer questions about the set until it hears from the new one.
+    world.hold(NEW, US);
+    world.change_primary(US, NEW).expect("handed over");
+    world.settle();
+    world.heal();
+    world.settle();
+
+    world.compare_all();
+
+    assert_eq!(world.primaries(), [NEW]);
+    world.assert_converged();
+}
