@@ -94,7 +94,7 @@ mod tests {
     async fn no_server_is_a_fault_that_names_it() {
         let server = TestServer::start().await;
         let mut client = client(&server, "test");
-        drop(server);
+        server.stop().await;
         let error = client.call(describe(KEY_ID)).await.expect_err("no server");
         let source = error.source().and_then(Error::source).map(ToString::to_string);
         assert!(

@@ -331,7 +331,9 @@ mod tests {
 
     #[tokio::test]
     async fn clients_that_cannot_connect_measure_nothing() {
-        let plan = plan(&TestServer::start().await, 1); // the server stops at once
+        let server = TestServer::start().await;
+        let plan = plan(&server, 1);
+        server.stop().await;
         let source = || Ok(Source::Rotation { requests: Vec::new(), at: 0 });
         assert!(run(&plan, source).await.is_err());
     }

@@ -44,6 +44,12 @@ impl TestServer {
         Self { address, state, task }
     }
 
+    /// Returns once the port is closed. After a mere drop, it accepts connections a moment longer.
+    pub(super) async fn stop(mut self) {
+        self.task.abort();
+        (&mut self.task).await.expect_err("the server runs until it is aborted");
+    }
+
     pub(super) fn url(&self) -> String {
         format!("http://{}", self.address)
     }
