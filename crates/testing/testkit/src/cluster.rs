@@ -80,7 +80,8 @@ impl ClusterBuilder {
         self
     }
 
-    /// Starts the cluster and waits until every node is ready.
+    /// Starts the cluster, and waits until every node is ready and uses the newest storage format.
+    /// A new Region begins with the oldest format, in which some answers differ.
     ///
     /// # Panics
     /// If it cannot be started, or is not ready in time.
@@ -112,7 +113,8 @@ impl ClusterBuilder {
             metrics: metrics.clone(),
         };
         let local = LocalCluster::start(config).await.expect("the cluster starts");
-        let cluster = Cluster {
+        local.prepare(WAIT_MAX).await.expect("every Region is prepared in time");
+        Cluster {
             local,
             folder,
             clock,
@@ -120,9 +122,7 @@ impl ClusterBuilder {
             metrics,
             seed: self.seed,
             regions: self.regions,
-        };
-        cluster.await_ready().await;
-        cluster
+        }
     }
 }
 

@@ -10,6 +10,7 @@ use meridian_model::shapes::{
 };
 use meridian_model::{KeyId, NodeName, ServiceError};
 use meridian_state::RegionState;
+use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_state::records::rows::Row;
 use meridian_testkit::waiting::retry;
 use meridian_testkit::{Client, Cluster, Seed, WAIT_MAX};
@@ -348,5 +349,14 @@ async fn a_node_that_lost_its_disk_comes_back_with_equal_rows() {
         cluster.running(&region).into_iter().find(|name| *name != lost).expect("three nodes");
     cluster.kill(&other).await;
     retry(|| client.create_key("with the returned node")).await.expect("the returned node votes");
+    cluster.shutdown().await;
+}
+
+/// Otherwise the format, and with it some answers, would change in the middle of other tests.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_test_cluster_starts_with_the_newest_format() {
+    let cluster = Cluster::builder().nodes(1).start().await;
+    let leader = cluster.await_leader(&cluster.regions()[0]).await;
+    assert_eq!(cluster.state(&leader).format(), COMMAND_FORMAT);
     cluster.shutdown().await;
 }

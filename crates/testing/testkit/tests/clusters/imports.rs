@@ -118,8 +118,6 @@ async fn material_expires_though_the_region_was_down() {
     let key_id = client.create_external_key(false).await.expect("created");
     let made = client.describe(key_id).await.expect("described").creation_date;
     imported(&client, key_id, Some(made.plus(days(1)))).await;
-    // Older formats, which a new Region uses for a moment, have no time of grace.
-    cluster.await_state(&region, "the newest format", RegionState::has_safeguards).await;
     cluster.kill(&region).await;
     cluster.clock().advance(days(2));
     cluster.restart(&region).await;

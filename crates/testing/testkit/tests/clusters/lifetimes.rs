@@ -12,7 +12,6 @@ use meridian_model::shapes::{
 use meridian_model::time::days;
 use meridian_model::{Blob, ErrorCode, GrantOperation, KeyId, KeyState, Region};
 use meridian_state::RegionState;
-use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_testkit::waiting::{assert_refused, retry};
 use meridian_testkit::{Client, Cluster, Place};
 
@@ -157,10 +156,6 @@ async fn every_deletion_is_recorded_though_leaders_are_killed_around_it() {
     cluster.restart(&region).await;
     cluster.await_ready().await;
     // The others: all nodes are down when their windows end, so deletions are held for another day.
-    let reads_newest = |state: &RegionState| state.format() == COMMAND_FORMAT;
-    cluster
-        .await_state(&region, "all nodes know the commands that hold deletions back", reads_newest)
-        .await;
     cluster.kill(&region).await;
     cluster.clock().advance(days(1));
     cluster.restart(&region).await;

@@ -54,15 +54,6 @@ async fn forward(cluster: &Cluster, follower: &NodeName, payload: &impl Serializ
 async fn a_node_cannot_impersonate_a_caller() {
     let mut cluster = Cluster::builder().regions(&["us-east-1"]).start().await;
     let here = region("us-east-1");
-    // Before that, the leader accepts forwarded requests without signatures, for nodes of an older
-    // version.
-    cluster
-        .await_state(
-            &here,
-            "every node reads the newest commands",
-            RegionState::has_rules_of_format_6,
-        )
-        .await;
     let key = cluster.client(&here).create_key("a key").await.expect("created");
     let key_id: KeyId = key.key_id.parse().expect("a key ID");
     let leader = cluster.await_leader(&here).await;
