@@ -48,7 +48,9 @@ pub(super) fn slow_clients(tier: Tier, findings: &mut Findings) -> Result<Ending
 }
 
 pub(super) fn timed(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    run(marked("timed", tier)?, findings)
+    let mut pytest = marked("timed", tier)?;
+    pytest.arg("--numprocesses=1"); // two clusters would delay each other
+    run(pytest, findings)
 }
 
 /// Returns pytest for the tests of `tests/python` with these markers, which `pytest.ini` explains.
