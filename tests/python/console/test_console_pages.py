@@ -4,7 +4,6 @@ import itertools
 
 import pytest
 from selenium.webdriver import ActionChains, Keys
-from selenium.webdriver.support.expected_conditions import staleness_of
 
 from console_browser import EU, MARKUP, US, VIEWS, browser, dev_console, every_view
 from own_deployment import meridian
@@ -128,9 +127,7 @@ def test_a_key_is_created_without_the_script(tmp_path):
         page.driver.refresh()
         page.driver.find_element("css selector", "[name=description i]").send_keys("by hand")
         for _ in range(2):
-            button = page.driver.find_element("css selector", ".form button.main")
-            button.click()
-            page.until(lambda: staleness_of(button)(page.driver), "the next page")  # noqa: B023
+            page.leave_by(page.driver.find_element("css selector", ".form button.main"))
         [key] = dev.client().list_keys()["Keys"]
         described = dev.client().describe_key(KeyId=key["KeyId"])
         assert described["KeyMetadata"]["Description"] == "by hand"

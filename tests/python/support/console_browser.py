@@ -17,12 +17,14 @@ import shutil
 import subprocess
 import sys
 import typing
+import warnings
 import zlib
 from collections.abc import Callable, Iterator
 
 import pytest
 from botocore.client import BaseClient
 from selenium import webdriver
+from selenium.common.exceptions import SessionNotCreatedException
 from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.remote.webelement import WebElement
@@ -156,7 +158,7 @@ class Browser:
 
     def follow(self, text: str, *, may_be_silent: bool = False) -> None:
         """Uses a link or a button that leads to another page or opens a form."""
-        self._leave_by(self.control(text))
+        self.leave_by(self.control(text))
         self._arrive(may_be_silent=may_be_silent)
 
     def fill(self, label: str, text: str) -> None:
@@ -200,8 +202,19 @@ class Browser:
 
     def submit(self, *, may_be_silent: bool = False) -> None:
         """Submits the open form."""
-        self._leave_by(self.driver.find_elements(By.CSS_SELECTOR, ".form button.main")[-1])
+        self.leave_by(self.driver.find_elements(By.CSS_SELECTOR, ".form button.main")[-1])
         self._arrive(may_be_silent=may_be_silent)
+
+    def leave_by(self, control: WebElement) -> None:
+        """Uses a control and waits for the next page, without inspecting that page.
+
+        The old page is recognized by a mark, because ChromeDriver can fail with an unknown error
+        when it is asked about an element while the page is being replaced.
+        """
+        self.driver.execute_script("window.isOld = true")
+        self._activate(control, Keys.ENTER)
+        has_arrived = "return !window.isOld && document.readyState === 'complete'"
+        self.until(lambda: self.driver.execute_script(has_arrived), "the next page")
 
     def value(self, label: str) -> str:
         return str(self.control(label, "input, textarea, select").get_property("value"))
@@ -248,12 +261,6 @@ class Browser:
         else:
             self.driver.execute_script("arguments[0].scrollIntoView({block: 'center'})", control)
             control.click()
-
-    def _leave_by(self, control: WebElement) -> None:
-        self.driver.execute_script("window.isOld = true")
-        self._activate(control, Keys.ENTER)
-        has_arrived = "return !window.isOld && document.readyState === 'complete'"
-        self.until(lambda: self.driver.execute_script(has_arrived), "the next page")
 
     def _arrive(self, *, may_be_silent: bool) -> None:
         """Waits for all cards: a busy machine misses the deadline of a page now and then."""
@@ -313,6 +320,27 @@ class Browser:
             pathlib.Path(folder, f"{name}.{self.view}.png").write_bytes(base64.b64decode(picture))
 
 
+def start_chromium(
+    settings: webdriver.ChromeOptions, driver_program: str, log: pathlib.Path
+) -> webdriver.Chrome:
+    """Starts the browser, with one retry: very rarely it exits before it has opened any page."""
+
+    def start() -> webdriver.Chrome:
+        verbosity = ["--log-level=WARNING", "--enable-chrome-logs"]
+        with log.open("a") as output:
+            service = webdriver.ChromeService(
+                driver_program, service_args=verbosity, log_output=output
+            )
+            return webdriver.Chrome(settings, service)
+
+    try:
+        return start()
+    except SessionNotCreatedException:
+        printed = log.read_text(errors="replace")
+        warnings.warn(f"Chromium exited on startup:\n{printed}", stacklevel=2)
+        return start()
+
+
 @contextlib.contextmanager
 def browser(
     url: str, folder: pathlib.Path, view: View = VIEWS[0], *options: str
@@ -329,7 +357,7 @@ def browser(
     for option in [*CHROMIUM_OPTIONS, *options]:
         settings.add_argument(option)
     settings.set_capability("goog:loggingPrefs", {"browser": "WARNING"})
-    with webdriver.Chrome(settings, webdriver.ChromeService(driver_program)) as driver:
+    with start_chromium(settings, driver_program, folder / "chromium.log") as driver:
         size = {"width": view.width, "height": 900, "deviceScaleFactor": 1, "mobile": False}
         driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
         scheme = {"name": "prefers-color-scheme", "value": view.scheme}
