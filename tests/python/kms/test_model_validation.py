@@ -26,8 +26,6 @@ ASKED_FOR_BY_THE_SERVICE = {
 # Both at once are refused after the parameters and before anything is made: no key comes of these cases.
 NOTHING_IS_MADE = {"CreateKey": {"KeySpec": "SYMMETRIC_DEFAULT", "CustomerMasterKeySpec": "SYMMETRIC_DEFAULT"}}
 FEWEST_CASES = 11_000
-# Of these, the ones that run without `--long`.
-FEWEST_CASES_WITHOUT_PATTERNS = 7_000
 # The service records a limited number of refusals of one account at a time.
 CASES_OF_AN_ACCOUNT = 500
 _REQUESTS = itertools.count()
@@ -161,7 +159,6 @@ def _first_places():
 
 
 @pytest.mark.parametrize("shape_name", PLACES := _first_places())
-@pytest.mark.long
 def test_patterns(judge, shape_name):
     operation, place = PLACES[shape_name]
     judged = judge(operation)
@@ -186,5 +183,4 @@ def test_as_many_cases_as_the_model_has(request):
         pytest.skip("only part of the cases was selected")
     assert len(model.OPERATIONS) == 56
     print(f"{CASES['count']} cases")
-    has_patterns = any(item.originalname == "test_patterns" for item in selected)
-    assert CASES["count"] >= (FEWEST_CASES if has_patterns else FEWEST_CASES_WITHOUT_PATTERNS)
+    assert CASES["count"] >= FEWEST_CASES
