@@ -27,7 +27,8 @@ pub struct Timing {
     pub read_index: Duration,
     /// Timeout of a forwarded request.
     pub forward: Duration,
-    /// Timeout for the transfer of leadership, for example when the leader shuts down.
+    /// Timeout for the transfer of leadership, for example when the leader shuts down. A follower
+    /// waits as long for a former leader to report an outcome that the log can't show.
     pub transfer: Duration,
     /// Number of entries after which the engine requests a snapshot.
     pub snapshot_after_entries: u64,

@@ -97,9 +97,13 @@ async fn forward(
     let are_all_proposals = callers.iter().flatten().all(|(it, _)| *it == Effects::Proposals);
     let replaced = async {
         wait_until_replaced(&mut leadership, leader).await;
-        let is_void = are_all_proposals && has_committed_nothing(&core, &contact).await;
         // A former leader that runs can still respond to requests that it has handled.
-        if !is_void && core.peers.responds(&peer, core.timing.heartbeat).await {
+        if !are_all_proposals {
+            // Only that response can tell the outcome, and the request may have caused the change.
+            sleep(core.timing.transfer).await;
+        } else if !has_committed_nothing(&core, &contact).await
+            && core.peers.responds(&peer, core.timing.heartbeat).await
+        {
             sleep(core.timing.election_min).await;
         }
     };

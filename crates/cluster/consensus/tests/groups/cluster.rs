@@ -267,6 +267,13 @@ impl Cluster {
         }
     }
 
+    /// Unlike `stop_all`, doesn't wait for a transfer of the leadership.
+    pub(crate) async fn kill_all(&mut self) {
+        for node in self.ids() {
+            self.kill(node).await;
+        }
+    }
+
     pub(crate) fn ids(&self) -> Vec<NodeId> {
         self.nodes.keys().copied().collect()
     }

@@ -125,9 +125,25 @@ async fn the_log_proves_nothing_about_other_effects() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_former_leader_that_misses_a_ping_can_still_respond() {
+    let timing = Timing { transfer: WAIT_MAX, ..Timing::default() };
+    let HeldRequest { mut cluster, leader, handler, answer, steps: _steps } =
+        HeldRequest::send(Effects::Any, false, timing).await;
+    let survivors = others(&cluster, leader);
+    cluster.switch.drop_messages_to(Some(leader));
+    cluster.propose(&survivors, &create_key(2)).await;
+    cluster.group(survivors[0]).read_barrier(deadline()).await.unwrap();
+
+    handler.released.notify_one();
+
+    assert_eq!(timeout(WAIT_MAX, answer).await.unwrap().unwrap(), Ok(Bytes::new()));
+    cluster.kill_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_is_elected_again_commits_no_request_of_its_former_term() {
-    // The follower keeps the request open for `election_min` after the first transfer.
-    let timing = Timing { election_min: WAIT_MAX, election_max: WAIT_MAX * 2, ..Timing::default() };
+    // The follower keeps the request open for `transfer` after the first change of the leader.
+    let timing = Timing { transfer: WAIT_MAX, ..Timing::default() };
     let mut request = HeldRequest::send(Effects::Any, false, timing).await;
     let HeldRequest { cluster, leader, .. } = &request;
     let other = others(cluster, *leader)[1];
@@ -138,7 +154,7 @@ async fn a_leader_that_is_elected_again_commits_no_request_of_its_former_term() 
     let late = timeout(WAIT_MAX, request.steps.recv()).await.unwrap().unwrap();
     assert!(matches!(late, Some(Err(ProposeError::NotLeader { .. }))), "{late:?}");
     assert!(!has_key(&request.cluster.group(request.leader).state(), 1));
-    request.cluster.stop_all().await;
+    request.cluster.kill_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
