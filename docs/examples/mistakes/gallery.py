@@ -24,6 +24,17 @@ IS_FIXED = sys.argv[1] == "fixed"
 REGIONS = os.environ["MERIDIAN_REGIONS"].split(",")
 KEY_ID = os.environ["MERIDIAN_KEY_ID"]
 IMPATIENT = Config(connect_timeout=1, read_timeout=1, retries={"total_max_attempts": 1})
+FAILURE_TIMES: list[float] = []
+
+
+def note_failure(response_dict: dict[str, Any] | None, **_: object) -> None:
+    """Sees every request of every client, including those that are then repeated elsewhere."""
+    if response_dict is None or response_dict["status_code"] >= 400:
+        FAILURE_TIMES.append(time.monotonic())
+
+
+boto3.DEFAULT_SESSION = boto3.Session()
+boto3.DEFAULT_SESSION.events.register("response-received", note_failure)
 
 
 def admin(service: str, region: str = REGIONS[0]) -> Any:
@@ -72,18 +83,22 @@ class Failover:
 def serve(**jobs: Callable[[], object]) -> None:
     """Runs the jobs in turn, and survives their errors like a web server does.
 
-    After SIGTERM, it prints for how many seconds each job was down at most, by its own clock.
+    After SIGTERM, it prints how many seconds each job had to wait for a success at most, by its
+    own clock. A wait in which a request failed is also an outage.
     """
     waiting_since: dict[str, float] = {}
-    longest = dict.fromkeys(jobs, 0.0)
+    waits, outages = dict.fromkeys(jobs, 0.0), dict.fromkeys(jobs, 0.0)
 
     def note_wait(name: str) -> None:
-        longest[name] = max(longest[name], time.monotonic() - waiting_since[name])
+        seconds = time.monotonic() - waiting_since[name]
+        waits[name] = max(waits[name], seconds)
+        if FAILURE_TIMES and FAILURE_TIMES[-1] >= waiting_since[name]:
+            outages[name] = max(outages[name], seconds)
 
     def stop(*_: object) -> None:
         for name in waiting_since:
             note_wait(name)
-        print(json.dumps(longest), flush=True)
+        print(json.dumps({"waits": waits, "outages": outages}), flush=True)
         sys.exit()
 
     signal.signal(signal.SIGTERM, stop)

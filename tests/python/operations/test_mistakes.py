@@ -77,12 +77,16 @@ def test_the_verdict_and_the_rto_are_right(reports, name, version):
     case, report = CASES[name], reports[name, version].result()
     own_clock = json.loads(report["application"]["output"].splitlines()[-1])
     headline = chaos_runs.rto_ms(report, "application", None, None) / 1000
-    assert headline == pytest.approx(max(own_clock.values()), rel=0.1, abs=0.3)
+    outage, wait = max(own_clock["outages"].values()), max(own_clock["waits"].values())
+    tolerance = max(0.3, 0.1 * outage)
+    # The two times differ only if a busy machine has delayed a successful call even longer. The
+    # gateway sees that delay if it was in the cluster, but not if it was in the application.
+    assert outage > 0 and outage - tolerance <= headline <= wait + tolerance
     if version == "fixed":
         assert (report["violations"], report["mistakes"]) == ([], [])
         assert chaos_runs.steady_remarks(report) == []
         return
-    assert own_clock[case.operation] > LIMIT_SECONDS
+    assert own_clock["outages"][case.operation] > LIMIT_SECONDS
     assert report["verdict"].startswith(f"Failed: {case.operation} ")
     assert report["operations"][0]["operation"] == case.operation
     [mistake] = report["mistakes"]
