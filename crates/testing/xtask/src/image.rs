@@ -50,6 +50,8 @@ pub(crate) fn build(options: &Options) -> Result<()> {
 
 /// Builds the image with an existing binary.
 pub(crate) fn package(binary: &Path, options: &Options) -> Result<()> {
+    // Steps that run side by side share the build context.
+    let _lock = workspace::lock(&workspace::target().join("image/lock"))?;
     let context = stage(binary, options.profile)?;
     let version = format!("--build-arg=VERSION={}", env!("CARGO_PKG_VERSION"));
     let revision = format!("--build-arg=REVISION={}", commit().unwrap_or_default());
