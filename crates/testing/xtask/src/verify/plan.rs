@@ -47,7 +47,8 @@ pub(super) enum Lane {
     /// Computations without deadlines. They have the lowest priority, and use the processor time
     /// that the other lanes leave.
     Background,
-    /// Begins when all other lanes have ended.
+    /// Begins when all other lanes have ended. Steps that judge durations belong here: an image
+    /// build or an installation can hold up every fsync on the disk.
     Last,
 }
 
