@@ -28,7 +28,7 @@ pub struct Timing {
     /// Timeout of a forwarded request.
     pub forward: Duration,
     /// Timeout for the transfer of leadership, for example when the leader shuts down. A follower
-    /// waits as long for a former leader to report an outcome that the log can't show.
+    /// that has asked for a transfer waits as long for the former leader's response.
     pub transfer: Duration,
     /// Number of entries after which the engine requests a snapshot.
     pub snapshot_after_entries: u64,

@@ -24,11 +24,14 @@ pub(crate) fn required_term() -> Option<u64> {
 }
 
 /// The effects that the handler of a request has on the leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effects {
     /// Nothing that matters happens before its own task has committed a proposal. If the leader
     /// fails, the log can then prove that the request had no effect.
     Proposals,
+    /// It may transfer the leadership. A new leader is then no sign of a failure, so the sender
+    /// keeps waiting for the response.
+    Handover,
     /// Anything else.
     Any,
 }

@@ -1,4 +1,5 @@
-//! Sends requests to the leader. Requests that wait at the same time share one message.
+//! Sends requests to the leader. Requests that wait at the same time share one message, if they
+//! have the same kind of effects.
 //!
 //! A message is sent as soon as the sender is free, with all requests that wait by then, up to
 //! [`REQUESTS_PER_MESSAGE_MAX`]. The leader sends each response as soon as it is ready, so no
@@ -7,6 +8,7 @@
 //! Nothing is sent to a leader whose heartbeat is overdue. If the leader fails without a response,
 //! the log of its successor shows whether it has committed anything since the request was sent.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -40,7 +42,7 @@ struct QueuedRequest {
 }
 
 /// The caller of a request that was sent. `None` once it has its response.
-type Caller = Option<(Effects, oneshot::Sender<Answer>)>;
+type Caller = Option<oneshot::Sender<Answer>>;
 
 /// The queue of the sender task, which ends when this is dropped.
 #[derive(Debug)]
@@ -48,7 +50,7 @@ pub(crate) struct Forwarder(mpsc::Sender<QueuedRequest>);
 
 impl Forwarder {
     pub(crate) fn start(core: Arc<Core>, leadership: watch::Receiver<Leadership>) -> Self {
-        let (sender, mut waiting) = mpsc::channel(WAITING_MAX);
+        let (sender, mut waiting) = mpsc::channel::<QueuedRequest>(WAITING_MAX);
         tokio::spawn(async move {
             let mut requests = Vec::new();
             while waiting.recv_many(&mut requests, REQUESTS_PER_MESSAGE_MAX).await > 0 {
@@ -56,11 +58,13 @@ impl Forwarder {
                 tokio::task::yield_now().await;
                 let room = REQUESTS_PER_MESSAGE_MAX - requests.len();
                 requests.extend(std::iter::from_fn(|| waiting.try_recv().ok()).take(room));
-                tokio::spawn(forward(
-                    Arc::clone(&core),
-                    leadership.clone(),
-                    std::mem::take(&mut requests),
-                ));
+                let mut messages: BTreeMap<Effects, Vec<QueuedRequest>> = BTreeMap::new();
+                for request in requests.drain(..) {
+                    messages.entry(request.effects).or_default().push(request);
+                }
+                for (effects, message) in messages {
+                    tokio::spawn(forward(Arc::clone(&core), leadership.clone(), effects, message));
+                }
             }
         });
         Self(sender)
@@ -79,31 +83,26 @@ impl Forwarder {
 async fn forward(
     core: Arc<Core>,
     mut leadership: watch::Receiver<Leadership>,
+    effects: Effects,
     requests: Vec<QueuedRequest>,
 ) {
-    let mut bodies = Vec::new();
-    let mut callers = Vec::new();
-    for QueuedRequest { body, effects, answer } in requests {
-        bodies.push(body);
-        callers.push(Some((effects, answer)));
-    }
+    let (bodies, mut callers): (Vec<Bytes>, Vec<Caller>) =
+        requests.into_iter().map(|request| (request.body, Some(request.answer))).unzip();
     let known = *leadership.borrow_and_update();
     let Some((contact, peer)) = responsive_leader(&core, known) else {
-        return fail(&mut callers, |_| true, &ForwardError::NoLeader);
+        return fail(callers, &ForwardError::NoLeader);
     };
     let leader = peer.name.node;
     let request = ForwardRequest { bodies, version: FORWARD_VERSION, term: Some(known.term) };
     let unknown = |reason: String| ForwardError::Unknown { node: leader, reason };
-    let are_all_proposals = callers.iter().flatten().all(|(it, _)| *it == Effects::Proposals);
+    let is_void =
+        async || effects == Effects::Proposals && has_committed_nothing(&core, &contact).await;
     let replaced = async {
         wait_until_replaced(&mut leadership, leader).await;
         // A former leader that runs can still respond to requests that it has handled.
-        if !are_all_proposals {
-            // Only that response can tell the outcome, and the request may have caused the change.
+        if effects == Effects::Handover {
             sleep(core.timing.transfer).await;
-        } else if !has_committed_nothing(&core, &contact).await
-            && core.peers.responds(&peer, core.timing.heartbeat).await
-        {
+        } else if !is_void().await && core.peers.responds(&peer, core.timing.heartbeat).await {
             sleep(core.timing.election_min).await;
         }
     };
@@ -111,16 +110,14 @@ async fn forward(
         done = send_requests(&core, &peer, request, &mut callers) => match done {
             Ok(()) => return,
             Err(CallError::Refused(status)) if status.code() == Code::FailedPrecondition => {
-                return fail(&mut callers, |_| true, &ForwardError::NotLeader(leader));
+                return fail(callers, &ForwardError::NotLeader(leader));
             }
             Err(error) => unknown(error.to_string()),
         },
         () = replaced => unknown("another node leads now".to_owned()),
     };
-    fail(&mut callers, |effects| effects == Effects::Any, &error);
-    let is_void =
-        callers.iter().any(Option::is_some) && has_committed_nothing(&core, &contact).await;
-    fail(&mut callers, |_| true, &if is_void { ForwardError::NotLeader(leader) } else { error });
+    let error = if is_void().await { ForwardError::NotLeader(leader) } else { error };
+    fail(callers, &error);
 }
 
 fn responsive_leader(core: &Core, known: Leadership) -> Option<(LeaderContact, Arc<Peer>)> {
@@ -129,9 +126,9 @@ fn responsive_leader(core: &Core, known: Leadership) -> Option<(LeaderContact, A
     contact.is_responsive(&core.timing).then_some(contact).zip(core.peer(leader).ok())
 }
 
-/// Returns `error` to the waiting callers whose effects are `chosen`.
-fn fail(callers: &mut [Caller], chosen: impl Fn(Effects) -> bool, error: &ForwardError) {
-    for (_, answer) in callers.iter_mut().filter_map(|it| it.take_if(|(it, _)| chosen(*it))) {
+/// Returns `error` to the callers that are still waiting.
+fn fail(callers: Vec<Caller>, error: &ForwardError) {
+    for answer in callers.into_iter().flatten() {
         // The caller may have stopped waiting.
         let _ = answer.send(Err(error.clone()));
     }
@@ -172,7 +169,7 @@ async fn send_requests(
         for _ in 0..callers.len() {
             let reply = core.peers.receive(&peer.name, next(&mut replies)).await?;
             let caller = callers.get_mut(reply.number as usize).and_then(Option::take);
-            let _ = caller.map(|(_, answer)| answer.send(Ok(reply.body)));
+            let _ = caller.map(|answer| answer.send(Ok(reply.body)));
         }
         Ok(())
     };

@@ -88,7 +88,7 @@ impl HeldRequest {
         let survivor = self.cluster.group(others(&self.cluster, self.leader)[0]);
         survivor.read_barrier(deadline()).await.unwrap();
         let exists = has_key(&survivor.state(), 1);
-        self.cluster.stop_all().await;
+        self.cluster.kill_all().await;
         (answer, exists)
     }
 }
@@ -119,16 +119,18 @@ async fn a_change_that_a_lost_leader_has_committed_is_not_repeated() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_log_proves_nothing_about_other_effects() {
-    let request = HeldRequest::send(Effects::Any, false, Timing::default()).await;
+    // Only a handover may wait this long for a leader that doesn't respond.
+    let timing = Timing { transfer: WAIT_MAX * 2, forward: WAIT_MAX * 2, ..Timing::default() };
+    let request = HeldRequest::send(Effects::Any, false, timing).await;
     let result = request.lose_leader().await;
     assert!(matches!(result, (Err(ForwardError::Unknown { .. }), false)), "{result:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_former_leader_that_misses_a_ping_can_still_respond() {
+async fn a_former_leader_that_misses_a_ping_can_still_confirm_a_handover() {
     let timing = Timing { transfer: WAIT_MAX, ..Timing::default() };
     let HeldRequest { mut cluster, leader, handler, answer, steps: _steps } =
-        HeldRequest::send(Effects::Any, false, timing).await;
+        HeldRequest::send(Effects::Handover, false, timing).await;
     let survivors = others(&cluster, leader);
     cluster.switch.drop_messages_to(Some(leader));
     cluster.propose(&survivors, &create_key(2)).await;
@@ -144,7 +146,7 @@ async fn a_former_leader_that_misses_a_ping_can_still_respond() {
 async fn a_leader_that_is_elected_again_commits_no_request_of_its_former_term() {
     // The follower keeps the request open for `transfer` after the first change of the leader.
     let timing = Timing { transfer: WAIT_MAX, ..Timing::default() };
-    let mut request = HeldRequest::send(Effects::Any, false, timing).await;
+    let mut request = HeldRequest::send(Effects::Handover, false, timing).await;
     let HeldRequest { cluster, leader, .. } = &request;
     let other = others(cluster, *leader)[1];
     cluster.group(*leader).transfer_leadership(Some(other)).await.unwrap();

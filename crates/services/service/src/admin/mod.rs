@@ -33,7 +33,7 @@ use std::sync::Arc;
 
 use meridian_api_types::admin::{Administration, Leader, Operator, Response};
 use meridian_audit::{JsonText, UserIdentity};
-use meridian_consensus::TransferError;
+use meridian_consensus::{Effects, TransferError};
 use meridian_model::{ErrorCode, NodeId, NodeName, Region, ServiceError};
 use meridian_state::Op;
 use meridian_state::records::quorum::QuorumChange;
@@ -142,7 +142,7 @@ impl Admin {
             } else {
                 let forwarded = serde_json::to_vec(&(operator, request))
                     .map_err(|_| ServiceError::internal())?;
-                match self.node.forward_administration(forwarded).await {
+                match self.node.forward_administration(forwarded, effects_of(request)).await {
                     // The known leader does not respond. A status can also come from this node.
                     Err(_) if matches!(request, Administration::Status { .. }) => {
                         return self.read_status(request).await;
@@ -207,9 +207,7 @@ impl Admin {
         request: &Administration,
     ) -> Result<Response, Rejected> {
         match request {
-            Administration::TransferLeader { to } => {
-                self.transfer_leader(*to).await.map_err(Rejected::from)
-            }
+            Administration::TransferLeader { to } => self.transfer_leader(*to).await,
             Administration::Promote { keys, after, dry_run } => {
                 self.promote(operator, keys, after.as_deref(), *dry_run).await
             }
@@ -306,7 +304,7 @@ impl Admin {
         }
     }
 
-    async fn transfer_leader(&self, to: Option<u64>) -> Result<Response, ServiceError> {
+    async fn transfer_leader(&self, to: Option<u64>) -> Result<Response, Rejected> {
         let leader = self
             .node
             .group()
@@ -403,14 +401,24 @@ fn no_leader() -> ServiceError {
     )
 }
 
-fn transfer_refused(error: TransferError) -> ServiceError {
+const fn effects_of(request: &Administration) -> Effects {
+    match request {
+        Administration::TransferLeader { .. } | Administration::RemoveNode { .. } => {
+            Effects::Handover
+        }
+        _ => Effects::Any,
+    }
+}
+
+fn transfer_refused(error: TransferError) -> Rejected {
     let code = match error {
+        TransferError::NotLeader => return Rejected::NotLeader,
         TransferError::NoSuccessor | TransferError::NotAMember(_) | TransferError::Unfit(..) => {
             ErrorCode::Validation
         }
-        TransferError::NotLeader | TransferError::Timeout => ErrorCode::ServiceUnavailable,
+        TransferError::Timeout => ErrorCode::ServiceUnavailable,
     };
-    ServiceError::new(code, format!("Leadership was not handed over: {error}."))
+    ServiceError::new(code, format!("Leadership was not handed over: {error}.")).into()
 }
 
 fn invalid(message: impl Into<String>) -> ServiceError {

@@ -230,8 +230,9 @@ impl NodeContext {
     pub(crate) async fn forward_administration(
         &self,
         json: Vec<u8>,
+        effects: Effects,
     ) -> Result<LeaderReply, ServiceError> {
-        self.send_to_leader(&Forwarded::Administration(json), None, Effects::Any).await
+        self.send_to_leader(&Forwarded::Administration(json), None, effects).await
     }
 
     async fn send_to_leader(
