@@ -4,6 +4,7 @@ import datetime
 import json
 import shutil
 import signal
+import socket
 
 import pytest
 from cryptography import x509
@@ -159,22 +160,54 @@ def test_lost_nodes_that_return_after_a_recovery_stop(tmp_path):
         us.assert_decrypts(message)
 
 
+def edit_address(region, node, address, in_files_of):
+    for file in (region.file("meridian.toml", owner) for owner in in_files_of):
+        file.write_text(file.read_text().replace(region.address(node), address))
+
+
+def is_listening(address):
+    host, port = address.split(":")
+    with socket.socket() as connection:
+        return connection.connect_ex((host, int(port))) == 0
+
+
 def test_edited_addresses_do_not_hide_a_majority(tmp_path):
     with linked(tmp_path, (US,), nodes=3) as [us]:
-        message = us.message()
+        backup, message = us.backup("backup"), us.message()
         us.configure(f'[admin]\nsocket = "{us.folder}/1.sock"')
         # The operator prepares a move of the other nodes, and has not reloaded the file yet.
-        file, unused = us.file("meridian.toml"), free_ports(1)
         for node in (2, 3):
-            file.write_text(file.read_text().replace(us.address(node), f"127.0.9.{node}:{unused}"))
+            edit_address(us, node, f"127.0.9.{node}:{free_ports(1)}", in_files_of=[1])
         recover = ("node", "recover", us.config(), "--yes")
+        replace = ("node", "restore", backup, us.config(), us.recovery_key, "--replace-data")
 
         meridian(*recover, "--restart", fails="needs no recovery")
         us.kill(1)
         meridian(*recover, fails="3 of 3 nodes have their data")
+        meridian(*replace, "--yes", fails="runs and has data")
+        expire_certificate(us, tmp_path)
+        meridian(*recover, fails="node 2 can't be asked")
 
         for node in (2, 3):
             us.assert_decrypts(message, node)
+
+
+def test_an_empty_node_at_a_former_address_does_not_hide_the_moved_one(tmp_path):
+    with linked(tmp_path, (US,), nodes=3) as [us]:
+        us.message()
+        us.kill(2)
+        moved, left_behind = (us.file("data", node).parent for node in (2, 9))
+        shutil.copytree(moved, left_behind, ignore=shutil.ignore_patterns("data"))
+        edit_address(us, 2, f"127.0.9.2:{free_ports(1)}", in_files_of=[1, 2, 3])
+        for node in (1, 3):
+            us.command("node", "reload", node=node)
+        us.start(2)
+        us.kill(1)
+        us.lose(3)
+        us.spawn(9)
+        wait_until(lambda: is_listening(us.address(2)), "the node at the former address")
+
+        meridian("node", "recover", us.config(), "--yes", fails="2 of 3 nodes have their data")
 
 
 def test_a_running_node_is_recovered_while_the_others_hang(tmp_path):

@@ -64,7 +64,8 @@ pub enum Refusal {
     #[error(
         "node {0} can't be asked for its data, although a server runs at its address. It may have \
          keys that this node lacks, so check that both have valid certificates of the same \
-         authority. If that server is not node {0}, correct the address under [[members]]"
+         authority, and restart node {0} if it hangs. If another server has its present or former \
+         address, stop that server or block the address while this command runs"
     )]
     UnknownData(NodeId),
     /// The node has nothing to recover.

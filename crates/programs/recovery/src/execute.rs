@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use meridian_audit::{Trail, TrailConfig};
-use meridian_consensus::{PeerData, probe};
+use meridian_consensus::probe;
 use meridian_model::{Clock, NodeId, NodeName};
 use meridian_node::config::NodeConfig;
 use meridian_node::seal;
@@ -50,7 +50,9 @@ impl<'a> NewGroup<'a> {
         check_origin(&request, config)?;
         let node = LockedNode::lock(config)?;
         let has_data = node.data.has_data();
-        checks::region_is_lost(has_data, may_replace_data, &running(config, None).await?)?;
+        // Damaged data is a reason for a restore. Intact data knows where the other nodes are.
+        let running = running(config, node.read(config).await.ok().flatten().as_ref()).await?;
+        checks::region_is_lost(has_data, may_replace_data, &running)?;
         let store = config.backup.store();
         let backup = CheckedBackup::open(request, Some(&config.seal), store, has_data).await?;
         let (source, _) = backup.into_source()?;
@@ -152,12 +154,10 @@ pub(crate) async fn running(config: &NodeConfig, survivor: Option<&Survivor>) ->
     let cluster_id = config.cluster_id().map_err(RecoveryError::configuration)?.into();
     let own = survivor.map(|survivor| &survivor.state);
 
-    // The configuration may name an address to which a node has not moved yet. But its former
-    // address may belong to another server by now, so only an answer counts there.
+    // The configuration may name an address to which a node has not moved yet.
     let mut running = probe(tls.clone(), stored, own, &cluster_id).await;
-    running.retain(|_, data| *data != PeerData::Unknown);
     for (node, data) in probe(tls, addresses, own, &cluster_id).await {
-        running.entry(node).or_insert(data);
+        running.entry(node).and_modify(|other| *other = data.max(*other)).or_insert(data);
     }
     Ok(running)
 }

@@ -211,19 +211,20 @@ pub(crate) async fn run(core: Arc<Core>) {
     }
 }
 
-/// The data of a running node, as it reports them to a command for a stopped node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The data of a running node, as it reports them to a command for a stopped node. If two addresses
+/// answer for one node, the greater answer counts, so that no data is overlooked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PeerData {
     /// It has no log.
     Empty,
+    /// It runs, but has not answered. Usually one side rejects the other's certificate.
+    Unknown,
     /// Term and index of its last entry.
     Until(u64, u64),
     /// It belongs to a group of which the asking node is not a member.
     OtherGroup,
     /// Its data is from another deployment or installation, or it has diverged.
     Unrelated,
-    /// It runs, but has not answered. Usually one side rejects the other's certificate.
-    Unknown,
 }
 
 /// Asks the other nodes in `addresses` for their data. Nodes that seem to be down are left out.
