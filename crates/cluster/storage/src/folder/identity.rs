@@ -13,7 +13,7 @@
 //! was given to by mistake. A folder without this file counts as original.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -122,14 +122,15 @@ pub(crate) fn check(folder: &Path, owner: &Owner) -> Result<CheckedFolder, Stora
         lineage: None,
     };
     let path = folder.join(NAME);
-    let file = match File::open(&path) {
+    let mut file = match File::open(&path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(checked),
         Err(source) => return Err(StorageError::io("open", &path, source)),
     };
     let io_error = |source| StorageError::io("read", &path, source);
-    let text = io::read_to_string(&file).map_err(io_error)?;
-    if let Ok(Version { format }) = serde_json::from_str(&text)
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes).map_err(io_error)?;
+    if let Ok(Version { format }) = serde_json::from_slice(&bytes)
         && format > FORMAT
     {
         return Err(StorageError::NewerFormat {
@@ -138,7 +139,7 @@ pub(crate) fn check(folder: &Path, owner: &Owner) -> Result<CheckedFolder, Stora
             known: FORMAT,
         });
     }
-    let Ok(known) = serde_json::from_str::<Identity>(&text) else {
+    let Ok(known) = serde_json::from_slice::<Identity>(&bytes) else {
         tracing::warn!(
             path = %path.display(),
             "the file is damaged; the data folder is treated as a copy"

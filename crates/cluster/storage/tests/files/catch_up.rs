@@ -191,12 +191,14 @@ async fn a_folder_of_another_node_or_a_newer_version_is_refused() {
     let error = open(&node).unwrap_err();
     assert!(matches!(error, StorageError::NewerFormat { found: 7, .. }), "{error}");
     assert!(error.to_string().contains(name), "{error}");
-    std::fs::write(node.join("IDENTITY"), "damaged").unwrap();
-    assert_eq!(
-        reason(&node).await,
-        Some(CatchUpReason::Copied),
-        "a folder with a damaged file may be a copy"
-    );
+    for damaged in [&b"damaged"[..], b"not UTF-8: \xff"] {
+        std::fs::write(node.join("IDENTITY"), damaged).unwrap();
+        assert_eq!(
+            reason(&node).await,
+            Some(CatchUpReason::Copied),
+            "a folder with a damaged file may be a copy"
+        );
+    }
 }
 
 #[tokio::test]
