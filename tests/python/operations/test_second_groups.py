@@ -173,18 +173,20 @@ def is_listening(address):
 
 def test_edited_addresses_do_not_hide_a_majority(tmp_path):
     with linked(tmp_path, (US,), nodes=3) as [us]:
-        backup, message = us.backup("backup"), us.message()
+        message, backup = us.message(), us.backup("backup")
         us.configure(f'[admin]\nsocket = "{us.folder}/1.sock"')
         # The operator prepares a move of the other nodes, and has not reloaded the file yet.
-        for node in (2, 3):
-            edit_address(us, node, f"127.0.9.{node}:{free_ports(1)}", in_files_of=[1])
+        edited = [f"127.0.9.{node}:{free_ports(1)}" for node in (2, 3)]
+        for node, address in zip((2, 3), edited, strict=True):
+            edit_address(us, node, address, in_files_of=[1])
         recover = ("node", "recover", us.config(), "--yes")
         replace = ("node", "restore", backup, us.config(), us.recovery_key, "--replace-data")
 
         meridian(*recover, "--restart", fails="needs no recovery")
         us.kill(1)
         meridian(*recover, fails="3 of 3 nodes have their data")
-        meridian(*replace, "--yes", fails="runs and has data")
+        plan = meridian(*replace, "--dry-run")
+        assert f"No node with data responded at {', '.join(edited)}." in plan
         expire_certificate(us, tmp_path)
         meridian(*recover, fails="node 2 can't be asked")
 

@@ -160,7 +160,8 @@ async fn start(
     let preview = &group.preview().clone();
     let planned = Report { node: config.node.id, preview, started: None };
     let approved = group.check_approvals(&arguments.approvals.approval);
-    let plan = text::plan(preview, !config.peer_regions.is_empty());
+    let plan =
+        text::plan(preview, !config.peer_regions.is_empty()) + &text::asked_addresses(preview);
     if arguments.dry_run {
         let output = Output::new(&planned, plan + "Nothing was changed.\n")?;
         return Ok(match approved {
@@ -197,7 +198,7 @@ fn next_steps(
         let _ = writeln!(
             text,
             "Do not restore the other nodes ({}). Start them without Raft data, and they join. \
-             If one still has data, `meridian node reset --force` moves it aside.",
+             If one still has data, `meridian node reset` moves it aside.",
             nodes.join(", ")
         );
     }

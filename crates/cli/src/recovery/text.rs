@@ -57,6 +57,20 @@ pub(super) fn plan(preview: &Preview, has_other_regions: bool) -> String {
     text
 }
 
+/// Returns the addresses at which a restore has looked for the other nodes. A backup has none, so
+/// only the operator can tell whether they are right.
+pub(super) fn asked_addresses(preview: &Preview) -> String {
+    if preview.backup.is_none() || preview.expected_nodes.is_empty() {
+        return String::new();
+    }
+    let addresses: Vec<&str> = preview.expected_nodes.values().map(String::as_str).collect();
+    format!(
+        "No node with data responded at {}. If the Region still runs at other addresses, this \
+         restore stops it and undoes its changes since the backup.\n",
+        addresses.join(", ").escape_debug()
+    )
+}
+
 fn losses(losses: &Losses) -> String {
     let mut text = String::new();
     if losses.has_other_history {

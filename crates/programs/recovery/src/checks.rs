@@ -1,6 +1,6 @@
 //! The reasons to refuse a command. These functions do no I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use meridian_backup::{Header, Stored};
@@ -9,8 +9,9 @@ use meridian_crypto::RootKey;
 use meridian_model::{KeyId, NodeId, Partition, Region};
 use meridian_state::RegionState;
 
-/// The other nodes that respond, with their data.
-pub(crate) type Running = BTreeMap<NodeId, PeerData>;
+/// The other nodes that respond, with their data. A node that has two addresses may appear twice,
+/// and the checks consider both answers.
+pub(crate) type Running = Vec<(NodeId, PeerData)>;
 
 /// A reason why a command would do damage, or cannot work.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -64,7 +65,7 @@ pub enum Refusal {
     #[error(
         "node {0} can't be asked for its data, although a server runs at its address. It may have \
          keys that this node lacks, so check that both have valid certificates of the same \
-         authority, and restart node {0} if it hangs. If another server has its present or former \
+         CA, and restart node {0} if it hangs. If another server has its present or former \
          address, stop that server or block the address while this command runs"
     )]
     UnknownData(NodeId),
@@ -249,7 +250,9 @@ pub(crate) fn majority_is_lost(
     last: (u64, u64),
     running: &Running,
 ) -> Result<(), Refusal> {
-    let has_data = |node: &&NodeId| matches!(running.get(node), Some(PeerData::Until(..)));
+    let has_data = |voter: &&NodeId| {
+        running.iter().any(|(node, data)| node == *voter && matches!(data, PeerData::Until(..)))
+    };
     let left = 1 + voters.iter().filter(has_data).count();
     if left * 2 > voters.len() {
         return Err(Refusal::Majority { left, all: voters.len() });
@@ -291,22 +294,26 @@ pub(crate) fn other_copy(
     running: &Running,
 ) -> Result<OtherCopy, Refusal> {
     let mut others = voters.iter().filter(|node| **node != own).peekable();
-    let has_all = |data: &PeerData| match *data {
+    let has_all = |(_, data): &(NodeId, PeerData)| match *data {
         PeerData::Empty | PeerData::Unrelated | PeerData::Unknown => false,
         PeerData::Until(term, index) => Some((term, index)) >= last,
         PeerData::OtherGroup => true,
     };
-    let has_some = |data: &PeerData| match *data {
+    let has_some = |(_, data): &(NodeId, PeerData)| match *data {
         PeerData::Empty | PeerData::Unknown => false,
         PeerData::Until(..) | PeerData::OtherGroup | PeerData::Unrelated => true,
     };
+    let is_empty = |node: &NodeId| {
+        running.contains(&(*node, PeerData::Empty))
+            && !running.iter().any(|answer| answer.0 == *node && has_some(answer))
+    };
     if others.peek().is_none() {
         Err(Refusal::OnlyNode(own.0))
-    } else if others.all(|node| running.get(node) == Some(&PeerData::Empty)) {
+    } else if others.all(is_empty) {
         Err(Refusal::LastCopy)
-    } else if running.values().any(has_all) {
+    } else if running.iter().any(has_all) {
         Ok(OtherCopy::Seen)
-    } else if running.values().any(has_some) {
+    } else if running.iter().any(has_some) {
         Err(Refusal::NewestCopy)
     } else {
         Ok(OtherCopy::Possible)

@@ -50,9 +50,8 @@ impl<'a> NewGroup<'a> {
         check_origin(&request, config)?;
         let node = LockedNode::lock(config)?;
         let has_data = node.data.has_data();
-        // Damaged data is a reason for a restore. Intact data knows where the other nodes are.
-        let running = running(config, node.read(config).await.ok().flatten().as_ref()).await?;
-        checks::region_is_lost(has_data, may_replace_data, &running)?;
+        // The node's own data stays closed: opening it would discard parts that are damaged.
+        checks::region_is_lost(has_data, may_replace_data, &running(config, None).await?)?;
         let store = config.backup.store();
         let backup = CheckedBackup::open(request, Some(&config.seal), store, has_data).await?;
         let (source, _) = backup.into_source()?;
@@ -155,11 +154,9 @@ pub(crate) async fn running(config: &NodeConfig, survivor: Option<&Survivor>) ->
     let own = survivor.map(|survivor| &survivor.state);
 
     // The configuration may name an address to which a node has not moved yet.
-    let mut running = probe(tls.clone(), stored, own, &cluster_id).await;
-    for (node, data) in probe(tls, addresses, own, &cluster_id).await {
-        running.entry(node).and_modify(|other| *other = data.max(*other)).or_insert(data);
-    }
-    Ok(running)
+    let at_stored = probe(tls.clone(), stored, own, &cluster_id).await;
+    let at_configured = probe(tls, addresses, own, &cluster_id).await;
+    Ok(at_stored.into_iter().chain(at_configured).collect())
 }
 
 /// Returns the settings of the node's audit trail.

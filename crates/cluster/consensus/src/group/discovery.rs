@@ -211,9 +211,8 @@ pub(crate) async fn run(core: Arc<Core>) {
     }
 }
 
-/// The data of a running node, as it reports them to a command for a stopped node. If two addresses
-/// answer for one node, the greater answer counts, so that no data is overlooked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// The data of a running node, as it reports them to a command for a stopped node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerData {
     /// It has no log.
     Empty,

@@ -99,6 +99,9 @@ fn a_recovery_needs_a_lost_majority_and_the_newest_data() {
         (five, &[(2, Until(3, 1))], Err(Refusal::NewerData(NodeId(2)))),
         (three, &[(3, OtherGroup)], Err(Refusal::OtherGroup(NodeId(3)))),
         (three, &[(2, Empty), (3, Unknown)], Err(Refusal::UnknownData(NodeId(3)))),
+        (three, &[(2, Empty), (2, Until(1, 1))], Err(Refusal::Majority { left: 2, all: 3 })),
+        (five, &[(2, Until(1, 1)), (2, Until(2, 10))], Ok(())),
+        (five, &[(2, Until(1, 1)), (2, Unknown)], Err(Refusal::UnknownData(NodeId(2)))),
     ] {
         let checked = majority_is_lost(&nodes(voters), (2, 10), &running(others));
         assert_eq!(checked, expected, "{voters:?} {others:?}");
@@ -122,6 +125,8 @@ fn a_reset_leaves_a_copy() {
         (&[1], &[], Err(Refusal::OnlyNode(1))),
         (&[1], &[(2, Until(1, 1))], Err(Refusal::OnlyNode(1))),
         (three, &[(2, Empty), (3, Empty)], Err(Refusal::LastCopy)),
+        (three, &[(2, Unknown), (3, Unknown), (2, Empty), (3, Empty)], Err(Refusal::LastCopy)),
+        (three, &[(2, Empty), (2, Until(2, 10)), (3, Empty)], Ok(OtherCopy::Seen)),
     ] {
         let checked = other_copy(NodeId(1), Some((2, 10)), &nodes(voters), &running(others));
         assert_eq!(checked, expected, "{voters:?} {others:?}");
