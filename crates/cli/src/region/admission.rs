@@ -48,7 +48,8 @@ impl Arguments {
             super::require_available(&cluster, region)?;
         }
         let plan = meridian_admin::plan_admissions(&cluster, self.restored.as_ref());
-        if plan.is_empty() {
+        let lacks_home = cluster.statuses.values().any(|status| status.identities.lacks_owner);
+        if plan.is_empty() && !lacks_home {
             if let Some((region, reason)) =
                 cluster.unavailable.iter().next().filter(|_| self.restored.is_none())
             {
@@ -58,12 +59,16 @@ impl Arguments {
             }
             return Output::new(&plan, "No Region waits for its admission.\n");
         }
-        let text: String = plan.iter().map(|step| line(step, true)).collect();
+        let mut text: String = plan.iter().map(|step| line(step, true)).collect();
+        text.extend(cluster.compare_identities(None).as_ref().map(super::identities::describe));
+        let successor = cluster.successor_of_identity_home();
+        text.extend(successor.map(|region| format!("{region} will become the identity home.\n")));
         if self.dry_run {
             return Output::new(&plan, text + "Nothing was changed.\n");
         }
         let key = self.place.node.operator_key()?;
-        let promotes = plan.iter().any(|step| step.keys > 0 || step.identities);
+        let promotes =
+            successor.is_some() || plan.iter().any(|step| step.keys > 0 || step.identities);
         ensure!(
             key.is_some() || !promotes || !cluster.requires_signatures(),
             super::NEEDS_OPERATOR
@@ -74,16 +79,25 @@ impl Arguments {
         let signer = key.as_ref().map(|key| Signer { key, clock: &SystemClock });
         console.note("This waits for the data of the other Regions, up to a minute for each.\n");
         let progress = |step: &Admission| console.note(&line(step, false));
-        report(&meridian_admin::admit(&cluster, plan, signer, progress).await)
+        let mut done = meridian_admin::admit(&cluster, plan, signer, progress).await;
+        if let Some(failed) = done.iter().find(|step| step.problem.is_some()) {
+            let error =
+                format!("{} Repeat the command afterwards.", line(failed, false).trim_end());
+            return Ok(Output::new(&done, "")?.with_error(&error));
+        }
+        match meridian_admin::settle_identities(&cluster, &mut done, signer).await {
+            Ok(home) => report(&done, home.as_ref()),
+            Err(error) => {
+                let error = format!("the Regions are linked again, but {error}");
+                Ok(Output::new(&done, "")?.with_error(&error))
+            }
+        }
     }
 }
 
-fn report(done: &[Admission]) -> Result<Output> {
-    if let Some(failed) = done.iter().find(|step| step.problem.is_some()) {
-        let error = format!("{} Repeat the command afterwards.", line(failed, false).trim_end());
-        return Ok(Output::new(&done, "")?.with_error(&error));
-    }
+fn report(done: &[Admission], home: Option<&Region>) -> Result<Output> {
     let mut text = "The restored Regions have the shared data of all others.\n".to_owned();
+    text.extend(home.map(|home| format!("The identity home is {home}.\n")));
     let demoted = done.iter().filter(|step| step.keys > 0 || step.identities);
     for region in demoted.map(|step| &step.restored).collect::<std::collections::BTreeSet<_>>() {
         let _ = writeln!(text, "To return its roles: meridian region fail-back --to {region}");

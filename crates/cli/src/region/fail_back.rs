@@ -26,10 +26,7 @@ impl Arguments {
     pub(crate) async fn run(self) -> Result<Output> {
         let Self { to, dry_run, place } = self;
         let cluster = ClusterSurvey::survey(&place.node.client()?, place.region.as_ref()).await?;
-        super::require_available(&cluster, &to)?;
-        let is_admitted =
-            cluster.statuses.get(&to).is_some_and(|it| it.recovery.awaited.is_empty());
-        ensure!(is_admitted, "{to} was restored; run `meridian region admit` first");
+        super::require_admitted(&cluster, &to)?;
         let key = place.node.operator_key()?;
         ensure!(key.is_some() || !cluster.requires_signatures(), super::NEEDS_OPERATOR);
         let signer = key.as_ref().map(|key| Signer { key, clock: &SystemClock });

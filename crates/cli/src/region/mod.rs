@@ -2,6 +2,7 @@
 
 mod admission;
 mod fail_back;
+mod identities;
 mod promotion;
 mod removal;
 
@@ -32,13 +33,17 @@ pub(crate) enum Command {
     LostChanges(RegionConnection),
     /// Link a Region that was restored or recovered with all others again.
     ///
-    /// Other Regions first take over its primary keys and, if it was their home, the identities,
-    /// because its data may be outdated. Run it once, in any Region. It can be repeated.
+    /// Other Regions first take over its primary keys, because they may be outdated. All Regions
+    /// end up with the newest identities. Run it once, in any Region. It can be repeated.
     Admit(admission::Arguments),
     /// Return the roles that promotions have taken from a Region. No change is lost.
     ///
     /// Run it once, in any Region. It can be repeated.
     FailBack(fail_back::Arguments),
+    /// Make another Region the identity home. No change is lost.
+    ///
+    /// The current home and the new one must both be running. Run it once, in any Region.
+    MoveIdentities(identities::Arguments),
     /// Show the changes that a restore has lost, and remove them from the status.
     Acknowledge {
         #[command(flatten)]
@@ -92,6 +97,7 @@ impl Command {
             }
             Self::Admit(arguments) => arguments.run(console).await,
             Self::FailBack(arguments) => arguments.run().await,
+            Self::MoveIdentities(arguments) => arguments.run().await,
             Self::Acknowledge { confirmation, place } => {
                 acknowledge(&place, confirmation, console).await
             }
@@ -162,5 +168,13 @@ fn require_available(cluster: &ClusterSurvey, region: &Region) -> Result<()> {
         bail!("{region} is not available: {reason}");
     }
     ensure!(cluster.statuses.contains_key(region), "{region} is not a Region of this cluster");
+    Ok(())
+}
+
+fn require_admitted(cluster: &ClusterSurvey, region: &Region) -> Result<()> {
+    require_available(cluster, region)?;
+    let status = cluster.statuses.get(region);
+    let is_admitted = status.is_some_and(|status| status.recovery.awaited.is_empty());
+    ensure!(is_admitted, "{region} was restored; run `meridian region admit` first");
     Ok(())
 }

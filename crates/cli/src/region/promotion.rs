@@ -4,7 +4,8 @@ use std::fmt::Write as _;
 
 use anyhow::{Result, ensure};
 use meridian_admin::{
-    AdminClient, LostChanges, Promotion, PromotionEvent, PromotionOutcome, Signer,
+    AdminClient, ClusterSurvey, IdentityComparison, LostChanges, Promotion, PromotionEvent,
+    PromotionOutcome, Signer,
 };
 use meridian_api_types::admin::calls::GetStatus;
 use meridian_api_types::admin::{PromotedKey, PromotedKeys, RegionStatus};
@@ -62,6 +63,8 @@ struct Report {
     outcome: Option<PromotionOutcome>,
     #[serde(flatten)]
     lost: Option<LostChanges>,
+    #[serde(rename = "identityComparison", skip_serializing_if = "Option::is_none")]
+    comparison: Option<IdentityComparison>,
 }
 
 impl Selection {
@@ -88,6 +91,13 @@ impl Arguments {
         let client = self.node.client()?;
         let (mut report, mut text) = (Report::default(), String::new());
         if let Some(promotion) = promotion {
+            report.comparison = self.compare_identities(&client).await?;
+            let comparison = report.comparison.as_ref().map(super::identities::describe);
+            if self.dry_run {
+                text.extend(comparison);
+            } else if let Some(comparison) = comparison {
+                console.note(&comparison);
+            }
             let outcome = self.promote(&client, &promotion, console).await?;
             text += &summary(&outcome, &self.region, self.dry_run);
             report.outcome = Some(outcome);
@@ -104,6 +114,20 @@ impl Arguments {
             return Ok(output.with_error("every key was refused"));
         }
         Ok(output)
+    }
+
+    /// Asking a lost Region takes seconds, so this is skipped if the operator has already decided.
+    async fn compare_identities(&self, client: &AdminClient) -> Result<Option<IdentityComparison>> {
+        if !self.selection.identities || (self.confirmation.is_given() && !self.dry_run) {
+            return Ok(None);
+        }
+        let region = &self.region;
+        let cluster = ClusterSurvey::survey(client, Some(region)).await?;
+        ensure!(
+            !cluster.statuses.get(region).is_some_and(|status| status.identities.is_missing),
+            "{region} has not received the identities yet; promote a Region that has them"
+        );
+        Ok(cluster.compare_identities(Some(region)))
     }
 
     async fn promote(
@@ -216,6 +240,14 @@ fn summary(outcome: &PromotionOutcome, region: &Region, dry_run: bool) -> String
     let mut text = String::new();
     if let Some(home) = &outcome.identity_home {
         let _ = writeln!(text, "Identities are changed in {home} now.");
+    }
+    if !outcome.may_have_newer_identities.is_empty() {
+        let _ = writeln!(
+            text,
+            "Identity changes that only {} had are discarded; see `meridian region lost-changes` \
+             there.",
+            status::names(&outcome.may_have_newer_identities)
+        );
     }
     if let Some(home) = &outcome.identities_would_leave {
         let _ = writeln!(text, "The home of identities is {home}, and would be {region}.");

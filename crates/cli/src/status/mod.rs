@@ -18,7 +18,7 @@ use meridian_admin::RegionResult;
 use meridian_api_types::admin::RegionStatus;
 use meridian_model::{Clock, Timestamp};
 use meridian_system::SystemClock;
-pub(crate) use notes::lost_changes;
+pub(crate) use notes::{lost_changes, names};
 
 use crate::connection::RegionConnection;
 use crate::output::Output;

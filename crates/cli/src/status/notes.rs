@@ -59,7 +59,7 @@ pub(crate) fn lost_changes(lost: &LostChanges) -> String {
     text
 }
 
-pub(super) fn names(regions: &[Region]) -> String {
+pub(crate) fn names(regions: &[Region]) -> String {
     regions.iter().map(Region::as_str).collect::<Vec<_>>().join(", ")
 }
 

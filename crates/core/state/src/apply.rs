@@ -7,8 +7,9 @@ use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::command::{Command, Op};
 use crate::records::groups::Tenure;
 use crate::records::recovery::{Repetition, RestorePlan};
-use crate::records::rows::{Change, Meta, Row, RowChange, row_checksum};
+use crate::records::rows::{Change, Meta, Row, RowChange, RowId, row_checksum};
 use crate::records::signed_promotions::Role;
+use crate::rules::identities::sending::{self, News};
 use crate::rules::key_sets::{
     delivery, digests, failover, membership, primary, resync, signed_promotions,
 };
@@ -30,6 +31,12 @@ pub struct Applied {
     pub checksum_change: u64,
 }
 
+impl Applied {
+    const fn new(outcome: Outcome) -> Self {
+        Self { outcome, changes: Vec::new(), checksum_change: 0 }
+    }
+}
+
 /// Applies one committed command. Equal state and equal command give equal bytes on every node.
 pub fn apply(state: &mut RegionState, command: &Command) -> Applied {
     let now = match command.op {
@@ -44,7 +51,26 @@ pub fn apply(state: &mut RegionState, command: &Command) -> Applied {
         changes.push(Change::Put(Row::Meta(Meta { clock: now })));
     }
     changes.extend(groups::date_tenure(state, command.at));
-    commit(state, outcome, changes)
+    let mut applied = Applied::new(outcome);
+    commit_and_report(state, changes, &mut applied);
+
+    let mut draft = Draft::new(state, now);
+    identities::home::settle(&mut draft);
+    let changes = draft.changes;
+    commit_and_report(state, changes, &mut applied);
+    applied
+}
+
+/// Commits changes. If they concern the identity home, the other Regions are told the result.
+fn commit_and_report(state: &mut RegionState, changes: Vec<Change>, applied: &mut Applied) {
+    let before = changes.iter().any(News::depends_on).then(|| News::of(state));
+    commit(state, changes, applied);
+    if before.is_some_and(|before| before != News::of(state)) {
+        let mut draft = Draft::new(state, state.clock());
+        sending::inform_all(&mut draft);
+        let reports = draft.changes;
+        commit(state, reports, applied);
+    }
 }
 
 /// Applies a log entry without a command. The first entry of each leader is one of these.
@@ -52,11 +78,12 @@ pub fn apply_blank(state: &mut RegionState, tenure: Tenure) -> Applied {
     let mut draft = Draft::new(state, state.clock());
     groups::begin_tenure(&mut draft, tenure);
     let changes = draft.changes;
-    commit(state, Ok(CommandResult::Nothing), changes)
+    let mut applied = Applied::new(Ok(CommandResult::Nothing));
+    commit(state, changes, &mut applied);
+    applied
 }
 
-fn commit(state: &mut RegionState, outcome: Outcome, changes: Vec<Change>) -> Applied {
-    let mut applied = Applied { outcome, changes: Vec::new(), checksum_change: 0 };
+fn commit(state: &mut RegionState, changes: Vec<Change>, applied: &mut Applied) {
     for change in changes {
         let encoded = change.encode();
         let share =
@@ -67,7 +94,6 @@ fn commit(state: &mut RegionState, outcome: Outcome, changes: Vec<Change>) -> Ap
         applied.changes.push(encoded);
         state.commit(change);
     }
-    applied
 }
 
 /// Turns the state of a backup, or of a surviving node, into the first state of a new Raft group.
@@ -91,7 +117,12 @@ pub fn repeat(
 ) -> Result<bool, ServiceError> {
     let mut draft = Draft::new(state, now);
     repetition::repeat(&mut draft, repetition)?;
-    let is_changed = !draft.changes.is_empty();
+    let is_changed = draft.changes.iter().any(|change| {
+        !matches!(
+            change,
+            Change::Put(Row::JournalEntry(_)) | Change::Delete(RowId::JournalEntry(_))
+        )
+    });
     for change in draft.changes {
         state.commit(change);
     }
@@ -152,7 +183,8 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
         Op::TrimOutbox { to, through } => Ok(resync::trim(draft, to, *through)),
         Op::SendDigests { to } => Ok(digests::send(draft, to)),
         Op::RemoveRegion { region } => removal::remove(draft, region),
-        Op::MoveIdentityHome { to } => identities::home::move_here(draft, to),
+        Op::MoveIdentityHome { to } => identities::home::promote(draft, to),
+        Op::AskForIdentityReports => Ok(sending::inquire(draft)),
         Op::SetClock { deletions_held_until } => Ok(clock::set_clock(draft, *deletions_held_until)),
         Op::RaiseFormat(format) => Ok(clock::raise_format(draft, *format)),
         Op::KeepSignedPromotions(given) => Ok(signed_promotions::keep(draft, given)),

@@ -440,7 +440,7 @@ fn identity_home(data_dir: &Path, regions: &[Region]) -> Result<Region> {
 /// Returns whether the state of a node has the home of identities that its configuration names.
 fn knows_home(node: &Node) -> bool {
     let state = node.group().state();
-    let configured = node.services().node.cluster_regions().home;
+    let configured = node.services().node.cluster_regions();
     state.identities().regions().is_some_and(|it| it.home == *state.identity_home(&configured))
 }
 

@@ -12,7 +12,10 @@ use meridian_model::Region;
 use serde::Serialize;
 
 use crate::cluster::ClusterSurvey;
-use crate::promotion::{Promotion, PromotionError, PromotionEvent, Signer, promote};
+use crate::identity_home::{HomeError, IdentityComparison, record_of};
+use crate::promotion::{
+    Promotion, PromotionError, PromotionEvent, Signer, move_identity_home, promote,
+};
 
 /// Time for which the next step waits for the messages of the last one.
 const DELIVERY_TIME: Duration = Duration::from_mins(1);
@@ -31,6 +34,9 @@ pub struct Admission {
     pub keys: usize,
     /// True if `region` first becomes the home of identities.
     pub identities: bool,
+    /// Which Regions have the newest identities, and which would lose changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub identity_comparison: Option<IdentityComparison>,
     /// The reason why the admission is not possible, or has failed.
     pub problem: Option<String>,
 }
@@ -50,6 +56,7 @@ pub fn plan_admissions(cluster: &ClusterSurvey, only: Option<&Region>) -> Vec<Ad
             ticket: ticket.clone(),
             keys: 0,
             identities: false,
+            identity_comparison: cluster.compare_identities(None),
             problem: cluster.unavailable.get(region).cloned(),
         }));
     }
@@ -81,9 +88,62 @@ fn admitting_regions<'a>(
     refused.map(|link| &link.peer).chain(&restored.recovery.awaited).collect()
 }
 
-/// If both Regions were restored, the identities of neither are better.
+/// Identities without a record cannot be compared, so those of a Region that was not restored are
+/// taken to be newer.
 fn must_take_home(status: &RegionStatus, restored: &Region) -> bool {
-    status.identity_home.as_ref() == Some(restored) && !status.recovery.awaited.contains(restored)
+    status.identity_home.as_ref() == Some(restored)
+        && !status.recovery.awaited.contains(restored)
+        && record_of(status).is_none()
+        && !status.identities.is_missing
+}
+
+impl ClusterSurvey {
+    /// Returns the Region that an admission has to make the identity home. A restored home normally
+    /// fetches the newest copy and carries on, but one that requires signatures accepts no copy
+    /// that an operator hasn't vouched for.
+    #[must_use]
+    pub fn successor_of_identity_home(&self) -> Option<&Region> {
+        let (holder, newest) = self.newest_identities()?;
+        let home = self.statuses.get(&newest.owner().region)?;
+        let is_trusted = record_of(home).is_some_and(|own| own.trusts(holder, newest, false));
+        let is_stuck = home.quorum.requires_signatures
+            && home.recovery.ticket.is_some()
+            && !home.identities.accepts_changes
+            && home.region != *holder
+            && !is_trusted;
+        is_stuck.then_some(holder)
+    }
+}
+
+/// Finishes an admission: waits until the identities have a home whose copy all Regions share, and
+/// returns that home. Returns `None` if they have no record. A promotion is noted in `done`.
+///
+/// # Errors
+/// [`HomeError`]
+pub async fn settle_identities(
+    planned: &ClusterSurvey,
+    done: &mut [Admission],
+    signer: Option<Signer<'_>>,
+) -> Result<Option<Region>, HomeError> {
+    let cluster = ClusterSurvey::survey(&planned.client, Some(&planned.entry)).await?;
+    let Some((_, newest)) = cluster.newest_identities() else { return Ok(None) };
+    let mut home = &newest.owner().region;
+    if !cluster.statuses.get(home).is_some_and(|status| status.recovery.awaited.is_empty()) {
+        return Err(HomeError::NotServing(home.clone()));
+    }
+    // Only a Region that the operator has seen in the plan is promoted.
+    let successor = planned.successor_of_identity_home();
+    if let Some(successor) =
+        cluster.successor_of_identity_home().filter(|now| Some(*now) == successor)
+    {
+        move_identity_home(&cluster.client, successor, signer, &mut drop).await?;
+        for step in done {
+            step.identities |= step.region == *successor && step.restored == *home;
+        }
+        home = successor;
+    }
+    cluster.await_identity_home(home).await?;
+    Ok(Some(home.clone()))
 }
 
 /// Executes a plan, and waits until the restored Regions have the state of the others. Returns what

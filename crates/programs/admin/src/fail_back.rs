@@ -14,6 +14,7 @@ use meridian_state::records::signed_promotions::Role;
 use serde::Serialize;
 
 use crate::cluster::ClusterSurvey;
+use crate::identity_home::HomeError;
 use crate::promotion::{Signer, SigningError};
 
 /// Time for which the command waits until the roles have arrived.
@@ -79,12 +80,15 @@ impl FailingBack<'_> {
         self,
         taken: TakenOver,
         returned: &mut Returned,
-    ) -> Result<(), SigningError> {
+    ) -> Result<(), HomeError> {
         let region = returned.region.clone();
         let last_page = self.return_keys(returned).await?;
         if taken.identities && !self.dry_run {
             self.cluster.await_delivery(&region, HAND_OVER_TIME).await?;
             self.return_home(&region, last_page).await?;
+            if self.cluster.newest_identities().is_some() {
+                self.cluster.await_identity_home(self.to).await?;
+            }
         }
         returned.identities = taken.identities;
         if self.dry_run {

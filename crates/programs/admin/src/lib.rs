@@ -23,6 +23,7 @@ mod backup;
 mod client;
 mod cluster;
 mod fail_back;
+mod identity_home;
 mod listener;
 mod members;
 mod promotion;
@@ -31,11 +32,12 @@ mod status;
 pub mod tls;
 
 pub use administrator::{Administrator, Download};
-pub use admission::{Admission, admit, plan_admissions};
+pub use admission::{Admission, admit, plan_admissions, settle_identities};
 pub use backup::{BackupError, BackupEvent, StoredBackup, back_up};
 pub use client::{AdminClient, ClientError, NodeAddress};
 pub use cluster::ClusterSurvey;
 pub use fail_back::{FailingBack, Returned};
+pub use identity_home::{HomeError, IdentityComparison};
 pub use listener::{AdminListener, SOCKET_FILE_NAME};
 pub use members::{
     MemberChange, MemberError, MemberEvent, MemberPlan, Membership, NewNode, change_members,

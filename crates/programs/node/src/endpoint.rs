@@ -229,7 +229,8 @@ impl Endpoint for RegionEndpoint {
 #[must_use]
 pub fn readiness(name: &NodeName, services: &Services) -> NodeReadiness {
     let readiness = services.node.readiness();
-    let (home_moves, identity_home) = services.node.known_home().unzip();
+    let (term, identity_home) = services.node.known_home().unzip();
+    let (home_moves, home_hand_overs) = term.unwrap_or_default();
     NodeReadiness {
         node: name.to_string(),
         ready: readiness.is_ready(),
@@ -241,7 +242,8 @@ pub fn readiness(name: &NodeName, services: &Services) -> NodeReadiness {
         greeted: readiness.has_greeted,
         leader: services.node.is_leading(),
         identity_home,
-        home_moves: home_moves.unwrap_or_default(),
+        home_moves,
+        home_hand_overs,
         failover: services
             .node
             .protection()

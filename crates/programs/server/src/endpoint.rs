@@ -111,8 +111,11 @@ pub struct NodeReadiness {
     pub leader: bool,
     /// The home of identities that the node knows.
     pub identity_home: Option<Region>,
-    /// Number of its moves; of two homes, the one after more moves is the current one.
+    /// Grows with each forced move. Of two homes, the one with the higher value is the current one.
     pub home_moves: u32,
+    /// Grows with each planned move, and decides if `home_moves` is the same.
+    #[serde(default)]
+    pub home_hand_overs: u32,
     /// Present if the Region has a plan for automatic failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover: Option<FailoverReadiness>,

@@ -75,8 +75,10 @@ impl Readiness {
     pub fn home(&self) -> Option<&Region> {
         let nodes = self.regions.iter().flat_map(|region| &region.nodes);
         let known = nodes.filter(|node| !node.superseded);
-        let homes = known.filter_map(|node| Some((node.home_moves, node.identity_home.as_ref()?)));
-        homes.max().map(|(_, home)| home)
+        let homes = known.filter_map(|node| {
+            Some((node.home_moves, node.home_hand_overs, node.identity_home.as_ref()?))
+        });
+        homes.max().map(|(_, _, home)| home)
     }
 
     /// Returns the body of `/readyz/home`: only a ready node in the home of identities counts.

@@ -414,12 +414,13 @@ impl NodeContext {
         self.0.group.is_confirmed_leader()
     }
 
-    /// Returns the home of identities that this node knows, after the number of its moves.
+    /// Returns the identity home that this node knows, after the generation and number of its term.
     #[must_use]
-    pub fn known_home(&self) -> Option<(u32, meridian_model::Region)> {
+    pub fn known_home(&self) -> Option<((u32, u32), meridian_model::Region)> {
         let state = self.state();
-        let moves = state.forced_home().map_or(0, |forced| forced.generation);
-        Some((moves, state.identities().regions()?.home.clone()))
+        let view = state.home_view()?;
+        let number = view.record().map_or(0, |record| record.rank.term.number);
+        Some(((view.generation(), number), state.identities().regions()?.home.clone()))
     }
 
     /// Returns the log index of the newest command that this node has applied.

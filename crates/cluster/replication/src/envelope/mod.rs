@@ -24,7 +24,7 @@ use crate::wire;
 
 /// Newest version of the message encoding. Each message is encoded in the oldest version that
 /// contains it, so that Regions with an older build can read all messages that they know.
-pub const MESSAGE_FORMAT: u8 = 12;
+pub const MESSAGE_FORMAT: u8 = 15;
 
 /// Reason why bytes cannot be decoded as a message.
 #[derive(Debug, thiserror::Error)]

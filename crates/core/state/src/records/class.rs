@@ -94,6 +94,7 @@ impl Op {
             | Self::PutKeyPolicy { .. }
             | Self::AddDomainKey(_)
             | Self::Tick
+            | Self::AskForIdentityReports
             | Self::ApplyMessage { .. }
             | Self::AcknowledgeOutbox { .. }
             | Self::CreateGrant(_)

@@ -15,6 +15,7 @@ use crate::records::identity_changes::IdentityChange;
 use crate::records::key_stores::KeyStoreCommand;
 use crate::records::messages::Delivered;
 use crate::records::monitoring::{MONITORING_FORMAT, MonitoringChange};
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::plans::{PLAN_FORMAT, PlanChange};
 use crate::records::quorum::QuorumChange;
 use crate::records::recovery::{
@@ -25,7 +26,7 @@ use crate::records::usage::UsageRecord;
 
 /// The newest version of the encoding of commands. Each command is encoded in the oldest version
 /// that supports it, so that nodes of an earlier build can read every command that they know.
-pub const COMMAND_FORMAT: u8 = 14;
+pub const COMMAND_FORMAT: u8 = 15;
 
 /// Reason why bytes cannot be decoded as a command or a row.
 #[derive(Debug, thiserror::Error)]
@@ -280,6 +281,8 @@ pub enum Op {
     Plan(Box<PlanChange>),
     /// Changes alarms, topics, rules, quotas or the queues of notifications.
     Monitoring(Box<MonitoringChange>),
+    /// Asks all Regions which copy of the identities they have. A newer one is then fetched.
+    AskForIdentityReports,
 }
 
 impl From<KeyStoreCommand> for Op {
@@ -347,6 +350,7 @@ impl Op {
             | Self::AdoptRecoveryRecipient(_) => SAFEGUARD_FORMAT,
             Self::Plan(_) => PLAN_FORMAT,
             Self::Monitoring(_) => MONITORING_FORMAT,
+            Self::AskForIdentityReports => OWNERSHIP_FORMAT,
         }
     }
 }

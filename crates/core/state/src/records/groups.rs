@@ -55,7 +55,7 @@ pub fn is_lineage_row(id: &[u8]) -> bool {
 
 /// Names one Raft group of a Region. Each restore, recovery and start without data begins another
 /// group, with the same certificates.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct GroupId {
     /// The incarnation. Two restores in one second have the same one.
     pub incarnation: Incarnation,

@@ -16,10 +16,12 @@ use crate::records::digests::{Differences, Digest, Divergence, KeyDigest};
 use crate::records::epoch::Epoch;
 use crate::records::identities::ForcedHome;
 use crate::records::identity_messages::{IdentityMessage, SecretReference};
+use crate::records::identity_transfers::{Purpose, Report};
 use crate::records::keys::{
     AutomaticRotation, MultiRegion, PendingRotation, ReplicaStatus, Rotated,
 };
 use crate::records::lost_changes::{LostChange, LostIdentity};
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::plans::{PLAN_FORMAT, PlanMessage};
 use crate::records::recovery::SAFEGUARD_FORMAT;
 use crate::records::revocations::Revocation;
@@ -217,6 +219,10 @@ pub enum Message {
     },
     /// A message or an audit event about a plan for automatic failover.
     Plan(Box<PlanMessage>),
+    /// Describes the sender's copy of the identities.
+    IdentityReport(Box<(Report, Purpose)>),
+    /// Ends the transfer that a [`Message::IdentityReport`] has announced.
+    IdentitiesComplete,
 }
 
 /// A message as it is applied: as [`Message`], but with the sealed material or secret.
@@ -292,6 +298,7 @@ impl Message {
             Self::SignedPromotion(_) | Self::WhoLeads(_) => SIGNED_PROMOTION_FORMAT,
             Self::Revoked(_) | Self::Rejoin { .. } => SAFEGUARD_FORMAT,
             Self::Plan(_) => PLAN_FORMAT,
+            Self::IdentityReport(_) | Self::IdentitiesComplete => OWNERSHIP_FORMAT,
         }
     }
 }

@@ -16,7 +16,9 @@ pub const SAFEGUARD_FORMAT: u8 = 11;
 
 /// Distinguishes the Raft groups that a Region has had: 0 for the first one, otherwise the time of
 /// the restore in seconds since 1970.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct Incarnation(pub u32);
 
 impl Incarnation {

@@ -21,6 +21,7 @@ use crate::records::identities::{
     InstanceProfileRecord, ManagedPolicyRecord, OidcProviderRecord, PolicyVersionRecord,
     RoleRecord, SessionKeyRecord, UserRecord,
 };
+use crate::records::identity_transfers::{JournalEntry, PeerReport, StagedRow};
 use crate::records::key_stores::{DeletedHsmKey, KeyStoreRecord, StoreKeyRecord};
 use crate::records::keys::{
     AliasRecord, KeyRecord, MaterialRecord, PolicyRecord, RotationRecord, TagsRecord, VersionRecord,
@@ -28,6 +29,7 @@ use crate::records::keys::{
 use crate::records::links::{LinkCursor, LinkHealth, OutboxRow};
 use crate::records::lost_changes::{LostChange, LostIdentityChange, PrimacyNote};
 use crate::records::monitoring::{Definition, Delivery, HistoryItem, Kind, NotificationKey};
+use crate::records::ownership::Record;
 use crate::records::plans::{Case, Mandates, OwnPlan, Watch};
 use crate::records::promotion::Dispute;
 use crate::records::quorum::ActionRequest;
@@ -40,7 +42,7 @@ use crate::records::usage::UsageRecord;
 
 /// The newest version of the encoding of rows. Each row is written in the oldest version that has
 /// it.
-pub const ROW_FORMAT: u8 = 14;
+pub const ROW_FORMAT: u8 = 15;
 
 /// One changed row, for a storage engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -252,6 +254,7 @@ id_parts! {
     AliasName: true, |name| name.as_str().as_bytes();
     UniqueId: true, |id| id.as_str().as_bytes();
     AccessKeyId: true, |id| id.as_str().as_bytes();
+    IdentityRowId: true, |id| &id.encode();
     String: true, |text| text.as_bytes();
 }
 

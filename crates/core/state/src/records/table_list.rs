@@ -258,6 +258,20 @@ macro_rules! region_tables {
             72 Tenure(Tenure), version |_| 14,
                 id (first_index: u64) = |row| row.first_index,
                 in tenures: OrdMap<u64, Tenure>;
+            /// The owner of the identities, and the rank of this Region's copy.
+            73 IdentityRecord(Arc<Record>), version |_| 15, in identity_record: Option<Arc<Record>>;
+            /// What another Region has last reported about its copy of the identities.
+            74 IdentityReport(Arc<PeerReport>), version |_| 15,
+                id (region: Region) = |row| row.region.clone(),
+                in identity_reports: OrdMap<Region, Arc<PeerReport>>;
+            /// A row of identities from a transfer that is not complete yet.
+            75 StagedIdentity(Arc<StagedRow>), version |_| 15,
+                id (from: Region, id: IdentityRowId) = |row| (row.from.clone(), row.id.clone()),
+                in staged_identities: OrdMap<(Region, IdentityRowId), Arc<StagedRow>>;
+            /// One of the newest changes to identities.
+            76 JournalEntry(Arc<JournalEntry>), version |_| 15,
+                id (number: u64) = |row| row.number,
+                in identity_journal: OrdMap<u64, Arc<JournalEntry>>;
         }
     };
 }

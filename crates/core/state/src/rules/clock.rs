@@ -14,7 +14,8 @@ use crate::records::command::Op;
 use crate::records::recovery::SAFEGUARD_FORMAT;
 use crate::records::rows::{Change, Row, RowId};
 use crate::rules::groups;
-use crate::rules::identities::{messages, revocations};
+use crate::rules::identities::legacy::messages;
+use crate::rules::identities::revocations;
 use crate::tables::region_state::RegionState;
 
 /// The version of the encodings that introduced [`Op::SetClock`].

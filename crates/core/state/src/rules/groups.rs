@@ -15,7 +15,8 @@ use crate::records::links::LinkCursor;
 use crate::records::messages::Message;
 use crate::records::recovery::Incarnation;
 use crate::records::rows::{Change, Row, RowId};
-use crate::rules::identities::home;
+use crate::rules::identities::legacy::home;
+use crate::rules::identities::receiving;
 use crate::rules::key_sets::resync;
 use crate::rules::recovery;
 
@@ -87,6 +88,7 @@ pub(crate) fn forget_lineage(draft: &mut Draft<'_>) {
 
 /// Removes what is known about the group of `region`.
 pub(crate) fn forget(draft: &mut Draft<'_>, region: &Region) {
+    receiving::forget(draft, region);
     if draft.state.has_safeguards() {
         let rows = [RowId::PeerGroup(region.clone()), RowId::RevocationReader(region.clone())];
         draft.changes.extend(rows.map(Change::Delete));
@@ -132,6 +134,7 @@ fn follow(draft: &mut Draft<'_>, peer: &PeerGroup, theirs: &Introduction) {
         let last_applied = theirs.numbering.sequence_base();
         draft.put_cursor(&peer.region, LinkCursor { last_applied, ..draft.cursor(&peer.region) });
         store(draft, peer);
+        receiving::forget(draft, &peer.region);
         close_gap(draft, &peer.region);
     }
 }

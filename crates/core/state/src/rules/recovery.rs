@@ -23,6 +23,7 @@ use crate::records::recovery::{
     Incarnation, LastBackup, RecoveryRecipient, Restore, RestorePlan, SAFEGUARD_FORMAT,
 };
 use crate::records::rows::{Change, Meta, Row, RowId};
+use crate::rules::identities::receiving;
 use crate::rules::key_sets::resync;
 use crate::rules::{clock, deletion, groups, plans};
 
@@ -41,6 +42,7 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
         resync::drop_outbox(draft, region);
         draft.changes.push(Change::Delete(RowId::Resync(region.clone())));
         if plan.peers.contains(region) {
+            receiving::forget(draft, region);
             let last_sent = incarnation.sequence_base();
             draft.put_cursor(region, LinkCursor { last_sent, ..state.cursor(region) });
         } else {
@@ -182,7 +184,7 @@ pub(super) fn accept(
     }
     // If this Region was restored too, its identities are no better. Keys are promoted even then,
     // because a promotion collects the versions of their material from all Regions.
-    if state.identities().is_home(region) && !state.awaits(region) {
+    if state.identities().is_home(region) && state.outdates_identities_of(region) {
         return invalid(format!(
             "The home of identities is {region}, whose data is outdated. First run `meridian \
              region promote --region {} --identities`.",

@@ -9,10 +9,11 @@ use meridian_model::{AccessKeyId, KeyId, KeyState, ServiceError};
 
 use crate::draft::Draft;
 use crate::records::identities::{AccessKeyRecord, AccessKeyStatus};
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::recovery::Repetition;
 use crate::records::revocations::Revocation;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
-use crate::rules::identities::revocations;
+use crate::rules::identities::{journal, revocations};
 use crate::rules::recovery::WINDOW_DAYS;
 use crate::rules::{deletion, grants, keys};
 
@@ -48,11 +49,15 @@ pub(crate) fn repeat(draft: &mut Draft<'_>, repetition: &Repetition) -> Result<(
                 delete_identity(draft, IdentityRowId::AccessKey(id.clone()));
             }
         }
-        Repetition::DeactivateAccessKey(ref id) => deactivate(draft, id),
+        Repetition::DeactivateAccessKey(ref id) => {
+            deactivate(draft, id);
+            keep_for_newer_copy(draft, [IdentityRowId::AccessKey(id.clone())]);
+        }
         Repetition::EndSessions => {
-            for key in state.identities().session_keys() {
-                delete_identity(draft, IdentityRowId::SessionKey(key.id));
-            }
+            let ids =
+                || state.identities().session_keys().map(|key| IdentityRowId::SessionKey(key.id));
+            ids().for_each(|id| delete_identity(draft, id));
+            keep_for_newer_copy(draft, ids());
         }
         Repetition::EndSessionsHere(until) => {
             revocations::end_sessions(draft, until);
@@ -92,4 +97,11 @@ fn deactivate(draft: &mut Draft<'_>, id: &AccessKeyId) {
 
 fn delete_identity(draft: &mut Draft<'_>, id: IdentityRowId) {
     draft.changes.push(Change::Delete(RowId::Identity(id)));
+}
+
+/// Another Region may have a copy that is newer than the backup, but older than this change.
+fn keep_for_newer_copy(draft: &mut Draft<'_>, ids: impl IntoIterator<Item = IdentityRowId>) {
+    if draft.state.format() >= OWNERSHIP_FORMAT {
+        journal::append(draft, ids, None);
+    }
 }

@@ -6,6 +6,7 @@ mod grant_index;
 pub mod grants;
 mod groups;
 pub mod identities;
+pub mod identity_home;
 mod imported_material;
 mod key_stores;
 mod keys;

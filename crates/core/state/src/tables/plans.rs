@@ -255,8 +255,13 @@ impl RegionState {
     /// owner up to `through`. Its takeover, if any, comes later and contains them.
     #[must_use]
     pub fn confirms(&self, id: &PlanId, pairing: u64, through: u64) -> bool {
+        // A change to identities has no effect here until the ones before it have been fetched.
+        let lacks_identities =
+            self.newer_identities_in(&id.owner).is_some_and(|its| its.owner().region == id.owner)
+                && !self.is_receiving_change_from(&id.owner);
         self.watch(id).is_some_and(|it| (it.phase, it.pairing) == (WatchPhase::Joined, pairing))
             && self.cursor(&id.owner).last_applied >= through
+            && !lacks_identities
     }
 
     /// Returns the role whose shared state the request of a client or an operator changes.

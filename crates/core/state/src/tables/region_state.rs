@@ -158,13 +158,6 @@ impl RegionState {
         self.tables.rotation_awaited.contains(&key_id)
     }
 
-    /// Returns the home of identities. `configured` is the home in the configuration, which applies
-    /// until a forced move.
-    #[must_use]
-    pub fn identity_home<'a>(&'a self, configured: &'a Region) -> &'a Region {
-        self.forced_home().map_or(configured, |forced| &forced.home)
-    }
-
     /// Returns whether `region` belongs to the cluster. Returns true for every Region until this
     /// one has received the list of Regions.
     #[must_use]

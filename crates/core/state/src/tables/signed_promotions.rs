@@ -17,7 +17,7 @@ impl RegionState {
     /// Returns the generation of the next forced move of the home of identities.
     #[must_use]
     pub fn next_home_generation(&self) -> u32 {
-        self.forced_home().map_or(0, |forced| forced.generation).saturating_add(1)
+        self.generation(Role::IdentityHome).saturating_add(1)
     }
 
     /// Returns the Regions whose promotions operators have signed for this generation, one by one
@@ -46,7 +46,10 @@ impl RegionState {
     /// Returns the number of forced changes of a role that this Region knows of.
     pub(crate) fn generation(&self, role: Role) -> u32 {
         match role {
-            Role::IdentityHome => self.forced_home().map_or(0, |forced| forced.generation),
+            Role::IdentityHome => match self.identity_record() {
+                Some(record) => record.generation(),
+                None => self.forced_home().map_or(0, |forced| forced.generation),
+            },
             Role::Primary(key_id) => {
                 let set = self.key(key_id).and_then(|key| key.multi_region.as_ref());
                 set.map_or(0, |set| Epoch(set.epoch).generation())

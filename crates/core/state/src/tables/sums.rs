@@ -177,6 +177,9 @@ pub(crate) fn of_home(state: &RegionState, home: &Region) -> u64 {
     if !state.identities().is_home(home) {
         return 0;
     }
+    if let Some(record) = state.identity_record() {
+        return fingerprint(&(&record.rank, sum_of_identities(state, |_| true)));
+    }
     fingerprint(&(state.next_home_generation(), sum_of_identities(state, |_| true)))
 }
 

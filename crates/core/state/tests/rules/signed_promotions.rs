@@ -90,7 +90,7 @@ fn without_a_signature_no_region_takes_over() {
 
     let home = || ForcedHome { generation: 1, home: region(ATTACKER) };
     world.forge(ATTACKER, US, Message::HomeMoved(home()));
-    assert_eq!(world.state(US).identity_home(&region(US)), &region(US));
+    assert!(world.state(US).identities().is_home(&region(US)));
     let refused = world.run(EU, Op::MoveIdentityHome { to: region(EU) }).expect_err("no signature");
     assert_eq!(refused.code, ErrorCode::AccessDenied);
 }
@@ -112,7 +112,7 @@ fn a_signature_lets_every_region_follow_also_one_that_did_not_know_the_replica()
     world.sign_promotion(EU, Role::IdentityHome, 1);
     world.run(EU, Op::MoveIdentityHome { to: region(EU) }).expect("signed");
     world.settle();
-    assert_eq!(world.state(SOUTH).identity_home(&region(US)), &region(EU));
+    assert!(world.state(SOUTH).identities().is_home(&region(EU)));
     world.heal();
     world.settle();
     world.compare_all();

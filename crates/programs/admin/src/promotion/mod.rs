@@ -9,7 +9,7 @@ mod signing;
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_api_types::admin::calls::{GetStatus, MoveIdentityHome, Promote};
-use meridian_api_types::admin::{PromotedKey, PromotedKeys};
+use meridian_api_types::admin::{IdentityHome, PromotedKey, PromotedKeys};
 use meridian_model::Region;
 use serde::Serialize;
 pub use signing::{Signer, SigningError};
@@ -46,6 +46,9 @@ pub struct PromotionOutcome {
     /// In a plan that moves the home of identities: the current home.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub identities_would_leave: Option<Region>,
+    /// The Regions that may have had identity changes which the promotion has discarded.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub may_have_newer_identities: Vec<Region>,
     /// The result for each key, ordered by key ID.
     pub keys: Vec<PromotedKey>,
     /// The reasons why steps could not be signed.
@@ -60,7 +63,7 @@ pub enum PromotionEvent {
     /// require signed promotions refuse it.
     Unsigned(SigningError),
     /// This Region is the home of identities now.
-    IdentityHomeMoved(Region),
+    IdentityHomeMoved(IdentityHome),
     /// The result for one key.
     Key(PromotedKey),
 }
@@ -137,7 +140,7 @@ async fn run(
     Ok(outcome)
 }
 
-async fn move_identity_home(
+pub(crate) async fn move_identity_home(
     client: &AdminClient,
     region: &Region,
     signer: Option<Signer<'_>>,
@@ -149,7 +152,7 @@ async fn move_identity_home(
         report(PromotionEvent::Unsigned(error));
     }
     let moved = client.call(Some(region), MoveIdentityHome).await?;
-    report(PromotionEvent::IdentityHomeMoved(moved.home));
+    report(PromotionEvent::IdentityHomeMoved(moved));
     Ok(())
 }
 
@@ -199,7 +202,10 @@ impl PromotionOutcome {
             PromotionEvent::Unsigned(error) => {
                 self.unsigned.insert(error.to_string());
             }
-            PromotionEvent::IdentityHomeMoved(home) => self.identity_home = Some(home.clone()),
+            PromotionEvent::IdentityHomeMoved(moved) => {
+                self.identity_home = Some(moved.home.clone());
+                self.may_have_newer_identities.clone_from(&moved.may_have_newer);
+            }
             PromotionEvent::Key(key) => {
                 match &key.refused {
                     Some(reason) => *self.refused.entry(reason.clone()).or_default() += 1,
@@ -256,7 +262,10 @@ mod tests {
         );
         let home: Region = "eu-west-1".parse().unwrap();
         for event in [
-            PromotionEvent::IdentityHomeMoved(home.clone()),
+            PromotionEvent::IdentityHomeMoved(IdentityHome {
+                home: home.clone(),
+                may_have_newer: Vec::new(),
+            }),
             key(Some("no replica")),
             PromotionEvent::Unsigned(SigningError::InvalidKeyId),
             key(None),

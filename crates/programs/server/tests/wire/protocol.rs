@@ -375,7 +375,7 @@ async fn readiness_follows_the_nodes() {
     let expected = serde_json::json!({
         "node": "eu-west-1/1", "ready": false, "sealed": true, "leaderKnown": true, "fresh": true,
         "recording": true, "greeted": true, "superseded": false,
-        "leader": false, "identityHome": null, "homeMoves": 0,
+        "leader": false, "identityHome": null, "homeMoves": 0, "homeHandOvers": 0,
     });
     assert_eq!(region["nodes"][0], expected);
 }

@@ -1,6 +1,7 @@
 //! Promotions after the loss of a Region, and the changes that they have lost.
 
 use meridian_model::Region;
+use meridian_state::records::ownership::Record;
 use serde::{Deserialize, Serialize};
 
 /// Selection of the keys to promote.
@@ -53,9 +54,7 @@ pub struct PromotedKey {
 pub struct Signing {
     /// The name of the cluster. It is part of the signed text.
     pub cluster_id: String,
-    /// The generation that begins when this Region becomes the home of identities. If the Region
-    /// already became the home by force: the generation that began then, because operators may
-    /// also sign afterwards.
+    /// The generation in which the next identity home is to have its term.
     pub identity_home_generation: u32,
 }
 
@@ -106,6 +105,23 @@ pub struct Removal {
 pub struct IdentityHome {
     /// The Region.
     pub home: Region,
+    /// The Regions that may have changes which the promotion discards.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub may_have_newer: Vec<Region>,
+}
+
+/// A Region's copy of the identities.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct IdentityStatus {
+    /// Its owner and rank; `None` until the cluster has switched to ownership records.
+    pub record: Option<Record>,
+    /// True if the Region has never received the identities.
+    pub is_missing: bool,
+    /// True if the Region is the home, and accepts changes now.
+    pub accepts_changes: bool,
+    /// True if the Raft group that owned the identities has been replaced or removed.
+    pub lacks_owner: bool,
 }
 
 /// A change of shared key properties that was lost in a forced failover.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use meridian_model::Region;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::failover::{LostIdentity, LostKeyChange};
+use crate::admin::failover::{IdentityStatus, LostIdentity, LostKeyChange};
 use crate::admin::listed::Listed;
 use crate::admin::node_status::NodeStatus;
 use crate::admin::plans::FailoverStatus;
@@ -30,6 +30,9 @@ pub struct RegionStatus {
     pub term: u64,
     /// The Region in which identities are changed; `None` if this Region does not know it yet.
     pub identity_home: Option<Region>,
+    /// This Region's copy of the identities. Nodes of version 0.3.0 don't report it.
+    #[serde(default)]
+    pub identities: IdentityStatus,
     /// No key is deleted before this time, in milliseconds since 1970. Set after a clock was wrong
     /// or the Region was down.
     #[serde(default, skip_serializing_if = "Option::is_none")]

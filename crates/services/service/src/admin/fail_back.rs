@@ -4,14 +4,11 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use meridian_api_types::admin::{
-    PromotedKey, PromotedPage, Response, SignedRoles, Signing, TakenOver,
-};
+use meridian_api_types::admin::{PromotedKey, PromotedPage, Response, Signing, TakenOver};
 use meridian_model::{KeyId, KeyState, Region};
 use meridian_state::RegionState;
 use meridian_state::records::command::UpdatePrimaryRegion;
 use meridian_state::records::plans::Move;
-use meridian_state::records::recovery::SAFEGUARD_FORMAT;
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::rules::key_sets::primary;
 
@@ -45,7 +42,7 @@ impl Admin {
             join_all(page.iter().map(|key_id| self.hand_back(*key_id, to, dry_run))).await;
         let signing = Signing {
             cluster_id: self.links()?.cluster_id().to_owned(),
-            identity_home_generation: state.next_home_generation(),
+            identity_home_generation: state.home_generation_to_hand_over(),
         };
         let keys = results.into_iter().collect::<Result<_, _>>()?;
         Ok(Response::Promoted(PromotedPage { keys, next, signing: Some(signing) }))
@@ -78,27 +75,8 @@ impl Admin {
         })
     }
 
-    pub(super) async fn hand_over_identity_home(
-        &self,
-        to: &Region,
-        signed: Option<&SignedRoles>,
-    ) -> Result<Response, Rejected> {
-        if self.node.state().identities().is_home(to) {
-            return Ok(Response::Done);
-        }
-        if self.node.state().former_owner(Role::IdentityHome) != Some(to) {
-            return Err(invalid(format!("The home of identities was not taken from {to}.")).into());
-        }
-        self.require_linked(to).await?;
-        if let Some(signed) = signed {
-            self.store_signed_promotion(to, signed).await?;
-        }
-        self.require_format(SAFEGUARD_FORMAT).await?;
-        self.node.commit_move(Move::Home(to.clone())).await.map(|_| Response::Done)
-    }
-
     /// A role that is offered to a Region that is down has no owner until it returns.
-    async fn require_linked(&self, to: &Region) -> Result<(), Rejected> {
+    pub(super) async fn require_linked(&self, to: &Region) -> Result<(), Rejected> {
         let greeting = self.links()?.greet(to, |greeting| greeting.last_sent > 0).await;
         let here = &self.node.group().name().region;
         greeting.ok_or_else(|| {

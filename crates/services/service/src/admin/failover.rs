@@ -1,11 +1,11 @@
-//! Requests of operators after the loss of a Region: promote replicas, move the home of identities,
-//! remove the Region. Also the changes that a Region reports as lost when it returns.
+//! Requests of operators after the loss of a Region: promote replicas, and remove the Region.
+//! Also the changes that a Region reports as lost when it returns.
 
 use std::collections::BTreeSet;
 
 use meridian_api_types::admin::{
-    IdentityHome, LostIdentity, LostKeyChange, Operator, PromotedKey, PromotedKeys, PromotedPage,
-    Removal, Response,
+    LostIdentity, LostKeyChange, Operator, PromotedKey, PromotedKeys, PromotedPage, Removal,
+    Response,
 };
 use meridian_model::{ErrorCode, KeyId, Region, ServiceError};
 use meridian_state::quotas::PROMOTIONS_PER_COMMAND;
@@ -59,14 +59,6 @@ impl Admin {
             next: next.map(|key_id| key_id.to_string()),
             signing,
         }))
-    }
-
-    /// Makes this Region the home of identities.
-    pub(super) async fn move_identity_home(&self) -> Result<Response, Rejected> {
-        let home = self.node.state().region().clone();
-        self.require_newest_data(Role::IdentityHome).await?;
-        self.node.commit(Op::MoveIdentityHome { to: home.clone() }).await?;
-        Ok(Response::IdentityHome(IdentityHome { home }))
     }
 
     /// Removes a lost Region, or the first part of its replicas.

@@ -8,6 +8,7 @@
 mod admission;
 mod fail_back;
 mod failover;
+mod identity_home;
 mod key_store_pin;
 mod members;
 mod monitor;
@@ -214,7 +215,7 @@ impl Admin {
             Administration::StoreSignedPromotion(signed) => {
                 self.store_signed_promotion(&self.node.group().name().region, signed).await
             }
-            Administration::MoveIdentityHome => self.move_identity_home().await,
+            Administration::MoveIdentityHome => self.promote_identities().await,
             Administration::RemoveRegion { lost } => self.remove_region(lost).await,
             Administration::RenewSessionKeys => self.renew_session_keys().await,
             Administration::AddNode { node, address } => self.add_node(*node, address).await,

@@ -118,6 +118,7 @@ impl Admin {
                 let named = self.links()?.greet(restored, |it| it.introduced.is_some()).await;
                 named.map(drop).ok_or_else(|| not_shown(restored))
             }
+            Administration::MoveIdentityHome if self.node.state().identities_lack_owner() => Ok(()),
             Administration::MoveIdentityHome => {
                 let known = self.node.state().identities().regions().cloned();
                 self.require_waiting(&known.ok_or_else(not_relayed)?.home).await

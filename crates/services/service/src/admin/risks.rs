@@ -48,6 +48,8 @@ pub(super) enum Kind {
     MissingChanges,
     TwoPrimaries,
     NoPrimary,
+    TwoHomes,
+    NoHome,
     UnknownReplicas,
     WeakerRegions,
     OtherRecoveryKey,
@@ -71,7 +73,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 28] = [
+    pub(super) const ALL: [Self; 30] = [
         Self::Superseded,
         Self::OutdatedNodes,
         Self::ForeignNodes,
@@ -80,6 +82,8 @@ impl Kind {
         Self::MissingChanges,
         Self::TwoPrimaries,
         Self::NoPrimary,
+        Self::TwoHomes,
+        Self::NoHome,
         Self::UnknownReplicas,
         Self::WeakerRegions,
         Self::OtherRecoveryKey,
@@ -113,6 +117,8 @@ impl Kind {
             Self::MissingChanges => "missing_changes",
             Self::TwoPrimaries => "two_primaries",
             Self::NoPrimary => "no_primary",
+            Self::TwoHomes => "two_homes",
+            Self::NoHome => "no_home",
             Self::UnknownReplicas => "unknown_replicas",
             Self::WeakerRegions => "weaker_regions",
             Self::OtherRecoveryKey => "other_recovery_key",
@@ -147,6 +153,8 @@ impl Kind {
             Self::MissingChanges => situation.found.missing_changes(),
             Self::TwoPrimaries => situation.found.two_primaries(),
             Self::NoPrimary => situation.found.no_primary(),
+            Self::TwoHomes => situation.found.two_homes(),
+            Self::NoHome => situation.found.no_home(),
             Self::UnknownReplicas => situation.found.unknown_replicas(),
             Self::WeakerRegions => situation.found.weaker_regions(),
             Self::OtherRecoveryKey => situation.found.other_recovery_key(),

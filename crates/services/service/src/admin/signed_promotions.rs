@@ -19,7 +19,8 @@ impl Admin {
     pub(super) fn signing(&self, state: &RegionState) -> Option<Signing> {
         let replicator =
             self.node.replicator().filter(|_| state.format() >= SIGNED_PROMOTION_FORMAT)?;
-        let identity_home_generation = home_generation_to_sign(state);
+        let identity_home_generation =
+            state.home_generation_to_promote(state.clock().max(self.node.now()));
         Some(Signing { cluster_id: replicator.cluster_id().to_owned(), identity_home_generation })
     }
 
@@ -54,11 +55,6 @@ impl Admin {
         self.node.commit(Op::KeepSignedPromotions(promotions)).await?;
         Ok(Response::StoredSignatures(count))
     }
-}
-
-fn home_generation_to_sign(state: &RegionState) -> u32 {
-    let moved_here = state.forced_home().filter(|forced| &forced.home == state.region());
-    moved_here.map_or_else(|| state.next_home_generation(), |forced| forced.generation)
 }
 
 fn signed_promotions(

@@ -19,6 +19,7 @@ use meridian_replication::{
 use meridian_state::{Epoch, KeyRecord, RegionState, ReplicaStatus};
 
 use crate::admin::failover::{lost_identity, lost_key_change};
+use crate::admin::identity_home::identity_status;
 use crate::admin::quorum::quorum_status;
 use crate::admin::recovery::recovery_status;
 use crate::admin::risks::{Findings, Situation};
@@ -40,6 +41,7 @@ impl Admin {
             no_leader,
             term: group.leadership.term,
             identity_home: state.identities().regions().map(|regions| regions.home.clone()),
+            identities: identity_status(&state),
             deletions_held_until_ms: state
                 .deletions_held_until(self.node.now())
                 .map(Timestamp::as_millis),
@@ -135,6 +137,8 @@ impl Admin {
             nodes_of_other_groups: self.node.group().nodes_of_other_groups(),
             missing_changes: state.missing_changes().len(),
             disputes: state.disputes().cloned().collect(),
+            home_dispute: state.home_dispute().cloned(),
+            identities_lack_owner: state.identities_lack_owner(),
             weaker_regions: self.weaker_regions(),
             other_settings: self.monitoring.nodes_with_other_settings(),
             other_recovery_key: if are_files_equal { Vec::new() } else { with_unknown_key },

@@ -20,8 +20,7 @@ impl Iam {
     pub(crate) async fn ensure_administrator(&self) -> Result<(), Rejected> {
         let Some(first) = self.node.first_administrator() else { return Ok(()) };
         let state = self.node.state();
-        if !state.identities().is_home(state.region()) || !state.lacks_administrator(first.account)
-        {
+        if !state.owns_identities() || !state.lacks_administrator(first.account) {
             return Ok(());
         }
         let account = first.account;

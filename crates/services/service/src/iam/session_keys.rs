@@ -26,7 +26,7 @@ impl Iam {
         let is_fresh =
             |key: &Arc<SessionKeyRecord>| now.since(key.created_at) < SESSION_KEY_LIFETIME;
         let identities = state.identities();
-        if !identities.is_home(state.region()) || identities.session_keys().any(is_fresh) {
+        if !state.owns_identities() || identities.session_keys().any(is_fresh) {
             return Ok(());
         }
         let new = self.new_session_key()?;

@@ -187,11 +187,11 @@ impl Scheduler {
     /// Stores the Regions of the cluster and the home of identities, if the configuration differs
     /// from the state.
     async fn ensure_regions(&self) -> Result<(), Rejected> {
-        let ClusterRegions { home, regions } = self.node.cluster_regions();
+        let configured = self.node.cluster_regions();
         let state = self.node.state();
         let known = state.identities().regions();
-        // After a forced move, the state overrides the home in the configuration.
-        let home = state.identity_home(&home).clone();
+        let home = state.identity_home(&configured).clone();
+        let ClusterRegions { regions, .. } = configured;
         if known.is_some_and(|known| known.home == home && known.regions == regions) {
             return Ok(());
         }

@@ -11,6 +11,7 @@ use meridian_state::records::command::{
     CreateKey, ImportKind, ImportMaterial, NewMaterial, Promote, ReserveReplica, RotateKey,
     UpdatePrimaryRegion,
 };
+use meridian_state::records::identities::ClusterRegions;
 use meridian_state::records::identity_changes::{Entity, IdentityChange, NewUser};
 use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::records::signed_promotions::{OperatorSignature, Role, SignedPromotion};
@@ -281,7 +282,9 @@ impl World {
     pub(crate) fn propose_regions(&mut self, at: usize) {
         let regions: BTreeSet<Region> =
             self.groups.iter().map(|group| group.region.clone()).collect();
-        let home = self.groups[at].state().identity_home(&self.groups[0].region).clone();
+        let configured =
+            ClusterRegions { home: self.groups[0].region.clone(), regions: regions.clone() };
+        let home = self.groups[at].state().identity_home(&configured).clone();
         let known = self.groups[at].state().identities().regions();
         if known.is_none_or(|known| (&known.home, &known.regions) != (&home, &regions)) {
             let change = IdentityChange::SetRegions { home, regions };
@@ -455,7 +458,7 @@ fn approvals_for(state: &RegionState, op: &Op) -> Option<Op> {
             promote.keys.iter().map(|key_id| (Role::Primary(*key_id), generation(key_id))).collect()
         }
         Op::MoveIdentityHome { .. } => {
-            vec![(Role::IdentityHome, state.next_home_generation())]
+            vec![(Role::IdentityHome, state.home_generation_to_promote(state.clock()))]
         }
         _ => return None,
     };

@@ -1,212 +1,191 @@
-//! Moves of the home of identities: by force, because its Region is lost, and back again.
+//! The ways in which a new term of the identities begins.
 //!
-//! Each forced move has a higher generation. After the first one, the home in the configuration of
-//! a leader is ignored. The new home announces itself to all Regions and sends them all identities.
-//! When the former home receives the announcement, it discards the changes that it has made since.
+//! Until a Region has a record, each command here falls back to the [`legacy`] rules.
 
 use std::sync::Arc;
 
-use meridian_model::{ErrorCode, Region, ServiceError};
+use meridian_model::{ErrorCode, Region, ServiceError, Timestamp};
 
 use crate::draft::{CommandResult, Draft, Outcome};
-use crate::records::identities::{ClusterRegions, ForcedHome};
-use crate::records::identity_messages::IdentityMessage;
-use crate::records::messages::Message;
-use crate::records::plans::{PLAN_FORMAT, Watch};
+use crate::records::identities::ClusterRegions;
+use crate::records::ownership::{OWNERSHIP_FORMAT, Owner, Record};
+use crate::records::plans::Watch;
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::records::signed_promotions::Role;
-use crate::rules::key_sets::resync;
+use crate::rules::identities::{journal, legacy, regions, sending};
 use crate::tables::region_state::RegionState;
 
-/// Makes this Region the home. Repeating the command changes nothing.
-pub(crate) fn move_here(draft: &mut Draft<'_>, to: &Region) -> Outcome {
-    let here = draft.state.region().clone();
-    if *to != here {
-        let message = format!(
-            "This is {here}: the home of identities is moved to {to} by a request to {to}."
-        );
-        return Err(ServiceError::new(ErrorCode::Validation, message));
-    }
-    let known = draft.state.identities().regions().cloned();
-    let Some(known) = known.filter(|known| known.home != here) else {
-        return Ok(CommandResult::Nothing);
-    };
-    let generation = draft.state.next_home_generation();
-    if !draft.state.may_take_over(Role::IdentityHome, generation, &here) {
-        let message =
-            "This Region requires an operator's signature to become the home of identities.";
-        return Err(ServiceError::new(ErrorCode::AccessDenied, message));
-    }
-    Ok(CommandResult::Identity(IdentityRow::Regions(take_by_force(draft, &known))))
-}
+/// How long before a promotion an operator may have signed its generation.
+const SIGNING_TIME_MS: u64 = 10 * 60 * 1_000;
 
-/// Begins the next generation of the role in this Region. Returns the changed row.
-pub(crate) fn take_by_force(draft: &mut Draft<'_>, known: &ClusterRegions) -> Arc<ClusterRegions> {
-    let here = draft.state.region().clone();
-    let forced = ForcedHome { generation: draft.state.next_home_generation(), home: here.clone() };
-    let row = Arc::new(ClusterRegions { home: here.clone(), regions: known.regions.clone() });
-    draft.put(Row::ForcedHome(forced.clone()));
-    draft.put(Row::Identity(IdentityRow::Regions(Arc::clone(&row))));
-    draft.record_former_owner(Role::IdentityHome, &known.home);
-    for region in known.regions.iter().filter(|region| **region != here) {
-        draft.send_home(region, &forced);
-        resync::begin_as_new_home(draft, region);
-    }
-    row
-}
-
-/// Makes `to` the home. The announcement follows all changes on the link, so none is lost.
-pub(crate) fn hand_over(draft: &mut Draft<'_>, to: &Region) -> Outcome {
+/// Makes this Region the home by force. It begins a new generation even if it is the home already,
+/// which is how an operator settles a dispute.
+pub(crate) fn promote(draft: &mut Draft<'_>, to: &Region) -> Outcome {
     let state = draft.state;
-    let invalid = |message: String| Err(ServiceError::new(ErrorCode::Validation, message));
-    let Some(known) = state.identities().regions().filter(|it| it.home == *state.region()) else {
-        return invalid(format!("{} is not the home of identities.", state.region()));
+    if to != state.region() {
+        return Err(invalid(format!(
+            "This is {}: the home of identities is moved to {to} by a request to {to}.",
+            state.region()
+        )));
+    }
+    if state.format() >= OWNERSHIP_FORMAT {
+        require_identities(state)?;
+    }
+    if !state.all_read_records() {
+        return legacy::home::move_here(draft);
+    }
+    let generation = signed_generation(state, draft.now)
+        .unwrap_or_else(|| state.home_generation_to_promote(draft.now));
+    require_signature(state, generation, to)?;
+    let promoted = match state.identity_record() {
+        Some(record) => record.promoted(generation, state.as_owner()),
+        None => Record::first(generation, state.as_owner(), draft.now),
     };
-    // Changes of `to` from before the promotion would be accepted here, and removed there.
-    let is_announcing = state.outbox_for(to).any(|row| announces_home(&row.message));
-    if !state.reads_revocations(to)
-        || state.resync(to).is_some()
-        || state.awaits(to)
-        || is_announcing
-        || state.watch_of(to).is_some_and(Watch::has_taken_over)
-    {
-        return invalid(format!(
-            "{to} does not have all identities yet, or runs an earlier version. Try again."
-        ));
-    }
-    let forced = ForcedHome { generation: state.next_home_generation(), home: to.clone() };
-    if !state.may_take_over(Role::IdentityHome, forced.generation, to) {
-        let message =
-            "This Region requires an operator's signature to move the home of identities.";
-        return Err(ServiceError::new(ErrorCode::AccessDenied, message));
-    }
-    let row = ClusterRegions { home: to.clone(), regions: known.regions.clone() };
-    draft.put(Row::ForcedHome(forced.clone()));
-    draft.put(Row::Identity(IdentityRow::Regions(Arc::new(row))));
-    draft.forget_former_owner(Role::IdentityHome);
-    for region in state.other_regions() {
-        draft.send_home(region, &forced);
-    }
+    take_by_force(draft, &promoted);
     Ok(CommandResult::Nothing)
 }
 
-fn announces_home(message: &Message) -> bool {
-    if let Message::Identity(message) = message {
-        return matches!(**message, IdentityMessage::Retain { .. });
+/// Checks that promoting this Region would not erase the identities.
+///
+/// # Errors
+/// If the Region has never received them.
+pub fn require_identities(state: &RegionState) -> Result<(), ServiceError> {
+    if state.has_received_identities() {
+        return Ok(());
     }
-    matches!(message, Message::HomeMoved(_))
+    Err(invalid(format!(
+        "{} has not received the identities yet, so promoting it would erase every user and \
+         access key. Promote a Region that has them, or restore one.",
+        state.region()
+    )))
 }
 
-/// Returns the home that this Region announces to `to`. After a restore, it keeps its own claim
-/// back as long as a third Region may overrule it.
-pub(crate) fn announced<'a>(state: &'a RegionState, to: &Region) -> Option<&'a ForcedHome> {
-    let may_be_overruled =
-        || state.has_safeguards() && state.other_regions().any(|it| it != to && state.awaits(it));
-    state.forced_home().filter(|forced| forced.home != *state.region() || !may_be_overruled())
+/// Returns the generation that an operator has just signed for this Region.
+fn signed_generation(state: &RegionState, now: Timestamp) -> Option<u32> {
+    let earliest = Timestamp::from_millis(now.as_millis().saturating_sub(SIGNING_TIME_MS));
+    let mut signed = state.signed_promotions(Role::IdentityHome)?.signed.keys();
+    let (generation, _) = signed.rfind(|(_, region)| region == state.region())?;
+    (*generation >= state.home_generation_to_promote(earliest)).then_some(*generation)
 }
 
-/// Announces a claim that was kept back, because `last` was the last Region that could overrule it.
-pub(crate) fn confirm_claim(draft: &mut Draft<'_>, last: &Region) {
+fn require_signature(
+    state: &RegionState,
+    generation: u32,
+    to: &Region,
+) -> Result<(), ServiceError> {
+    if state.may_take_over(Role::IdentityHome, generation, to) {
+        return Ok(());
+    }
+    let message = "This Region requires an operator's signature to move the home of identities.";
+    Err(ServiceError::new(ErrorCode::AccessDenied, message))
+}
+
+/// Makes this standby the home, after the witness has decided that the owner is replaced.
+pub(crate) fn take_over(draft: &mut Draft<'_>, known: &ClusterRegions) {
+    match draft.state.identity_record() {
+        Some(record) => take_by_force(draft, &record.taken_over(draft.state.as_owner())),
+        None => drop(legacy::home::take_by_force(draft, known)),
+    }
+}
+
+fn take_by_force(draft: &mut Draft<'_>, record: &Record) {
     let state = draft.state;
-    let is_own = |forced: &&ForcedHome| forced.home == *state.region() && state.has_safeguards();
-    let Some(forced) = announced(state, last).filter(is_own) else { return };
-    for region in state.other_regions().filter(|region| *region != last) {
-        draft.send_home(region, forced);
-        resync::begin_as_new_home(draft, region);
-    }
-}
-
-/// The generation of an announcement that moves nothing, but ends the claim of a restored Region.
-const OVERRULING: u32 = 0;
-
-/// Returns the message that tells a restored Region that it is not the home, if this Region has
-/// newer data. Its outdated nodes may have been promoted without any other Region learning of it.
-pub(crate) fn overruling(state: &RegionState, restored: &Region) -> Option<Message> {
-    let known = state.identities().regions().filter(|_| !state.awaits(restored))?;
-    Some(Message::HomeMoved(ForcedHome { generation: OVERRULING, home: known.home.clone() }))
-}
-
-/// Gives up a claim that this Region has from before its restore.
-fn give_up_claim(draft: &mut Draft<'_>, from: &Region, home: &Region) {
-    let state = draft.state;
-    let is_outdated =
-        state.awaits(from) && state.forced_home().is_some_and(|it| it.home == *state.region());
-    let Some(known) =
-        state.identities().regions().filter(|it| is_outdated && it.regions.contains(home))
-    else {
-        return;
-    };
-    let row = ClusterRegions { home: home.clone(), regions: known.regions.clone() };
-    draft.changes.push(Change::Delete(RowId::ForcedHome));
-    draft.put(Row::Identity(IdentityRow::Regions(Arc::new(row))));
-    draft.forget_former_owner(Role::IdentityHome);
-    // A Region that has handed the role to this one answers with that announcement.
-    for region in state.other_regions().filter(|region| *region != from) {
-        draft.send_identity(region, IdentityMessage::Ask);
-    }
-}
-
-/// Returns whether a signature or a mandate allows this move. A restored Region may have missed the
-/// moves before that of a mandate.
-fn is_signed(state: &RegionState, from: &Region, forced: &ForcedHome) -> bool {
-    state.may_take_over(Role::IdentityHome, forced.generation, &forced.home)
-        || (state.awaits(from) && state.had_mandate(&forced.home))
-        || (state.last_restore().is_some() && state.has_open_mandate(&forced.home))
-}
-
-/// Returns whether a third Region reports a hand-over to this one, whose last changes may still be
-/// on their way from the former home. After a restore, they may have gone to its former nodes.
-fn is_early(state: &RegionState, from: &Region, forced: &ForcedHome) -> bool {
-    state.format() >= PLAN_FORMAT
-        && state.last_restore().is_none()
-        && forced.home == *state.region()
-        && forced.generation == state.next_home_generation()
-        && state.forced_home().is_some_and(|known| known.home != *from)
-}
-
-/// Applies the announcement of a new home.
-pub(crate) fn moved(draft: &mut Draft<'_>, from: &Region, forced: &ForcedHome) {
-    if forced.generation == OVERRULING && draft.state.has_safeguards() {
-        return give_up_claim(draft, from, &forced.home);
-    }
-    let is_sane = forced.generation < u32::MAX && draft.state.is_region(&forced.home);
-    let is_known = draft.state.forced_home().is_some_and(|known| known >= forced);
-    if !is_sane
-        || is_known
-        || !is_signed(draft.state, from, forced)
-        || is_early(draft.state, from, forced)
+    begin_term(draft, record);
+    if let Some(known) = state.identities().regions().filter(|known| known.home != *state.region())
     {
-        return;
+        draft.record_former_owner(Role::IdentityHome, &known.home);
     }
-    draft.put(Row::ForcedHome(forced.clone()));
-    let here = draft.state.region().clone();
-    let Some(known) = draft.state.identities().regions().filter(|known| known.home != forced.home)
-    else {
-        return;
-    };
-    let row = ClusterRegions { home: forced.home.clone(), regions: known.regions.clone() };
-    draft.put(Row::Identity(IdentityRow::Regions(Arc::new(row))));
-    draft.forget_former_owner(Role::IdentityHome);
+}
+
+/// Passes the home to `to`. It gets the new term only together with all changes, so none is lost.
+pub(crate) fn hand_over(draft: &mut Draft<'_>, to: &Region) -> Outcome {
     let state = draft.state;
-    if here == forced.home && state.has_safeguards() {
-        // Other Regions may get this announcement before the last changes of the former home.
-        for region in state.other_regions() {
-            draft.send_home(region, forced);
-            resync::begin_as_new_home(draft, region);
-        }
-    }
-    if here == forced.home {
+    let Some(record) = state.identity_record() else { return legacy::home::hand_over(draft, to) };
+    regions::require_home(state)?;
+    let report = state.identity_report(to).filter(|_| state.is_region(to));
+    let group = report.and_then(|report| report.groups.get(to));
+    let follows = state.shares_identity_term_with(to);
+    let is_replaced = state.watch_of(to).is_some_and(Watch::has_taken_over);
+    let Some(group) = group.filter(|_| follows && !is_replaced) else {
+        return Err(invalid(format!("{to} does not have all identities yet. Try again.")));
+    };
+    require_signature(state, record.generation(), to)?;
+    begin_term(draft, &record.handed_over(Owner { region: to.clone(), group: *group }));
+    Ok(CommandResult::Nothing)
+}
+
+/// Begins a term that needs no command: the first one, or that of a restored home. This runs after
+/// every command.
+pub(crate) fn settle(draft: &mut Draft<'_>) {
+    let state = draft.state;
+    let is_admitted = state.last_restore().is_none_or(|restore| restore.awaited.is_empty());
+    let is_home = state.identities().is_home(state.region());
+    if state.format() < OWNERSHIP_FORMAT || !is_home || !is_admitted {
         return;
     }
-    // The new home may have been replaced by nodes that do not know of the move, or may have been
-    // overruled meanwhile. A home that hands over tells its successor itself, after its last
-    // changes.
-    if *from != known.home && state.has_safeguards() {
-        draft.send_home(&forced.home, forced);
+    match state.identity_record() {
+        Some(record) if may_renew(state, record) => {
+            begin_term(draft, &record.renewed(state.as_owner()));
+        }
+        None if may_switch(state) => {
+            let generation = state.generation(Role::IdentityHome);
+            begin_term(draft, &Record::first(generation, state.as_owner(), draft.now));
+        }
+        Some(_) | None => {}
     }
-    // The new home sends all identities without a request. They have to be requested if a third
-    // Region has sent the announcement.
-    if *from != forced.home {
-        draft.send_identity(&forced.home, IdentityMessage::Ask);
+}
+
+fn may_renew(state: &RegionState, record: &Record) -> bool {
+    if Some(record.owner().group) == state.group() {
+        return false;
     }
+    let groups = state.accepted_groups();
+    state.other_regions().all(|region| {
+        let report = state.identity_report(region);
+        report.is_some_and(|its| record.is_cleared_by(&groups, its.view.record(), &its.groups))
+    })
+}
+
+/// The home writes the first record once all Regions agree that it is the home. If it took the home
+/// by force just as its predecessor switched, it catches up with that switch.
+fn may_switch(state: &RegionState) -> bool {
+    if !state.all_read_records() {
+        return false;
+    }
+    if state.reported_records().next().is_some() {
+        return !state.reported_records().any(|theirs| state.is_replaced_by(theirs));
+    }
+    let own = state.home_view();
+    let view_of = |region| state.identity_report(region).map(|report| &report.view);
+    state.other_regions().all(|region| view_of(region) == own.as_ref())
+}
+
+pub(super) fn begin_term(draft: &mut Draft<'_>, record: &Record) {
+    // After a restore has changed rows, the other Regions need the whole copy. They fetch it.
+    if journal::has_repetitions(draft.state) {
+        journal::include_repetitions(draft, &record.rank);
+    } else if let Some(former) = draft.state.identity_record() {
+        sending::begin_change(draft, former, record);
+        sending::end_change(draft);
+    }
+    store(draft, record);
+}
+
+/// Stores the record, and makes its owner the Region to which requests are directed.
+pub(super) fn store(draft: &mut Draft<'_>, record: &Record) {
+    let state = draft.state;
+    draft.put(Row::IdentityRecord(Arc::new(record.clone())));
+    if state.forced_home().is_some() {
+        draft.changes.push(Change::Delete(RowId::ForcedHome));
+    }
+    let home = &record.owner().region;
+    if let Some(known) = state.identities().regions().filter(|known| known.home != *home) {
+        let row = ClusterRegions { home: home.clone(), regions: known.regions.clone() };
+        draft.put(Row::Identity(IdentityRow::Regions(Arc::new(row))));
+        draft.forget_former_owner(Role::IdentityHome);
+    }
+}
+
+fn invalid(message: String) -> ServiceError {
+    ServiceError::new(ErrorCode::Validation, message)
 }

@@ -1,70 +1,45 @@
-//! Changes that a lost home of identities has made after another Region had become the home by
-//! force.
-//!
-//! The former home does not know about the new one yet and still sends its changes. The new home
-//! rejects them and reports each one to the Region that made it. That Region records it: as a row
-//! for operators, and as an event for the audit trail.
-//!
-//! Not recorded: versions of managed policies, because the policy itself is recorded, and keys that
-//! seal session tokens, because no user has requested them.
+//! Lists discarded changes to identities: as rows for operators, and as events for the audit trail.
 
 use std::sync::Arc;
 
-use meridian_model::{Partition, Region};
+use meridian_model::Partition;
 
 use crate::draft::Draft;
 use crate::quotas::LOST_CHANGES;
-use crate::records::identity_messages::{IdentityMessage, SecretReference};
 use crate::records::lost_changes::{IdentityLoss, LostIdentity, LostIdentityChange};
 use crate::records::messages::Message;
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::tables::region_state::RegionState;
 
-/// Rejects a message of a Region that is not the home. If this Region became the home by force, it
-/// reports the lost change to the sender.
-pub(super) fn refuse(draft: &mut Draft<'_>, from: &Region, message: &IdentityMessage) {
-    let has_taken_over =
-        draft.state.forced_home().is_some_and(|forced| forced.home == *draft.state.region());
-    if let Some(lost) = lost_by(draft.state, message).filter(|_| has_taken_over) {
-        draft.send(from, Message::IdentityRefused(lost));
+/// Session keys belong to the whole cluster.
+const NO_ACCOUNT: &str = "000000000000";
+
+/// Describes the change that is lost when `own` gives way to `new`. A policy version is left out,
+/// because its policy is listed.
+pub(super) fn describe(
+    state: &RegionState,
+    own: Option<&IdentityRow>,
+    new: Option<&IdentityRow>,
+) -> Option<LostIdentity> {
+    match (own, new) {
+        (Some(row @ IdentityRow::AccessKey(key)), _) => {
+            named(row, state.partition(), IdentityLoss::AccessKey(key.status))
+        }
+        (Some(row), _) => named(row, state.partition(), IdentityLoss::Put),
+        (None, Some(IdentityRow::SessionKey(key))) => Some(LostIdentity {
+            account: NO_ACCOUNT.parse().expect("twelve digits"),
+            name: format!("session key {}", key.id),
+            what: IdentityLoss::Deleted,
+        }),
+        (None, row) => named(row?, state.partition(), IdentityLoss::Deleted),
     }
 }
 
-/// Returns the change that is lost if `message` is rejected. `None` if the state here is already
-/// the same.
-fn lost_by(state: &RegionState, message: &IdentityMessage) -> Option<LostIdentity> {
-    let identities = state.identities();
-    let is_other =
-        |id: &str, status| identities.access_key(id).is_none_or(|row| row.status != status);
-    match message {
-        IdentityMessage::Put(row) if identities.row(&row.id()).as_ref() != Some(row) => {
-            named(row, state.partition(), IdentityLoss::Put)
-        }
-        IdentityMessage::Delete(id) => {
-            named(&identities.row(id)?, state.partition(), IdentityLoss::Deleted)
-        }
-        IdentityMessage::AccessKeyStatus { id, status } if is_other(id.as_str(), *status) => {
-            let account = identities.access_key(id.as_str())?.account;
-            Some(LostIdentity {
-                account,
-                name: id.to_string(),
-                what: IdentityLoss::AccessKey(*status),
-            })
-        }
-        IdentityMessage::Secret(SecretReference::AccessKey { id, account, status, .. })
-            if is_other(id.as_str(), *status) =>
-        {
-            Some(LostIdentity {
-                account: *account,
-                name: id.to_string(),
-                what: IdentityLoss::AccessKey(*status),
-            })
-        }
-        _ => None,
-    }
-}
-
-fn named(row: &IdentityRow, partition: Partition, what: IdentityLoss) -> Option<LostIdentity> {
+pub(super) fn named(
+    row: &IdentityRow,
+    partition: Partition,
+    what: IdentityLoss,
+) -> Option<LostIdentity> {
     let (account, name) = match row {
         IdentityRow::User(row) => (row.account, row.arn(partition)),
         IdentityRow::Group(row) => (row.account, row.arn(partition)),
@@ -81,18 +56,16 @@ fn named(row: &IdentityRow, partition: Partition, what: IdentityLoss) -> Option<
     Some(LostIdentity { account, name, what })
 }
 
-/// Records a change that this Region made and that is no longer valid. Deletes the oldest record if
-/// there are too many.
-pub(crate) fn record_lost_identity(draft: &mut Draft<'_>, lost: &LostIdentity) {
-    let number = draft.state.lost_identities().next_back().map_or(0, |newest| newest.number) + 1;
-    if let Some(dropped) = number.checked_sub(LOST_CHANGES as u64).filter(|dropped| *dropped > 0) {
-        draft.changes.push(Change::Delete(RowId::LostIdentity(dropped)));
+/// Lists lost changes, and drops the oldest ones above the limit. Call it once per command.
+pub(crate) fn record(draft: &mut Draft<'_>, losses: impl IntoIterator<Item = LostIdentity>) {
+    let state = draft.state;
+    let newest = state.lost_identities().next_back().map_or(0, |newest| newest.number);
+    for (number, lost) in (newest + 1..).zip(losses) {
+        if number > LOST_CHANGES as u64 {
+            draft.changes.push(Change::Delete(RowId::LostIdentity(number - LOST_CHANGES as u64)));
+        }
+        let row = LostIdentityChange { number, lost: lost.clone(), at: draft.now };
+        draft.put(Row::LostIdentity(Arc::new(row)));
+        draft.send(state.region(), Message::IdentityLost(lost));
     }
-    draft.put(Row::LostIdentity(Arc::new(LostIdentityChange {
-        number,
-        lost: lost.clone(),
-        at: draft.now,
-    })));
-    let here = draft.state.region().clone();
-    draft.send(&here, Message::IdentityLost(lost.clone()));
 }

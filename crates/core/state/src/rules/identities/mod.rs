@@ -1,8 +1,8 @@
 //! Identities: users, groups, roles, managed policies, access keys, the keys that seal session
 //! tokens, instance profiles, account aliases and OpenID Connect providers.
 //!
-//! They are changed in one Region, the home of identities. It sends each changed row to the other
-//! Regions, which store it without further checks ([`messages`]).
+//! They are changed in one Region, the identity home, which sends each change to the others. An
+//! [ownership record](crate::records::ownership) names the home and ranks the copies.
 //!
 //! | module | content |
 //! |---|---|
@@ -10,8 +10,9 @@
 //! | `instance_profiles`, `account_aliases`, `oidc_providers` | changes |
 //! | [`home`] | moving the home |
 //! | `revocations` | deletions of access keys, which work in every Region |
-//! | [`lost`] | lost changes of a former home |
-//! | [`messages`] | replication to the other Regions |
+//! | `sending`, `receiving` | replication between Regions |
+//! | `journal`, `lost` | finding and listing discarded changes |
+//! | `legacy` | the rules until there is a record |
 //! | [`refusals`] | errors, with the messages of IAM |
 //!
 //! Source of errors and quotas: AWS IAM API Reference; AWS IAM User Guide, "IAM and AWS STS
@@ -23,15 +24,18 @@
 mod access_keys;
 mod account_aliases;
 mod entities;
-pub(crate) mod home;
+pub mod home;
 mod instance_profiles;
+pub(crate) mod journal;
+pub(crate) mod legacy;
 pub(crate) mod lost;
-pub(crate) mod messages;
 mod oidc_providers;
 mod policies;
+pub(crate) mod receiving;
 pub mod refusals;
 mod regions;
 pub(crate) mod revocations;
+pub(crate) mod sending;
 pub mod session_keys;
 
 use meridian_model::ServiceError;
@@ -42,20 +46,44 @@ use crate::records::identity_messages;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 
 /// Decides which rows a change modifies, or why it is refused.
-#[allow(clippy::too_many_lines)] // one arm for each change
 pub(crate) fn apply(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
     if let IdentityChange::SetRegions { home, regions } = change {
         return Ok(regions::set(draft, home, regions));
     }
     let is_deletion = matches!(change, IdentityChange::DeleteAccessKey { .. });
     match regions::require_home(draft.state) {
+        Err(_) if is_deletion && draft.state.identities().is_home(draft.state.region()) => {}
         Err(_) if is_deletion && draft.state.has_safeguards() => {
             revocations::require_readers(draft.state)?;
         }
         checked => checked?,
     }
+    // Revocations merge in any order, so they need no position in the record.
+    let Some(former) = draft.state.identity_record().filter(|_| !is_deletion) else {
+        return change_rows(draft, change);
+    };
+    let record = former.changed(draft.now);
+    sending::begin_change(draft, former, &record);
+    let result = change_rows(draft, change)?;
+    sending::end_change(draft);
+    let ids: Vec<IdentityRowId> = draft.changes.iter().filter_map(changed_identity).collect();
+    journal::append(draft, ids, Some(&record.rank));
+    home::store(draft, &record);
+    Ok(result)
+}
+
+fn changed_identity(change: &Change) -> Option<IdentityRowId> {
     match change {
-        IdentityChange::SetRegions { .. } => Ok(CommandResult::Nothing), // done above
+        Change::Put(Row::Identity(row)) => Some(row.id()),
+        Change::Delete(RowId::Identity(id)) => Some(id.clone()),
+        Change::Put(_) | Change::Delete(_) => None,
+    }
+}
+
+#[allow(clippy::too_many_lines)] // one arm for each change
+fn change_rows(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
+    match change {
+        IdentityChange::SetRegions { .. } => Ok(CommandResult::Nothing), // done by `apply`
         IdentityChange::CreateUser(new) => entities::create_user(draft, new),
         IdentityChange::CreateGroup(new) => entities::create_group(draft, new),
         IdentityChange::CreateRole(new) => entities::create_role(draft, new),

@@ -78,7 +78,7 @@ fn spread(draft: &mut Draft<'_>, revocations: &[Revocation], from: Option<&Regio
             continue;
         }
         let row = IdentityRowId::AccessKey(id.clone());
-        if state.identities().is_home(state.region()) {
+        if state.identities().is_home(state.region()) && state.identity_record().is_none() {
             draft.delete_identity(row); // Regions of earlier versions read only this message
         } else {
             draft.changes.push(Change::Delete(RowId::Identity(row)));

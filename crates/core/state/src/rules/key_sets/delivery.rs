@@ -43,7 +43,7 @@ pub(crate) fn apply_message(
             membership::install_material(draft, from, reference, sealed);
         }
         Delivered::Secret { reference, sealed } => {
-            identities::messages::receive_secret(draft, from, reference, sealed);
+            identities::receiving::secret(draft, from, reference, sealed);
         }
         Delivered::Plain(message) => receive(draft, from, message),
     }
@@ -108,15 +108,20 @@ fn receive(draft: &mut Draft<'_>, from: &Region, message: &Message) {
         Message::Digest(digest) => digests::compare(draft, from, digest),
         Message::Differs(what) => digests::differs(draft, from, what),
         Message::KeyDigests(keys) => digests::compare_keys(draft, from, keys),
-        Message::HomeMoved(forced) => identities::home::moved(draft, from, forced),
+        Message::HomeMoved(forced) => identities::legacy::home::moved(draft, from, forced),
         Message::Adopt { replica, versions } => {
             membership::join_set(draft, from, replica, versions);
         }
         Message::VersionFound { reference, rotated } => {
             fencing::version_found(draft, from, reference, *rotated);
         }
-        Message::Identity(message) => identities::messages::receive(draft, from, message),
-        Message::IdentityRefused(lost) => identities::lost::record_lost_identity(draft, lost),
+        Message::Identity(message) => identities::receiving::message(draft, from, message),
+        Message::IdentityRefused(lost) => identities::lost::record(draft, [lost.clone()]),
+        Message::IdentityReport(message) => {
+            let (report, purpose) = &**message;
+            identities::receiving::report(draft, from, report, purpose);
+        }
+        Message::IdentitiesComplete => identities::receiving::complete(draft, from),
         Message::Revoked(revocations) => identities::revocations::receive(draft, from, revocations),
         Message::Rejoin { reference, .. } => rejoining::receive(draft, from, reference),
         Message::Plan(message) => plans::receive(draft, from, message),

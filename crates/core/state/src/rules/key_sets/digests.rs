@@ -23,6 +23,7 @@ use crate::records::keys::{KeyRecord, MultiRegion, ReplicaStatus, created};
 use crate::records::links::LinkHealth;
 use crate::records::messages::{Holdings, Message, membership};
 use crate::records::rows::Row;
+use crate::rules::identities::sending;
 use crate::rules::key_sets::rejoining;
 use crate::rules::key_sets::resync::send_key;
 use crate::rules::plans::mandates;
@@ -72,7 +73,8 @@ pub(crate) fn send(draft: &mut Draft<'_>, to: &Region) -> CommandResult {
     {
         return CommandResult::Nothing;
     }
-    let is_home = state.identities().is_home(state.region());
+    sending::inform(draft, to);
+    let is_home = state.owns_identities();
     let identities = is_home.then(|| identities(state));
     let buckets = buckets(&state.sums().primaries, to);
     draft.send(to, Message::Digest(Digest { buckets, identities }));
@@ -106,8 +108,8 @@ pub(crate) fn compare(draft: &mut Draft<'_>, from: &Region, expected: &Digest) {
     if !is_behind {
         rejoining::repeat_requests(draft, from);
     }
-    let is_home = state.identities().regions().is_some_and(|known| known.home == *from);
-    if is_home && expected.identities.is_some_and(|expected| expected != identities(state)) {
+    let should_match = state.identities().is_home(from) && has_same_rank(state, from);
+    if should_match && expected.identities.is_some_and(|expected| expected != identities(state)) {
         request_identities(draft, from, &mut health);
     }
     draft.put(Row::LinkHealth((from.clone(), health)));
@@ -115,11 +117,16 @@ pub(crate) fn compare(draft: &mut Draft<'_>, from: &Region, expected: &Digest) {
 
 /// Compares the identities that are not in a [`Digest`] with those of their home.
 pub(crate) fn compare_newer_identities(draft: &mut Draft<'_>, home: &Region, expected: u64) {
-    if expected != newer_identities(draft.state) {
+    if has_same_rank(draft.state, home) && expected != newer_identities(draft.state) {
         let mut health = draft.state.link_health(home);
         request_identities(draft, home, &mut health);
         draft.put(Row::LinkHealth((home.clone(), health)));
     }
+}
+
+/// Copies of different ranks are expected to differ, and the ownership rule takes care of them.
+fn has_same_rank(state: &RegionState, sender: &Region) -> bool {
+    state.identity_record() == state.reported_record(sender)
 }
 
 fn request_identities(draft: &mut Draft<'_>, home: &Region, health: &mut LinkHealth) {

@@ -27,7 +27,8 @@ use crate::records::resync::{IdentityPart, RemainingKeys, ResyncProgress};
 use crate::records::rows::{Change, Row, RowId};
 use crate::records::signed_promotions::Role;
 use crate::rules::deletion;
-use crate::rules::identities::{home, messages, revocations};
+use crate::rules::identities::legacy::{home, messages};
+use crate::rules::identities::{revocations, sending};
 use crate::rules::key_sets::fencing::is_rotatable;
 use crate::rules::key_sets::membership::{answer, ask_to_join, send_materials};
 use crate::rules::key_sets::primary::exchange;
@@ -128,14 +129,14 @@ pub(crate) fn begin(draft: &mut Draft<'_>, to: &Region, scope: Scope) {
     if let Some(forced) = home::announced(draft.state, to) {
         draft.send_home(to, forced); // otherwise `to` rejects the new home
     }
+    sending::inform(draft, to);
     let is_home = draft.state.identities().is_home(draft.state.region());
     let identities = is_home.then_some(IdentityPart::FIRST);
     start(draft, ResyncProgress { to: to.clone(), page: 0, identities, keys });
 }
 
-/// Starts sending identities to `to`, from a Region that becomes their home with the current
-/// command.
-pub(crate) fn begin_as_new_home(draft: &mut Draft<'_>, to: &Region) {
+/// Starts sending all identities to `to`, whether or not this Region is their home.
+pub(crate) fn begin_identities(draft: &mut Draft<'_>, to: &Region) {
     let keys = draft.state.resync(to).and_then(|former| former.keys);
     start(
         draft,
@@ -169,6 +170,9 @@ pub(crate) fn send_next_page(draft: &mut Draft<'_>, to: &Region, through: u64) {
 fn send_page(draft: &mut Draft<'_>, mut progress: ResyncProgress) {
     let to = progress.to.clone();
     let before = draft.cursor(&to).last_sent;
+    if draft.state.identity_record().is_some() && progress.identities.take().is_some() {
+        sending::send_copy(draft, &to);
+    }
     while let Some(part) =
         progress.identities.take_if(|_| draft.cursor(&to).last_sent - before < PAGE_MESSAGES)
     {

@@ -21,6 +21,7 @@ use crate::records::keys::KeyRecord;
 use crate::records::messages::{Membership, Message, membership};
 use crate::rules::key_sets::rejoining;
 
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::rows::{Change, Row, RowId};
 use crate::records::signed_promotions::{Role, SignedPromotion, SignedPromotions};
 use crate::rules::key_sets::fencing::is_rotatable;
@@ -40,7 +41,12 @@ pub(crate) fn keep(draft: &mut Draft<'_>, signed_promotions: &[SignedPromotion])
                 .map_or_else(empty, |known| SignedPromotions::clone(known))
         };
         let kept = changed.entry(*role).or_insert_with(known);
-        kept.signed.insert((*generation, region.clone()), signed.clone());
+        let stored =
+            kept.signed.entry((*generation, region.clone())).or_insert_with(|| signed.clone());
+        // The newest signature shows which ones a hand-over has used up.
+        if signed.at >= stored.at || draft.state.format() < OWNERSHIP_FORMAT {
+            stored.clone_from(signed);
+        }
         kept.signed.retain(|(of, _), _| *of >= draft.state.generation(*role));
     }
     for kept in changed.into_values() {
@@ -161,7 +167,7 @@ impl Draft<'_> {
         self.send(to, Message::HomeMoved(forced.clone()));
     }
 
-    fn send_signed_promotions_of(&mut self, to: &Region, role: Role, generation: u32) {
+    pub(crate) fn send_signed_promotions_of(&mut self, to: &Region, role: Role, generation: u32) {
         let known = self.state.signed_promotions(role).into_iter().flat_map(|known| &known.signed);
         // A mandate counts together with the promotion of the Region that it has replaced.
         let first = generation.saturating_sub(self.state.had_mandate(self.state.region()).into());

@@ -174,7 +174,7 @@ fn take_over(draft: &mut Draft<'_>, signed: &SignedDecision) -> Result<(), Servi
     let is_settled = !state.is_unsettled(owner, Role::IdentityHome);
     let home = state.identities().regions().filter(|known| known.home == *owner && is_settled);
     if let Some(known) = home {
-        home::take_by_force(draft, known);
+        home::take_over(draft, known);
     }
     record(draft, &decision.terms, decision.pairing, PlanStep::TakeoverBegan(home.is_some()));
     let phase = WatchPhase::TakingOver(None);

@@ -17,6 +17,9 @@ pub(in crate::admin) struct Findings {
     pub(in crate::admin) nodes_of_other_groups: BTreeMap<NodeId, OtherGroup>,
     pub(in crate::admin) missing_changes: usize,
     pub(in crate::admin) disputes: Vec<Dispute>,
+    /// A Region that disagrees about the identity home.
+    pub(in crate::admin) home_dispute: Option<Region>,
+    pub(in crate::admin) identities_lack_owner: bool,
     pub(in crate::admin) weaker_regions: BTreeMap<Region, String>,
     /// The nodes whose file has a recovery key that the Region does not know.
     pub(in crate::admin) other_recovery_key: Vec<NodeId>,
@@ -90,6 +93,23 @@ impl Findings {
         Some(format!(
             "{keys}: the primary does not exist in {region}; run `meridian region promote --key-id`"
         ))
+    }
+
+    pub(super) fn two_homes(&self) -> Option<String> {
+        let region = self.home_dispute.as_ref()?;
+        Some(format!(
+            "this Region and {region} disagree about the identity home, so IAM changes don't reach \
+             both; run `meridian region promote --identities` with --operator in the Region whose \
+             identities you want to keep"
+        ))
+    }
+
+    pub(super) fn no_home(&self) -> Option<String> {
+        self.identities_lack_owner.then(|| {
+            "identities cannot be changed, because their home was restored or removed; run \
+             `meridian region admit`, or `meridian region promote --identities` if a Region is lost"
+                .to_owned()
+        })
     }
 
     pub(super) fn other_settings(&self) -> Option<String> {

@@ -15,30 +15,15 @@ use meridian_model::Region;
 use crate::draft::Draft;
 use crate::records::identities::{AccessKeyRecord, PROVIDER_FORMAT};
 use crate::records::identity_messages::{IdentityMessage, SecretReference};
-use crate::records::messages::Message;
 use crate::records::resync::IdentityPart;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
-use crate::rules::identities::lost;
+use crate::rules::identities::legacy::lost;
 use crate::rules::key_sets::resync::Scope;
 use crate::rules::key_sets::{digests, resync};
 use crate::tables::region_state::RegionState;
 
-impl Draft<'_> {
-    /// Sends a message to every other Region.
-    pub(super) fn send_to_other_regions(&mut self, message: &IdentityMessage) {
-        let Some(known) = self.state.identities().regions() else { return };
-        for region in known.regions.iter().filter(|region| **region != *self.state.region()) {
-            self.send_identity(region, message.clone());
-        }
-    }
-
-    pub(crate) fn send_identity(&mut self, to: &Region, message: IdentityMessage) {
-        self.send(to, Message::Identity(Box::new(message)));
-    }
-}
-
 /// Requests all identities from their home if this Region can store rows that were withheld from it
-/// until now ([`Message::is_withheld_from`]).
+/// until now ([`crate::records::messages::Message::is_withheld_from`]).
 pub(crate) fn request_withheld(draft: &mut Draft<'_>, format: u8) {
     let had_all = draft.state.format() >= PROVIDER_FORMAT;
     let known = draft.state.identities().regions().cloned();

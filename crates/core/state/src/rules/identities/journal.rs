@@ -1,0 +1,155 @@
+//! The journal of changed identities, from which a Region works out what a newer copy discards.
+//!
+//! A Region needs only its own journal and the new record for that. When in doubt, it lists a row.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::draft::Draft;
+use crate::quotas::LOST_CHANGES;
+use crate::records::identities::{AccessKeyRecord, AccessKeyStatus};
+use crate::records::identity_messages::IdentityMessage;
+use crate::records::identity_transfers::JournalEntry;
+use crate::records::ownership::{Rank, Record};
+use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
+use crate::rules::identities::lost;
+use crate::tables::region_state::RegionState;
+
+/// The number of ranks that accompany a whole copy.
+pub(super) const RECENT_MAX: usize = 200;
+
+/// New contents by row; `None` deletes the row.
+pub(super) type NewRows = BTreeMap<IdentityRowId, Option<IdentityRow>>;
+
+/// Adds entries, and drops the oldest ones above the limit. Call it once per command.
+pub(crate) fn append(
+    draft: &mut Draft<'_>,
+    ids: impl IntoIterator<Item = IdentityRowId>,
+    rank: Option<&Rank>,
+) {
+    let newest = draft.state.identity_journal().next_back().map_or(0, |entry| entry.number);
+    for (number, id) in (newest + 1..).zip(ids) {
+        draft.put(Row::JournalEntry(Arc::new(JournalEntry { number, id, rank: rank.cloned() })));
+        if number > LOST_CHANGES as u64 {
+            draft.changes.push(Change::Delete(RowId::JournalEntry(number - LOST_CHANGES as u64)));
+        }
+    }
+}
+
+pub(super) fn recent_ranks(state: &RegionState) -> Vec<Rank> {
+    let mut ranks: Vec<&Rank> =
+        state.identity_journal().rev().filter_map(|entry| entry.rank.as_ref()).collect();
+    ranks.dedup();
+    ranks.into_iter().take(RECENT_MAX).cloned().collect()
+}
+
+/// Returns what a restore has repeated from an audit trail, until a term includes it.
+fn repetitions(state: &RegionState) -> impl Iterator<Item = &JournalEntry> {
+    let entries = state.last_restore().into_iter().flat_map(|_| state.identity_journal());
+    entries.filter(|entry| entry.rank.is_none())
+}
+
+pub(super) fn has_repetitions(state: &RegionState) -> bool {
+    repetitions(state).next().is_some()
+}
+
+/// Counts the repetitions as changes of `rank` from now on.
+pub(super) fn include_repetitions(draft: &mut Draft<'_>, rank: &Rank) {
+    repetitions(draft.state).for_each(|entry| set_rank(draft, entry, rank));
+}
+
+fn set_rank(draft: &mut Draft<'_>, entry: &JournalEntry, rank: &Rank) {
+    let entry = JournalEntry { rank: Some(rank.clone()), ..entry.clone() };
+    draft.put(Row::JournalEntry(Arc::new(entry)));
+}
+
+/// Lists the changes that the copy `rows` discards. Returns the rows that have to be written.
+pub(super) fn replace_copy(
+    draft: &mut Draft<'_>,
+    new: &Record,
+    recent: &[Rank],
+    mut rows: NewRows,
+) -> NewRows {
+    let state = draft.state;
+    let mut losses = BTreeMap::new();
+    // A restored home is about to begin a term, which will include its repetitions.
+    let will_renew = new.owner().region == *state.region() && *new.owner() != state.as_owner();
+    for entry in repetitions(state) {
+        let Some(row) = rows.get_mut(&entry.id) else { continue };
+        let wanted = row.as_ref().and_then(restricted);
+        if will_renew {
+            *row = wanted;
+        } else if wanted != *row {
+            losses.insert(entry.id.clone(), lost::describe(state, wanted.as_ref(), row.as_ref()));
+        }
+    }
+    if !will_renew {
+        include_repetitions(draft, &new.rank);
+    }
+
+    rows.retain(|id, row| !is_same(state.identities().row(id).as_ref(), row.as_ref()));
+    let discarded = discarded_rows(draft, new, recent, &rows);
+    for (id, row) in rows.iter().filter(|(id, _)| discarded.contains(id)) {
+        let own = state.identities().row(id);
+        let loss = || lost::describe(state, own.as_ref(), row.as_ref());
+        losses.entry(id.clone()).or_insert_with(loss);
+    }
+    lost::record(draft, losses.into_values().flatten());
+    append(draft, rows.keys().cloned(), Some(&new.rank));
+    rows
+}
+
+/// Returns the rows with changes that `new` lacks. Their entries then stand for the new content.
+fn discarded_rows(
+    draft: &mut Draft<'_>,
+    new: &Record,
+    recent: &[Rank],
+    differing: &NewRows,
+) -> BTreeSet<IdentityRowId> {
+    let state = draft.state;
+    let Some(own) = state.identity_record() else { return discarded_without_record(state, new) };
+    let ranks = || state.identity_journal().filter_map(|entry| entry.rank.as_ref());
+    let fork = ranks().find(|rank| recent.iter().any(|theirs| theirs.contradicts(rank)));
+    if fork.is_none() && new.covers(&own.rank) {
+        return BTreeSet::new();
+    }
+    let is_discarded = |entry: &JournalEntry| {
+        let rank = entry.rank.as_ref();
+        rank.is_some_and(|rank| !new.covers(rank) || fork.is_some_and(|fork| rank >= fork))
+    };
+    let mut ids = BTreeSet::new();
+    for entry in state.identity_journal().filter(|entry| is_discarded(entry)) {
+        set_rank(draft, entry, &new.rank);
+        ids.insert(entry.id.clone());
+    }
+    let oldest = state.identity_journal().next();
+    if oldest.is_some_and(|oldest| oldest.number > 1 && is_discarded(oldest)) {
+        ids.extend(differing.keys().cloned()); // the journal doesn't reach back far enough
+    }
+    ids
+}
+
+/// A Region without a record has no journal. It can have changes of its own only if it acted as the
+/// home, and the record didn't start from its copy.
+fn discarded_without_record(state: &RegionState, new: &Record) -> BTreeSet<IdentityRowId> {
+    let founder = &new.history.first().unwrap_or(&new.rank).term.owner.region;
+    if !state.identities().is_home(state.region()) || founder == state.region() {
+        return BTreeSet::new();
+    }
+    state.identities().shared_rows().map(|row| row.id()).collect()
+}
+
+/// Returns what a repetition leaves of a row: an inactive access key, and no session key.
+fn restricted(row: &IdentityRow) -> Option<IdentityRow> {
+    let IdentityRow::AccessKey(key) = row else { return None };
+    let status = AccessKeyStatus::Inactive;
+    Some(IdentityRow::AccessKey(Arc::new(AccessKeyRecord {
+        status,
+        ..AccessKeyRecord::clone(key)
+    })))
+}
+
+/// Compares rows without their secrets, which are sealed anew on every delivery.
+fn is_same(one: Option<&IdentityRow>, other: Option<&IdentityRow>) -> bool {
+    one.map(IdentityMessage::about) == other.map(IdentityMessage::about)
+}

@@ -1,0 +1,214 @@
+//! Applies the ownership rule to the reports and transfers of other Regions.
+//!
+//! The rows of a transfer are staged, and then take effect in one command together with their
+//! record. An interrupted transfer therefore changes nothing.
+
+use std::sync::Arc;
+
+use meridian_crypto::SealedSecret;
+use meridian_model::Region;
+
+use crate::draft::Draft;
+use crate::records::identities::AccessKeyRecord;
+use crate::records::identity_messages::{IdentityMessage, SecretReference};
+use crate::records::identity_transfers::{PeerReport, Purpose, Report, StagedRow, Transfer};
+use crate::records::ownership::Record;
+use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
+use crate::rules::identities::journal::{self, NewRows};
+use crate::rules::identities::{home, legacy, sending};
+use crate::rules::key_sets::{digests, resync};
+use crate::tables::region_state::RegionState;
+
+/// More Regions than any cluster has. It keeps a stored report within the size of a row.
+const GROUPS_MAX: usize = 256;
+
+/// Stores a report, and then fetches the sender's copy if it is newer, or replies if it is older.
+pub(crate) fn report(draft: &mut Draft<'_>, from: &Region, report: &Report, purpose: &Purpose) {
+    let state = draft.state;
+    if !is_plausible(report, purpose) || state.identities().regions().is_none() {
+        return;
+    }
+    let theirs = report.view.record();
+    let incoming = match purpose {
+        Purpose::Transfer(transfer) => {
+            theirs.is_some_and(|record| accepts(state, from, record, transfer)).then_some(transfer)
+        }
+        Purpose::Inform | Purpose::Inquire | Purpose::Fetch => None,
+    };
+    store_report(draft, from, report, incoming);
+    if incoming.is_some() {
+        return;
+    }
+    let is_behind =
+        state.identity_record().is_some_and(|own| theirs.is_none_or(|its| own.replaces(its)));
+    if theirs.is_some_and(|record| state.is_replaced_by(record) && state.trusts(from, record)) {
+        sending::report(draft, from, Purpose::Fetch);
+    } else if is_behind && *purpose == Purpose::Fetch {
+        if !sending::is_copy_under_way(state, from, report.applied) {
+            resync::begin_identities(draft, from);
+        }
+    } else if is_behind || matches!(purpose, Purpose::Inquire | Purpose::Fetch) {
+        sending::report(draft, from, Purpose::Inform);
+    }
+}
+
+fn is_plausible(report: &Report, purpose: &Purpose) -> bool {
+    let has_long_list = matches!(
+        purpose,
+        Purpose::Transfer(Transfer::Whole { recent }) if recent.len() > journal::RECENT_MAX
+    );
+    report.view.record().is_none_or(Record::is_plausible)
+        && report.groups.len() <= GROUPS_MAX
+        && !has_long_list
+}
+
+fn accepts(state: &RegionState, from: &Region, offered: &Record, transfer: &Transfer) -> bool {
+    let own = state.identity_record().map(|record| &record.rank);
+    let fits = match transfer {
+        Transfer::Since(base) => {
+            state.is_replaced_by(offered) && own == Some(base) && !journal::has_repetitions(state)
+        }
+        Transfer::Whole { .. } => {
+            let is_repair = own == Some(&offered.rank) && offered.owner().region == *from;
+            state.is_replaced_by(offered) || is_repair
+        }
+    };
+    fits && state.trusts(from, offered)
+}
+
+fn store_report(
+    draft: &mut Draft<'_>,
+    from: &Region,
+    report: &Report,
+    incoming: Option<&Transfer>,
+) {
+    drop_staged(draft, from);
+    let row =
+        PeerReport { region: from.clone(), report: report.clone(), incoming: incoming.cloned() };
+    draft.put(Row::IdentityReport(Arc::new(row)));
+}
+
+/// Drops what a Region has reported, because one of the two has been restored or removed.
+pub(crate) fn forget(draft: &mut Draft<'_>, region: &Region) {
+    if draft.state.peer_report(region).is_some() {
+        drop_staged(draft, region);
+        draft.changes.push(Change::Delete(RowId::IdentityReport(region.clone())));
+    }
+}
+
+fn drop_staged(draft: &mut Draft<'_>, from: &Region) {
+    let staged = draft.state.staged_rows(from);
+    let ids = staged.map(|row| RowId::StagedIdentity(from.clone(), row.id.clone()));
+    draft.changes.extend(ids.map(Change::Delete));
+}
+
+fn is_transferring(state: &RegionState, from: &Region) -> bool {
+    state.peer_report(from).is_some_and(|peer| peer.incoming.is_some())
+}
+
+fn uses_legacy_rules(state: &RegionState, from: &Region) -> bool {
+    state.identity_record().is_none() && !is_transferring(state, from)
+}
+
+/// Processes a message about identities that has no secret.
+pub(crate) fn message(draft: &mut Draft<'_>, from: &Region, message: &IdentityMessage) {
+    let state = draft.state;
+    if uses_legacy_rules(state, from) {
+        return legacy::messages::receive(draft, from, message);
+    }
+    match message {
+        IdentityMessage::Ask => {
+            if state.owns_identities() {
+                resync::begin_identities(draft, from);
+            }
+        }
+        IdentityMessage::Digest(expected) => {
+            digests::compare_newer_identities(draft, from, *expected);
+        }
+        // No transfer has these. Each Region lists the Regions itself, and secrets come sealed.
+        IdentityMessage::Retain { .. }
+        | IdentityMessage::Put(
+            IdentityRow::Regions(_) | IdentityRow::AccessKey(_) | IdentityRow::SessionKey(_),
+        )
+        | IdentityMessage::Delete(IdentityRowId::Regions) => {}
+        IdentityMessage::Put(row) => stage(draft, from, row.id(), Some(row.clone())),
+        IdentityMessage::Delete(id) => stage(draft, from, id.clone(), None),
+        IdentityMessage::AccessKeyStatus { id, status } => {
+            if let Some(key) = state.identities().access_key(id.as_str()) {
+                let changed = AccessKeyRecord { status: *status, ..AccessKeyRecord::clone(key) };
+                let row = IdentityRow::AccessKey(Arc::new(changed));
+                stage(draft, from, row.id(), Some(row));
+            }
+        }
+        // The sender deleted the secret before the link could send it.
+        IdentityMessage::Secret(reference) => {
+            if let Some(sealed) = state.identities().sealed_secret(reference) {
+                secret(draft, from, reference, sealed);
+            }
+        }
+    }
+}
+
+/// Processes a row whose secret was sealed for this Region.
+pub(crate) fn secret(
+    draft: &mut Draft<'_>,
+    from: &Region,
+    reference: &SecretReference,
+    sealed: &SealedSecret,
+) {
+    if uses_legacy_rules(draft.state, from) {
+        return legacy::messages::receive_secret(draft, from, reference, sealed);
+    }
+    let row = reference.row(sealed);
+    stage(draft, from, row.id(), Some(row));
+}
+
+fn stage(draft: &mut Draft<'_>, from: &Region, id: IdentityRowId, row: Option<IdentityRow>) {
+    if is_transferring(draft.state, from) {
+        draft.put(Row::StagedIdentity(Arc::new(StagedRow { from: from.clone(), id, row })));
+    }
+}
+
+/// Ends a transfer. Another one may have changed the copy here meanwhile, so it is checked again.
+pub(crate) fn complete(draft: &mut Draft<'_>, from: &Region) {
+    let state = draft.state;
+    let Some(PeerReport { report: announced, incoming: Some(transfer), .. }) =
+        state.peer_report(from)
+    else {
+        return;
+    };
+    let accepted = announced.view.record().filter(|record| accepts(state, from, record, transfer));
+    let Some(record) = accepted else { return report(draft, from, announced, &Purpose::Inform) };
+
+    let mut rows = staged_rows(state, from);
+    if let Transfer::Whole { recent } = transfer {
+        for row in state.identities().shared_rows() {
+            rows.entry(row.id()).or_insert(None);
+        }
+        rows = journal::replace_copy(draft, record, recent, rows);
+    } else {
+        journal::append(draft, rows.keys().cloned(), Some(&record.rank));
+    }
+    rows.into_iter().for_each(|(id, row)| write_row(draft, id, row));
+    home::store(draft, record);
+    store_report(draft, from, announced, None);
+}
+
+/// Revocations merge in any order, so no copy brings a deleted access key back.
+fn staged_rows(state: &RegionState, from: &Region) -> NewRows {
+    let is_revoked =
+        |id: &IdentityRowId| matches!(id, IdentityRowId::AccessKey(key) if state.is_revoked(key));
+    let valid = state.staged_rows(from).filter(|staged| !is_revoked(&staged.id));
+    valid.map(|staged| (staged.id.clone(), staged.row.clone())).collect()
+}
+
+fn write_row(draft: &mut Draft<'_>, id: IdentityRowId, row: Option<IdentityRow>) {
+    if let Some(row) = row {
+        return draft.put(Row::Identity(row));
+    }
+    // If this Region becomes the home, it must not create the first administrator again.
+    if let Some(IdentityRow::User(user)) = draft.state.identities().row(&id) {
+        draft.put(Row::EmptiedAccount(user.account));
+    }
+    draft.changes.push(Change::Delete(RowId::Identity(id)));
+}

@@ -1,0 +1,280 @@
+//! Decisions about the identity home: who may make changes, and whose copy is accepted.
+
+use std::sync::Arc;
+
+use meridian_model::{Region, Timestamp};
+
+use crate::records::identities::{ClusterRegions, ForcedHome};
+use crate::records::identity_transfers::{
+    HomeView, JournalEntry, PeerReport, Report, StagedRow, Transfer,
+};
+use crate::records::ownership::{Groups, OWNERSHIP_FORMAT, Owner, Record, promotion_generation};
+use crate::records::rows::IdentityRowId;
+use crate::records::signed_promotions::Role;
+use crate::tables::region_state::RegionState;
+
+/// Why the home Region refuses changes for now. In each case they could be undone later.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum HomeBlocker {
+    /// The Region was restored, and doesn't know yet whether its copy is the newest.
+    #[error(
+        "This Region was restored, and other Regions may have newer identities. They can be \
+         changed again after `meridian region admit`."
+    )]
+    Restored,
+    /// That Region has reported a copy which replaces this one.
+    #[error("{0} has newer identities than this Region. See `meridian status`.")]
+    Behind(Region),
+    /// That Region was configured as the first home too.
+    #[error("{0} is also configured as the identity home. See `meridian status`.")]
+    Rival(Region),
+}
+
+impl RegionState {
+    /// Returns the record of the identities. There is none until all Regions can read it and have
+    /// been in contact with the home.
+    #[must_use]
+    pub fn identity_record(&self) -> Option<&Record> {
+        self.tables.identity_record.as_deref()
+    }
+
+    /// Returns what this Region knows about the identity home.
+    #[must_use]
+    pub fn home_view(&self) -> Option<HomeView> {
+        if let Some(record) = self.identity_record() {
+            return Some(HomeView::Record(record.clone()));
+        }
+        let home = self.identities().regions()?.home.clone();
+        Some(HomeView::Legacy(ForcedHome { generation: self.generation(Role::IdentityHome), home }))
+    }
+
+    /// Returns the identity home under this configuration. The configuration names the first home.
+    /// It can replace that home only if it also takes it out of the cluster, and only with a Region
+    /// that has had the chance to receive the identities.
+    #[must_use]
+    pub fn identity_home<'a>(&'a self, configured: &'a ClusterRegions) -> &'a Region {
+        let Some(known) = self.identities().regions() else {
+            return self.moved_home().unwrap_or(&configured.home);
+        };
+        let is_replaced =
+            !configured.regions.contains(&known.home) && known.regions.contains(&configured.home);
+        let follows_configuration = match self.identity_record() {
+            Some(record) => {
+                is_replaced && record.has_never_moved() && configured.home == *self.region()
+            }
+            None => self.forced_home().is_none() && (is_replaced || !self.has_identities()),
+        };
+        if follows_configuration { &configured.home } else { &known.home }
+    }
+
+    /// Returns the home that the legacy rules have moved the identities to.
+    pub(crate) fn moved_home(&self) -> Option<&Region> {
+        self.forced_home().map(|forced| &forced.home)
+    }
+
+    /// Returns whether this Region accepts changes to identities now.
+    #[must_use]
+    pub fn owns_identities(&self) -> bool {
+        self.identities().is_home(self.region()) && self.home_blocker().is_none()
+    }
+
+    /// Returns why this Region, if it is the home, must refuse changes.
+    #[must_use]
+    pub fn home_blocker(&self) -> Option<HomeBlocker> {
+        if self.format() < OWNERSHIP_FORMAT {
+            return None;
+        }
+        let Some(record) = self.identity_record() else { return self.blocker_without_record() };
+        if Some(record.owner().group) != self.group() {
+            return Some(HomeBlocker::Restored);
+        }
+        let ahead = self.other_regions().find(|region| self.expects_identities_from(region));
+        ahead.cloned().map(HomeBlocker::Behind)
+    }
+
+    fn blocker_without_record(&self) -> Option<HomeBlocker> {
+        self.other_regions().find_map(|region| {
+            if self.awaits(region) {
+                Some(HomeBlocker::Restored)
+            } else if self.newer_identities_in(region).is_some() {
+                Some(HomeBlocker::Behind(region.clone()))
+            } else {
+                (self.other_first_home_of(region) == Some(region))
+                    .then(|| HomeBlocker::Rival(region.clone()))
+            }
+        })
+    }
+
+    /// Returns a Region that disagrees about the home in a way that only an operator can settle.
+    #[must_use]
+    pub fn home_dispute(&self) -> Option<&Region> {
+        self.other_regions().find(|region| {
+            let claim = self.reported_record(region).filter(|its| its.owner().region == **region);
+            let is_refused = claim.is_some_and(|claim| {
+                self.identity_record().is_none_or(|own| claim.replaces(own))
+                    && !self.expects_identities_from(region)
+            });
+            is_refused || self.other_first_home_of(region).is_some()
+        })
+    }
+
+    /// Returns whether the Raft group that owned the identities has been replaced or removed.
+    #[must_use]
+    pub fn identities_lack_owner(&self) -> bool {
+        self.identity_record().map(Record::owner).is_some_and(|Owner { region, group }| {
+            let current = self.accepted_groups().get(region).copied();
+            !self.is_region(region) || current.is_some_and(|current| current.supersedes(*group))
+        })
+    }
+
+    /// Returns the first home of `region`, if its configuration differs from this Region's.
+    fn other_first_home_of(&self, region: &Region) -> Option<&Region> {
+        let HomeView::Legacy(theirs) = &self.identity_report(region)?.view else { return None };
+        let are_first = theirs.generation == 0
+            && self.identity_record().is_none()
+            && self.forced_home().is_none();
+        (are_first && !self.identities().is_home(&theirs.home)).then_some(&theirs.home)
+    }
+
+    /// Returns whether `region` has reported the term that this Region is in.
+    #[must_use]
+    pub fn shares_identity_term_with(&self, region: &Region) -> bool {
+        self.reported_record(region).map(|theirs| &theirs.rank.term)
+            == self.identity_record().map(|own| &own.rank.term)
+    }
+
+    /// Returns the last report of another Region.
+    #[must_use]
+    pub fn identity_report(&self, region: &Region) -> Option<&Report> {
+        self.peer_report(region).map(|peer| &peer.report)
+    }
+
+    /// Returns the record that `region` has reported, if it replaces the copy here.
+    #[must_use]
+    pub fn newer_identities_in(&self, region: &Region) -> Option<&Record> {
+        self.reported_record(region).filter(|theirs| self.is_replaced_by(theirs))
+    }
+
+    /// Returns whether `region` has reported a newer copy that this Region would accept from it.
+    #[must_use]
+    pub fn expects_identities_from(&self, region: &Region) -> bool {
+        self.newer_identities_in(region).is_some_and(|theirs| self.trusts(region, theirs))
+    }
+
+    /// A copy without a record ranks just below the records of its generation.
+    pub(crate) fn is_replaced_by(&self, offered: &Record) -> bool {
+        match self.identity_record() {
+            Some(own) => offered.replaces(own),
+            None => offered.generation() >= self.generation(Role::IdentityHome),
+        }
+    }
+
+    /// Returns whether `sender` may bring this record.
+    pub(crate) fn trusts(&self, sender: &Region, offered: &Record) -> bool {
+        if !self.requires_signed_promotions() {
+            return true;
+        }
+        let is_signed = self.is_signed_home(sender, offered.generation(), sender);
+        match self.identity_record() {
+            Some(own) => own.trusts(sender, offered, is_signed),
+            None => is_signed || self.identities().is_home(sender),
+        }
+    }
+
+    /// Returns whether a signature or a mandate allows the home that `sender` announces. A restored
+    /// Region may have missed the moves that came before a mandate.
+    pub(crate) fn is_signed_home(&self, sender: &Region, generation: u32, home: &Region) -> bool {
+        self.may_take_over(Role::IdentityHome, generation, home)
+            || (self.awaits(sender) && self.had_mandate(home))
+            || (self.last_restore().is_some() && self.has_open_mandate(home))
+    }
+
+    /// Returns whether every Region is known to read records.
+    pub(crate) fn all_read_records(&self) -> bool {
+        let have_all_reported = self.other_regions().next().is_some()
+            && self.other_regions().all(|region| self.identity_report(region).is_some());
+        self.identity_record().is_some()
+            || self.reported_records().next().is_some()
+            || have_all_reported
+    }
+
+    /// Returns the generation that an operator signs to promote this Region at `now`.
+    #[must_use]
+    pub fn home_generation_to_promote(&self, now: Timestamp) -> u32 {
+        let own = self.generation(Role::IdentityHome);
+        if !self.all_read_records() {
+            // The legacy rules let an operator sign afterwards.
+            let is_done = self.moved_home() == Some(self.region());
+            return if is_done { own } else { self.next_home_generation() };
+        }
+        let expected = self.other_regions().filter(|region| self.expects_identities_from(region));
+        let reported = expected.filter_map(|region| self.reported_record(region));
+        promotion_generation(reported.map(Record::generation).fold(own, u32::max), now)
+    }
+
+    /// Returns the generation that an operator signs to let this Region hand over the home.
+    #[must_use]
+    pub fn home_generation_to_hand_over(&self) -> u32 {
+        self.identity_record().map_or_else(|| self.next_home_generation(), Record::generation)
+    }
+
+    /// Returns whether this Region has ever received the cluster's identities. Those that a new
+    /// Region has made up, because it was configured as the home, don't count.
+    #[must_use]
+    pub fn has_received_identities(&self) -> bool {
+        let is_false_home =
+            self.identities().is_home(self.region()) && self.reported_records().next().is_some();
+        self.identity_record().is_some() || (self.has_identities() && !is_false_home)
+    }
+
+    /// Returns whether this Region has to assume that its identities are newer than those of a
+    /// restored Region. Only the legacy rules need to, because they have no ranks to compare.
+    #[must_use]
+    pub fn outdates_identities_of(&self, restored: &Region) -> bool {
+        self.identity_record().is_none()
+            && !self.awaits(restored)
+            && (self.format() < OWNERSHIP_FORMAT || self.has_identities())
+    }
+
+    fn has_identities(&self) -> bool {
+        self.identities().shared_rows().next().is_some()
+    }
+
+    pub(crate) fn as_owner(&self) -> Owner {
+        Owner { region: self.region().clone(), group: self.group().unwrap_or_default() }
+    }
+
+    pub(crate) fn accepted_groups(&self) -> Groups {
+        let peers = self.tables.peer_groups.values();
+        let own = self.group().map(|group| (self.region().clone(), group));
+        peers.map(|peer| (peer.region.clone(), peer.signed.group)).chain(own).collect()
+    }
+
+    pub(crate) fn peer_report(&self, region: &Region) -> Option<&PeerReport> {
+        self.tables.identity_reports.get(region).map(Arc::as_ref)
+    }
+
+    /// Returns whether the copy here lacks only the one change that `region` is sending right now.
+    pub(crate) fn is_receiving_change_from(&self, region: &Region) -> bool {
+        self.peer_report(region)
+            .is_some_and(|peer| matches!(peer.incoming, Some(Transfer::Since(_))))
+    }
+
+    pub(crate) fn reported_record(&self, region: &Region) -> Option<&Record> {
+        self.identity_report(region)?.view.record()
+    }
+
+    pub(crate) fn reported_records(&self) -> impl Iterator<Item = &Record> {
+        self.other_regions().filter_map(|region| self.reported_record(region))
+    }
+
+    pub(crate) fn staged_rows(&self, from: &Region) -> impl Iterator<Item = &StagedRow> {
+        let rows = self.tables.staged_identities.range((from.clone(), IdentityRowId::Regions)..);
+        rows.map(|(_, row)| row.as_ref()).take_while(move |row| row.from == *from)
+    }
+
+    /// Returns the newest changes to identities, oldest first.
+    pub(crate) fn identity_journal(&self) -> impl DoubleEndedIterator<Item = &JournalEntry> {
+        self.tables.identity_journal.values().map(Arc::as_ref)
+    }
+}

@@ -1,0 +1,132 @@
+//! Compares the Regions' copies of the identities, and moves their home without a loss.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use meridian_api_types::admin::RegionStatus;
+use meridian_api_types::admin::calls::HandOverIdentityHome;
+use meridian_model::Region;
+use meridian_state::records::ownership::Record;
+use meridian_state::records::signed_promotions::Role;
+use serde::Serialize;
+
+use crate::client::ClientError;
+use crate::cluster::ClusterSurvey;
+use crate::promotion::{Signer, SigningError};
+
+/// How long a command waits for a Region to follow the new home.
+const ARRIVAL_TIME: Duration = Duration::from_mins(1);
+
+/// What happens to the identities in an admission or a promotion.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct IdentityComparison {
+    /// The Regions that have the newest copy.
+    pub newest_in: Vec<Region>,
+    /// The number of changes that each Region would lose.
+    pub would_lose: BTreeMap<Region, u64>,
+    /// The Regions that didn't answer, or whose copy has no rank.
+    pub unknown: Vec<Region>,
+}
+
+/// Reasons why the identities are not known to be in their new home.
+#[derive(Debug, thiserror::Error)]
+pub enum HomeError {
+    /// A request has failed.
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    /// The move could not be signed.
+    #[error(transparent)]
+    Signing(#[from] SigningError),
+    /// The cluster has not switched to ownership records.
+    #[error("the identities can be moved once all Regions run 0.4.0 and have reached their home")]
+    NoRecord,
+    /// The home is down, or refuses changes.
+    #[error("the identity home {0} does not accept changes; see `meridian status`")]
+    NotServing(Region),
+    /// A Region has not taken the new record.
+    #[error("{0} does not have the newest identities yet; see `meridian status` there")]
+    NotFollowed(Region),
+}
+
+pub(crate) fn record_of(status: &RegionStatus) -> Option<&Record> {
+    status.identities.record.as_ref()
+}
+
+impl ClusterSurvey {
+    /// Returns the newest record, and a Region that has it. The owner's Region comes first.
+    pub(crate) fn newest_identities(&self) -> Option<(&Region, &Record)> {
+        self.identity_records().max_by_key(|(region, record)| {
+            (&record.rank, record.owner().region == **region, self.entry == **region)
+        })
+    }
+
+    fn identity_records(&self) -> impl Iterator<Item = (&Region, &Record)> {
+        self.statuses.iter().filter_map(|(region, status)| Some((region, record_of(status)?)))
+    }
+
+    /// Compares all copies with the one that survives. That is the newest one, unless `promoted`
+    /// requires signatures and so doesn't accept it. Returns `None` if no copy has a rank.
+    #[must_use]
+    pub fn compare_identities(&self, promoted: Option<&Region>) -> Option<IdentityComparison> {
+        let (holder, newest) = self.newest_identities()?;
+        let status = promoted.and_then(|region| self.statuses.get(region));
+        let own = status.filter(|status| status.quorum.requires_signatures).and_then(record_of);
+        let surviving = own.filter(|own| !own.trusts(holder, newest, false)).unwrap_or(newest);
+
+        let holders = self.identity_records().filter(|(_, record)| record.rank == newest.rank);
+        let losses = self
+            .identity_records()
+            .map(|(region, record)| (region.clone(), record.changes_missing_from(surviving)));
+        let unranked = self.statuses.values().filter(|status| record_of(status).is_none());
+        let unknown = unranked.map(|status| &status.region).chain(self.unavailable.keys());
+        Some(IdentityComparison {
+            newest_in: holders.map(|(region, _)| region.clone()).collect(),
+            would_lose: losses.filter(|(_, count)| *count > 0).collect(),
+            unknown: unknown.cloned().collect(),
+        })
+    }
+
+    /// Hands the identities over to `to`, and waits until it accepts changes. Returns their former
+    /// home.
+    ///
+    /// # Errors
+    /// [`HomeError`]. The move can be retried.
+    pub async fn move_identities(
+        &self,
+        to: &Region,
+        signer: Option<Signer<'_>>,
+    ) -> Result<Region, HomeError> {
+        let (_, record) = self.newest_identities().ok_or(HomeError::NoRecord)?;
+        let home = &record.owner().region;
+        if home != to {
+            let status = self.statuses.get(home).filter(|status| status.identities.accepts_changes);
+            let status = status.ok_or_else(|| HomeError::NotServing(home.clone()))?;
+            let signed = signer.zip(status.cluster_id.as_ref()).map(|(signer, cluster_id)| {
+                signer.sign(cluster_id, to, &[(Role::IdentityHome, record.generation())])
+            });
+            let request = HandOverIdentityHome { to: to.clone(), signed: signed.transpose()? };
+            self.client.call(Some(home), request).await?;
+        }
+        self.await_identity_home(to).await?;
+        Ok(home.clone())
+    }
+
+    /// Waits until `home` accepts changes, and all available Regions have its copy.
+    pub(crate) async fn await_identity_home(&self, home: &Region) -> Result<(), HomeError> {
+        let is_serving = |status: &RegionStatus| status.identities.accepts_changes;
+        let status = self.await_status(home, ARRIVAL_TIME, is_serving).await?;
+        let record = record_of(&status).filter(|_| is_serving(&status));
+        let record = record.ok_or_else(|| HomeError::NotServing(home.clone()))?;
+        let follows = |status: &RegionStatus| {
+            let awaits_admission = status.recovery.awaited.contains(home);
+            awaits_admission || record_of(status).is_some_and(|own| own.covers(&record.rank))
+        };
+        for region in self.statuses.keys() {
+            if !follows(&self.await_status(region, ARRIVAL_TIME, follows).await?) {
+                return Err(HomeError::NotFollowed(region.clone()));
+            }
+        }
+        Ok(())
+    }
+}
