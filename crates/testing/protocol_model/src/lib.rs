@@ -14,8 +14,10 @@
 //! Region that has crashed, is lost or is disconnected.
 //!
 //! [`failover`] is a model of its own: automatic failover of one role, without key material.
+//! [`ownership`] is another, and the only one that calls functions of the state machine.
 
 pub mod failover;
+pub mod ownership;
 pub mod protocol;
 pub mod set;
 

@@ -1,6 +1,7 @@
 //! Checks the properties of the model in all orders of events within given bounds.
 
 mod failover;
+mod ownership;
 
 use std::fmt::Debug;
 
