@@ -2,7 +2,6 @@
 //! clock, audit trail and links. State that only one service needs belongs to that service.
 
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -22,6 +21,7 @@ use meridian_state::records::identities::ClusterRegions;
 use meridian_state::records::plans::Terms;
 use parking_lot::RwLock;
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -152,7 +152,7 @@ struct Inner {
     failover: OnceLock<Failover>,
     refusal_rates: RefusalRates,
     /// Set once the node has tried to reach the other Regions after its start.
-    has_greeted: AtomicBool,
+    has_greeted: watch::Sender<bool>,
     /// Runtime of the node.
     runtime: Handle,
 }
@@ -224,7 +224,7 @@ impl NodeContext {
             replicator: OnceLock::new(),
             failover: OnceLock::new(),
             refusal_rates: RefusalRates::new(),
-            has_greeted: AtomicBool::new(false),
+            has_greeted: watch::Sender::new(false),
             runtime: Handle::current(),
         }))
     }
@@ -320,7 +320,7 @@ impl NodeContext {
             is_fresh: self.root_key_fits().is_some() && self.may_use_state(),
             can_record: self.0.trail.is_healthy(),
             is_superseded: self.0.group.successor().is_some(),
-            has_greeted: self.0.has_greeted.load(Ordering::Acquire),
+            has_greeted: *self.0.has_greeted.borrow(),
         }
     }
 
@@ -375,7 +375,13 @@ impl NodeContext {
     }
 
     pub(crate) fn set_greeted(&self) {
-        self.0.has_greeted.store(true, Ordering::Release);
+        self.0.has_greeted.send_replace(true);
+    }
+
+    /// Waits until the node has tried to catch up with the other Regions after its start.
+    pub(crate) async fn greeted(&self) {
+        let mut has_greeted = self.0.has_greeted.subscribe();
+        let _ = has_greeted.wait_for(|done| *done).await; // the sender lives as long as `self`
     }
 
     pub(crate) fn refusal_rates(&self) -> &RefusalRates {

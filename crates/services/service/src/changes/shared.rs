@@ -1,12 +1,20 @@
 //! Shared changes under a plan for automatic failover: they are acknowledged only if no takeover
-//! can lose them. Without a plan that covers their role, nothing waits.
+//! can lose them. Without a plan that covers their role, they wait only for the node's first
+//! contact with the other Regions.
 
+use std::time::Duration;
+
+use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::plans::Move;
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::{IdentityChange, Op};
+use tokio::time::timeout;
 
 use crate::changes::commit::{Committed, Rejected};
 use crate::node::NodeContext;
+
+/// A little longer than a starting node waits for the other Regions.
+const GREETING_TIME: Duration = Duration::from_millis(3_200);
 
 impl NodeContext {
     /// Commits the command of a client or an operator, and waits for the standby if it is shared.
@@ -31,6 +39,7 @@ impl NodeContext {
         role: Role,
         change: impl Future<Output = Result<T, Rejected>>,
     ) -> Result<T, Rejected> {
+        self.require_greeted().await?;
         let ticket = self.state().ticket(role);
         self.failover()?.permit(role)?;
         let result = change.await;
@@ -38,6 +47,15 @@ impl NodeContext {
             self.failover()?.confirm(ticket).await?;
         }
         result
+    }
+
+    /// Another Region may have been promoted while this node was down.
+    async fn require_greeted(&self) -> Result<(), ServiceError> {
+        timeout(GREETING_TIME, self.greeted()).await.map_err(|_| {
+            let message = "This node has just started, and has not asked the other Regions for \
+                           their changes yet. Try the request again.";
+            ServiceError::new(ErrorCode::ServiceUnavailable, message)
+        })
     }
 
     /// Hands a role to another Region.
