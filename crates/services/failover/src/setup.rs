@@ -69,7 +69,7 @@ impl Failover {
         let now = Instant::now();
         let peer_status = self.peer_status(own);
         own.plan.terms == plan.terms
-            && (own.plan.signed.is_some() || plan.signed.is_none())
+            && (self.is_validly_signed(&own.plan) || plan.signed.is_none())
             && peer_status.standby.report(now).is_some()
             && peer_status.witness.report(now).is_some()
     }

@@ -76,11 +76,11 @@ impl Failover {
 
     pub(crate) fn check_plan(&self, plan: &Plan) -> Result<(), ServiceError> {
         check_party(&self.group.state(), plan)?;
-        let Some(signed) = &plan.signed else { return Ok(()) };
-        self.links.notary().check_plan(&plan.terms, signed).map_err(|_| {
-            let message = "The signature is not one of an operator of this cluster.";
-            ServiceError::new(ErrorCode::AccessDenied, message)
-        })
+        if plan.signed.is_none() || self.is_validly_signed(plan) {
+            return Ok(());
+        }
+        let message = "The signature is not one of an operator of this cluster.";
+        Err(ServiceError::new(ErrorCode::AccessDenied, message))
     }
 
     async fn end_watch(&self, id: &PlanId, change: PlanChange) -> Result<(), ServiceError> {
@@ -138,8 +138,15 @@ impl Failover {
         has_arrived && self.group.state().confirms(id, pairing, through)
     }
 
+    /// Returns whether the other Regions would refuse a takeover, which would split the cluster.
     pub(crate) fn lacks_signature(&self, watch: &Watch) -> bool {
-        watch.plan.signed.is_none() && self.group.state().requires_signed_promotions()
+        self.group.state().requires_signed_promotions() && !self.is_validly_signed(&watch.plan)
+    }
+
+    /// A signature stops being valid when its CA is replaced.
+    pub(crate) fn is_validly_signed(&self, plan: &Plan) -> bool {
+        let signed = plan.signed.as_ref();
+        signed.is_some_and(|signed| self.links.notary().check_plan(&plan.terms, signed).is_ok())
     }
 
     /// Returns whether the witness could replace `owner`; `None` if it does not answer.

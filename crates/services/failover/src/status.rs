@@ -138,7 +138,9 @@ impl Failover {
         match self.could_be_replaced(&watch.plan.terms.owner) {
             None => Some(format!("the witness {witness} does not respond, or lacks the plan")),
             Some(false) => Some("it has continued without this Region".to_owned()),
-            Some(true) => self.lacks_signature(watch).then(|| "its plan is not signed".to_owned()),
+            Some(true) => {
+                self.lacks_signature(watch).then(|| "its plan has no valid signature".to_owned())
+            }
         }
     }
 }
