@@ -223,6 +223,8 @@ pub enum Message {
     IdentityReport(Box<(Report, Purpose)>),
     /// Ends the transfer that a [`Message::IdentityReport`] has announced.
     IdentitiesComplete,
+    /// The sender was restored from a backup that lacks its replica of this key.
+    ReplicaLost(KeyId),
 }
 
 /// A message as it is applied: as [`Message`], but with the sealed material or secret.
@@ -298,7 +300,9 @@ impl Message {
             Self::SignedPromotion(_) | Self::WhoLeads(_) => SIGNED_PROMOTION_FORMAT,
             Self::Revoked(_) | Self::Rejoin { .. } => SAFEGUARD_FORMAT,
             Self::Plan(_) => PLAN_FORMAT,
-            Self::IdentityReport(_) | Self::IdentitiesComplete => OWNERSHIP_FORMAT,
+            Self::IdentityReport(_) | Self::IdentitiesComplete | Self::ReplicaLost(_) => {
+                OWNERSHIP_FORMAT
+            }
         }
     }
 }

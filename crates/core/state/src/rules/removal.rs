@@ -13,7 +13,7 @@ use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::identities::ClusterRegions;
 use crate::records::promotion::RemovedRegion;
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
-use crate::rules::key_sets::membership::remove_replica;
+use crate::rules::key_sets::membership::remove_lost_replica;
 use crate::rules::key_sets::resync::stop_awaiting;
 use crate::rules::{groups, plans};
 
@@ -44,7 +44,7 @@ pub(crate) fn remove(draft: &mut Draft<'_>, region: &Region) -> Outcome {
     let keys: Vec<KeyId> = all().take(KEYS_PER_COMMAND).collect();
     let remaining = all().nth(KEYS_PER_COMMAND).is_some();
     for key_id in &keys {
-        remove_replica(draft, region, *key_id);
+        remove_lost_replica(draft, region, *key_id);
     }
     if !remaining {
         plans::end_plans_with(draft, region);

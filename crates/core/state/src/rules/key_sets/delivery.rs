@@ -73,6 +73,7 @@ fn receive(draft: &mut Draft<'_>, from: &Region, message: &Message) {
         Message::ReplicaDeleted(key_id) => {
             membership::replica_missing(draft, from, *key_id, membership::FIRST_EPOCH);
         }
+        Message::ReplicaLost(key_id) => membership::replica_lost(draft, from, *key_id),
         Message::SetRotation(shared) => shared_rotation::set_rotation(draft, from, shared),
         Message::MaterialInstalled(reference) => {
             shared_rotation::material_installed(draft, from, reference);

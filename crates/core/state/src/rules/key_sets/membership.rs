@@ -22,9 +22,10 @@ use crate::records::lost_changes::LostChangeKind;
 use crate::records::messages::{
     ImportedVersion, MaterialReference, Membership, Message, NewReplica, ReplicaAnswer, membership,
 };
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::rows::Row;
 use crate::rules::deletion::start_window;
-use crate::rules::import::state_after_updating;
+use crate::rules::import::{state_after_updating, state_without_deletion};
 use crate::rules::key_sets::fencing::follow;
 use crate::rules::key_sets::resync::send_key;
 use crate::rules::key_sets::signed_promotions::{is_accepted, request_current_primary};
@@ -458,7 +459,8 @@ fn fill_gap(
 /// Records that the replica in `from` exists, and announces it to every Region of the set. (model:
 /// `replica_created`)
 pub(crate) fn replica_created(draft: &mut Draft<'_>, from: &Region, key_id: KeyId) {
-    change_membership(draft, key_id, None, |set| {
+    let Some(key) = draft.state.key(key_id) else { return };
+    change_membership(draft, key, None, |set| {
         let status =
             set.replicas.get_mut(from).filter(|status| **status == ReplicaStatus::Reserved);
         status.map(|status| *status = ReplicaStatus::Created).is_some()
@@ -477,22 +479,56 @@ pub(crate) fn replica_missing(draft: &mut Draft<'_>, from: &Region, key_id: KeyI
     }
 }
 
+/// Cancels a deletion that waits for the replica in `region`, which is gone although nobody has
+/// deleted it. Its ciphertexts now depend on the primary, so the owner has to decide again.
+pub(crate) fn replica_lost(draft: &mut Draft<'_>, region: &Region, key_id: KeyId) {
+    let Some(key) = draft.state.key(key_id) else { return };
+    let is_member = key.multi_region.iter().any(|set| set.replicas.contains_key(region));
+    if is_member && key.state == KeyState::PendingReplicaDeletion {
+        let kept = without_deletion(draft, key);
+        draft.put_key(kept);
+    }
+}
+
+/// Removes the replica of a Region that leaves the cluster; see [`replica_lost`].
+pub(crate) fn remove_lost_replica(draft: &mut Draft<'_>, region: &Region, key_id: KeyId) {
+    let Some(key) = draft.state.key(key_id) else { return };
+    if key.state == KeyState::PendingReplicaDeletion && draft.state.format() >= OWNERSHIP_FORMAT {
+        let kept = without_deletion(draft, key);
+        remove_member(draft, &kept, region);
+    } else {
+        remove_member(draft, key, region);
+    }
+}
+
+fn without_deletion(draft: &mut Draft<'_>, key: &KeyRecord) -> KeyRecord {
+    if let Some(deletion) = key.deletion {
+        fencing::record_lost_change(draft, key, LostChangeKind::Deletion(deletion.window_days));
+    }
+    KeyRecord { state: state_without_deletion(draft.state, key), deletion: None, ..key.clone() }
+}
+
 /// Records that the replica in `from` was deleted or never created, and announces this to every
 /// Region of the set.
-pub(crate) fn remove_replica(draft: &mut Draft<'_>, from: &Region, key_id: KeyId) {
-    rejoining::announce_to_outsiders(draft, from, key_id);
-    change_membership(draft, key_id, Some(from), |set| set.replicas.remove(from).is_some());
+fn remove_replica(draft: &mut Draft<'_>, from: &Region, key_id: KeyId) {
+    if let Some(key) = draft.state.key(key_id) {
+        remove_member(draft, key, from);
+    }
+}
+
+fn remove_member(draft: &mut Draft<'_>, key: &KeyRecord, region: &Region) {
+    rejoining::announce_to_outsiders(draft, region, key.key_id);
+    change_membership(draft, key, Some(region), |set| set.replicas.remove(region).is_some());
 }
 
 /// Changes the membership if the primary is in this Region. `change` returns whether anything
 /// changed. A pending rotation no longer waits for the Region `removed`.
 fn change_membership(
     draft: &mut Draft<'_>,
-    key_id: KeyId,
+    key: &KeyRecord,
     removed: Option<&Region>,
     change: impl FnOnce(&mut MultiRegion) -> bool,
 ) {
-    let Some(key) = draft.state.key(key_id) else { return };
     let here = draft.state.region();
     let Some(mut set) = key.multi_region.clone().filter(|set| &set.primary == here) else { return };
     if !change(&mut set) {
@@ -500,7 +536,7 @@ fn change_membership(
     }
     set.version += 1;
     for region in set.replicas.keys() {
-        draft.send(region, Message::SetMembership(membership(key_id, &set)));
+        draft.send(region, Message::SetMembership(membership(key.key_id, &set)));
     }
     let is_last_removed = key.state == KeyState::PendingReplicaDeletion && set.replicas.is_empty();
     let mut changed = KeyRecord { multi_region: Some(set), ..KeyRecord::clone(key) };

@@ -21,6 +21,7 @@ use crate::records::epoch::Epoch;
 use crate::records::keys::{KeyRecord, MultiRegion, ReplicaStatus, created};
 use crate::records::lost_changes::PrimacyNote;
 use crate::records::messages::{HandOver, Membership, Message, NewPrimary, membership};
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::plans::PLAN_FORMAT;
 use crate::rules::deletion;
 use crate::rules::import::state_after_updating;
@@ -250,6 +251,10 @@ pub(crate) fn reclaim_role(draft: &mut Draft<'_>, from: &Region, key_id: KeyId, 
 pub(crate) fn on_primary_changed(draft: &mut Draft<'_>, from: &Region, announced: &Membership) {
     let Some(key) = draft.state.key(announced.key_id) else {
         draft.forget_signed_promotions(announced.key_id);
+        let was_member = announced.replicas.contains_key(draft.state.region());
+        if was_member && draft.state.awaits(from) && draft.state.format() >= OWNERSHIP_FORMAT {
+            draft.send(from, Message::ReplicaLost(announced.key_id));
+        }
         let answer = Message::ReplicaMissing { key_id: announced.key_id, epoch: announced.epoch };
         return draft.send(from, answer);
     };
