@@ -179,6 +179,10 @@ impl Record {
     /// offered generation. Such a signature is used up once the sender has passed ownership on.
     #[must_use]
     pub fn trusts(&self, sender: &Region, offered: &Self, is_signed: bool) -> bool {
+        // A sender that left its own term out of the history would keep its signature alive.
+        if offered.owner().region != *sender && !offered.may_have_passed_on(sender) {
+            return false;
+        }
         if offered.generation() != self.generation() {
             return is_signed;
         }
@@ -188,7 +192,9 @@ impl Record {
     /// Returns whether the record is within the limits that honest Regions keep.
     #[must_use]
     pub fn is_plausible(&self) -> bool {
-        self.generation() < u32::MAX && self.history.len() <= HISTORY_MAX
+        self.generation() < u32::MAX
+            && self.history.len() <= HISTORY_MAX
+            && self.ranks().is_sorted_by_key(|end| end.term.generation)
     }
 
     /// Returns whether only one Region has ever been the owner.

@@ -78,6 +78,11 @@ fn an_attacker_changes_nothing_without_authority() {
 }
 
 #[test]
+fn a_forged_history_keeps_no_signature_valid() {
+    check(Bounds { forges_history: true, ..attacked(1, MOVING_TWICE) });
+}
+
+#[test]
 fn every_rule_for_terms_is_needed() {
     let promotions = unsigned(Counts { promotions: 2, ..WRITING });
     expect_needed(Rule::TimeInGenerations, promotions, Invariant::LatestPromotionWins);
@@ -117,13 +122,6 @@ fn every_rule_for_trust_is_needed() {
 /// Sequences that the rules do not protect against.
 mod limits {
     use super::*;
-
-    /// The attacker hands over with a history that omits its term, and so keeps its signature.
-    #[test]
-    fn a_forged_history_keeps_a_signature_valid() {
-        let bounds = Bounds { forges_history: true, ..attacked(1, MOVING_TWICE) };
-        expect_violation(bounds, Invariant::NoTheft);
-    }
 
     /// The backup still names the attacker as the owner, and the others trust the restored Region.
     #[test]
