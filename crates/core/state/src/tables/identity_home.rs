@@ -176,9 +176,25 @@ impl RegionState {
         }
         let is_signed = self.is_signed_home(sender, offered.generation(), sender);
         match self.identity_record() {
-            Some(own) => own.trusts(sender, offered, is_signed),
+            Some(own) => own.trusts(
+                sender,
+                offered,
+                is_signed || self.has_crossed_hand_over(own, sender, offered),
+            ),
             None => is_signed || self.identities().is_home(sender),
         }
+    }
+
+    /// A hand-over to the standby needs no release, so the standby may take over before it arrives.
+    /// Its mandate then names the previous owner. Whether that mandate is still open doesn't matter,
+    /// because the sender is the owner either way.
+    fn has_crossed_hand_over(&self, own: &Record, sender: &Region, offered: &Record) -> bool {
+        let previous = own.history.last().filter(|end| end.term.generation == own.generation());
+        own.owner().region == *sender
+            && offered.generation() == self.next_home_generation()
+            && previous
+                .and_then(|end| self.mandates_of(&end.term.owner.region).newest)
+                .is_some_and(|mandate| mandate.signed.decision.terms.standby == *sender)
     }
 
     /// Returns whether a signature or a mandate allows the home that `sender` announces. A restored
