@@ -28,6 +28,12 @@ pub enum HomeBlocker {
     /// That Region was configured as the first home too.
     #[error("{0} is also configured as the identity home. See `meridian status`.")]
     Rival(Region),
+    /// The standby was restored, and that Region may know of a takeover from before the restore.
+    #[error(
+        "This Region's standby was restored and may have taken over before that. Identities can \
+         be changed again once `meridian region admit` has finished in {0}."
+    )]
+    PossiblyReplaced(Region),
 }
 
 impl RegionState {
@@ -89,7 +95,25 @@ impl RegionState {
             return Some(HomeBlocker::Restored);
         }
         let ahead = self.other_regions().find(|region| self.expects_identities_from(region));
-        ahead.cloned().map(HomeBlocker::Behind)
+        ahead.cloned().map(HomeBlocker::Behind).or_else(|| self.blocker_after_plan(record))
+    }
+
+    /// Admitting a restored standby ends the plan without the standby's consent. A takeover is
+    /// ruled out only when every Region has cut off the former group and reported, or when an
+    /// operator has promoted a Region since the restore.
+    fn blocker_after_plan(&self, record: &Record) -> Option<HomeBlocker> {
+        let standby = &self.own_plan()?.plan.terms.standby;
+        let restored = self.peer_group(standby)?.group;
+        if restored.incarnation.0 <= record.generation() {
+            return None;
+        }
+        let may_know_more = |region: &&Region| match self.identity_report(region) {
+            Some(report) => {
+                report.groups.get(standby).is_some_and(|group| restored.supersedes(*group))
+            }
+            None => self.peer_group(region).is_some(),
+        };
+        self.other_regions().find(may_know_more).cloned().map(HomeBlocker::PossiblyReplaced)
     }
 
     fn blocker_without_record(&self) -> Option<HomeBlocker> {
