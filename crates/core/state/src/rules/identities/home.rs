@@ -162,9 +162,12 @@ fn may_switch(state: &RegionState) -> bool {
 
 pub(super) fn begin_term(draft: &mut Draft<'_>, record: &Record) {
     // After a restore has changed rows, the other Regions need the whole copy. They fetch it.
+    // That includes rows which a restored Region has passed on while there was no owner.
     if journal::has_repetitions(draft.state) {
         journal::include_repetitions(draft, &record.rank);
-    } else if let Some(former) = draft.state.identity_record() {
+    } else if let Some(former) = draft.state.identity_record()
+        && !draft.state.identities_lack_owner()
+    {
         sending::begin_change(draft, former, record);
         sending::end_change(draft);
     }

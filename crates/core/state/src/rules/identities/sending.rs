@@ -99,8 +99,14 @@ pub(super) fn end_change(draft: &mut Draft<'_>) {
     draft.state.other_regions().for_each(|to| draft.send(to, Message::IdentitiesComplete));
 }
 
-/// Sends the record with all rows.
+/// Sends the record with all rows. A restored home that has repeated changes waits for its next
+/// term, because its rows no longer match its rank.
 pub(crate) fn send_copy(draft: &mut Draft<'_>, to: &Region) {
+    if draft.state.identities().is_home(draft.state.region())
+        && journal::has_repetitions(draft.state)
+    {
+        return;
+    }
     let recent = journal::recent_ranks(draft.state);
     report(draft, to, Purpose::Transfer(Transfer::Whole { recent }));
     for row in draft.state.identities().shared_rows() {

@@ -17,6 +17,7 @@ use crate::records::identities::{AccessKeyRecord, PROVIDER_FORMAT};
 use crate::records::identity_messages::{IdentityMessage, SecretReference};
 use crate::records::resync::IdentityPart;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
+use crate::rules::identities::journal;
 use crate::rules::identities::legacy::lost;
 use crate::rules::key_sets::resync::Scope;
 use crate::rules::key_sets::{digests, resync};
@@ -47,6 +48,12 @@ pub(crate) fn send_part(
     to: &Region,
     part: IdentityPart,
 ) -> Option<IdentityPart> {
+    // Both need storage format 15. In either case, a copy with a record will follow.
+    if draft.state.reported_records().next().is_some()
+        || (journal::has_repetitions(draft.state) && draft.state.all_read_records())
+    {
+        return None;
+    }
     match part {
         IdentityPart::Ids(after) => Some(send_ids(draft, to, after)),
         IdentityPart::Rows { place, after } => send_rows(draft, to, place, after.as_ref()),
