@@ -58,6 +58,19 @@ pub(super) fn include_repetitions(draft: &mut Draft<'_>, rank: &Rank) {
     repetitions(draft.state).for_each(|entry| set_rank(draft, entry, rank));
 }
 
+/// Lists the repetition, if any, that a row from a home without a record undoes.
+pub(super) fn overrule_repetition(draft: &mut Draft<'_>, row: &IdentityRow) {
+    let state = draft.state;
+    let mut entries = repetitions(state).filter(|entry| entry.id == row.id()).peekable();
+    let wanted = restricted(row);
+    if entries.peek().is_some() && wanted.as_ref() != Some(row) {
+        draft
+            .changes
+            .extend(entries.map(|entry| Change::Delete(RowId::JournalEntry(entry.number))));
+        lost::record(draft, lost::describe(state, wanted.as_ref(), Some(row)));
+    }
+}
+
 fn set_rank(draft: &mut Draft<'_>, entry: &JournalEntry, rank: &Rank) {
     let entry = JournalEntry { rank: Some(rank.clone()), ..entry.clone() };
     draft.put(Row::JournalEntry(Arc::new(entry)));

@@ -197,7 +197,9 @@ pub(crate) fn receive_secret(
         return;
     }
     if may_be_home(draft.state, from) {
-        draft.put(Row::Identity(reference.row(sealed)));
+        let row = reference.row(sealed);
+        journal::overrule_repetition(draft, &row);
+        draft.put(Row::Identity(row));
     } else {
         lost::refuse(draft, from, &IdentityMessage::Secret(reference.clone()));
     }
