@@ -48,16 +48,21 @@ pub(crate) fn send_part(
     to: &Region,
     part: IdentityPart,
 ) -> Option<IdentityPart> {
-    // Both need storage format 15. In either case, a copy with a record will follow.
-    if draft.state.reported_records().next().is_some()
-        || (journal::has_repetitions(draft.state) && draft.state.all_read_records())
-    {
+    if is_record_expected(draft.state, to) {
         return None;
     }
     match part {
         IdentityPart::Ids(after) => Some(send_ids(draft, to, after)),
         IdentityPart::Rows { place, after } => send_rows(draft, to, place, after.as_ref()),
     }
+}
+
+/// Returns whether a copy with a record may be about to replace the rows here, which are then not
+/// sent. This is never the case before storage format 15.
+fn is_record_expected(state: &RegionState, to: &Region) -> bool {
+    let awaits_third = state.other_regions().any(|region| region != to && state.awaits(region));
+    state.reported_records().next().is_some()
+        || (journal::has_repetitions(state) && (awaits_third || state.all_read_records()))
 }
 
 fn send_ids(draft: &mut Draft<'_>, to: &Region, after: Option<IdentityRowId>) -> IdentityPart {
