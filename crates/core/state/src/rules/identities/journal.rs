@@ -12,6 +12,7 @@ use crate::records::identity_messages::IdentityMessage;
 use crate::records::identity_transfers::JournalEntry;
 use crate::records::ownership::{Rank, Record};
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
+use crate::records::signed_promotions::Role;
 use crate::rules::identities::lost;
 use crate::tables::region_state::RegionState;
 
@@ -143,10 +144,17 @@ fn discarded_rows(
 }
 
 /// A Region without a record has no journal. It can have changes of its own only if it acted as the
-/// home, and the record didn't start from its copy.
+/// home, and the record didn't start from its copy. A backup from before the home moved on is merely
+/// old: listing its rows would ask operators to undo later changes.
 fn discarded_without_record(state: &RegionState, new: &Record) -> BTreeSet<IdentityRowId> {
-    let founder = &new.history.first().unwrap_or(&new.rank).term.owner.region;
-    if !state.identities().is_home(state.region()) || founder == state.region() {
+    let first = new.history.first().unwrap_or(&new.rank);
+    let is_old_backup = state.generation(Role::IdentityHome) < first.term.generation
+        && state.last_restore().is_some_and(|restore| {
+            !restore.awaited.is_empty()
+                || u64::from(restore.incarnation.0) >= first.changed_at.as_millis() / 1_000
+        });
+    let is_founder = first.term.owner.region == *state.region();
+    if !state.identities().is_home(state.region()) || is_founder || is_old_backup {
         return BTreeSet::new();
     }
     state.identities().shared_rows().map(|row| row.id()).collect()
