@@ -107,7 +107,7 @@ fn is_transferring(state: &RegionState, from: &Region) -> bool {
 }
 
 fn uses_legacy_rules(state: &RegionState, from: &Region) -> bool {
-    state.identity_record().is_none() && !is_transferring(state, from)
+    state.identity_record().is_none() && state.reported_record(from).is_none()
 }
 
 /// Processes a message about identities that has no secret.
@@ -140,12 +140,22 @@ pub(crate) fn message(draft: &mut Draft<'_>, from: &Region, message: &IdentityMe
                 stage(draft, from, row.id(), Some(row));
             }
         }
-        // The sender deleted the secret before the link could send it.
+        // The sender deleted the secret before the link could send it. For an access key, a
+        // revocation follows. Without a session key, the rows would not match their rank.
         IdentityMessage::Secret(reference) => {
             if let Some(sealed) = state.identities().sealed_secret(reference) {
                 secret(draft, from, reference, sealed);
+            } else if matches!(reference, SecretReference::SessionKey { .. }) {
+                abort(draft, from);
             }
         }
+    }
+}
+
+/// Gives up a transfer, and fetches the sender's current copy instead.
+fn abort(draft: &mut Draft<'_>, from: &Region) {
+    if let Some(peer) = draft.state.peer_report(from).filter(|peer| peer.incoming.is_some()) {
+        report(draft, from, &peer.report, &Purpose::Inform);
     }
 }
 
