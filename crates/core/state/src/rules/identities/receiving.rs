@@ -17,6 +17,7 @@ use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::rules::identities::journal::{self, NewRows};
 use crate::rules::identities::{home, legacy, sending};
 use crate::rules::key_sets::{digests, resync};
+use crate::rules::plans::standby;
 use crate::tables::region_state::RegionState;
 
 /// More Regions than any cluster has. It keeps a stored report within the size of a row.
@@ -155,6 +156,7 @@ pub(crate) fn message(draft: &mut Draft<'_>, from: &Region, message: &IdentityMe
 /// Gives up a transfer, and fetches the sender's current copy instead.
 fn abort(draft: &mut Draft<'_>, from: &Region) {
     if let Some(peer) = draft.state.peer_report(from).filter(|peer| peer.incoming.is_some()) {
+        standby::leave(draft, from); // it must not confirm what it has skipped
         report(draft, from, &peer.report, &Purpose::Inform);
     }
 }
