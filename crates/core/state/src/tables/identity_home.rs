@@ -214,11 +214,16 @@ impl RegionState {
     /// because the sender is the owner either way.
     fn has_crossed_hand_over(&self, own: &Record, sender: &Region, offered: &Record) -> bool {
         let previous = own.history.last().filter(|end| end.term.generation == own.generation());
+        let has_replaced = |owner: &Region| {
+            let plan = self.own_plan().filter(|own| own.replaced_in > 0).map(|own| &own.plan.terms);
+            let mandate = self.mandates_of(owner).newest;
+            let mut takeovers =
+                mandate.iter().map(|mandate| &mandate.signed.decision.terms).chain(plan);
+            takeovers.any(|terms| terms.owner == *owner && terms.standby == *sender)
+        };
         own.owner().region == *sender
             && offered.generation() == self.next_home_generation()
-            && previous
-                .and_then(|end| self.mandates_of(&end.term.owner.region).newest)
-                .is_some_and(|mandate| mandate.signed.decision.terms.standby == *sender)
+            && previous.is_some_and(|end| has_replaced(&end.term.owner.region))
     }
 
     /// Returns whether a signature or a mandate allows the home that `sender` announces. A restored
