@@ -15,6 +15,7 @@ use meridian_model::Region;
 use crate::draft::Draft;
 use crate::records::identities::{AccessKeyRecord, PROVIDER_FORMAT};
 use crate::records::identity_messages::{IdentityMessage, SecretReference};
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::resync::IdentityPart;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::rules::identities::journal;
@@ -62,7 +63,8 @@ pub(crate) fn send_part(
 fn is_record_expected(state: &RegionState, to: &Region) -> bool {
     let awaits_third = state.other_regions().any(|region| region != to && state.awaits(region));
     state.reported_records().next().is_some()
-        || (journal::has_repetitions(state) && (awaits_third || state.all_read_records()))
+        || (journal::has_repetitions(state) && state.all_read_records())
+        || (awaits_third && state.format() >= OWNERSHIP_FORMAT)
 }
 
 fn send_ids(draft: &mut Draft<'_>, to: &Region, after: Option<IdentityRowId>) -> IdentityPart {
