@@ -98,7 +98,11 @@ pub(super) fn replace_copy(
         }
     }
     if !will_renew {
-        include_repetitions(draft, &new.rank);
+        // A Region that is still awaited may bring the rows that this copy lacks.
+        let is_last = *new.owner() == state.as_owner()
+            || !state.other_regions().any(|region| state.awaits(region));
+        let settled = repetitions(state).filter(|entry| is_last || rows.contains_key(&entry.id));
+        settled.for_each(|entry| set_rank(draft, entry, &new.rank));
     }
 
     rows.retain(|id, row| !is_same(state.identities().row(id).as_ref(), row.as_ref()));
