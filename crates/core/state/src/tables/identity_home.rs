@@ -138,8 +138,21 @@ impl RegionState {
                 self.identity_record().is_none_or(|own| claim.replaces(own))
                     && !self.expects_identities_from(region)
             });
-            is_refused || self.other_first_home_of(region).is_some()
+            is_refused
+                || self.has_missed_legacy_move(region)
+                || self.other_first_home_of(region).is_some()
         })
+    }
+
+    /// Returns whether `region` follows this home in a generation that the home never entered.
+    /// They then can't agree on a first record.
+    fn has_missed_legacy_move(&self, region: &Region) -> bool {
+        let view = self.identity_report(region).map(|report| &report.view);
+        let Some(HomeView::Legacy(theirs)) = view else { return false };
+        self.identity_record().is_none()
+            && self.identities().is_home(self.region())
+            && theirs.home == *self.region()
+            && theirs.generation > self.generation(Role::IdentityHome)
     }
 
     /// Returns whether the Raft group that owned the identities has been replaced or removed.
