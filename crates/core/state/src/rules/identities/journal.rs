@@ -98,9 +98,10 @@ pub(super) fn replace_copy(
         }
     }
     if !will_renew {
-        // A Region that is still awaited may bring the rows that this copy lacks.
-        let is_last = *new.owner() == state.as_owner()
-            || !state.other_regions().any(|region| state.awaits(region));
+        // A later copy may bring the rows that this one lacks.
+        let expects_more = state.other_regions().any(|region| state.awaits(region))
+            || state.reported_records().any(|reported| reported.replaces(new));
+        let is_last = *new.owner() == state.as_owner() || !expects_more;
         let settled = repetitions(state).filter(|entry| is_last || rows.contains_key(&entry.id));
         settled.for_each(|entry| set_rank(draft, entry, &new.rank));
     }
