@@ -2,20 +2,20 @@
 //! must be in the Region that has the role now.
 
 use meridian_fuzz_support::Seed;
-use meridian_model::{AccessKeyId, KeyId, KeyMaterialId};
+use meridian_model::{KeyId, KeyMaterialId};
 use meridian_state::records::plans::{Move, OwnPlan, OwnerChange};
-use meridian_state::records::signed_promotions::Role;
 use meridian_state::tables::plans::{Acknowledgement, Ticket};
-use meridian_state::{IdentityChange, Op, RegionState};
+use meridian_state::{Op, RegionState};
 
-use crate::world::{Kind, World, choose};
+use crate::world::{Kind, World, changes_identities, choose};
 
 #[derive(Clone, Debug)]
 enum Effect {
     /// Each request has a longer period than all before it.
     Period(KeyId, u32),
     Material(KeyId, KeyMaterialId),
-    AccessKey(AccessKeyId),
+    /// The number of an identity change in the ledger.
+    Identities(usize),
     /// The command that follows a release.
     Move(Box<Op>),
 }
@@ -27,6 +27,12 @@ struct Waiting {
     /// The number of the last message for each Region.
     through: Vec<u64>,
     effect: Effect,
+}
+
+impl Waiting {
+    const fn is_for_identities(&self) -> bool {
+        matches!(self.effect, Effect::Identities(_))
+    }
 }
 
 #[derive(Default)]
@@ -44,10 +50,6 @@ fn effect_of(op: &Op) -> Option<Effect> {
         Op::RotateKey(rotate) => {
             Some(Effect::Material(rotate.key_id, rotate.material.as_ref()?.id))
         }
-        Op::Identity(change) => match &**change {
-            IdentityChange::CreateAccessKey(new) => Some(Effect::AccessKey(new.id.clone())),
-            _ => None,
-        },
         _ => None,
     }
 }
@@ -72,6 +74,9 @@ impl World {
         };
         let (effect, op) = match move_of(&op).and_then(release) {
             Some(effect) => (Some(effect), OwnerChange::Release(role).into()),
+            None if changes_identities(&op) => {
+                (Some(Effect::Identities(self.ledger.changes + 1)), op)
+            }
             None => (effect_of(&op), op),
         };
         let is_done = self.commit(at, op);
@@ -107,8 +112,24 @@ impl World {
 
     /// Answers the requests that can be answered. Returns the number that are acknowledged.
     pub(crate) fn answer_requests(&mut self) -> usize {
+        let waiting = std::mem::take(&mut self.requests.waiting);
+        self.answer(waiting)
+    }
+
+    pub(crate) fn answer_identity_requests(&mut self) {
+        let waiting =
+            self.requests.waiting.extract_if(.., |waiting| waiting.is_for_identities()).collect();
+        self.answer(waiting);
+    }
+
+    /// Leaves the waiting requests without an answer.
+    pub(crate) fn abort_identity_requests(&mut self, at: usize) {
+        self.requests.waiting.retain(|waiting| waiting.at != at || !waiting.is_for_identities());
+    }
+
+    fn answer(&mut self, requests: Vec<Waiting>) -> usize {
         let mut count = 0;
-        for waiting in std::mem::take(&mut self.requests.waiting) {
+        for waiting in requests {
             let Waiting { at, ticket, .. } = waiting;
             match self.groups[at].acknowledgement(ticket) {
                 Acknowledgement::Granted => {}
@@ -127,6 +148,7 @@ impl World {
             count += 1;
             match waiting.effect {
                 Effect::Move(op) => self.requests.released.push((at, *op)),
+                Effect::Identities(change) => self.ledger.acknowledge(change),
                 effect => {
                     self.note(format!("{}: acknowledges {effect:?}", self.region(at)));
                     self.requests.acknowledged.push(effect);
@@ -149,17 +171,11 @@ impl World {
         }
     }
 
-    /// Returns the Regions that have the role in its newest epoch.
-    fn newest_owners(&self, role: Role) -> impl Iterator<Item = &RegionState> {
-        let view = move |state: &RegionState| match role {
-            Role::IdentityHome => Some((
-                u64::from(state.next_home_generation()),
-                state.identities().is_home(state.region()),
-            )),
-            Role::Primary(key_id) => {
-                let set = state.key(key_id)?.multi_region.as_ref()?;
-                Some((set.epoch, set.primary == *state.region()))
-            }
+    /// Returns the Regions that are the primary in the key's newest epoch.
+    fn newest_owners(&self, key_id: KeyId) -> impl Iterator<Item = &RegionState> {
+        let view = move |state: &RegionState| {
+            let set = state.key(key_id)?.multi_region.as_ref()?;
+            Some((set.epoch, set.primary == *state.region()))
         };
         let newest = self.groups.iter().filter_map(view).map(|(epoch, _)| (epoch, true)).max();
         self.groups.iter().filter(move |state| view(state) == newest)
@@ -170,21 +186,14 @@ impl World {
             self.requests.acknowledged.iter().filter(|_| self.kind == Kind::CarefulWithPlans);
         for effect in changes {
             let loser = match effect {
-                Effect::Period(key_id, days) => {
-                    self.newest_owners(Role::Primary(*key_id)).find(|it| {
-                        let automatic =
-                            it.rotation(*key_id).and_then(|rotation| rotation.automatic);
-                        automatic.is_none_or(|automatic| automatic.period_days < *days)
-                    })
+                Effect::Period(key_id, days) => self.newest_owners(*key_id).find(|it| {
+                    let automatic = it.rotation(*key_id).and_then(|rotation| rotation.automatic);
+                    automatic.is_none_or(|automatic| automatic.period_days < *days)
+                }),
+                Effect::Material(key_id, id) => {
+                    self.newest_owners(*key_id).find(|it| it.material(*key_id, *id).is_none())
                 }
-                Effect::Material(key_id, id) => self
-                    .newest_owners(Role::Primary(*key_id))
-                    .find(|it| it.material(*key_id, *id).is_none()),
-                Effect::AccessKey(id) => self
-                    .newest_owners(Role::IdentityHome)
-                    .find(|it| it.identities().access_key(id.as_str()).is_none())
-                    .filter(|_| self.trails.iter().all(|(_, deleted)| deleted != id)),
-                Effect::Move(_) => None,
+                Effect::Identities(_) | Effect::Move(_) => None,
             };
             if let Some(state) = loser {
                 return Err(format!("{} has the role, but lacks {effect:?}", state.region()));

@@ -3,20 +3,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use meridian_model::{AccessKeyId, KeyId, KeyMaterialId, KeyState};
+use meridian_model::{KeyId, KeyMaterialId, KeyState};
 use meridian_state::RegionState;
 use meridian_state::records::groups::Standing;
 use meridian_state::records::promotion::DisputeKind;
 
 use crate::users::account;
-use crate::world::World;
+use crate::world::{Saved, World};
 
 /// Rounds after which a dispute that the Regions have not settled is one for the operator.
 const DISPUTE_ROUNDS_MAX: u32 = 3;
-
-fn access_keys(state: &RegionState) -> BTreeSet<AccessKeyId> {
-    state.identities().access_keys_of(account(), None).map(|key| key.id.clone()).collect()
-}
 
 /// Returns the versions with which the key may have encrypted.
 fn used_versions(state: &RegionState, key_id: KeyId) -> Vec<KeyMaterialId> {
@@ -28,50 +24,24 @@ fn used_versions(state: &RegionState, key_id: KeyId) -> Vec<KeyMaterialId> {
 }
 
 impl World {
-    pub(crate) fn check_step(&mut self) -> Result<(), String> {
+    pub(crate) fn check_step(&self) -> Result<(), String> {
         self.check_acknowledged()?;
-        self.note_shared_access_keys();
-        for (state, shared) in self.groups.iter().zip(&self.shared_access_keys) {
-            let held = access_keys(state);
-            if let Some(id) = held.iter().find(|id| state.is_revoked(id)) {
-                return Err(format!("{} has {id} again after its deletion", state.region()));
-            }
-            let is_deleted = |id: &AccessKeyId| self.trails.iter().any(|(_, it)| it == id);
-            if let Some(id) = shared.difference(&held).find(|id| !is_deleted(id)) {
-                return Err(format!("older data have removed {id} from {}", state.region()));
+        if let Some(violation) = self.ledger.violations.first() {
+            return Err(violation.clone());
+        }
+        for state in &self.groups {
+            let mut keys = state.identities().access_keys_of(account(), None);
+            if let Some(key) = keys.find(|key| state.is_revoked(&key.id)) {
+                return Err(format!("{} has {} again after its deletion", state.region(), key.id));
             }
         }
-        Ok(())
-    }
-
-    /// A forced promotion among working Regions may lose the identities that the new home lacks.
-    pub(crate) fn accept_loss_by_promotion(&mut self, home: usize) {
-        let is_working = |at: usize| self.all().all(|it| !self.groups[at].awaits(&self.region(it)));
-        let follows = |at: usize| {
-            at != home && is_working(at) && self.standing(at, home) == Standing::Accepted
-        };
-        if is_working(home) && self.all().any(follows) {
-            let held = access_keys(&self.groups[home]);
-            self.shared_access_keys.iter_mut().for_each(|it| it.retain(|id| held.contains(id)));
-        }
-    }
-
-    fn note_shared_access_keys(&mut self) {
-        let is_linked = |(at, peer): (usize, usize)| {
-            self.standing(at, peer) == Standing::Accepted
-                && !self.groups[at].awaits(&self.region(peer))
-        };
-        let held = access_keys(&self.groups[0]);
-        if self.groups.iter().all(|state| access_keys(state) == held)
-            && self.pairs().into_iter().all(is_linked)
-        {
-            self.shared_access_keys.fill(held);
-        }
+        self.check_single_writer()
     }
 
     pub(crate) fn finish(&mut self) -> Result<(), String> {
         self.note("the operator follows the status".to_owned());
         let survivors = self.groups.clone();
+        self.all().for_each(|at| self.upgrade(at));
         self.finish_plans()?;
         for round in 0..8 {
             self.follow_status(round)?;
@@ -108,11 +78,12 @@ impl World {
         self.all().for_each(|at| self.configure(at));
         self.settle()?;
         for at in self.all().filter(|at| self.needs_recovery(*at, round)).collect::<Vec<_>>() {
-            self.begin_group(at, self.groups[at].clone(), "is recovered", 0);
+            self.recover(at, 0);
         }
         self.admit_everywhere();
         self.settle()?;
         self.compare_digests()?;
+        self.promote_newest_copy()?;
         for at in self.all() {
             let orphans = self.groups[at]
                 .disputes()
@@ -126,11 +97,10 @@ impl World {
     }
 
     pub(crate) fn check_identities(&self, survivors: &[RegionState]) -> Result<(), String> {
-        let homes = self.groups.iter().filter(|it| it.identities().is_home(it.region())).count();
-        if homes != 1
-            || self.groups.iter().any(|it| access_keys(it) != access_keys(&self.groups[0]))
-        {
-            return Err(format!("identities differ, with {homes} homes"));
+        self.check_agreement()?;
+        let (writers, shows_risk) = (self.writers(), self.shows_risk());
+        if writers.len() != 1 || shows_risk {
+            return Err(format!("{writers:?} accept identity changes; risk shown: {shows_risk}"));
         }
         for revocation in survivors.iter().flat_map(RegionState::revocations) {
             if let Some(state) = self.groups.iter().find(|it| !it.is_revoked(&revocation.id)) {
@@ -186,7 +156,7 @@ impl World {
     /// Each other group stops at its first contact. Only one with a higher rank cannot be stopped,
     /// because no Region has proof against it; its status shows the blocked links.
     fn check_other_groups(&mut self) -> Result<(), String> {
-        for (at, other) in std::mem::take(&mut self.stopped) {
+        for Saved { at, state: other, .. } in std::mem::take(&mut self.stopped) {
             let current = self.groups.clone();
             self.groups[at] = other;
             let is_linked = self.all().any(|peer| self.connect(at, peer));

@@ -88,6 +88,9 @@ impl World {
     }
 
     fn delivered(&mut self, from: usize, to: usize, row: &OutboxRow) -> Delivered {
+        if row.message.is_withheld_from(self.groups[to].format()) {
+            return Delivered::Plain(Message::NOTHING);
+        }
         let sender = &self.groups[from];
         let sealed = match &row.message {
             Message::TransferMaterial(reference) => sender
@@ -114,9 +117,14 @@ impl World {
 
     /// Delivers messages until no link has any.
     pub(crate) fn settle(&mut self) -> Result<(), String> {
+        self.settle_links(&self.pairs())?;
+        self.check_status()
+    }
+
+    pub(crate) fn settle_links(&mut self, links: &[(usize, usize)]) -> Result<(), String> {
         for _ in 0..200 {
             let mut is_busy = false;
-            for (from, to) in self.pairs() {
+            for &(from, to) in links {
                 is_busy |= self.exchange(from, to, 16)?;
             }
             if !is_busy {

@@ -1,19 +1,25 @@
 //! Simulation of a careless operator. Backups, restores, recoveries, starts without data, returning
-//! old nodes, promotions and admissions happen in any order, while users change keys and delete
-//! access keys. In the end, the operator does only what the status tells.
+//! old nodes, promotions and admissions happen in any order, while users change keys and
+//! identities. In the end, the operator does only what the status tells.
 //!
 //! Two thirds of the seeds also have plans for automatic failover, whose witness decides at any
 //! time.
 //! In half of those, the operator is careful, and no acknowledged change may be lost.
+//!
+//! A quarter of the seeds start in storage format 14 and upgrade Region by Region. In every run,
+//! the [`ledger`] judges what happens to identities.
 //!
 //! The state machine and its decisions about groups are the real ones. `cargo simulate` sets the
 //! seeds, as for the simulation in `testkit`, which has the faults of nodes, links and clocks.
 
 mod acknowledgements;
 mod checks;
+mod identities;
+mod ledger;
 mod links;
 mod operator;
 mod plans;
+mod recoveries;
 mod takeovers;
 mod users;
 mod world;
@@ -27,7 +33,11 @@ use crate::world::{Kind, World};
 const STEPS: usize = 120;
 
 /// Events without which the simulation would show little.
-const EXPECTED: [&str; 13] = [
+const EXPECTED: [&str; 17] = [
+    "the status asks for a promotion",
+    "a lost identity change is listed",
+    "a restore repeats a change",
+    "a backup in the old format is restored after the upgrade",
     "a group stops",
     "a Region is admitted",
     "a restored Region follows a newer group",
@@ -61,9 +71,14 @@ fn run(seed: u64, kind: Kind, is_kept: impl Fn(usize) -> bool) -> (World, Result
 /// Returns the report of a failed seed, without the steps that the failure does not need.
 fn report(seed: u64, kind: Kind) -> String {
     let mut kept = [true; STEPS];
-    for step in (0..STEPS).rev().chain(0..STEPS) {
-        let was_kept = std::mem::replace(&mut kept[step], false);
-        kept[step] = was_kept && run(seed, kind, |step| kept[step]).1.is_ok();
+    for size in [30, 10, 3, 1, 1] {
+        for first in (0..STEPS).step_by(size).rev() {
+            let mut fewer = kept;
+            fewer[first..first + size].fill(false);
+            if fewer != kept && run(seed, kind, |step| fewer[step]).1.is_err() {
+                kept = fewer;
+            }
+        }
     }
     let (world, result) = run(seed, kind, |step| kept[step]);
     let trace = world.trace.join("\n");
@@ -116,6 +131,15 @@ fn rare_seeds_with_plans_hold() {
 }
 
 #[test]
+fn rare_seeds_for_identities_hold() {
+    for seed in [1_072, 1_096, 1_103, 1_113, 1_186, 1_581, 2_334, 3_596, 5_280, 6_105, 6_311, 8_976]
+    {
+        let kind = Kind::of(seed);
+        assert!(run(seed, kind, |_| true).1.is_ok(), "{}", report(seed, kind));
+    }
+}
+
+#[test]
 fn all_invariants_hold_after_every_step_of_every_seed() {
     let from = number("MERIDIAN_SIMULATION_FROM", 1);
     let seeds = number("MERIDIAN_SIMULATION_SEEDS", 500);
@@ -137,7 +161,10 @@ fn all_invariants_hold_after_every_step_of_every_seed() {
     });
     let failed: Vec<_> = results.iter().flat_map(|(_, failed)| failed).collect();
     if let Some((seed, _)) = failed.first() {
-        let some = &failed[..failed.len().min(20)];
+        let summary = |(seed, violation): &&(u64, String)| {
+            format!("{seed}: {}", violation.lines().next().unwrap())
+        };
+        let some: Vec<String> = failed.iter().take(40).map(summary).collect();
         panic!("{} seeds fail: {some:#?}\n{}", failed.len(), report(*seed, Kind::of(*seed)));
     }
     for event in EXPECTED.iter().filter(|_| seeds >= 500) {

@@ -9,20 +9,25 @@ use meridian_state::records::command::Promote;
 use meridian_state::records::groups::{GroupChange, Standing};
 use meridian_state::records::recovery::{Repetition, RestorePlan};
 use meridian_state::records::signed_promotions::{OperatorSignature, Role, SignedPromotion};
-use meridian_state::{Op, RegionState};
+use meridian_state::{Command, Op, RegionState, apply};
 
-use crate::world::{World, choose};
+use crate::ledger::Notes;
+use crate::world::{Saved, World, choose};
 
 impl World {
     pub(crate) fn operate(&mut self, at: usize, other: usize, seed: &mut Seed) {
         match seed.below(24) {
             0..6 => self.back_up(at),
             6..9 => self.restore_any_backup(at, seed),
-            9 => self.begin_group(at, self.groups[at].clone(), "is recovered", seed.below(3)),
+            9 => self.recover(at, seed.below(3)),
             10 => self.start_empty(at),
             11 => self.start_old_nodes(at, seed),
             12 => self.promote_keys(at, self.replicas_of(at, other)),
-            13 => self.promote_home(at),
+            13 => {
+                let mut links = seed.derive("reachable");
+                let reachable: Vec<usize> = self.all().filter(|_| links.below(2) == 0).collect();
+                self.promote_home(at, &reachable);
+            }
             14 => self.admit(at, other),
             15..17 => self.promote_and_admit(at, other),
             17..19 => self.fail_back(at, other),
@@ -33,32 +38,68 @@ impl World {
     pub(crate) fn back_up(&mut self, at: usize) {
         if self.serves(at) {
             self.note(format!("{}: backup {}", self.region(at), self.backups.len()));
-            self.backups.push((at, self.groups[at].clone()));
+            let is_shared = self.is_idle() && !self.shows_risk();
+            self.ledger.back_up(at, self.backups.len(), is_shared);
+            self.backups.push(self.save(at));
         }
+    }
+
+    pub(crate) fn save(&self, at: usize) -> Saved {
+        let state = self.groups[at].clone();
+        Saved { at, state, notes: self.ledger.notes(at), trail_len: self.trails.len() }
     }
 
     fn restore_any_backup(&mut self, at: usize, seed: &mut Seed) {
-        let own = (0..self.backups.len()).filter(|number| self.backups[*number].0 == at);
+        let own = (0..self.backups.len()).filter(|number| self.backups[*number].at == at);
         let number = choose(seed, own).unwrap();
-        let mut state = self.backups[number].1.clone();
-        if seed.below(2) == 0 {
-            for (_, id) in self.trails.iter().filter(|(region, _)| *region == at) {
-                let deletion = Repetition::DeleteAccessKey(id.clone());
-                meridian_state::repeat(&mut state, &deletion, self.now).unwrap();
-                assert!(state.is_revoked(id), "a restore undoes a revocation in a given trail");
-            }
-        }
-        self.begin_group(at, state, &format!("is restored from backup {number}"), seed.below(3));
+        self.restore(number, seed.below(2) == 0, seed.below(3));
     }
 
-    pub(crate) fn begin_group(&mut self, at: usize, mut state: RegionState, what: &str, node: u64) {
+    pub(crate) fn restore(&mut self, number: usize, has_trail: bool, node: u64) {
+        let mut backup = self.backups[number].clone();
+        let at = backup.at;
+        if backup.state.format() < self.formats[at] {
+            self.reached.insert("a backup in the old format is restored after the upgrade");
+        }
+        if has_trail {
+            self.repeat_trail(&mut backup);
+        }
+        let is_abandoned = self.ledger.is_abandoned(number);
+        let trail = if has_trail { " and its trail" } else { "" };
+        self.begin_group(backup, &format!("is restored from backup {number}{trail}"), node);
+        if is_abandoned {
+            self.ledger.diverge(at);
+        }
+    }
+
+    fn repeat_trail(&mut self, backup: &mut Saved) {
+        // Only the current format can keep a repetition until a newer copy arrives.
+        let upgrade = Command { at: self.now, op: Op::RaiseFormat(self.formats[backup.at]) };
+        apply(&mut backup.state, &upgrade);
+        let later = self.trails[backup.trail_len..].iter();
+        for (_, change) in later.filter(|(region, _)| *region == backup.at) {
+            if meridian_state::repeat(&mut backup.state, change, self.now).unwrap() {
+                self.reached.insert("a restore repeats a change");
+            }
+            backup.notes.repeat(change, &backup.state);
+            if let Repetition::DeleteAccessKey(id) = change {
+                assert!(backup.state.is_revoked(id), "a restore undoes a revocation in its trail");
+            }
+        }
+    }
+
+    pub(crate) fn recover(&mut self, at: usize, node: u64) {
+        self.begin_group(self.save(at), "is recovered", node);
+    }
+
+    fn begin_group(&mut self, Saved { at, mut state, notes, .. }: Saved, what: &str, node: u64) {
         // One node cannot be restored twice in a second. Several nodes can.
         let is_taken = |group: &RegionState| {
             let group = group.group().unwrap();
             group.founder == node + 1
                 && u64::from(group.incarnation.0) >= self.now.as_millis() / 1_000
         };
-        if self.stopped.iter().map(|(_, group)| group).chain(&self.groups).any(is_taken) {
+        if self.stopped.iter().map(|saved| &saved.state).chain(&self.groups).any(is_taken) {
             self.now = self.now.plus(Duration::from_secs(5));
         }
         let plan = RestorePlan {
@@ -72,30 +113,33 @@ impl World {
             missing_changes: Vec::new(),
         };
         meridian_state::restore(&mut state, plan);
-        self.replace_group(at, state, what);
+        self.replace_group(at, state, notes, what);
     }
 
     fn start_empty(&mut self, at: usize) {
-        self.replace_group(at, RegionState::new(self.region(at), Partition::Aws), "starts empty");
-        self.configure(at);
+        let state = RegionState::new(self.region(at), Partition::Aws);
+        self.replace_group(at, state, Notes::default(), "starts empty");
     }
 
     fn start_old_nodes(&mut self, at: usize, seed: &mut Seed) {
-        let own = (0..self.stopped.len()).filter(|number| self.stopped[*number].0 == at);
+        let own = (0..self.stopped.len()).filter(|number| self.stopped[*number].at == at);
         if let Some(number) = choose(seed, own) {
-            let (_, state) = self.stopped.remove(number);
-            self.replace_group(at, state, &format!("runs on the old nodes {number}"));
+            let Saved { state, notes, .. } = self.stopped.remove(number);
+            self.replace_group(at, state, notes, &format!("runs on the old nodes {number}"));
+            self.ledger.diverge(at);
         }
     }
 
-    fn replace_group(&mut self, at: usize, state: RegionState, what: &str) {
+    fn replace_group(&mut self, at: usize, state: RegionState, notes: Notes, what: &str) {
         self.note(format!("{}: {what}", self.region(at)));
-        self.shared_access_keys[at].clear();
-        let former = std::mem::replace(&mut self.groups[at], state);
-        self.stopped.push((at, former));
+        self.abort_identity_requests(at);
+        self.stopped.push(self.save(at));
+        self.groups[at] = state;
+        self.ledger.replace(at, notes, &self.groups);
+        self.configure(at);
     }
 
-    fn may_promote(&mut self, at: usize, role: Role) -> bool {
+    pub(crate) fn may_promote(&mut self, at: usize, role: Role) -> bool {
         let here = self.region(at);
         let is_restored = |region: &_| {
             self.all().any(|it| {
@@ -109,7 +153,7 @@ impl World {
         may
     }
 
-    fn sign(&mut self, at: usize, role: Role, generation: u32, to: usize) {
+    pub(crate) fn sign(&mut self, at: usize, role: Role, generation: u32, to: usize) {
         let signed = OperatorSignature { at: self.now, signature: vec![], certificate: vec![] };
         let promotion = SignedPromotion { role, generation, region: self.region(to), signed };
         self.commit(at, Op::KeepSignedPromotions(vec![promotion]));
@@ -132,14 +176,6 @@ impl World {
         }
     }
 
-    pub(crate) fn promote_home(&mut self, at: usize) {
-        if self.may_promote(at, Role::IdentityHome) {
-            self.sign(at, Role::IdentityHome, self.groups[at].next_home_generation(), at);
-            self.request(at, "promotes identities", Op::MoveIdentityHome { to: self.region(at) });
-            self.accept_loss_by_promotion(at);
-        }
-    }
-
     fn admit(&mut self, at: usize, restored: usize) {
         if at == restored
             || !self.serves(restored)
@@ -155,6 +191,8 @@ impl World {
             && self.request(at, &what, GroupChange::Admit(signed, theirs).into())
         {
             self.reached.insert("a Region is admitted");
+            // Admitting a standby ends the plan, which would acknowledge unconfirmed changes.
+            self.abort_identity_requests(at);
         }
     }
 
@@ -164,8 +202,9 @@ impl World {
             return;
         }
         self.promote_keys(at, self.replicas_of(at, restored));
-        if self.groups[at].identities().is_home(&region) && !self.groups[at].awaits(&region) {
-            self.promote_home(at);
+        let state = &self.groups[at];
+        if state.identities().is_home(&region) && state.outdates_identities_of(&region) {
+            self.promote_home(at, &self.all().collect::<Vec<_>>());
         }
         self.admit(at, restored);
     }
@@ -189,12 +228,8 @@ impl World {
         for role in owners.map(|(role, _)| *role).collect::<Vec<_>>() {
             if let Role::Primary(key_id) = role {
                 self.hand_over(at, key_id, to);
-            } else if self.connect(at, to) {
-                self.sign(at, role, self.groups[at].next_home_generation(), to);
-                let op = Op::HandOverIdentityHome { to: region.clone() };
-                if self.request(at, &format!("hands identities to {region}"), op) {
-                    self.reached.insert("the home of identities returns");
-                }
+            } else if self.hand_over_home(at, to) {
+                self.reached.insert("the home of identities returns");
             }
         }
     }

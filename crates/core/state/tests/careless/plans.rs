@@ -18,12 +18,14 @@ pub(crate) struct Plans {
     pub(crate) decisions: Vec<Decision>,
     /// Owner and pairing of all reports that a standby has joined.
     joined: Vec<(usize, u64)>,
+    /// An operator has wiped the witness or ended a plan by force.
+    are_undermined: bool,
 }
 
 impl Plans {
     pub(crate) fn new() -> Self {
         let witness = RegionState::new("meridian-witness-1".parse().unwrap(), Partition::Aws);
-        Self { witness, decisions: Vec::new(), joined: Vec::new() }
+        Self { witness, decisions: Vec::new(), joined: Vec::new(), are_undermined: false }
     }
 }
 
@@ -62,6 +64,7 @@ impl World {
             (1, _) => self.disable(at, seed),
             (2, _) if self.kind == Kind::CarelessWithPlans => {
                 self.plans.witness = Plans::new().witness;
+                self.all().for_each(|owner| self.undermine_plan(owner));
             }
             (2..6, _) => self.offer(at),
             (6..13, _) => self.pair(at)?,
@@ -105,6 +108,7 @@ impl World {
         let standby = self.position(&own.plan.terms.standby);
         let dismissal = StandbyChange::Dismiss(own.plan.id(), own.pairing);
         let consent = if self.kind == Kind::CarelessWithPlans && seed.below(2) == 0 {
+            self.undermine_plan(at);
             Consent::Forced
         } else if own.phase == Phase::Paired && self.request(standby, "dismisses", dismissal.into())
         {
@@ -113,6 +117,17 @@ impl World {
             Consent::Alone
         };
         self.request(at, "ends its plan", OwnerChange::Disable(own.plan.serial, consent).into());
+    }
+
+    /// From now on, `owner` may acknowledge changes although its standby has taken over.
+    fn undermine_plan(&mut self, owner: usize) {
+        self.plans.are_undermined = true;
+        self.abort_identity_requests(owner);
+        let region = self.region(owner);
+        let follows = |at: usize| self.groups[at].identities().is_home(&region);
+        for at in self.all().filter(|at| follows(owner) && !follows(*at)) {
+            self.ledger.diverge(at);
+        }
     }
 
     fn offer(&mut self, at: usize) {
@@ -196,13 +211,17 @@ impl World {
         let owner = decision.terms.owner.clone();
         let signed = SignedDecision { decision, signature: vec![], certificate: vec![] };
         let what = format!("takes over from {owner}");
+        let was_home = self.groups[at].identities().is_home(&owner);
         let has_begun = self.request(at, &what, StandbyChange::TakeOver(signed).into());
         if has_begun {
             self.reached.insert("a standby takes over");
             self.reached
                 .extend(self.groups[at].unsettled(&owner).map(|_| "a standby skips a role"));
-            if self.kind == Kind::CarelessWithPlans {
-                self.accept_loss_by_promotion(at);
+        }
+        if has_begun && was_home && !self.groups[at].identities().is_home(&owner) {
+            self.ledger.allow_listing();
+            if self.plans.are_undermined || self.ledger.is_forced() {
+                self.ledger.diverge(at);
             }
         }
         has_begun

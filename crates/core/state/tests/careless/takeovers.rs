@@ -143,7 +143,7 @@ fn a_quorum_guards_the_forced_end_of_a_plan_but_not_a_takeover() {
 fn a_restore_ends_the_plans_of_its_region() {
     let mut world = paired(1, false);
     for at in [OWNER, STANDBY] {
-        world.begin_group(at, world.groups[at].clone(), "is recovered", 0);
+        world.recover(at, 0);
     }
     assert!(
         world.groups[OWNER].active_plan().is_none() && world.groups[OWNER].may_have_lost_home()

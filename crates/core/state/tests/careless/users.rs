@@ -11,6 +11,7 @@ use meridian_state::records::command::{
     CreateKey, NewMaterial, ReserveReplica, RotateKey, UpdatePrimaryRegion,
 };
 use meridian_state::records::identity_changes::NewAccessKey;
+use meridian_state::records::recovery::Repetition;
 use meridian_state::{IdentityChange, Op};
 
 use crate::world::{World, choose};
@@ -19,6 +20,10 @@ const DOMAIN_KEY: DomainKeyId = DomainKeyId([1; 16]);
 
 pub(crate) fn account() -> AccountId {
     "111122223333".parse().unwrap()
+}
+
+pub(crate) fn secret() -> SealedSecret {
+    SealedSecret { domain_key_id: DOMAIN_KEY, nonce: [2; 12], ciphertext: vec![3] }
 }
 
 impl World {
@@ -108,9 +113,7 @@ impl World {
     pub(crate) fn create_access_key(&mut self, at: usize) {
         let id = format!("AKIA{:016}", self.new_id()).parse().unwrap();
         let what = format!("creates {id}");
-        let sealed =
-            SealedSecret { domain_key_id: DOMAIN_KEY, nonce: [2; 12], ciphertext: vec![3] };
-        let new = NewAccessKey { id, account: account(), user: None, sealed };
+        let new = NewAccessKey { id, account: account(), user: None, sealed: secret() };
         self.request(at, &what, Op::Identity(Box::new(IdentityChange::CreateAccessKey(new))));
     }
 
@@ -120,7 +123,7 @@ impl World {
         let change =
             IdentityChange::DeleteAccessKey { account: account(), user: None, id: id.clone() };
         if self.request(at, &format!("deletes {id}"), Op::Identity(Box::new(change))) {
-            self.trails.push((at, id));
+            self.trails.push((at, Repetition::DeleteAccessKey(id)));
             if !self.groups[at].identities().is_home(&self.region(at)) {
                 self.reached.insert("an access key is deleted outside of the home");
             }

@@ -4,12 +4,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use meridian_fuzz_support::Seed;
-use meridian_model::{AccessKeyId, KeyId, Partition, Region, Timestamp};
+use meridian_model::{KeyId, Partition, Region, Timestamp};
 use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_state::records::groups::GroupId;
+use meridian_state::records::ownership::OWNERSHIP_FORMAT;
+use meridian_state::records::recovery::Repetition;
 use meridian_state::{Command, IdentityChange, Op, RegionState, apply};
 
 use crate::acknowledgements::Requests;
+use crate::ledger::{Ledger, Notes};
 use crate::plans::Plans;
 
 const REGIONS: [&str; 3] = ["us-east-1", "eu-west-1", "ap-southeast-1"];
@@ -33,21 +36,34 @@ impl Kind {
     }
 }
 
+/// The data in a backup, or on the disks of stopped nodes.
+#[derive(Clone)]
+pub(crate) struct Saved {
+    pub(crate) at: usize,
+    pub(crate) state: RegionState,
+    pub(crate) notes: Notes,
+    /// The length of the audit trails at that time.
+    pub(crate) trail_len: usize,
+}
+
 pub(crate) struct World {
     pub(crate) kind: Kind,
     pub(crate) plans: Plans,
     pub(crate) requests: Requests,
     /// The group of each Region that runs.
     pub(crate) groups: Vec<RegionState>,
-    /// Groups whose nodes still have their disks, each with its Region.
-    pub(crate) stopped: Vec<(usize, RegionState)>,
-    pub(crate) backups: Vec<(usize, RegionState)>,
+    /// Groups whose nodes still have their disks.
+    pub(crate) stopped: Vec<Saved>,
+    pub(crate) backups: Vec<Saved>,
     pub(crate) now: Timestamp,
     pub(crate) keys: Vec<KeyId>,
-    /// The deleted access keys, each with the Region whose audit trail has the deletion.
-    pub(crate) trails: Vec<(usize, AccessKeyId)>,
-    /// For each running group, the access keys that all Regions had while it was linked to them.
-    pub(crate) shared_access_keys: Vec<BTreeSet<AccessKeyId>>,
+    /// The changes that a restore can repeat, each with the Region whose audit trail has it.
+    pub(crate) trails: Vec<(usize, Repetition)>,
+    pub(crate) ledger: Ledger,
+    /// The newest storage format that each Region's nodes support.
+    pub(crate) formats: Vec<u8>,
+    /// The identity home in each Region's configuration.
+    pub(crate) configured_homes: Vec<usize>,
     /// Sender, receiver and number of each message that was applied.
     pub(crate) applied: BTreeSet<(String, usize, u64)>,
     pub(crate) reached: BTreeSet<&'static str>,
@@ -59,7 +75,11 @@ pub(crate) struct World {
 impl World {
     pub(crate) fn new(seed: &mut Seed, kind: Kind) -> Self {
         let regions = *seed.pick(&[2, 3]);
-        let mut world = Self::of(kind, regions, seed.below(2) == 0);
+        let is_old = seed.derive("format").below(4) == 0;
+        let format = if is_old { OWNERSHIP_FORMAT - 1 } else { COMMAND_FORMAT };
+        let mut world = Self::unconfigured(kind, regions, seed.below(2) == 0);
+        world.formats.fill(format);
+        world.start();
         if kind != Kind::Careless {
             world.begin_plans(seed);
         }
@@ -67,9 +87,15 @@ impl World {
     }
 
     pub(crate) fn of(kind: Kind, regions: usize, requires_signatures: bool) -> Self {
+        let mut world = Self::unconfigured(kind, regions, requires_signatures);
+        world.start();
+        world
+    }
+
+    pub(crate) fn unconfigured(kind: Kind, regions: usize, requires_signatures: bool) -> Self {
         let names = &REGIONS[..regions];
         let empty = |name: &&str| RegionState::new(name.parse().unwrap(), Partition::Aws);
-        let mut world = Self {
+        Self {
             kind,
             plans: Plans::new(),
             requests: Requests::default(),
@@ -79,21 +105,28 @@ impl World {
             now: Timestamp::from_millis(1_700_000_000_000),
             keys: Vec::new(),
             trails: Vec::new(),
-            shared_access_keys: vec![BTreeSet::new(); names.len()],
+            ledger: Ledger::new(regions),
+            formats: vec![COMMAND_FORMAT; regions],
+            configured_homes: vec![0; regions],
             applied: BTreeSet::new(),
             reached: BTreeSet::new(),
             trace: Vec::new(),
             requires_signatures,
             ids: 0,
-        };
-        world.all().for_each(|at| world.configure(at));
-        world.settle().unwrap();
-        world.all().for_each(|at| world.back_up(at));
-        world
+        }
+    }
+
+    pub(crate) fn start(&mut self) {
+        self.all().for_each(|at| self.configure(at));
+        self.replace_session_keys(0);
+        self.answer_requests();
+        self.settle().unwrap();
+        self.all().for_each(|at| self.back_up(at));
     }
 
     pub(crate) fn step(&mut self, seed: &mut Seed) -> Result<(), String> {
         self.now = self.now.plus(Duration::from_millis(1 + seed.below(1_500)));
+        self.step_of_identities(&mut seed.derive("identities"));
         let at = self.random_region(seed);
         let other = self.random_region(seed);
         if self.kind != Kind::Careless && seed.below(3) == 0 {
@@ -106,6 +139,9 @@ impl World {
             60..72 => {
                 self.note("all messages arrive".to_owned());
                 self.settle()?;
+                if self.groups.iter().any(RegionState::identities_lack_owner) {
+                    self.promote_newest_copy()?; // the last step of `region admit`
+                }
             }
             _ if self.kind == Kind::CarefulWithPlans => self.work_carefully(at, other, seed),
             _ => self.operate(at, other, seed),
@@ -115,16 +151,31 @@ impl World {
 
     /// Does what a leader does whenever the state differs from its configuration.
     pub(crate) fn configure(&mut self, at: usize) {
-        let regions = self.all().map(|it| self.region(it)).collect();
-        let change = IdentityChange::SetRegions { home: self.region(0), regions };
-        self.commit(at, Op::Identity(Box::new(change)));
-        self.commit(at, Op::RaiseFormat(COMMAND_FORMAT));
+        self.commit(at, Op::RaiseFormat(self.formats[at]));
+        let regions = self.all().map(|region| self.region(region)).collect();
+        let home = self.region(self.configured_homes[at]);
+        self.commit(at, Op::Identity(Box::new(IdentityChange::SetRegions { home, regions })));
         self.commit(at, Op::RequireSignedPromotions(self.requires_signatures));
     }
 
     /// Returns whether the command was accepted.
     pub(crate) fn commit(&mut self, at: usize, op: Op) -> bool {
-        apply(&mut self.groups[at], &Command { at: self.now, op }).outcome.is_ok()
+        let is_by_user = changes_identities(&op);
+        let state = &mut self.groups[at];
+        let last_loss =
+            |state: &RegionState| state.lost_identities().next_back().map(|loss| loss.number);
+        let (changes, loss) = (state.identities().changes(), last_loss(state));
+        let is_done = apply(state, &Command { at: self.now, op }).outcome.is_ok();
+        let has_listed = loss != last_loss(state);
+        if is_by_user && is_done {
+            self.ledger.change(at, state);
+        } else if has_listed || changes != state.identities().changes() {
+            self.ledger.observe(at, state);
+        }
+        if has_listed {
+            self.reached.insert("a lost identity change is listed");
+        }
+        is_done
     }
 
     /// Commits the command of a user or an operator, if the Region serves.
@@ -166,9 +217,13 @@ impl World {
         self.trace.push(line);
     }
 
-    fn random_region(&self, seed: &mut Seed) -> usize {
+    pub(crate) fn random_region(&self, seed: &mut Seed) -> usize {
         *seed.pick(&self.all().collect::<Vec<_>>())
     }
+}
+
+pub(crate) fn changes_identities(op: &Op) -> bool {
+    matches!(op, Op::Identity(change) if !matches!(**change, IdentityChange::SetRegions { .. }))
 }
 
 /// Returns a random item; `None` if there is none.

@@ -1,0 +1,266 @@
+//! The identity workload, the operator commands that move the home, and the checks that compare
+//! Regions. Single changes are judged by the [ledger](crate::ledger).
+
+use std::collections::BTreeMap;
+
+use meridian_crypto::SessionKeyId;
+use meridian_fuzz_support::Seed;
+use meridian_model::{AccessKeyId, EntityKind, EntityName};
+use meridian_state::records::command::COMMAND_FORMAT;
+use meridian_state::records::groups::Standing;
+use meridian_state::records::identities::AccessKeyStatus;
+use meridian_state::records::identity_changes::{Entity, NewSessionKey, NewUser, Tagged};
+use meridian_state::records::ownership::OWNERSHIP_FORMAT;
+use meridian_state::records::recovery::Repetition;
+use meridian_state::records::signed_promotions::Role;
+use meridian_state::tables::plans::Acknowledgement;
+use meridian_state::{Command, IdentityChange, Op, RegionState, apply};
+
+use crate::ledger::facts_of;
+use crate::users::{account, secret};
+use crate::world::{Kind, World, choose};
+
+fn new_session_key(number: usize) -> IdentityChange {
+    let id = SessionKeyId((number as u128).to_be_bytes());
+    IdentityChange::ReplaceSessionKeys(NewSessionKey { id, sealed: secret() })
+}
+
+fn have_same_rows(one: &RegionState, other: &RegionState) -> bool {
+    let (one, other) = (one.identities(), other.identities());
+    one.users(account(), None).eq(other.users(account(), None))
+        && one.access_keys_of(account(), None).eq(other.access_keys_of(account(), None))
+        && one.session_keys().eq(other.session_keys())
+        && one.regions() == other.regions()
+}
+
+impl World {
+    pub(crate) fn step_of_identities(&mut self, seed: &mut Seed) {
+        let other = self.random_region(seed);
+        let at = choose(seed, self.homes()).unwrap_or(other);
+        let identities = self.groups[at].identities();
+        let user = choose(seed, identities.users(account(), None).map(|user| user.name.clone()));
+        let keys = identities.access_keys_of(account(), None);
+        let active = keys.filter(|key| key.status == AccessKeyStatus::Active);
+        let key = choose(seed, active.map(|key| key.id.clone()));
+        match (seed.below(64), user, key) {
+            (0..2, Some(name), _) => self.delete_user(at, name),
+            (2..5, Some(name), _) => self.tag_user(at, name),
+            (0..6, ..) => drop(self.create_user(at)),
+            (6..9, _, Some(id)) => self.deactivate(at, id),
+            (9..11, ..) => self.replace_session_keys(at),
+            (11..15, ..) => drop(self.hand_over_home(at, other)),
+            (15, ..) if self.formats[other] >= OWNERSHIP_FORMAT => {
+                let home = self.random_region(seed);
+                self.configure_home(other, home);
+            }
+            (16..22, ..) => self.upgrade(other),
+            _ => {}
+        }
+        if self.kind == Kind::Careless || seed.below(2) == 0 {
+            self.answer_identity_requests();
+        }
+    }
+
+    fn change_identities(&mut self, at: usize, what: &str, change: IdentityChange) -> bool {
+        self.request(at, what, Op::Identity(Box::new(change)))
+    }
+
+    pub(crate) fn create_user(&mut self, at: usize) -> bool {
+        let number = self.ledger.changes;
+        let user = NewUser {
+            account: account(),
+            name: format!("user{number}").parse().unwrap(),
+            path: "/".parse().unwrap(),
+            id: format!("AIDA{number:017}").parse().unwrap(),
+            tags: BTreeMap::new(),
+            boundary: None,
+        };
+        let what = format!("creates {}", user.name);
+        self.change_identities(at, &what, IdentityChange::CreateUser(user))
+    }
+
+    fn tag_user(&mut self, at: usize, name: EntityName) {
+        let tag = format!("tag{}", self.ledger.changes);
+        let what = format!("adds {tag} to {name}");
+        let resource = Tagged::User(account(), name);
+        let tags = BTreeMap::from([(tag, String::new())]);
+        self.change_identities(at, &what, IdentityChange::Tag { resource, tags });
+    }
+
+    fn delete_user(&mut self, at: usize, name: EntityName) {
+        let what = format!("deletes {name}");
+        let user = Entity { account: account(), kind: EntityKind::User, name };
+        self.change_identities(at, &what, IdentityChange::DeleteEntity(user));
+    }
+
+    pub(crate) fn deactivate(&mut self, at: usize, id: AccessKeyId) {
+        let change = IdentityChange::UpdateAccessKey {
+            account: account(),
+            user: None,
+            id: id.clone(),
+            status: AccessKeyStatus::Inactive,
+        };
+        if self.change_identities(at, &format!("deactivates {id}"), change) {
+            self.trails.push((at, Repetition::DeactivateAccessKey(id)));
+        }
+    }
+
+    pub(crate) fn replace_session_keys(&mut self, at: usize) {
+        let what = format!("switches to session key {:x}", self.ledger.changes);
+        if self.change_identities(at, &what, new_session_key(self.ledger.changes)) {
+            self.trails.push((at, Repetition::EndSessions));
+        }
+    }
+
+    pub(crate) fn configure_home(&mut self, at: usize, home: usize) {
+        self.note(format!("{}: is configured with home {}", self.region(at), self.region(home)));
+        self.configured_homes[at] = home;
+        self.configure(at);
+    }
+
+    pub(crate) fn upgrade(&mut self, at: usize) {
+        if self.formats[at] < COMMAND_FORMAT {
+            self.note(format!("{}: is upgraded", self.region(at)));
+            self.formats[at] = COMMAND_FORMAT;
+            self.configure(at);
+        }
+    }
+
+    pub(crate) fn hand_over_home(&mut self, at: usize, to: usize) -> bool {
+        if !self.connect(at, to) {
+            return false;
+        }
+        self.sign(at, Role::IdentityHome, self.groups[at].home_generation_to_hand_over(), to);
+        let to = self.region(to);
+        self.request(at, &format!("hands identities to {to}"), Op::HandOverIdentityHome { to })
+    }
+
+    /// Promotes `at` by force, after the `reachable` Regions have answered.
+    pub(crate) fn promote_home(&mut self, at: usize, reachable: &[usize]) -> bool {
+        let is_done = self.ask_and_promote(at, reachable);
+        if is_done {
+            self.ledger.force(at);
+        }
+        is_done
+    }
+
+    fn ask_and_promote(&mut self, at: usize, reachable: &[usize]) -> bool {
+        if !self.may_promote(at, Role::IdentityHome) {
+            return false;
+        }
+        if self.groups[at].format() >= OWNERSHIP_FORMAT {
+            self.commit(at, Op::AskForIdentityReports);
+            let links: Vec<_> =
+                reachable.iter().flat_map(|peer| [(at, *peer), (*peer, at)]).collect();
+            let result = self.settle_links(&links);
+            self.ledger.violations.extend(result.err());
+        }
+        self.sign(at, Role::IdentityHome, self.groups[at].home_generation_to_promote(self.now), at);
+        let what = format!("promotes identities after asking {reachable:?}");
+        self.request(at, &what, Op::MoveIdentityHome { to: self.region(at) })
+    }
+
+    /// Applies the remedy for the risks in the status. The ledger excuses no loss for it.
+    pub(crate) fn promote_newest_copy(&mut self) -> Result<(), String> {
+        if !self.is_idle() || !self.shows_risk() {
+            return Ok(());
+        }
+        if self
+            .groups
+            .iter()
+            .all(|state| state.identity_record().is_none() && facts_of(state).is_empty())
+        {
+            // There is nothing to promote, so the operator corrects the configuration.
+            self.all().for_each(|at| self.configure_home(at, 0));
+            return self.settle();
+        }
+        let rank = |at: &usize| {
+            let state = &self.groups[*at];
+            (state.identity_record().map(|record| &record.rank), state.has_received_identities())
+        };
+        let newest = self.all().max_by_key(rank).unwrap();
+        self.note("the status asks for a promotion".to_owned());
+        self.reached.insert("the status asks for a promotion");
+        self.ask_and_promote(newest, &self.all().collect::<Vec<_>>());
+        self.settle()
+    }
+
+    pub(crate) fn shows_risk(&self) -> bool {
+        self.groups
+            .iter()
+            .any(|state| state.home_dispute().is_some() || state.identities_lack_owner())
+    }
+
+    fn homes(&self) -> impl Iterator<Item = usize> {
+        self.all().filter(|at| self.groups[*at].identities().is_home(self.groups[*at].region()))
+    }
+
+    /// Returns the Regions that accept a change, by trying one on a clone.
+    pub(crate) fn writers(&self) -> Vec<usize> {
+        let op = Op::Identity(Box::new(new_session_key(usize::MAX)));
+        let command = Command { at: self.now, op };
+        let accepts = |at: usize| apply(&mut self.groups[at].clone(), &command).outcome.is_ok();
+        self.all().filter(|at| self.serves(*at) && accepts(*at)).collect()
+    }
+
+    /// Returns whether all Regions are upgraded and linked, and no message is waiting.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.pairs().into_iter().all(|(at, peer)| {
+            let (state, region) = (&self.groups[at], self.groups[peer].region());
+            state.format() >= OWNERSHIP_FORMAT
+                && !state.awaits(region)
+                && state.outbox_for(region).next().is_none()
+                && self.serves(at)
+                && self.standing(at, peer) == Standing::Accepted
+        })
+    }
+
+    /// If the status says that all is well, it must be.
+    pub(crate) fn check_status(&mut self) -> Result<(), String> {
+        if self.is_idle() && !self.shows_risk() {
+            self.check_agreement()?;
+            self.ledger.agree();
+        }
+        Ok(())
+    }
+
+    pub(crate) fn check_agreement(&self) -> Result<(), String> {
+        let agrees = |state: &RegionState| {
+            state.identity_record().is_some() && have_same_rows(state, &self.groups[0])
+        };
+        if self.groups.iter().all(agrees) && self.groups.iter().any(RegionState::owns_identities) {
+            return Ok(());
+        }
+        let view = |state: &RegionState| {
+            let view = state.home_view();
+            let rank = state.identity_record().map(|record| format!("{:?}", record.rank));
+            let view = rank.unwrap_or_else(|| format!("{view:?}"));
+            format!("{}: {view} {:?}", state.region(), facts_of(state))
+        };
+        let views: Vec<String> = self.groups.iter().map(view).collect();
+        Err(format!("identities differ or have no owner:\n{}", views.join("\n")))
+    }
+
+    /// A Region without a record is left out: after a start without data, it can't know better.
+    pub(crate) fn check_single_writer(&self) -> Result<(), String> {
+        let would_acknowledge = |at: &usize| {
+            let state = &self.groups[*at];
+            state.identity_record().is_some()
+                && match state.acknowledgement(state.ticket(Role::IdentityHome)) {
+                    Acknowledgement::Granted => true,
+                    Acknowledgement::Withheld => false,
+                    Acknowledgement::Pending(own) => {
+                        let standby = &self.groups[self.position(&own.plan.terms.standby)];
+                        standby.confirms(&own.plan.id(), own.pairing, 0)
+                    }
+                }
+        };
+        if self.ledger.is_forced() || self.homes().filter(would_acknowledge).count() < 2 {
+            return Ok(());
+        }
+        match self.writers().into_iter().filter(would_acknowledge).count() {
+            0 | 1 => Ok(()),
+            count => Err(format!("{count} Regions acknowledge identity changes")),
+        }
+    }
+}

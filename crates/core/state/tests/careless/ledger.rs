@@ -1,0 +1,312 @@
+//! The ledger of identity changes. It judges by rows and by its own notes, never by ranks.
+//!
+//! The workload never reuses a name, so each change leaves a [`Fact`] that can be read from the
+//! rows. After every command, the ledger looks for facts that the Region has dropped:
+//!
+//! - The same command must list the row, if the change was made under an ownership record.
+//! - An acknowledged change may be dropped only if it is *at risk*.
+//! - Nothing may be listed unless the Regions have diverged since they last agreed.
+//!
+//! A change is at risk if one of these copies lacks it:
+//!
+//! 1. That of a Region which an operator promotes by force. A promotion that the status asks for
+//!    doesn't count. A takeover counts only if a witness was wiped or a plan was ended by force.
+//! 2. That of old nodes, or of a backup from which no running Region descends.
+//!
+//! So is a change made between such an event and the next agreement, unless the only event was the
+//! promotion of the Region that makes it. Finally, a change is at risk if a restore has left no
+//! running Region with both the change and a record. A change made without a record is protected
+//! once the Regions have agreed on it under one, and only in Regions that have a record.
+//!
+//! A Region that is not the home may drop, and must list, what a restore has repeated in its copy.
+//!
+//! Deleting a row overwrites all other changes to it. A Region has a deletion only if it saw the
+//! row disappear. For session keys only the retirement counts, since that takes access away.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use meridian_state::RegionState;
+use meridian_state::records::identities::AccessKeyStatus;
+use meridian_state::records::recovery::Repetition;
+
+use crate::users::account;
+
+const SESSION_KEY: &str = "session key";
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Event {
+    Created,
+    Tagged(String),
+    Deactivated,
+    Deleted,
+}
+
+/// What a change has done to one row. The row is named as in the list of lost changes.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Fact {
+    row: String,
+    event: Event,
+}
+
+impl Fact {
+    fn with(&self, event: Event) -> Self {
+        Self { row: self.row.clone(), event }
+    }
+}
+
+pub(crate) fn facts_of(state: &RegionState) -> BTreeSet<Fact> {
+    let identities = state.identities();
+    let created = |row| Fact { row, event: Event::Created };
+    let mut facts = BTreeSet::new();
+    for user in identities.users(account(), None) {
+        let fact = created(user.arn(state.partition()));
+        facts.extend(user.tags.keys().map(|tag| fact.with(Event::Tagged(tag.clone()))));
+        facts.insert(fact);
+    }
+    for key in identities.access_keys_of(account(), None) {
+        let fact = created(key.id.to_string());
+        if key.status == AccessKeyStatus::Inactive {
+            facts.insert(fact.with(Event::Deactivated));
+        }
+        facts.insert(fact);
+    }
+    facts.extend(identities.session_keys().map(|key| created(format!("{SESSION_KEY} {}", key.id))));
+    facts
+}
+
+/// What the ledger knows about one copy. The notes stay with a backup or with stopped nodes.
+#[derive(Clone, Default)]
+pub(crate) struct Notes {
+    visible: BTreeSet<Fact>,
+    deleted: BTreeSet<String>,
+    /// The backups from which this copy descends.
+    backups: BTreeSet<usize>,
+    /// What a restore has repeated from the audit trail, until the Regions agree.
+    repeated: BTreeSet<Fact>,
+    listed: u64,
+}
+
+impl Notes {
+    /// Notes a change that a restore has just repeated.
+    pub(crate) fn repeat(&mut self, change: &Repetition, state: &RegionState) {
+        let facts = self.read_change(state);
+        if let Repetition::DeactivateAccessKey(id) = change {
+            // The access key may arrive only later.
+            self.repeated.insert(Fact { row: id.to_string(), event: Event::Deactivated });
+        } else if *change == Repetition::EndSessions {
+            self.repeated.extend(facts);
+        }
+    }
+
+    fn has(&self, fact: &Fact) -> bool {
+        self.visible.contains(fact) || self.deleted.contains(&fact.row)
+    }
+
+    /// Reads the rows after a local change, and returns what that change did.
+    fn read_change(&mut self, state: &RegionState) -> Vec<Fact> {
+        let before = std::mem::replace(&mut self.visible, facts_of(state));
+        let gone = before.difference(&self.visible).filter(|fact| fact.event == Event::Created);
+        self.deleted.extend(gone.clone().map(|fact| fact.row.clone()));
+        let deletions = gone.map(|fact| fact.with(Event::Deleted));
+        self.visible.difference(&before).cloned().chain(deletions).collect()
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Answer {
+    Open,
+    /// The change was dropped before its answer, so it must never be acknowledged.
+    Dropped,
+    Acknowledged,
+}
+
+struct Entry {
+    /// The number of the change.
+    change: usize,
+    answer: Answer,
+    is_under_record: bool,
+    is_at_risk: bool,
+}
+
+/// What has happened since the Regions last agreed, in order of severity.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Divergence {
+    #[default]
+    None,
+    /// There may be changes to list, but only one Region acknowledges.
+    Harmless,
+    Promotion(usize),
+    Any,
+}
+
+#[derive(Default)]
+pub(crate) struct Ledger {
+    copies: Vec<Notes>,
+    entries: BTreeMap<Fact, Entry>,
+    divergence: Divergence,
+    /// The number of the latest change.
+    pub(crate) changes: usize,
+    pub(crate) violations: Vec<String>,
+}
+
+impl Ledger {
+    pub(crate) fn new(regions: usize) -> Self {
+        Self { copies: vec![Notes::default(); regions], ..Self::default() }
+    }
+
+    pub(crate) fn is_forced(&self) -> bool {
+        self.divergence > Divergence::Harmless
+    }
+
+    /// Notes a user's change that `at` has just committed.
+    pub(crate) fn change(&mut self, at: usize, state: &RegionState) {
+        self.changes += 1;
+        let is_under_record = state.identity_record().is_some();
+        let is_contested = self.is_forced() && self.divergence != Divergence::Promotion(at);
+        for fact in self.copies[at].read_change(state) {
+            let is_at_risk = is_contested || !is_under_record || self.is_in_doubt(&fact);
+            let entry =
+                Entry { change: self.changes, answer: Answer::Open, is_under_record, is_at_risk };
+            self.entries.insert(fact, entry);
+        }
+        if !is_under_record {
+            self.allow_listing();
+        }
+    }
+
+    /// If both sides make the same change, the loser may drop its own before it gets the other.
+    fn is_in_doubt(&self, fact: &Fact) -> bool {
+        self.copies.iter().filter(|notes| notes.has(fact)).count() > 1
+    }
+
+    pub(crate) fn acknowledge(&mut self, change: usize) {
+        for (fact, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.change == change) {
+            if entry.answer == Answer::Dropped {
+                self.violations.push(format!("{fact:?} is acknowledged after it was dropped"));
+            }
+            entry.answer = Answer::Acknowledged;
+        }
+    }
+
+    /// Judges any other command that has changed the rows or the list of lost changes.
+    pub(crate) fn observe(&mut self, at: usize, state: &RegionState) {
+        let region = state.region();
+        let known = self.copies[at].listed;
+        let new = state.lost_identities().filter(|loss| loss.number > known);
+        let listed: Vec<&String> = new.map(|loss| &loss.lost.name).collect();
+        self.copies[at].listed += listed.len() as u64;
+        if !listed.is_empty() && self.divergence == Divergence::None {
+            self.violations.push(format!("{region} lists {listed:?}, but nothing has diverged"));
+        }
+        for fact in self.read_drops(at, state, &listed) {
+            let is_overruled =
+                self.copies[at].repeated.remove(&fact) && !state.identities().is_home(region);
+            let Some(entry) = self.entries.get_mut(&fact) else { continue };
+            if entry.is_under_record && !listed.contains(&&fact.row) {
+                self.violations.push(format!("{region} drops {fact:?} without listing it"));
+            }
+            match entry.answer {
+                _ if entry.is_at_risk || is_overruled => {}
+                _ if !entry.is_under_record && state.identity_record().is_none() => {}
+                Answer::Acknowledged => {
+                    self.violations.push(format!("{region} drops the acknowledged {fact:?}"));
+                }
+                Answer::Open | Answer::Dropped => entry.answer = Answer::Dropped,
+            }
+        }
+    }
+
+    fn read_drops(&mut self, at: usize, state: &RegionState, listed: &[&String]) -> Vec<Fact> {
+        let notes = &mut self.copies[at];
+        let before = std::mem::replace(&mut notes.visible, facts_of(state));
+        let mut dropped = Vec::new();
+        for fact in before.difference(&notes.visible) {
+            let is_gone = !notes.visible.contains(&fact.with(Event::Created));
+            if is_gone && self.entries.contains_key(&fact.with(Event::Deleted)) {
+                // A listed row may be gone because the new copy never had it.
+                if !listed.contains(&&fact.row) {
+                    notes.deleted.insert(fact.row.clone());
+                }
+            } else if !fact.row.starts_with(SESSION_KEY) {
+                dropped.push(fact.clone());
+            }
+        }
+        let arrived = notes.visible.difference(&before).map(|fact| fact.with(Event::Deactivated));
+        dropped.extend(
+            arrived.filter(|fact| notes.repeated.contains(fact) && !notes.visible.contains(fact)),
+        );
+        let back = notes.visible.difference(&before).filter(|fact| notes.deleted.remove(&fact.row));
+        dropped.extend(back.map(|fact| fact.with(Event::Deleted)));
+        dropped
+    }
+
+    pub(crate) fn allow_listing(&mut self) {
+        self.divergence = self.divergence.max(Divergence::Harmless);
+    }
+
+    pub(crate) fn force(&mut self, at: usize) {
+        let is_only_event = !self.is_forced();
+        self.diverge(at);
+        if is_only_event {
+            self.divergence = Divergence::Promotion(at);
+        }
+    }
+
+    /// Notes that the copy in `at` may replace all others, or be replaced by them.
+    pub(crate) fn diverge(&mut self, at: usize) {
+        self.divergence = Divergence::Any;
+        for (fact, entry) in &mut self.entries {
+            entry.is_at_risk |= !self.copies[at].has(fact);
+        }
+    }
+
+    /// Notes that all Regions have a record, the same rows and one home.
+    pub(crate) fn agree(&mut self) {
+        self.divergence = Divergence::None;
+        self.copies.iter_mut().for_each(|notes| notes.repeated.clear());
+        for (fact, entry) in &mut self.entries {
+            entry.is_at_risk = !self.copies.iter().any(|notes| notes.has(fact));
+        }
+    }
+
+    /// While the Regions agree, a backup of one is in the past of all.
+    pub(crate) fn back_up(&mut self, at: usize, number: usize, is_shared: bool) {
+        for (region, notes) in self.copies.iter_mut().enumerate() {
+            notes.backups.extend((is_shared || region == at).then_some(number));
+        }
+    }
+
+    pub(crate) fn is_abandoned(&self, backup: usize) -> bool {
+        !self.copies.iter().any(|notes| notes.backups.contains(&backup))
+    }
+
+    pub(crate) fn notes(&self, at: usize) -> Notes {
+        self.copies[at].clone()
+    }
+
+    /// Notes that `at` continues from other data.
+    pub(crate) fn replace(&mut self, at: usize, notes: Notes, groups: &[RegionState]) {
+        self.copies[at] = notes;
+        if self.is_forced() {
+            self.divergence = Divergence::Any;
+        }
+        let mut revives_a_loss = false;
+        for (fact, entry) in &mut self.entries {
+            let may_be_lost = entry.is_at_risk || entry.answer == Answer::Dropped;
+            revives_a_loss |= may_be_lost && self.copies[at].has(fact);
+            let mut copies = self.copies.iter().zip(groups);
+            entry.is_at_risk |=
+                !copies.any(|(notes, state)| notes.has(fact) && state.identity_record().is_some());
+        }
+        let mut repeated = self.copies.iter().flat_map(|notes| &notes.repeated);
+        let is_missing = |fact| {
+            self.copies.iter().any(|notes| !notes.has(fact) && !notes.repeated.contains(fact))
+        };
+        if revives_a_loss
+            || repeated.any(is_missing)
+            || self.copies.iter().filter(|notes| !notes.repeated.is_empty()).count() > 1
+        {
+            self.allow_listing();
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Single recoveries and moves of the identity home, in the world of the simulation.
+
+use std::time::Duration;
+
+use meridian_state::Op;
+use meridian_state::records::identity_transfers::{HomeView, Purpose, Report, Transfer};
+use meridian_state::records::messages::{Delivered, Message};
+use meridian_state::records::ownership::{Groups, Owner};
+
+use crate::ledger::facts_of;
+use crate::users::account;
+use crate::world::{Kind, World};
+
+const US: usize = 0;
+const EU: usize = 1;
+const AP: usize = 2;
+
+/// Returns Regions that share one access key. Their home is us-east-1.
+fn cluster(regions: usize, requires_signatures: bool) -> World {
+    let mut world = World::of(Kind::Careless, regions, requires_signatures);
+    world.create_access_key(US);
+    world.settle().unwrap();
+    wait(&mut world);
+    world
+}
+
+fn wait(world: &mut World) {
+    world.now = world.now.plus(Duration::from_mins(1));
+}
+
+/// Deactivates the access key, replaces the session keys and creates a user.
+fn work(world: &mut World, at: usize) {
+    let key = world.groups[at].identities().access_keys_of(account(), None).next().unwrap().clone();
+    world.deactivate(at, key.id.clone());
+    world.replace_session_keys(at);
+    assert!(world.create_user(at));
+    world.answer_requests();
+}
+
+/// Ends the run, and asserts that the rows now in `at` win. Returns each Region's number of losses.
+fn finish_with_rows_of(world: &mut World, at: usize) -> Vec<usize> {
+    let expected = facts_of(&world.groups[at]);
+    world.finish().unwrap();
+    assert_eq!(facts_of(&world.groups[at]), expected);
+    world.groups.iter().map(|state| state.lost_identities().count()).collect()
+}
+
+#[test]
+fn a_recovered_home_keeps_the_changes_that_only_it_has() {
+    for requires_signatures in [false, true] {
+        let mut world = cluster(2, requires_signatures);
+        work(&mut world, US);
+        world.recover(US, 0);
+        assert!(world.writers().is_empty());
+        assert_eq!(finish_with_rows_of(&mut world, US), [0, 0]);
+        assert_eq!(world.writers(), [US]);
+    }
+}
+
+#[test]
+fn a_lagging_region_never_overwrites_a_healthy_one() {
+    for (healthy, requires_signatures) in [(EU, false), (AP, false), (EU, true), (AP, true)] {
+        for backup in [0, 3] {
+            let mut world = cluster(3, requires_signatures);
+            work(&mut world, US);
+            world.exchange(US, healthy, 64).unwrap();
+            world.back_up(US);
+            world.restore(backup, false, 0);
+            assert_eq!(finish_with_rows_of(&mut world, healthy), [0, 0, 0]);
+        }
+    }
+}
+
+#[test]
+fn a_region_without_identities_cannot_become_their_home() {
+    let mut world = World::unconfigured(Kind::Careless, 2, false);
+    world.all().for_each(|at| world.configure(at));
+    assert!(world.create_user(US));
+    assert!(!world.promote_home(EU, &[]));
+    world.all().for_each(|at| world.configure_home(at, EU));
+    assert_eq!(finish_with_rows_of(&mut world, US), [0, 0]);
+}
+
+#[test]
+fn the_configuration_names_only_the_first_home() {
+    let mut world = cluster(2, false);
+    world.configure_home(EU, EU);
+    assert_eq!(world.writers(), [US]);
+}
+
+#[test]
+fn two_first_homes_refuse_changes_and_show_a_risk() {
+    let mut world = World::unconfigured(Kind::Careless, 2, false);
+    world.configured_homes = vec![US, EU];
+    world.start();
+    assert!(world.writers().is_empty() && world.shows_risk());
+    assert_eq!(finish_with_rows_of(&mut world, US), [0, 0]);
+}
+
+#[test]
+fn the_most_recent_promotion_wins() {
+    for (first, second) in [(EU, AP), (AP, EU)] {
+        let mut world = cluster(3, true);
+        assert!(world.promote_home(first, &[]) && world.create_user(first));
+        wait(&mut world);
+        assert!(world.promote_home(second, &[]));
+        work(&mut world, second);
+        assert_eq!(finish_with_rows_of(&mut world, second)[first], 1);
+        assert_eq!(world.writers(), [second]);
+    }
+}
+
+/// Returns two Regions of which eu-west-1 has taken over, without us-east-1 knowing.
+fn replaced(requires_signatures: bool) -> World {
+    let mut world = cluster(2, requires_signatures);
+    world.enable(US, EU, false);
+    world.pair(US).unwrap();
+    world.replace(US);
+    world
+}
+
+#[test]
+fn a_signed_promotion_repairs_a_refused_takeover() {
+    let mut world = replaced(false);
+    world.commit(US, Op::RequireSignedPromotions(true));
+    work(&mut world, EU);
+    world.settle().unwrap();
+    assert!(world.shows_risk());
+    world.requires_signatures = true;
+    assert_eq!(finish_with_rows_of(&mut world, EU), [0, 0]);
+}
+
+#[test]
+fn a_takeover_may_cross_a_hand_over() {
+    let mut world = replaced(true);
+    assert!(world.hand_over_home(US, EU));
+    world.settle().unwrap();
+    assert!(!world.shows_risk());
+}
+
+#[test]
+fn admitting_the_standby_does_not_revive_a_replaced_home() {
+    let mut world = replaced(false);
+    world.recover(EU, 0);
+    world.admit_everywhere();
+    assert!(world.writers().is_empty());
+    world.settle().unwrap();
+    assert_eq!(world.writers(), [EU]);
+}
+
+#[test]
+fn an_interrupted_transfer_changes_nothing() {
+    for delivered in 0..16 {
+        let mut world = cluster(2, false);
+        let before = facts_of(&world.groups[EU]);
+        work(&mut world, US);
+        let trim = Op::TrimOutbox { to: world.region(EU), through: u64::MAX };
+        world.commit(US, trim.clone());
+        world.exchange(US, EU, delivered).unwrap();
+        assert!([before, facts_of(&world.groups[US])].contains(&facts_of(&world.groups[EU])));
+        world.replace_session_keys(US);
+        world.commit(US, trim);
+        assert_eq!(finish_with_rows_of(&mut world, US), [0, 0]);
+    }
+}
+
+#[test]
+fn a_home_that_reuses_positions_after_a_rollback_causes_no_silent_loss() {
+    for (changes, winner, losses) in [(1, EU, [1, 0]), (3, US, [0, 3]), (4, US, [0, 3])] {
+        let mut world = cluster(2, false);
+        let disks = world.save(US);
+        work(&mut world, US);
+        world.settle().unwrap();
+        world.groups[US] = disks.state;
+        world.ledger.replace(US, disks.notes, &world.groups);
+        world.ledger.diverge(US);
+        wait(&mut world);
+        assert!((0..changes).all(|_| world.create_user(US)));
+        world.recover(US, 0);
+        assert_eq!(finish_with_rows_of(&mut world, winner), losses);
+    }
+}
+
+#[test]
+fn signed_promotions_stop_forged_transfers() {
+    for requires_signatures in [false, true] {
+        let mut world = cluster(3, requires_signatures);
+        let victim = world.groups[EU].clone();
+        let record = victim.identity_record().unwrap();
+        let forger = Owner { region: world.region(AP), group: world.group(AP) };
+        for forged in [
+            record.changed(world.now),
+            record.handed_over(forger.clone()),
+            record.taken_over(forger.clone()),
+            record.promoted(u32::MAX - 1, forger),
+        ] {
+            world.groups[EU] = victim.clone();
+            let report =
+                Report { view: HomeView::Record(forged), groups: Groups::new(), applied: 0 };
+            let purpose = Purpose::Transfer(Transfer::Whole { recent: Vec::new() });
+            for message in
+                [Message::IdentityReport(Box::new((report, purpose))), Message::IdentitiesComplete]
+            {
+                let from = world.region(AP);
+                let sequence = world.groups[EU].cursor(&from).last_applied + 1;
+                let message = Delivered::Plain(message);
+                world.commit(
+                    EU,
+                    Op::ApplyMessage { from, sequence, committed_at: world.now, message },
+                );
+            }
+            assert_eq!(facts_of(&world.groups[EU]) == facts_of(&victim), requires_signatures);
+            assert_eq!(world.groups[EU].identity_record() == Some(record), requires_signatures);
+        }
+    }
+}
