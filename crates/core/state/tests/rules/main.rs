@@ -12,6 +12,7 @@ mod golden_identities;
 mod golden_import;
 mod golden_lineage;
 mod golden_managed_keys;
+mod golden_ownership;
 mod golden_plans;
 mod grants;
 mod hostile_input;

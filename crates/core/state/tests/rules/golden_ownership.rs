@@ -1,0 +1,90 @@
+//! The encodings of version 15: the ownership record of the identities, and their transfers.
+
+use std::sync::Arc;
+
+use meridian_model::{Partition, Timestamp};
+use meridian_state::records::groups::GroupId;
+use meridian_state::records::identities::ForcedHome;
+use meridian_state::records::identity_transfers::{
+    HomeView, JournalEntry, PeerReport, Purpose, Report, StagedRow, Transfer,
+};
+use meridian_state::records::messages::{Delivered, Message};
+use meridian_state::records::ownership::{Groups, Owner, Record};
+use meridian_state::records::recovery::Incarnation;
+use meridian_state::records::rows::{IdentityRowId, Row};
+use meridian_state::{Command, Op, RegionState};
+
+use crate::golden_files::{assert_commands, assert_rows};
+use crate::identity_world::{Place, access_key_id, create_user};
+use crate::world::{EU, US, region};
+
+const NOW: Timestamp = Timestamp::from_millis(1_700_000_000_000);
+const GROUP: GroupId = GroupId { incarnation: Incarnation(7), founder: 2, began_at: NOW };
+
+fn record() -> Record {
+    let owner = |name| Owner { region: region(name), group: GROUP };
+    Record::first(3, owner(US), NOW).changed(NOW).handed_over(owner(EU))
+}
+
+fn report() -> Report {
+    Report {
+        view: HomeView::Record(record()),
+        groups: Groups::from([(region(EU), GROUP)]),
+        applied: 9,
+    }
+}
+
+#[test]
+fn commands_of_version_15_are_read_and_written() {
+    let view = HomeView::Legacy(ForcedHome { generation: 3, home: region(US) });
+    let reports = [
+        (Report { view, ..report() }, Purpose::Inform),
+        (report(), Purpose::Inquire),
+        (report(), Purpose::Fetch),
+        (report(), Purpose::Transfer(Transfer::Since(record().rank))),
+        (report(), Purpose::Transfer(Transfer::Whole { recent: record().history })),
+    ];
+    let deliver = |message| Op::ApplyMessage {
+        from: region(EU),
+        sequence: 5,
+        committed_at: NOW,
+        message: Delivered::Plain(message),
+    };
+    let commands: Vec<Command> = reports
+        .into_iter()
+        .map(|report| deliver(Message::IdentityReport(Box::new(report))))
+        .chain([deliver(Message::IdentitiesComplete), Op::AskForIdentityReports])
+        .map(|op| Command { at: NOW, op })
+        .collect();
+    assert_commands(&commands, include_str!("../golden/ownership-commands-v15.hex"));
+}
+
+#[test]
+fn rows_of_version_15_are_read_and_written() {
+    let user = Place::home().done(create_user("alice"));
+    let key = IdentityRowId::AccessKey(access_key_id(1));
+    let incoming = Some(Transfer::Since(record().rank));
+    let rows = [
+        Row::IdentityRecord(Arc::new(record())),
+        Row::IdentityReport(Arc::new(PeerReport {
+            region: region(EU),
+            report: report(),
+            incoming,
+        })),
+        Row::JournalEntry(Arc::new(JournalEntry {
+            number: 1,
+            id: user.id(),
+            rank: Some(record().rank),
+        })),
+        Row::JournalEntry(Arc::new(JournalEntry { number: 2, id: key.clone(), rank: None })),
+        Row::StagedIdentity(Arc::new(StagedRow {
+            from: region(EU),
+            id: user.id(),
+            row: Some(user),
+        })),
+        Row::StagedIdentity(Arc::new(StagedRow { from: region(EU), id: key, row: None })),
+    ];
+    let rows = rows.iter().map(|row| (row.id().encode(), row.encode()));
+    let state = RegionState::from_rows(region(US), Partition::Aws, rows).unwrap();
+    assert_rows(&state, include_str!("../golden/ownership-rows-v15.hex"));
+}
