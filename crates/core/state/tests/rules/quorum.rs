@@ -11,6 +11,7 @@ use meridian_state::{Command, Op, apply};
 use meridian_state::{LinkCursor, RegionState};
 
 use crate::golden_files::{assert_commands, assert_rows, state_after};
+use crate::identity_world::{create_user, regions};
 use crate::world::{EU, SOUTH, US, World, creation, material, promotion, region};
 
 fn approval(action: &str, operator: &str, now: Timestamp) -> Op {
@@ -21,6 +22,9 @@ fn approval(action: &str, operator: &str, now: Timestamp) -> Op {
 #[test]
 fn each_action_needs_two_different_operators_whose_approvals_have_not_expired() {
     let mut world = World::with_set(&[EU, US]);
+    for change in [regions(US, &[US, EU]), create_user("alice")] {
+        world.run(US, Op::Identity(Box::new(change))).unwrap();
+    }
     let key_id = world.create_single(US);
     world.run(US, Op::Quorum(QuorumChange::Protect(key_id))).unwrap();
     for (action, op) in [

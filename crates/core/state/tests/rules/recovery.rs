@@ -3,7 +3,6 @@
 use meridian_model::time::days;
 use meridian_model::{ErrorCode, KeyState, ServiceError, Timestamp};
 use meridian_state::records::recovery::{Incarnation, RestorePlan};
-use meridian_state::records::signed_promotions::Role;
 use meridian_state::{Op, RegionState};
 use proptest::prelude::*;
 
@@ -104,17 +103,15 @@ fn a_restored_region_refuses_the_role_until_it_has_every_version() {
 }
 
 #[test]
-fn the_home_of_identities_moves_before_its_region_is_admitted() {
+fn a_restored_identity_home_accepts_changes_again_once_it_is_admitted() {
     let mut world = World::with_set(&[EU]);
     world.set_regions();
     world.settle();
     let backup = world.state(US).clone();
     restore(&mut world, US, backup);
-    assert!(admit(&mut world, EU, US).unwrap_err().message.contains("--identities"));
-    world.sign_promotion(EU, Role::IdentityHome, 1);
-    world.run(EU, Op::MoveIdentityHome { to: region(EU) }).unwrap();
+    assert!(!world.state(US).owns_identities());
     admit_everywhere(&mut world, US);
-    assert!(world.state(US).identities().is_home(&region(EU)));
+    assert!(world.state(US).owns_identities());
 }
 
 #[test]

@@ -91,6 +91,7 @@ fn without_a_signature_no_region_takes_over() {
     let home = || ForcedHome { generation: 1, home: region(ATTACKER) };
     world.forge(ATTACKER, US, Message::HomeMoved(home()));
     assert!(world.state(US).identities().is_home(&region(US)));
+    world.settle();
     let refused = world.run(EU, Op::MoveIdentityHome { to: region(EU) }).expect_err("no signature");
     assert_eq!(refused.code, ErrorCode::AccessDenied);
 }
@@ -109,7 +110,8 @@ fn a_signature_lets_every_region_follow_also_one_that_did_not_know_the_replica()
     world.promote(EU).expect("promoted");
     world.settle();
     assert_eq!(world.key(SOUTH).multi_region.as_ref().expect("a set").primary, region(EU));
-    world.sign_promotion(EU, Role::IdentityHome, 1);
+    let generation = world.state(EU).home_generation_to_promote(world.now);
+    world.sign_promotion(EU, Role::IdentityHome, generation);
     world.run(EU, Op::MoveIdentityHome { to: region(EU) }).expect("signed");
     world.settle();
     assert!(world.state(SOUTH).identities().is_home(&region(EU)));
