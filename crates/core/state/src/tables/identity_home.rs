@@ -223,7 +223,7 @@ impl RegionState {
     }
 
     /// A hand-over to the standby needs no release, so the standby may take over before it arrives.
-    /// Its mandate then names the previous owner. Whether that mandate is still open doesn't matter,
+    /// Its mandate then names the previous owner. The mandate may be closed already,
     /// because the sender is the owner either way.
     fn has_crossed_hand_over(&self, own: &Record, sender: &Region, offered: &Record) -> bool {
         let previous = own.history.last().filter(|end| end.term.generation == own.generation());

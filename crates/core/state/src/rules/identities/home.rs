@@ -100,8 +100,10 @@ fn take_by_force(draft: &mut Draft<'_>, record: &Record) {
 /// Passes the home to `to`. It gets the new term only together with all changes, so none is lost.
 pub(crate) fn hand_over(draft: &mut Draft<'_>, to: &Region) -> Outcome {
     let state = draft.state;
+    if state.format() >= OWNERSHIP_FORMAT {
+        regions::require_home(state)?;
+    }
     let Some(record) = state.identity_record() else { return legacy::home::hand_over(draft, to) };
-    regions::require_home(state)?;
     let report = state.identity_report(to).filter(|_| state.is_region(to));
     let group = report.and_then(|report| report.groups.get(to));
     let follows = state.shares_identity_term_with(to);

@@ -149,7 +149,7 @@ fn discarded_rows(
 }
 
 /// A Region without a record has no journal. It can have changes of its own only if it acted as the
-/// home, and the record didn't start from its copy. A backup from before the home moved on is merely
+/// home, and the record didn't start from its copy. A backup from before the home moved on is just
 /// old: listing its rows would ask operators to undo later changes.
 fn discarded_without_record(state: &RegionState, new: &Record) -> BTreeSet<IdentityRowId> {
     let first = new.history.first().unwrap_or(&new.rank);
