@@ -10,6 +10,7 @@ use meridian_state::records::promotion::PromoteRefusal;
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::{Epoch, Op, ReplicaStatus};
 
+use crate::identity_world::create_user;
 use crate::world::{EU, SOUTH, US, World, region};
 
 const ATTACKER: &str = "sa-east-1";
@@ -91,6 +92,7 @@ fn without_a_signature_no_region_takes_over() {
     let home = || ForcedHome { generation: 1, home: region(ATTACKER) };
     world.forge(ATTACKER, US, Message::HomeMoved(home()));
     assert!(world.state(US).identities().is_home(&region(US)));
+    world.run(US, Op::Identity(Box::new(create_user("alice")))).expect("the home");
     world.settle();
     let refused = world.run(EU, Op::MoveIdentityHome { to: region(EU) }).expect_err("no signature");
     assert_eq!(refused.code, ErrorCode::AccessDenied);
