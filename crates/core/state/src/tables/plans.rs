@@ -245,6 +245,7 @@ impl RegionState {
         }
         match own.phase {
             Phase::Alone if own.plan.terms.requires_standby => Acknowledgement::Pending(own),
+            Phase::Disabled if own.is_in_doubt => Acknowledgement::Withheld,
             Phase::Alone | Phase::Disabled => Acknowledgement::Granted,
             Phase::Paired => Acknowledgement::Pending(own),
             Phase::Replaced | Phase::Returning | Phase::Restored => Acknowledgement::Withheld,
@@ -256,9 +257,9 @@ impl RegionState {
     #[must_use]
     pub fn confirms(&self, id: &PlanId, pairing: u64, through: u64) -> bool {
         // A change to identities has no effect here until the ones before it have been fetched.
-        let lacks_identities =
-            self.newer_identities_in(&id.owner).is_some_and(|its| its.owner().region == id.owner)
-                && !self.is_receiving_change_from(&id.owner);
+        let lacks_identities = self.newer_identities_in(&id.owner).is_some_and(|its| {
+            its.owner().region == id.owner || self.identities().is_home(&id.owner)
+        }) && !self.is_receiving_change_from(&id.owner);
         self.watch(id).is_some_and(|it| (it.phase, it.pairing) == (WatchPhase::Joined, pairing))
             && self.cursor(&id.owner).last_applied >= through
             && !lacks_identities

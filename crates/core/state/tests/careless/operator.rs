@@ -191,8 +191,6 @@ impl World {
             && self.request(at, &what, GroupChange::Admit(signed, theirs).into())
         {
             self.reached.insert("a Region is admitted");
-            // Admitting a standby ends the plan, which would acknowledge unconfirmed changes.
-            self.abort_identity_requests(at);
         }
     }
 
