@@ -109,6 +109,6 @@ pub struct JournalEntry {
     /// The row.
     pub id: IdentityRowId,
     /// The rank with which the change came here. `None` if a restore has deactivated this access
-    /// key or retired this session key, and no term includes that yet.
+    /// key, and no term includes that yet.
     pub rank: Option<Rank>,
 }

@@ -11,6 +11,7 @@ use meridian_model::Timestamp;
 
 use crate::draft::{CommandResult, Draft};
 use crate::records::command::Op;
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::recovery::SAFEGUARD_FORMAT;
 use crate::records::rows::{Change, Row, RowId};
 use crate::rules::groups;
@@ -39,6 +40,9 @@ pub(crate) fn raise_format(draft: &mut Draft<'_>, format: u8) -> CommandResult {
         messages::request_withheld(draft, format);
     }
     let state = draft.state;
+    if format >= OWNERSHIP_FORMAT {
+        revocations::delete_session_keys(draft, &[]);
+    }
     if format >= SAFEGUARD_FORMAT && !state.has_safeguards() {
         groups::name_this_group(draft);
         state.other_regions().for_each(|region| revocations::send_all(draft, region));

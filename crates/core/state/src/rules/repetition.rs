@@ -9,7 +9,6 @@ use meridian_model::{AccessKeyId, KeyId, KeyState, ServiceError};
 
 use crate::draft::Draft;
 use crate::records::identities::{AccessKeyRecord, AccessKeyStatus};
-use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::recovery::Repetition;
 use crate::records::revocations::Revocation;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
@@ -51,13 +50,14 @@ pub(crate) fn repeat(draft: &mut Draft<'_>, repetition: &Repetition) -> Result<(
         }
         Repetition::DeactivateAccessKey(ref id) => {
             deactivate(draft, id);
-            keep_for_newer_copy(draft, [IdentityRowId::AccessKey(id.clone())]);
+            // Another Region may have a copy that is newer than the backup, but lacks this.
+            journal::append(draft, [IdentityRowId::AccessKey(id.clone())], None);
         }
         Repetition::EndSessions => {
-            let ids =
-                || state.identities().session_keys().map(|key| IdentityRowId::SessionKey(key.id));
-            ids().for_each(|id| delete_identity(draft, id));
-            keep_for_newer_copy(draft, ids());
+            let ids: Vec<_> = state.identities().session_keys().map(|key| key.id).collect();
+            let retired = revocations::of_session_keys(&ids, draft.now);
+            revocations::keep(draft, &retired);
+            revocations::delete_session_keys(draft, &retired);
         }
         Repetition::EndSessionsHere(until) => {
             revocations::end_sessions(draft, until);
@@ -97,11 +97,4 @@ fn deactivate(draft: &mut Draft<'_>, id: &AccessKeyId) {
 
 fn delete_identity(draft: &mut Draft<'_>, id: IdentityRowId) {
     draft.changes.push(Change::Delete(RowId::Identity(id)));
-}
-
-/// Another Region may have a copy that is newer than the backup, but older than this change.
-fn keep_for_newer_copy(draft: &mut Draft<'_>, ids: impl IntoIterator<Item = IdentityRowId>) {
-    if draft.state.format() >= OWNERSHIP_FORMAT {
-        journal::append(draft, ids, None);
-    }
 }

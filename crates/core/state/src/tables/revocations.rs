@@ -3,7 +3,9 @@
 use imbl::{OrdMap, OrdSet};
 use meridian_model::{AccessKeyId, Region, Timestamp};
 
-use crate::records::revocations::Revocation;
+use crate::records::ownership::OWNERSHIP_FORMAT;
+use crate::records::revocations::{Revocation, name_of_session_key};
+use crate::records::rows::IdentityRowId;
 use crate::tables::region_state::RegionState;
 use crate::tables::storage::{Rows, Table};
 
@@ -50,6 +52,15 @@ impl RegionState {
     #[must_use]
     pub fn is_revoked(&self, id: &AccessKeyId) -> bool {
         self.tables.revocations.rows.contains_key(id)
+    }
+
+    /// Returns whether a row is an access key or a session key that must never come back.
+    pub(crate) fn is_revoked_row(&self, id: &IdentityRowId) -> bool {
+        if let IdentityRowId::SessionKey(key) = id {
+            return self.format() >= OWNERSHIP_FORMAT
+                && self.is_revoked(&name_of_session_key(*key));
+        }
+        matches!(id, IdentityRowId::AccessKey(key) if self.is_revoked(key))
     }
 
     /// Returns whether all nodes of another Region are known to read revocations.

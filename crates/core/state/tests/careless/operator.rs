@@ -9,7 +9,7 @@ use meridian_state::records::command::Promote;
 use meridian_state::records::groups::{GroupChange, Standing};
 use meridian_state::records::recovery::{Repetition, RestorePlan};
 use meridian_state::records::signed_promotions::{OperatorSignature, Role, SignedPromotion};
-use meridian_state::{Command, Op, RegionState, apply};
+use meridian_state::{Op, RegionState};
 
 use crate::ledger::Notes;
 use crate::world::{Saved, World, choose};
@@ -73,9 +73,6 @@ impl World {
     }
 
     fn repeat_trail(&mut self, backup: &mut Saved) {
-        // Only the current format can keep a repetition until a newer copy arrives.
-        let upgrade = Command { at: self.now, op: Op::RaiseFormat(self.formats[backup.at]) };
-        apply(&mut backup.state, &upgrade);
         let later = self.trails[backup.trail_len..].iter();
         for (_, change) in later.filter(|(region, _)| *region == backup.at) {
             if meridian_state::repeat(&mut backup.state, change, self.now).unwrap() {

@@ -166,7 +166,7 @@ fn an_interrupted_transfer_changes_nothing() {
 
 #[test]
 fn a_home_that_reuses_positions_after_a_rollback_causes_no_silent_loss() {
-    for (changes, winner, losses) in [(1, EU, [1, 0]), (3, US, [0, 3]), (4, US, [0, 3])] {
+    for (changes, winner, losses) in [(1, EU, [1, 0]), (2, US, [0, 2]), (3, US, [0, 2])] {
         let mut world = cluster(2, false);
         let disks = world.save(US);
         work(&mut world, US);
@@ -175,6 +175,7 @@ fn a_home_that_reuses_positions_after_a_rollback_causes_no_silent_loss() {
         world.ledger.replace(US, disks.notes, &world.groups);
         world.ledger.diverge(US);
         wait(&mut world);
+        world.replace_session_keys(US);
         assert!((0..changes).all(|_| world.create_user(US)));
         world.recover(US, 0);
         assert_eq!(finish_with_rows_of(&mut world, winner), losses);

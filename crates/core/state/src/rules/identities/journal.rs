@@ -44,7 +44,7 @@ pub(super) fn recent_ranks(state: &RegionState) -> Vec<Rank> {
     ranks.into_iter().take(RECENT_MAX).cloned().collect()
 }
 
-/// Returns what a restore has repeated from an audit trail, until a term includes it.
+/// Returns the deactivations that a restore took from an audit trail, until a term includes them.
 fn repetitions(state: &RegionState) -> impl Iterator<Item = &JournalEntry> {
     let entries = state.last_restore().into_iter().flat_map(|_| state.identity_journal());
     entries.filter(|entry| entry.rank.is_none())
@@ -63,8 +63,8 @@ pub(super) fn include_repetitions(draft: &mut Draft<'_>, rank: &Rank) {
 pub(super) fn overrule_repetition(draft: &mut Draft<'_>, row: &IdentityRow) {
     let state = draft.state;
     let mut entries = repetitions(state).filter(|entry| entry.id == row.id()).peekable();
-    let wanted = restricted(row);
-    if entries.peek().is_some() && wanted.as_ref() != Some(row) {
+    let wanted = deactivated(row);
+    if entries.peek().is_some() && wanted.is_some() {
         draft
             .changes
             .extend(entries.map(|entry| Change::Delete(RowId::JournalEntry(entry.number))));
@@ -90,11 +90,11 @@ pub(super) fn replace_copy(
     let will_renew = new.owner().region == *state.region() && *new.owner() != state.as_owner();
     for entry in repetitions(state) {
         let Some(row) = rows.get_mut(&entry.id) else { continue };
-        let wanted = row.as_ref().and_then(restricted);
+        let Some(wanted) = row.as_ref().and_then(deactivated) else { continue };
         if will_renew {
-            *row = wanted;
-        } else if wanted != *row {
-            losses.insert(entry.id.clone(), lost::describe(state, wanted.as_ref(), row.as_ref()));
+            *row = Some(wanted);
+        } else {
+            losses.insert(entry.id.clone(), lost::describe(state, Some(&wanted), row.as_ref()));
         }
     }
     if !will_renew {
@@ -165,14 +165,12 @@ fn discarded_without_record(state: &RegionState, new: &Record) -> BTreeSet<Ident
     state.identities().shared_rows().map(|row| row.id()).collect()
 }
 
-/// Returns what a repetition leaves of a row: an inactive access key, and no session key.
-fn restricted(row: &IdentityRow) -> Option<IdentityRow> {
+/// Returns the inactive form of an access key; `None` unless the row is an active one.
+fn deactivated(row: &IdentityRow) -> Option<IdentityRow> {
     let IdentityRow::AccessKey(key) = row else { return None };
-    let status = AccessKeyStatus::Inactive;
-    Some(IdentityRow::AccessKey(Arc::new(AccessKeyRecord {
-        status,
-        ..AccessKeyRecord::clone(key)
-    })))
+    let inactive =
+        AccessKeyRecord { status: AccessKeyStatus::Inactive, ..AccessKeyRecord::clone(key) };
+    (key.status == AccessKeyStatus::Active).then(|| IdentityRow::AccessKey(Arc::new(inactive)))
 }
 
 /// Compares rows without their secrets, which are sealed anew on every delivery.

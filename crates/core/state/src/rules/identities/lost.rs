@@ -11,9 +11,6 @@ use crate::records::messages::Message;
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::tables::region_state::RegionState;
 
-/// Session keys belong to the whole cluster.
-const NO_ACCOUNT: &str = "000000000000";
-
 /// Describes the change that is lost when `own` gives way to `new`. A policy version is left out,
 /// because its policy is listed.
 pub(super) fn describe(
@@ -26,11 +23,6 @@ pub(super) fn describe(
             named(row, state.partition(), IdentityLoss::AccessKey(key.status))
         }
         (Some(row), _) => named(row, state.partition(), IdentityLoss::Put),
-        (None, Some(IdentityRow::SessionKey(key))) => Some(LostIdentity {
-            account: NO_ACCOUNT.parse().expect("twelve digits"),
-            name: format!("session key {}", key.id),
-            what: IdentityLoss::Deleted,
-        }),
         (None, row) => named(row?, state.partition(), IdentityLoss::Deleted),
     }
 }

@@ -38,6 +38,8 @@ pub(crate) mod revocations;
 pub(crate) mod sending;
 pub mod session_keys;
 
+use std::collections::BTreeSet;
+
 use meridian_model::ServiceError;
 
 use crate::draft::{CommandResult, Draft, Outcome};
@@ -66,7 +68,7 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
     sending::begin_change(draft, former, &record);
     let result = change_rows(draft, change)?;
     sending::end_change(draft);
-    let ids: Vec<IdentityRowId> = draft.changes.iter().filter_map(changed_identity).collect();
+    let ids: BTreeSet<IdentityRowId> = draft.changes.iter().filter_map(changed_identity).collect();
     journal::append(draft, ids, Some(&record.rank));
     home::store(draft, &record);
     Ok(result)

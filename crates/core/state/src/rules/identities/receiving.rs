@@ -17,7 +17,6 @@ use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::rules::identities::journal::{self, NewRows};
 use crate::rules::identities::{home, legacy, sending};
 use crate::rules::key_sets::{digests, resync};
-use crate::rules::plans::standby;
 use crate::tables::region_state::RegionState;
 
 /// More Regions than any cluster has. It keeps a stored report within the size of a row.
@@ -141,23 +140,12 @@ pub(crate) fn message(draft: &mut Draft<'_>, from: &Region, message: &IdentityMe
                 stage(draft, from, row.id(), Some(row));
             }
         }
-        // The sender deleted the secret before the link could send it. For an access key, a
-        // revocation follows. Without a session key, the rows would not match their rank.
+        // The sender deleted the secret before the link could send it. A revocation follows.
         IdentityMessage::Secret(reference) => {
             if let Some(sealed) = state.identities().sealed_secret(reference) {
                 secret(draft, from, reference, sealed);
-            } else if matches!(reference, SecretReference::SessionKey { .. }) {
-                abort(draft, from);
             }
         }
-    }
-}
-
-/// Gives up a transfer, and fetches the sender's current copy instead.
-fn abort(draft: &mut Draft<'_>, from: &Region) {
-    if let Some(peer) = draft.state.peer_report(from).filter(|peer| peer.incoming.is_some()) {
-        standby::leave(draft, from); // it must not confirm what it has skipped
-        report(draft, from, &peer.report, &Purpose::Inform);
     }
 }
 
@@ -206,11 +194,9 @@ pub(crate) fn complete(draft: &mut Draft<'_>, from: &Region) {
     store_report(draft, from, announced, None);
 }
 
-/// Revocations merge in any order, so no copy brings a deleted access key back.
+/// Revocations merge in any order, so no copy brings a revoked key back.
 fn staged_rows(state: &RegionState, from: &Region) -> NewRows {
-    let is_revoked =
-        |id: &IdentityRowId| matches!(id, IdentityRowId::AccessKey(key) if state.is_revoked(key));
-    let valid = state.staged_rows(from).filter(|staged| !is_revoked(&staged.id));
+    let valid = state.staged_rows(from).filter(|staged| !state.is_revoked_row(&staged.id));
     valid.map(|staged| (staged.id.clone(), staged.row.clone())).collect()
 }
 

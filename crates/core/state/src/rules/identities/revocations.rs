@@ -1,18 +1,21 @@
-//! Deletions of access keys, which work in every Region, and the end of all sessions in one.
+//! Revocations of access keys and session keys, which hold in every Region, and the end of all
+//! sessions in one.
 //!
 //! A Region passes each revocation that is new to it on to all others, so that one delivery is
 //! enough. It sends all of them to a Region that begins to read them, and in a resynchronization.
 //!
-//! Always true: no message stores an access key whose revocation is here.
+//! Always true: no message stores a key whose revocation is here.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use meridian_crypto::SessionKeyId;
 use meridian_model::{AccessKeyId, ErrorCode, Region, ServiceError, Timestamp};
 
 use crate::draft::{CommandResult, Draft};
 use crate::quotas::REVOCATIONS;
 use crate::records::messages::Message;
-use crate::records::revocations::Revocation;
+use crate::records::ownership::OWNERSHIP_FORMAT;
+use crate::records::revocations::{Revocation, name_of_session_key};
 use crate::records::rows::{Change, IdentityRowId, Row, RowId};
 use crate::rules::key_sets::resync::{self, Scope};
 use crate::tables::region_state::RegionState;
@@ -35,6 +38,26 @@ pub(super) fn require_readers(state: &RegionState) -> Result<(), ServiceError> {
 /// Deletes an access key here, and in all other Regions.
 pub(super) fn revoke(draft: &mut Draft<'_>, id: &AccessKeyId) {
     spread(draft, &[Revocation { at: draft.now, id: id.clone() }], None);
+}
+
+/// Makes sure that no promotion or restore brings these session keys back.
+pub(crate) fn revoke_session_keys(draft: &mut Draft<'_>, ids: &[SessionKeyId]) {
+    spread(draft, &of_session_keys(ids, draft.now), None);
+}
+
+pub(crate) fn of_session_keys(ids: &[SessionKeyId], at: Timestamp) -> Vec<Revocation> {
+    ids.iter().map(|id| Revocation { at, id: name_of_session_key(*id) }).collect()
+}
+
+/// Deletes the session keys that are revoked, counting the `new` revocations too.
+pub(crate) fn delete_session_keys(draft: &mut Draft<'_>, new: &[Revocation]) {
+    let state = draft.state;
+    for key in state.identities().session_keys() {
+        let name = name_of_session_key(key.id);
+        if state.is_revoked(&name) || new.iter().any(|revocation| revocation.id == name) {
+            draft.changes.push(Change::Delete(RowId::Identity(IdentityRowId::SessionKey(key.id))));
+        }
+    }
 }
 
 /// Processes [`Message::Revoked`].
@@ -72,6 +95,9 @@ fn spread(draft: &mut Draft<'_>, revocations: &[Revocation], from: Option<&Regio
     let new = keep(draft, revocations);
     for region in state.other_regions().filter(|region| Some(*region) != from) {
         send(draft, region, &new);
+    }
+    if state.format() >= OWNERSHIP_FORMAT {
+        delete_session_keys(draft, &new);
     }
     for Revocation { id, .. } in revocations {
         if state.identities().access_key(id.as_str()).is_none() {

@@ -12,7 +12,9 @@ use meridian_model::{ErrorCode, ServiceError};
 use crate::draft::{Draft, Outcome};
 use crate::records::identities::SessionKeyRecord;
 use crate::records::identity_changes::NewSessionKey;
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::rows::{IdentityRow, IdentityRowId};
+use crate::rules::identities::revocations;
 
 /// Maximum duration of a session: 36 hours (AWS STS API Reference, GetSessionToken and
 /// GetFederationToken).
@@ -51,8 +53,12 @@ fn replace_except(
     if former.contains(&new.id) {
         return Err(ServiceError::internal()); // the random 128-bit ID exists already
     }
-    for id in former.into_iter().filter(|id| Some(*id) != kept) {
-        draft.delete_identity(IdentityRowId::SessionKey(id));
+    let retired: Vec<SessionKeyId> = former.into_iter().filter(|id| Some(*id) != kept).collect();
+    for id in &retired {
+        draft.delete_identity(IdentityRowId::SessionKey(*id));
+    }
+    if draft.state.format() >= OWNERSHIP_FORMAT {
+        revocations::revoke_session_keys(draft, &retired);
     }
     let row = SessionKeyRecord { id: new.id, created_at: draft.now, sealed: new.sealed.clone() };
     draft.put_identity(IdentityRow::SessionKey(Arc::new(row)))

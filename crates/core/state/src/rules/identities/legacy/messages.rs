@@ -200,11 +200,11 @@ pub(crate) fn receive_secret(
     reference: &SecretReference,
     sealed: &SealedSecret,
 ) {
-    if matches!(reference, SecretReference::AccessKey { id, .. } if draft.state.is_revoked(id)) {
+    let row = reference.row(sealed);
+    if draft.state.is_revoked_row(&row.id()) {
         return;
     }
     if may_be_home(draft.state, from) {
-        let row = reference.row(sealed);
         journal::overrule_repetition(draft, &row);
         draft.put(Row::Identity(row));
     } else {
