@@ -26,6 +26,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("failover fail-back", "--to us-east-1"),
     ("region admit", ""),
     ("region fail-back", "--to us-east-1"),
+    ("region move-identities", "--to eu-west-1"),
     ("region acknowledge", ""),
     ("region resume", ""),
     ("region end-sessions", ""),

@@ -124,6 +124,12 @@ pub struct IdentityStatus {
     pub lacks_owner: bool,
 }
 
+impl IdentityStatus {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
 /// A change of shared key properties that was lost in a forced failover.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

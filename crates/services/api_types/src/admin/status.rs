@@ -31,7 +31,7 @@ pub struct RegionStatus {
     /// The Region in which identities are changed; `None` if this Region does not know it yet.
     pub identity_home: Option<Region>,
     /// This Region's copy of the identities. Nodes of version 0.3.0 don't report it.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "IdentityStatus::is_empty")]
     pub identities: IdentityStatus,
     /// No key is deleted before this time, in milliseconds since 1970. Set after a clock was wrong
     /// or the Region was down.

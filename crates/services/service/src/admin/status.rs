@@ -139,6 +139,9 @@ impl Admin {
             disputes: state.disputes().cloned().collect(),
             home_dispute: state.home_dispute().cloned(),
             identities_lack_owner: state.identities_lack_owner(),
+            home_blocker: state
+                .home_blocker()
+                .filter(|_| state.identities().is_home(state.region())),
             weaker_regions: self.weaker_regions(),
             other_settings: self.monitoring.nodes_with_other_settings(),
             other_recovery_key: if are_files_equal { Vec::new() } else { with_unknown_key },

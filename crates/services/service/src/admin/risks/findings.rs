@@ -6,6 +6,7 @@ use meridian_consensus::OtherGroup;
 use meridian_model::{NodeId, Region};
 use meridian_state::records::groups::GroupId;
 use meridian_state::records::promotion::{Dispute, DisputeKind};
+use meridian_state::tables::identity_home::HomeBlocker;
 
 use crate::admin::node_list;
 
@@ -20,6 +21,8 @@ pub(in crate::admin) struct Findings {
     /// A Region that disagrees about the identity home.
     pub(in crate::admin) home_dispute: Option<Region>,
     pub(in crate::admin) identities_lack_owner: bool,
+    /// Why this Region refuses changes although it is the identity home.
+    pub(in crate::admin) home_blocker: Option<HomeBlocker>,
     pub(in crate::admin) weaker_regions: BTreeMap<Region, String>,
     /// The nodes whose file has a recovery key that the Region does not know.
     pub(in crate::admin) other_recovery_key: Vec<NodeId>,
@@ -100,16 +103,23 @@ impl Findings {
         Some(format!(
             "this Region and {region} disagree about the identity home, so IAM changes don't reach \
              both; run `meridian region promote --identities` with --operator in the Region whose \
-             identities you want to keep"
+             identities you want to keep. If neither has any, correct identity_home_region"
         ))
     }
 
     pub(super) fn no_home(&self) -> Option<String> {
-        self.identities_lack_owner.then(|| {
-            "identities cannot be changed, because their home was restored or removed; run \
-             `meridian region admit`, or `meridian region promote --identities` if a Region is lost"
-                .to_owned()
-        })
+        let cause = match &self.home_blocker {
+            _ if self.identities_lack_owner => "their home was restored or removed".to_owned(),
+            Some(HomeBlocker::Behind(region) | HomeBlocker::PossiblyReplaced(region)) => {
+                format!("{region} may have newer ones")
+            }
+            // These have risks of their own.
+            Some(HomeBlocker::Restored | HomeBlocker::Rival(_)) | None => return None,
+        };
+        Some(format!(
+            "identities cannot be changed, because {cause}; run `meridian region admit` after a \
+             restore, or `meridian region promote --identities` if a Region is lost"
+        ))
     }
 
     pub(super) fn other_settings(&self) -> Option<String> {
