@@ -102,10 +102,10 @@ impl ClusterSurvey {
         if home != to {
             let status = self.statuses.get(home).filter(|status| status.identities.accepts_changes);
             let status = status.ok_or_else(|| HomeError::NotServing(home.clone()))?;
-            let signed = signer.zip(status.cluster_id.as_ref()).map(|(signer, cluster_id)| {
+            let roles = signer.zip(status.cluster_id.as_ref()).map(|(signer, cluster_id)| {
                 signer.sign(cluster_id, to, &[(Role::IdentityHome, record.generation())])
             });
-            let request = HandOverIdentityHome { to: to.clone(), signed: signed.transpose()? };
+            let request = HandOverIdentityHome { to: to.clone(), signed: roles.transpose()? };
             self.client.call(Some(home), request).await?;
         }
         self.await_identity_home(to).await?;

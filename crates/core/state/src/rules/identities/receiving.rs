@@ -189,7 +189,9 @@ pub(crate) fn complete(draft: &mut Draft<'_>, from: &Region) {
     } else {
         journal::append(draft, rows.keys().cloned(), Some(&record.rank));
     }
-    rows.into_iter().for_each(|(id, row)| write_row(draft, id, row));
+    for (id, row) in rows {
+        write_row(draft, id, row);
+    }
     home::store(draft, record);
     store_report(draft, from, announced, None);
 }
