@@ -42,10 +42,10 @@ def test_a_restore_takes_five_steps_and_the_way_back_one(tmp_path):
         us.await_voters(1, 2, 3)
         for message in (single, later):
             us.assert_decrypts(message, 3)
-        assert [us.primary(key_id), us.status()["identityHome"]] == [EU, EU]
+        assert [us.primary(key_id), us.status()["identityHome"]] == [EU, US]
         assert "No Region waits" in eu.command(*ADMIT)
 
-        assert "1 primary keys and the identities" in eu.command("region", "fail-back", "--to", US)
+        assert f"1 primary keys to {US}" in eu.command("region", "fail-back", "--to", US)
         assert [us.primary(key_id), us.status()["identityHome"]] == [US, US]
         eu.assert_decrypts(us.rotate(key_id))
         assert "cannot be decoded" not in us.log() + eu.log()
