@@ -176,6 +176,18 @@ def test_the_configuration_names_only_the_first_home(tmp_path):
             eu.client("iam").create_user(UserName="bob")
 
 
+def test_a_configuration_without_the_home_does_not_replace_it(tmp_path):
+    with linked(tmp_path) as (_, eu):
+        eu.kill(1)
+        remove_section(eu, "peer_regions")
+        configure_home(eu, EU)
+        eu.start(1)
+        eu.await_output("identities cannot be changed")
+        assert error_of(lambda: eu.client("iam").create_user(UserName="early"))
+        promote(eu)
+        create_user(eu, "ann")
+
+
 def test_two_first_homes_refuse_changes_until_an_operator_chooses(tmp_path):
     us, eu = regions = initialized(tmp_path, (US, EU), 1, "")
     configure_home(eu, EU)

@@ -46,6 +46,9 @@ class OwnRegion(OwnDeployment):
             lambda: all(map(is_idle, self.status()["links"])), f"the links of {self.region}", 60
         )
 
+    def await_identity_record(self) -> None:
+        wait_until(lambda: self.status().get("identities", {}).get("record"), "the first record")
+
     def await_voters(self, *nodes: int) -> None:
         def voters() -> list[int]:
             return [it["node"] for it in self.status(nodes[0])["nodes"] if it["isVoter"]]
@@ -150,6 +153,9 @@ def started(regions: list[OwnRegion]) -> Iterator[list[OwnRegion]]:
             region.await_format(12)
         for region in regions:
             region.await_links()
+        if len(regions) > 1:
+            for region in regions:
+                region.await_identity_record()
         yield regions
     except BaseException:
         for region in regions:

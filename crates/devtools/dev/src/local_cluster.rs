@@ -14,6 +14,7 @@ use anyhow::{Context, Result, bail, ensure};
 use futures::StreamExt;
 use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
+use meridian_api_types::admin::{Administration, Operator};
 use meridian_consensus::{PeerListener, Timing};
 use meridian_deployment::RegionFiles;
 use meridian_deployment::certificates::{cluster_id, load_or_make_ca};
@@ -317,6 +318,25 @@ impl LocalCluster {
         }
     }
 
+    /// Promotes the identities if this start has left out their home Region.
+    async fn replace_absent_home(&self) {
+        let mut nodes = self.nodes.values();
+        let Some(node) = nodes.find(|node| node.name().region == self.identity_home) else {
+            return;
+        };
+        let services = node.services();
+        let regions = services.node.cluster_regions().regions;
+        if services.node.known_home().is_none_or(|(_, home)| regions.contains(&home)) {
+            return;
+        }
+        let operator = Operator { name: "meridian dev".to_owned(), source: None };
+        if let Err(error) =
+            services.admin.administer(operator, Administration::MoveIdentityHome).await
+        {
+            tracing::warn!(%error, "the identity home is not running, and could not be replaced");
+        }
+    }
+
     /// Waits like [`Self::wait_ready`], and until the Regions use the newest format. Lets new
     /// leaders do their first work at once, instead of at their next interval.
     ///
@@ -330,6 +350,7 @@ impl LocalCluster {
             self.wait_ready(Duration::ZERO).await?; // names the nodes
             bail!("the Regions were not prepared within {limit:?}");
         }
+        self.replace_absent_home().await;
         // Not an error: links may be slow on purpose, and only sessions need the key.
         let _ = tokio::time::timeout(SESSION_KEY_WAIT, self.wait_for_session_keys()).await;
         Ok(())

@@ -197,13 +197,6 @@ impl Record {
             && self.ranks().is_sorted_by_key(|end| end.term.generation)
     }
 
-    /// Returns whether only one Region has ever been the owner.
-    #[must_use]
-    pub fn has_never_moved(&self) -> bool {
-        self.generation() == 0
-            && self.history.iter().all(|end| end.term.owner.region == self.owner().region)
-    }
-
     fn may_have_passed_on(&self, region: &Region) -> bool {
         let mut ended = self.history.iter().filter(|end| end.term.generation == self.generation());
         ended.clone().count() == HISTORY_MAX || ended.any(|end| end.term.owner.region == *region)

@@ -54,9 +54,8 @@ impl RegionState {
         Some(HomeView::Legacy(ForcedHome { generation: self.generation(Role::IdentityHome), home }))
     }
 
-    /// Returns the identity home under this configuration. The configuration names the first home.
-    /// It can replace that home only if it also takes it out of the cluster, and only with a Region
-    /// that has had the chance to receive the identities.
+    /// Returns the identity home under this configuration, which names only the first home. Before
+    /// the first record, it can also replace a home that it takes out of the cluster.
     #[must_use]
     pub fn identity_home<'a>(&'a self, configured: &'a ClusterRegions) -> &'a Region {
         let Some(known) = self.identities().regions() else {
@@ -64,12 +63,9 @@ impl RegionState {
         };
         let is_replaced =
             !configured.regions.contains(&known.home) && known.regions.contains(&configured.home);
-        let follows_configuration = match self.identity_record() {
-            Some(record) => {
-                is_replaced && record.has_never_moved() && configured.home == *self.region()
-            }
-            None => self.forced_home().is_none() && (is_replaced || !self.has_identities()),
-        };
+        let follows_configuration = self.identity_record().is_none()
+            && self.forced_home().is_none()
+            && (is_replaced || !self.has_identities());
         if follows_configuration { &configured.home } else { &known.home }
     }
 

@@ -162,7 +162,7 @@ fn may_switch(state: &RegionState) -> bool {
     state.other_regions().all(|region| view_of(region) == own.as_ref())
 }
 
-pub(super) fn begin_term(draft: &mut Draft<'_>, record: &Record) {
+fn begin_term(draft: &mut Draft<'_>, record: &Record) {
     // After a restore has changed rows, the other Regions need the whole copy. They fetch it.
     // That includes rows which a restored Region has passed on while there was no owner.
     if journal::has_repetitions(draft.state) {

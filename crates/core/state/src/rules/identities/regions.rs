@@ -9,7 +9,6 @@ use crate::draft::{CommandResult, Draft};
 use crate::records::identities::ClusterRegions;
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::rows::{IdentityRow, Row};
-use crate::rules::identities::home::begin_term;
 use crate::rules::identities::{legacy, revocations};
 use crate::tables::region_state::RegionState;
 
@@ -51,10 +50,6 @@ pub(super) fn set(
     let row = Arc::new(ClusterRegions { home: home.clone(), regions: regions.clone() });
     if known.as_ref() == Some(&row) {
         return CommandResult::Nothing;
-    }
-    if let Some(record) = state.identity_record().filter(|record| record.owner().region != *home) {
-        let generation = state.home_generation_to_promote(draft.now);
-        begin_term(draft, &record.promoted(generation, state.as_owner()));
     }
     draft.put(Row::Identity(IdentityRow::Regions(Arc::clone(&row))));
     let is_new = |region: &&Region| known.as_ref().is_none_or(|it| !it.regions.contains(*region));
