@@ -193,10 +193,13 @@ def test_two_first_homes_refuse_changes_until_an_operator_chooses(tmp_path):
     configure_home(eu, EU)
     try:
         us.start(1)
+        us.await_format(15)
+        promote(us, fails="would change nothing")
         eu.spawn(1)
         for region in regions:
             region.await_output("disagree about the identity home")
         assert error_of(lambda: us.client("iam").create_user(UserName="early"))
+        promote(eu, fails="has not received the identities")
         promote(us)
         create_user(us, "ann")
         await_users(regions, "ann")

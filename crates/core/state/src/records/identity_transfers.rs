@@ -27,6 +27,15 @@ impl HomeView {
         }
     }
 
+    /// Returns the home.
+    #[must_use]
+    pub const fn home(&self) -> &Region {
+        match self {
+            Self::Legacy(known) => &known.home,
+            Self::Record(record) => &record.owner().region,
+        }
+    }
+
     /// Returns the generation of the home.
     #[must_use]
     pub const fn generation(&self) -> u32 {
@@ -46,6 +55,8 @@ pub struct Report {
     pub groups: Groups,
     /// The last of the receiver's messages that the sender had applied.
     pub applied: u64,
+    /// The number of users, roles and access keys in its copy, before any change that follows.
+    pub size: u64,
 }
 
 /// Why a report is sent. New variants go to the end: the position is part of the encoding.

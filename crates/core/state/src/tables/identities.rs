@@ -480,6 +480,11 @@ impl IdentityTable {
         self.counts.get(&(account, kind)).copied().unwrap_or_default()
     }
 
+    /// Returns the number of users, roles and access keys.
+    pub(crate) fn size(&self) -> u64 {
+        (self.tables.users.len() + self.tables.roles.len() + self.tables.access_keys.len()) as u64
+    }
+
     /// Returns the row with this ID.
     pub(crate) fn row(&self, id: &IdentityRowId) -> Option<IdentityRow> {
         self.tables.get(id)

@@ -244,7 +244,8 @@ impl RegionState {
     }
 
     /// Returns whether every Region is known to read records.
-    pub(crate) fn all_read_records(&self) -> bool {
+    #[must_use]
+    pub fn all_read_records(&self) -> bool {
         let have_all_reported = self.other_regions().next().is_some()
             && self.other_regions().all(|region| self.identity_report(region).is_some());
         self.identity_record().is_some()
@@ -278,7 +279,19 @@ impl RegionState {
     pub fn has_received_identities(&self) -> bool {
         let is_false_home =
             self.identities().is_home(self.region()) && self.reported_records().next().is_some();
-        self.identity_record().is_some() || (self.has_identities() && !is_false_home)
+        self.identity_record().is_some()
+            || (self.has_identities() && !is_false_home && !self.has_larger_rival())
+    }
+
+    /// Copies from two first homes have no common history, so only their size shows which one the
+    /// cluster has been using.
+    fn has_larger_rival(&self) -> bool {
+        let mut reports = self.other_regions().filter_map(|region| self.identity_report(region));
+        self.forced_home().is_none()
+            && reports.any(|report| {
+                !self.identities().is_home(report.view.home())
+                    && report.size > self.identities().size()
+            })
     }
 
     /// Returns whether this Region has to assume that its identities are newer than those of a
@@ -287,7 +300,7 @@ impl RegionState {
     pub fn outdates_identities_of(&self, restored: &Region) -> bool {
         self.identity_record().is_none()
             && !self.awaits(restored)
-            && (self.format() < OWNERSHIP_FORMAT || self.has_identities())
+            && (self.format() < OWNERSHIP_FORMAT || self.has_received_identities())
     }
 
     fn has_identities(&self) -> bool {

@@ -196,8 +196,12 @@ fn signed_promotions_stop_forged_transfers() {
             record.promoted(u32::MAX - 1, forger),
         ] {
             world.groups[EU] = victim.clone();
-            let report =
-                Report { view: HomeView::Record(forged), groups: Groups::new(), applied: 0 };
+            let report = Report {
+                view: HomeView::Record(forged),
+                groups: Groups::new(),
+                applied: 0,
+                size: 0,
+            };
             let purpose = Purpose::Transfer(Transfer::Whole { recent: Vec::new() });
             for message in
                 [Message::IdentityReport(Box::new((report, purpose))), Message::IdentitiesComplete]

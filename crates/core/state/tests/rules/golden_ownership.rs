@@ -30,6 +30,7 @@ fn report() -> Report {
     Report {
         view: HomeView::Record(record()),
         groups: Groups::from([(region(EU), GROUP)]),
+        size: 3,
         applied: 9,
     }
 }

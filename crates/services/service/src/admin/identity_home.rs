@@ -29,6 +29,14 @@ impl Admin {
         let state = self.node.state();
         require_identities(&state)?;
         let home = state.region().clone();
+        let is_configured_home = state.identities().is_home(&home) && state.forced_home().is_none();
+        if is_configured_home && !state.all_read_records() && !may_have_newer.is_empty() {
+            return Err(invalid(format!(
+                "{home} is configured as the identity home, and a promotion would change nothing. \
+                 Check its links to the other Regions with `meridian status`."
+            ))
+            .into());
+        }
         self.node.commit(Op::MoveIdentityHome { to: home.clone() }).await?;
         Ok(Response::IdentityHome(IdentityHome { home, may_have_newer }))
     }

@@ -84,7 +84,11 @@ fn send_view(draft: &mut Draft<'_>, to: &Region, view: HomeView, purpose: Purpos
         draft.send_signed_promotions_of(to, Role::IdentityHome, view.generation());
     }
     let applied = draft.cursor(to).last_applied;
-    draft.send(to, Report { view, groups: state.accepted_groups(), applied }.into_message(purpose));
+    let size = state.identities().size();
+    draft.send(
+        to,
+        Report { view, groups: state.accepted_groups(), applied, size }.into_message(purpose),
+    );
 }
 
 /// Announces to all Regions the rows that turn `former` into `changed`.
