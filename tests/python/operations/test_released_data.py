@@ -115,7 +115,10 @@ def test_the_backup_is_restored(regions, stored, known):
     backup, key = stored / "backup", f"--recovery-key={regions.folder}/recovery.key"
     meridian("backup", "verify", backup, key, f"--root-key={regions.file(EU, 'root.key')}")
     meridian("node", "restore", backup, regions.config(EU), key, "--yes")
-    regions.start(EU)
+    regions.spawn(EU)
+    first = wait_until(lambda: run("status", "--json", regions.socket(EU)).stdout, "the node")
+    assert json.loads(first)[0]["format"] >= 15, "it starts with the rules of the backup"
+    regions.await_ready(EU)
     assert_regional_keys_work(regions.client(EU), known)
     assert_replica_and_permissions_work(regions, known)
 

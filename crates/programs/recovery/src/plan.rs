@@ -8,6 +8,7 @@ use meridian_crypto::{RootKey, WrappedDomainKey};
 use meridian_model::{KeyState, Region, Timestamp};
 use meridian_node::config::{NodeConfig, SealSection};
 use meridian_state::RegionState;
+use meridian_state::records::command::{COMMAND_FORMAT, Command, Op};
 use meridian_state::records::quorum::Action;
 use meridian_state::records::recovery::RestorePlan;
 use meridian_storage::Survivor;
@@ -273,6 +274,14 @@ impl Plan {
             missing_changes,
             expected_nodes: preview.expected_nodes,
         };
+        // The new group starts with this node alone. It would raise the format a moment after its
+        // start, and would follow the backup's weaker rules until then.
+        if state.format() < COMMAND_FORMAT {
+            meridian_state::apply(
+                &mut state,
+                &Command { at: now, op: Op::RaiseFormat(COMMAND_FORMAT) },
+            );
+        }
         meridian_state::restore(&mut state, plan);
         state
     }
