@@ -226,6 +226,21 @@ def test_a_planned_move_can_go_anywhere_and_back(tmp_path, admin):
         await_users(regions, US, EU, WEST)
 
 
+def test_a_backup_from_between_two_signed_moves_is_admitted(tmp_path):
+    with linked(tmp_path, admin=SIGNED) as (us, eu):
+        key = ann_with_key(us, eu)
+        us.command("region", "move-identities", f"--to={EU}", operator(us))
+        backup = eu.backup("backup")
+        us.command("region", "move-identities", f"--to={US}", operator(us))
+        deactivate(us, key)
+        eu.lose(1)
+        eu.restore(backup)
+        eu.start(1)
+        eu.command("region", "admit", "--yes", operator(us))
+        assert not eu.accepts(key)
+        us.client("iam").create_user(UserName="later")
+
+
 def test_a_former_owner_asks_before_it_accepts_a_change(tmp_path):
     with linked(tmp_path) as (us, eu):
         key_id = us.share_key(eu)

@@ -62,7 +62,12 @@ impl Arguments {
         let mut text: String = plan.iter().map(|step| line(step, true)).collect();
         text.extend(cluster.compare_identities(None).as_ref().map(super::identities::describe));
         let successor = cluster.successor_of_identity_home();
-        text.extend(successor.map(|region| format!("{region} will become the identity home.\n")));
+        let condition =
+            if cluster.unavailable.is_empty() { "" } else { ", if all admissions succeed" };
+        text.extend(
+            successor
+                .map(|region| format!("{region} will be promoted to identity home{condition}.\n")),
+        );
         if self.dry_run {
             return Output::new(&plan, text + "Nothing was changed.\n");
         }

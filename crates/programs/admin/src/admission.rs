@@ -98,9 +98,9 @@ fn must_take_home(status: &RegionStatus, restored: &Region) -> bool {
 }
 
 impl ClusterSurvey {
-    /// Returns the Region that an admission has to make the identity home. A restored home normally
-    /// fetches the newest copy and carries on, but one that requires signatures accepts no copy
-    /// that an operator hasn't vouched for.
+    /// Returns the Region whose identities an admission has to promote. Normally there is none,
+    /// because Regions fetch the newest copy themselves. But a Region that requires signatures
+    /// accepts no copy that an operator hasn't vouched for.
     #[must_use]
     pub fn successor_of_identity_home(&self) -> Option<&Region> {
         let (holder, newest) = self.newest_identities()?;
@@ -111,7 +111,12 @@ impl ClusterSurvey {
             && !home.identities.accepts_changes
             && home.region != *holder
             && !is_trusted;
-        is_stuck.then_some(holder)
+        // Its backup is from before the identities returned to a former home.
+        let distrusts_home = |status: &RegionStatus| {
+            status.quorum.requires_signatures
+                && record_of(status).is_some_and(|own| !own.trusts(&home.region, newest, true))
+        };
+        (is_stuck || self.statuses.values().any(distrusts_home)).then_some(holder)
     }
 }
 

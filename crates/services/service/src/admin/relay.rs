@@ -119,6 +119,13 @@ impl Admin {
                 named.map(drop).ok_or_else(|| not_shown(restored))
             }
             Administration::MoveIdentityHome if self.node.state().identities_lack_owner() => Ok(()),
+            // An operator signs for the current home again.
+            Administration::MoveIdentityHome
+                if self.node.state().owns_identities()
+                    && self.node.state().requires_signed_promotions() =>
+            {
+                Ok(())
+            }
             Administration::MoveIdentityHome => {
                 let known = self.node.state().identities().regions().cloned();
                 self.require_waiting(&known.ok_or_else(not_relayed)?.home).await
