@@ -83,6 +83,7 @@ def test_a_recovered_home_keeps_the_changes_that_no_other_region_has(tmp_path):
         meridian("node", "recover", us.config(), "--yes")
         us.start(1)
         assert error_of(lambda: us.client("iam").create_user(UserName="early"))
+        promote(us, "--dry-run", fails="region admit")
         eu.start(1)
 
         assert f"newest identities are in {US}." in eu.command("region", "admit", "--yes")
@@ -128,8 +129,11 @@ def test_a_promotion_fetches_the_newest_copy_and_the_rest_is_listed(tmp_path):
         us.kill(1)
         west.start(1)
         eu.start(1)
-        assert f"{WEST}, not counting {US}" in promote(eu, "--dry-run")
-        assert f"only {US} had" in promote(eu)
+        assert "Add --identities" in eu.command(
+            "region", "promote", f"--region={EU}", f"--from={US}", "--dry-run"
+        )
+        assert f"{WEST}. {US} could not" in promote(eu, "--dry-run")
+        assert f"changes in {US} are discarded" in promote(eu)
         create_user(eu, "bob")
 
         us.start(1)

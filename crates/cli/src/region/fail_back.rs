@@ -35,6 +35,14 @@ impl Arguments {
         if results.is_empty() {
             text = format!("No Region has a role that was taken from {to}.\n");
         }
+        let home = cluster.statuses.get(&to).and_then(|status| status.identity_home.as_ref());
+        let returns_home = results.iter().any(|returned| returned.identities);
+        if let Some(home) = home.filter(|home| **home != to && !returns_home) {
+            let _ = writeln!(
+                text,
+                "The identity home remains {home}; `meridian region move-identities` moves it."
+            );
+        }
         for (region, status) in &cluster.statuses {
             for key_id in status.recovery.missing_replicas.get(&to).into_iter().flatten() {
                 let _ = writeln!(text, "{to} lacks {key_id}: call ReplicateKey in {region}.");

@@ -52,7 +52,7 @@ pub(super) fn describe(comparison: &IdentityComparison) -> String {
     let IdentityComparison { newest_in, would_lose, unknown } = comparison;
     let mut text = format!("The newest identities are in {}", names(newest_in));
     if !unknown.is_empty() {
-        let _ = write!(text, ", not counting {}, which could not be compared", names(unknown));
+        let _ = write!(text, ". {} could not be compared, and may have newer ones", names(unknown));
     }
     text += ".\n";
     for (region, count) in would_lose {

@@ -68,6 +68,22 @@ struct Report {
 }
 
 impl Selection {
+    /// Warns if the identities are left in the lost Region, or taken from one that is running.
+    fn warning_about_home(&self, status: &RegionStatus) -> Option<String> {
+        let home = status.identity_home.as_ref()?;
+        let link = status.links.iter().find(|link| link.peer == *home)?;
+        let is_connected = link.outgoing.connected && link.incoming.connected;
+        if self.identities && is_connected {
+            return Some(format!(
+                "Warning: the identity home {home} is connected. `meridian region \
+                 move-identities` moves it without losing changes.\n"
+            ));
+        }
+        (!self.identities && !is_connected && self.from.as_ref() == Some(home)).then(|| {
+            format!("Warning: {home} is also the identity home. Add --identities to replace it.\n")
+        })
+    }
+
     /// Returns `None` if nothing is selected.
     fn promotion(&self, region: &Region) -> Option<Promotion> {
         let keys = match (&self.key_id[..], &self.from, self.all) {
@@ -127,6 +143,17 @@ impl Arguments {
             !cluster.statuses.get(region).is_some_and(|status| status.identities.is_missing),
             "{region} has not received the identities yet; promote a Region that has them"
         );
+        let is_restored = |status: &RegionStatus| !status.recovery.awaited.is_empty();
+        let awaits_admission = cluster.statuses.get(region).is_some_and(|own| {
+            own.links.iter().any(|link| own.recovery.awaited.contains(&link.peer))
+        });
+        let are_all_restored =
+            cluster.unavailable.is_empty() && cluster.statuses.values().all(is_restored);
+        ensure!(
+            !awaits_admission || are_all_restored,
+            "{region} was restored, and other Regions may have newer data; run `meridian region \
+             admit` first"
+        );
         Ok(cluster.compare_identities(Some(region)))
     }
 
@@ -145,6 +172,7 @@ impl Arguments {
         if let Some(lost) = &self.selection.from {
             check_lost_region(&status, lost)?;
         }
+        print_stderr(&self.selection.warning_about_home(&status).unwrap_or_default());
         if status.failover.is_some_and(|it| it.plan.is_some() || !it.standby_for.is_empty()) {
             print_stderr(
                 "Warning: a forced promotion ends the guarantees of automatic failover. If the \
@@ -244,7 +272,7 @@ fn summary(outcome: &PromotionOutcome, region: &Region, dry_run: bool) -> String
     if !outcome.may_have_newer_identities.is_empty() {
         let _ = writeln!(
             text,
-            "Identity changes that only {} had are discarded; see `meridian region lost-changes` \
+            "Any newer identity changes in {} are discarded; see `meridian region lost-changes` \
              there.",
             status::names(&outcome.may_have_newer_identities)
         );

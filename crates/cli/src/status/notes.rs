@@ -130,7 +130,7 @@ fn losses(text: &mut String, keys: &Listed<LostKeyChange>, identities: &Listed<L
     listed(text, "shared changes that forced failovers have lost", keys, |lost| {
         format!("{} (epoch {}): {}", lost.key_id, Epoch(lost.epoch), lost.what)
     });
-    let what = "changes of identities that a forced change of their home Region has lost";
+    let what = "IAM changes that were undone";
     listed(text, what, identities, |lost| format!("{}: {}", lost.identity, lost.what));
 }
 

@@ -42,7 +42,7 @@ pub enum HomeError {
     #[error("the identities can be moved once all Regions run 0.4.0 and have reached their home")]
     NoRecord,
     /// The home is down, or refuses changes.
-    #[error("the identity home {0} does not accept changes; see `meridian status`")]
+    #[error("the identity home {0} is unreachable or refuses changes; see `meridian status`")]
     NotServing(Region),
     /// A Region has not taken the new record.
     #[error("{0} does not have the newest identities yet; see `meridian status` there")]
