@@ -131,7 +131,12 @@ pub async fn settle_identities(
     signer: Option<Signer<'_>>,
 ) -> Result<Option<Region>, HomeError> {
     let cluster = ClusterSurvey::survey(&planned.client, Some(&planned.entry)).await?;
-    let Some((_, newest)) = cluster.newest_identities() else { return Ok(None) };
+    let Some((_, newest)) = cluster.newest_identities() else {
+        let admitted =
+            cluster.statuses.values().filter(|status| status.recovery.awaited.is_empty());
+        let homes: BTreeSet<_> = admitted.map(|status| &status.identity_home).collect();
+        return if homes.len() > 1 { Err(HomeError::Disputed) } else { Ok(None) };
+    };
     let mut home = &newest.owner().region;
     if !cluster.statuses.get(home).is_some_and(|status| status.recovery.awaited.is_empty()) {
         return Err(HomeError::NotServing(home.clone()));

@@ -44,6 +44,9 @@ pub enum HomeError {
     /// The home is down, or refuses changes.
     #[error("the identity home {0} is unreachable or refuses changes; see `meridian status`")]
     NotServing(Region),
+    /// Regions without a record follow different homes.
+    #[error("there is more than one identity home; see `meridian status`")]
+    Disputed,
     /// A Region has not taken the new record.
     #[error("{0} does not have the newest identities yet; see `meridian status` there")]
     NotFollowed(Region),
