@@ -322,14 +322,16 @@ pub(crate) fn follow_announcement(
     if may_name_others && &announced.primary != from {
         request_resync(draft, key, &announced.primary);
     }
-    if key.state == KeyState::Updating && draft.state.requires_signed_promotions() {
+    let announces =
+        draft.state.format() >= OWNERSHIP_FORMAT || draft.state.requires_signed_promotions();
+    if key.state == KeyState::Updating && announces {
         announce_successor(draft, from, &followed);
     }
     draft.put_key(followed);
 }
 
 /// Announces the new primary to the Regions that accept this announcement only from the former
-/// primary.
+/// primary, because they require signatures or don't know the new one as a member yet.
 fn announce_successor(draft: &mut Draft<'_>, from: &Region, followed: &KeyRecord) {
     let Some(set) = &followed.multi_region else { return };
     let here = draft.state.region().clone();
