@@ -91,7 +91,7 @@ pub(crate) async fn restore(arguments: &RestoreArguments, console: Console) -> R
         trails.own = None; // that of another cluster than the backup's
     }
     let group = NewGroup::restore(&config, request, arguments.replace_data, &trails).await?;
-    start(group, &arguments.node, &config, false, console).await
+    Box::pin(start(group, &arguments.node, &config, false, console)).await
 }
 
 pub(crate) async fn recover(arguments: &RecoverArguments, console: Console) -> Result<Output> {
@@ -112,7 +112,7 @@ pub(crate) async fn recover(arguments: &RecoverArguments, console: Console) -> R
     }
     progress("Reading the data of this node");
     let group = NewGroup::recover(&config, &node.trails(&config)).await?;
-    start(group, node, &config, *restart, console).await
+    Box::pin(start(group, node, &config, *restart, console)).await
 }
 
 /// Makes a running node close its data. It starts again when the maintenance ends.
