@@ -322,9 +322,9 @@ pub(crate) fn follow_announcement(
     if may_name_others && &announced.primary != from {
         request_resync(draft, key, &announced.primary);
     }
-    let announces =
+    let tells_others =
         draft.state.format() >= OWNERSHIP_FORMAT || draft.state.requires_signed_promotions();
-    if key.state == KeyState::Updating && announces {
+    if key.state == KeyState::Updating && tells_others {
         announce_successor(draft, from, &followed);
     }
     draft.put_key(followed);
