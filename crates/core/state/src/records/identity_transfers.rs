@@ -119,7 +119,6 @@ pub struct JournalEntry {
     pub number: u64,
     /// The row.
     pub id: IdentityRowId,
-    /// The rank with which the change came here. `None` if a restore has deactivated this access
-    /// key, and no term includes that yet.
-    pub rank: Option<Rank>,
+    /// The rank with which the change came here.
+    pub rank: Rank,
 }

@@ -1,20 +1,74 @@
-//! Deleted access keys and retired session keys, which every Region remembers.
+//! Withdrawals of access that every Region remembers, whichever copy of the identities it has.
+//!
+//! Each has a name in the form of an access key ID, so that every released version can store it and
+//! pass it on. All but the first take effect from storage format 15.
+//!
+//! | name | meaning |
+//! |---|---|
+//! | an access key's ID | The access key is deleted. |
+//! | a user's or role's unique ID | The user or role is deleted. |
+//! | `SESSIONKEY`, ID | The session key is retired. |
+//! | `SESSIONSBEFORE`, time | All older session keys are retired. |
+//! | `STATUS`, ID, time, `I` | A restore has repeated the access key's deactivation. |
+//! | `STATUS`, ID, time, `A` | The access key was activated, which lifts earlier deactivations. |
 
 use meridian_crypto::SessionKeyId;
-use meridian_model::{AccessKeyId, Timestamp};
+use meridian_model::{AccessKeyId, Timestamp, UniqueId};
 use serde::{Deserialize, Serialize};
 
-/// The deletion of a key. IDs are never used again, so it is final.
+use crate::records::identities::AccessKeyStatus;
+
+/// One entry in a set that merges in any order. IDs are never used again, so a deletion is final.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Revocation {
-    /// The time of the deletion. The oldest revocations are dropped first.
+    /// The time of the change. The oldest revocations are dropped first.
     pub at: Timestamp,
-    /// The access key, or the name that stands for a session key.
+    /// The name, which says what is revoked.
     pub id: AccessKeyId,
 }
 
-/// Returns the name under which a session key is revoked. It has the form of an access key ID, so
-/// that every released version can store it and pass it on.
+pub(crate) fn name_of_principal(id: &UniqueId) -> AccessKeyId {
+    id.as_str().parse().expect("16 to 128 letters and digits")
+}
+
 pub(crate) fn name_of_session_key(id: SessionKeyId) -> AccessKeyId {
     format!("SESSIONKEY{id}").parse().expect("42 letters and digits")
+}
+
+pub(crate) fn name_of_session_cutoff(at: Timestamp) -> AccessKeyId {
+    format!("SESSIONSBEFORE{:020}", at.as_millis()).parse().expect("34 letters and digits")
+}
+
+/// The status that an access key was given at some time.
+#[derive(Clone, Copy)]
+pub(crate) struct StatusMark {
+    pub(crate) at: Timestamp,
+    pub(crate) status: AccessKeyStatus,
+}
+
+impl StatusMark {
+    /// The names for one key sort by time, and a deactivation wins a tie.
+    pub(crate) fn name(self, key: &AccessKeyId) -> AccessKeyId {
+        let letter = match self.status {
+            AccessKeyStatus::Active => 'A',
+            AccessKeyStatus::Inactive => 'I',
+        };
+        let name = format!("STATUS{:.101}{:020}{letter}", key.as_str(), self.at.as_millis());
+        name.parse().expect("at most 128 letters and digits")
+    }
+
+    pub(crate) fn from_name(name: &AccessKeyId) -> Option<Self> {
+        let rest = name.as_str().strip_prefix("STATUS")?;
+        let (millis, letter) = rest[rest.len().checked_sub(21)?..].split_at(20);
+        let status = match letter {
+            "A" => AccessKeyStatus::Active,
+            "I" => AccessKeyStatus::Inactive,
+            _ => return None,
+        };
+        Some(Self { at: Timestamp::from_millis(millis.parse().ok()?), status })
+    }
+
+    pub(crate) fn deactivates(self) -> bool {
+        self.status == AccessKeyStatus::Inactive
+    }
 }

@@ -41,7 +41,7 @@ pub(crate) fn raise_format(draft: &mut Draft<'_>, format: u8) -> CommandResult {
     }
     let state = draft.state;
     if format >= OWNERSHIP_FORMAT {
-        revocations::delete_session_keys(draft, &[]);
+        revocations::enforce_all(draft);
     }
     if format >= SAFEGUARD_FORMAT && !state.has_safeguards() {
         groups::name_this_group(draft);

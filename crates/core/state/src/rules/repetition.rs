@@ -2,21 +2,21 @@
 //!
 //! They were authorized and approved when they were first made. Nothing is sent to other Regions,
 //! because the restore that follows empties all outboxes.
+//!
+//! Changes to identities become [`revocations`], so they hold whichever copy turns out to be the
+//! newest. For these, the time of the draft must not be earlier than the original change.
 
-use std::sync::Arc;
-
-use meridian_model::{AccessKeyId, KeyId, KeyState, ServiceError};
+use meridian_model::{KeyId, KeyState, ServiceError};
 
 use crate::draft::Draft;
-use crate::records::identities::{AccessKeyRecord, AccessKeyStatus};
 use crate::records::recovery::Repetition;
-use crate::records::revocations::Revocation;
-use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
-use crate::rules::identities::{journal, revocations};
+use crate::records::revocations::{name_of_session_cutoff, name_of_session_key};
+use crate::records::rows::Row;
+use crate::rules::identities::revocations;
 use crate::rules::recovery::WINDOW_DAYS;
 use crate::rules::{deletion, grants, keys};
 
-/// Changes nothing if the state has the change already, or lacks its object.
+/// Changes nothing if the state has the change already, or lacks its key or grant.
 pub(crate) fn repeat(draft: &mut Draft<'_>, repetition: &Repetition) -> Result<(), ServiceError> {
     let state = draft.state;
     let is_pending = |key_id: KeyId| state.key(key_id).map(|key| key.deletion.is_some());
@@ -41,23 +41,12 @@ pub(crate) fn repeat(draft: &mut Draft<'_>, repetition: &Repetition) -> Result<(
                 grants::end(draft, key_id, grant_id)?;
             }
         }
-        Repetition::DeleteAccessKey(ref id) => {
-            // Another Region may have the access key, even if the backup lacks it.
-            revocations::keep(draft, &[Revocation { at: draft.now, id: id.clone() }]);
-            if state.identities().access_key(id.as_str()).is_some() {
-                delete_identity(draft, IdentityRowId::AccessKey(id.clone()));
-            }
-        }
-        Repetition::DeactivateAccessKey(ref id) => {
-            deactivate(draft, id);
-            // Another Region may have a copy that is newer than the backup, but lacks this.
-            journal::append(draft, [IdentityRowId::AccessKey(id.clone())], None);
-        }
+        Repetition::DeleteAccessKey(ref id) => revocations::repeat(draft, [id.clone()]),
+        Repetition::DeactivateAccessKey(ref id) => revocations::repeat_deactivation(draft, id),
         Repetition::EndSessions => {
-            let ids: Vec<_> = state.identities().session_keys().map(|key| key.id).collect();
-            let retired = revocations::of_session_keys(&ids, draft.now);
-            revocations::keep(draft, &retired);
-            revocations::delete_session_keys(draft, &retired);
+            // The keys in the backup are retired whatever the clocks say.
+            let known = state.identities().session_keys().map(|key| name_of_session_key(key.id));
+            revocations::repeat(draft, known.chain([name_of_session_cutoff(draft.now)]));
         }
         Repetition::EndSessionsHere(until) => {
             revocations::end_sessions(draft, until);
@@ -84,17 +73,4 @@ const fn is_or_becomes_enabled(state: KeyState) -> bool {
         | KeyState::PendingDeletion
         | KeyState::PendingReplicaDeletion => false,
     }
-}
-
-fn deactivate(draft: &mut Draft<'_>, id: &AccessKeyId) {
-    let found = draft.state.identities().access_key(id.as_str());
-    if let Some(row) = found.filter(|row| row.status == AccessKeyStatus::Active) {
-        let row =
-            AccessKeyRecord { status: AccessKeyStatus::Inactive, ..AccessKeyRecord::clone(row) };
-        draft.put(Row::Identity(IdentityRow::AccessKey(Arc::new(row))));
-    }
-}
-
-fn delete_identity(draft: &mut Draft<'_>, id: IdentityRowId) {
-    draft.changes.push(Change::Delete(RowId::Identity(id)));
 }

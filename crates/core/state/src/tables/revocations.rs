@@ -1,15 +1,23 @@
-//! Deleted access keys and ended sessions.
+//! Revocations, their effect on identities, and ended sessions.
+
+use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use meridian_model::{AccessKeyId, Region, Timestamp};
+use meridian_model::{AccessKeyId, Region, Timestamp, UniqueId};
 
+use crate::records::identities::AccessKeyStatus;
 use crate::records::ownership::OWNERSHIP_FORMAT;
-use crate::records::revocations::{Revocation, name_of_session_key};
-use crate::records::rows::IdentityRowId;
+use crate::records::revocations::{
+    Revocation, StatusMark, name_of_session_cutoff, name_of_session_key,
+};
+use crate::records::rows::IdentityRow;
 use crate::tables::region_state::RegionState;
 use crate::tables::storage::{Rows, Table};
 
-/// Revocations by their access key, and by their age.
+const EARLIEST: Timestamp = Timestamp::from_millis(0);
+const LATEST: Timestamp = Timestamp::from_millis(u64::MAX);
+
+/// Revocations by name and by age.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RevocationTable {
     rows: OrdMap<AccessKeyId, Revocation>,
@@ -41,7 +49,71 @@ impl Table for RevocationTable {
     }
 }
 
+impl RevocationTable {
+    /// Returns the table as it will be once `new` is committed.
+    pub(crate) fn with(&self, new: &[Revocation]) -> Self {
+        let mut table = self.clone();
+        for revocation in new {
+            table.put(revocation.id.clone(), revocation.clone());
+        }
+        table
+    }
+
+    /// Returns what the revocations leave of a row. Group memberships and policies are part of a
+    /// user's or role's row, so they disappear with it.
+    pub(crate) fn restrict(&self, mut row: IdentityRow) -> Option<IdentityRow> {
+        let is_deleted = |id: &UniqueId| self.rows.contains_key(id.as_str());
+        let is_revoked = match &mut row {
+            IdentityRow::User(user) => is_deleted(&user.id),
+            IdentityRow::Role(role) => is_deleted(&role.id),
+            IdentityRow::AccessKey(key) => {
+                if self.last_mark(&key.id).is_some_and(StatusMark::deactivates) {
+                    Arc::make_mut(key).status = AccessKeyStatus::Inactive;
+                }
+                self.rows.contains_key(&key.id) || key.user.as_ref().is_some_and(is_deleted)
+            }
+            IdentityRow::SessionKey(key) => {
+                self.rows.contains_key(&name_of_session_key(key.id))
+                    || key.created_at < self.session_cutoff()
+            }
+            IdentityRow::InstanceProfile(profile) => {
+                if profile.role.as_ref().is_some_and(is_deleted) {
+                    Arc::make_mut(profile).role = None;
+                }
+                false
+            }
+            IdentityRow::Regions(_)
+            | IdentityRow::Group(_)
+            | IdentityRow::Policy(_)
+            | IdentityRow::PolicyVersion(_)
+            | IdentityRow::AccountAlias(_)
+            | IdentityRow::OidcProvider(_) => false,
+        };
+        (!is_revoked).then_some(row)
+    }
+
+    pub(crate) fn last_mark(&self, key: &AccessKeyId) -> Option<StatusMark> {
+        let first = StatusMark { at: EARLIEST, status: AccessKeyStatus::Active }.name(key);
+        let last = StatusMark { at: LATEST, status: AccessKeyStatus::Inactive }.name(key);
+        // The range can include keys whose ID begins with this one.
+        let len = first.as_str().len();
+        let names = self.rows.range(first..=last).rev().map(|(name, _)| name);
+        names.filter(|name| name.as_str().len() == len).find_map(StatusMark::from_name)
+    }
+
+    /// Returns the time before which all session keys are retired. It isn't read from the name,
+    /// where another Region could put a time in the future.
+    pub(crate) fn session_cutoff(&self) -> Timestamp {
+        let names = name_of_session_cutoff(EARLIEST)..=name_of_session_cutoff(LATEST);
+        self.rows.range(names).map(|(_, cutoff)| cutoff.at).max().unwrap_or(EARLIEST)
+    }
+}
+
 impl RegionState {
+    pub(crate) fn revocation_table(&self) -> &RevocationTable {
+        &self.tables.revocations
+    }
+
     /// Returns the revocations, the oldest first.
     #[must_use]
     pub fn revocations(&self) -> impl ExactSizeIterator<Item = &Revocation> {
@@ -54,13 +126,13 @@ impl RegionState {
         self.tables.revocations.rows.contains_key(id)
     }
 
-    /// Returns whether a row is an access key or a session key that must never come back.
-    pub(crate) fn is_revoked_row(&self, id: &IdentityRowId) -> bool {
-        if let IdentityRowId::SessionKey(key) = id {
-            return self.format() >= OWNERSHIP_FORMAT
-                && self.is_revoked(&name_of_session_key(*key));
+    /// Returns what may be stored of a row, under the revocations that this storage format knows.
+    pub(crate) fn restrict(&self, row: IdentityRow) -> Option<IdentityRow> {
+        if self.format() >= OWNERSHIP_FORMAT {
+            return self.tables.revocations.restrict(row);
         }
-        matches!(id, IdentityRowId::AccessKey(key) if self.is_revoked(key))
+        let is_revoked = matches!(&row, IdentityRow::AccessKey(key) if self.is_revoked(&key.id));
+        (!is_revoked).then_some(row)
     }
 
     /// Returns whether all nodes of another Region are known to read revocations.

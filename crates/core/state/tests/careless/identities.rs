@@ -87,7 +87,7 @@ impl World {
         self.change_identities(at, &what, IdentityChange::Tag { resource, tags });
     }
 
-    fn delete_user(&mut self, at: usize, name: EntityName) {
+    pub(crate) fn delete_user(&mut self, at: usize, name: EntityName) {
         let what = format!("deletes {name}");
         let user = Entity { account: account(), kind: EntityKind::User, name };
         self.change_identities(at, &what, IdentityChange::DeleteEntity(user));

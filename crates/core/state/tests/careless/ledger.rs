@@ -18,7 +18,8 @@
 //! running Region with both the change and a record. A change made without a record is protected
 //! once the Regions have agreed on it under one, and only in Regions that have a record.
 //!
-//! A Region that is not the home may drop, and must list, what a restore has repeated in its copy.
+//! Some changes are *final*, and no Region may drop them even if they are at risk: a deletion under
+//! a record, and a deactivation under a record that a restore has repeated in that Region.
 //!
 //! Deleting a row overwrites all other changes to it. A Region has a deletion only if it saw the
 //! row disappear. For session keys only the retirement counts, since that takes access away.
@@ -89,12 +90,10 @@ pub(crate) struct Notes {
 impl Notes {
     /// Notes a change that a restore has just repeated.
     pub(crate) fn repeat(&mut self, change: &Repetition, state: &RegionState) {
-        let facts = self.read_change(state);
+        self.read_change(state);
         if let Repetition::DeactivateAccessKey(id) = change {
             // The access key may arrive only later.
             self.repeated.insert(Fact { row: id.to_string(), event: Event::Deactivated });
-        } else if *change == Repetition::EndSessions {
-            self.repeated.extend(facts);
         }
     }
 
@@ -199,14 +198,15 @@ impl Ledger {
             self.violations.push(format!("{region} lists {listed:?}, but nothing has diverged"));
         }
         for fact in self.read_drops(at, state, &listed) {
-            let is_overruled =
-                self.copies[at].repeated.remove(&fact) && !state.identities().is_home(region);
+            let is_final = fact.event == Event::Deleted || self.copies[at].repeated.contains(&fact);
             let Some(entry) = self.entries.get_mut(&fact) else { continue };
-            if entry.is_under_record && !listed.contains(&&fact.row) {
+            if entry.is_under_record && is_final {
+                self.violations.push(format!("{region} drops the final {fact:?}"));
+            } else if entry.is_under_record && !listed.contains(&&fact.row) {
                 self.violations.push(format!("{region} drops {fact:?} without listing it"));
             }
             match entry.answer {
-                _ if entry.is_at_risk || is_overruled => {}
+                _ if entry.is_at_risk => {}
                 _ if !entry.is_under_record && state.identity_record().is_none() => {}
                 Answer::Acknowledged => {
                     self.violations.push(format!("{region} drops the acknowledged {fact:?}"));
@@ -298,14 +298,7 @@ impl Ledger {
             entry.is_at_risk |=
                 !copies.any(|(notes, state)| notes.has(fact) && state.identity_record().is_some());
         }
-        let mut repeated = self.copies.iter().flat_map(|notes| &notes.repeated);
-        let is_missing = |fact| {
-            self.copies.iter().any(|notes| !notes.has(fact) && !notes.repeated.contains(fact))
-        };
-        if revives_a_loss
-            || repeated.any(is_missing)
-            || self.copies.iter().filter(|notes| !notes.repeated.is_empty()).count() > 1
-        {
+        if revives_a_loss {
             self.allow_listing();
         }
     }

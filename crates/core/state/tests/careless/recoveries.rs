@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
-use meridian_state::Op;
+use meridian_model::AccessKeyId;
+use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::identity_transfers::{HomeView, Purpose, Report, Transfer};
 use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::records::ownership::{Groups, Owner};
+use meridian_state::records::recovery::Repetition;
+use meridian_state::{IdentityChange, Op};
 
 use crate::ledger::facts_of;
 use crate::users::account;
@@ -28,10 +31,20 @@ fn wait(world: &mut World) {
     world.now = world.now.plus(Duration::from_mins(1));
 }
 
+fn access_key(world: &World, at: usize) -> (AccessKeyId, AccessKeyStatus) {
+    let key = world.groups[at].identities().access_keys_of(account(), None).next().unwrap();
+    (key.id.clone(), key.status)
+}
+
+fn delete_first_user(world: &mut World, at: usize) {
+    let name = world.groups[at].identities().users(account(), None).next().unwrap().name.clone();
+    world.delete_user(at, name);
+    world.answer_requests();
+}
+
 /// Deactivates the access key, replaces the session keys and creates a user.
 fn work(world: &mut World, at: usize) {
-    let key = world.groups[at].identities().access_keys_of(account(), None).next().unwrap().clone();
-    world.deactivate(at, key.id.clone());
+    world.deactivate(at, access_key(world, at).0);
     world.replace_session_keys(at);
     assert!(world.create_user(at));
     world.answer_requests();
@@ -153,7 +166,9 @@ fn an_interrupted_transfer_changes_nothing() {
     for delivered in 0..16 {
         let mut world = cluster(2, false);
         let before = facts_of(&world.groups[EU]);
-        work(&mut world, US);
+        world.deactivate(US, access_key(&world, US).0);
+        assert!(world.create_user(US) && world.create_user(US));
+        world.answer_requests();
         let trim = Op::TrimOutbox { to: world.region(EU), through: u64::MAX };
         world.commit(US, trim.clone());
         world.exchange(US, EU, delivered).unwrap();
@@ -217,5 +232,100 @@ fn signed_promotions_stop_forged_transfers() {
             assert_eq!(facts_of(&world.groups[EU]) == facts_of(&victim), requires_signatures);
             assert_eq!(world.groups[EU].identity_record() == Some(record), requires_signatures);
         }
+    }
+}
+
+#[test]
+fn a_promotion_does_not_bring_a_deleted_user_back() {
+    for requires_signatures in [false, true] {
+        let mut world = cluster(3, requires_signatures);
+        assert!(world.create_user(US));
+        world.settle().unwrap();
+        delete_first_user(&mut world, US);
+        assert!(world.promote_home(EU, &[]));
+        assert_eq!(finish_with_rows_of(&mut world, US), [0, 0, 0]);
+        assert_eq!(world.writers(), [EU]);
+    }
+}
+
+#[test]
+fn revocations_arrive_before_the_copy_that_shows_them() {
+    for delivered in 0..16 {
+        let mut world = cluster(3, false);
+        assert!(world.create_user(US));
+        world.settle().unwrap();
+        world.back_up(US);
+        delete_first_user(&mut world, US);
+        world.replace_session_keys(US);
+        world.commit(US, Op::TrimOutbox { to: world.region(EU), through: u64::MAX });
+        world.exchange(US, EU, delivered).unwrap();
+        let users = |world: &World| world.groups[EU].identities().users(account(), None).count();
+        let seen = users(&world);
+        world.restore(3, false, 0);
+        assert!(world.promote_home(AP, &[]));
+        world.finish().unwrap();
+        assert_eq!(users(&world), seen);
+    }
+}
+
+#[test]
+fn a_repeated_deactivation_survives_under_any_home() {
+    for (home, requires_signatures) in [(US, false), (EU, false), (US, true), (EU, true)] {
+        // Backup 0 lacks the access key.
+        for backup in [0, 3] {
+            let mut world = cluster(3, requires_signatures);
+            world.back_up(US);
+            world.deactivate(US, access_key(&world, US).0);
+            world.restore(backup, true, 0);
+            assert!(home == US || world.promote_home(home, &[]));
+            world.finish().unwrap();
+            assert_eq!(access_key(&world, AP).1, AccessKeyStatus::Inactive);
+            assert!(world.groups.iter().all(|state| state.lost_identities().next().is_none()));
+        }
+    }
+}
+
+#[test]
+fn only_a_later_activation_lifts_a_repeated_deactivation() {
+    for (is_later, status) in [(true, AccessKeyStatus::Active), (false, AccessKeyStatus::Inactive)]
+    {
+        let mut world = cluster(2, false);
+        let (id, _) = access_key(&world, US);
+        let activate = Op::Identity(Box::new(IdentityChange::UpdateAccessKey {
+            account: account(),
+            user: None,
+            id: id.clone(),
+            status: AccessKeyStatus::Active,
+        }));
+        let deactivation = Repetition::DeactivateAccessKey(id);
+        meridian_state::repeat(&mut world.backups[0].state, &deactivation, world.now).unwrap();
+        if is_later {
+            wait(&mut world);
+        }
+        assert!(world.promote_home(EU, &[]) && world.commit(EU, activate.clone()));
+        world.restore(0, false, 0);
+        world.finish().unwrap();
+        assert_eq!(access_key(&world, US).1, status);
+
+        assert!(world.commit(EU, activate));
+        world.settle().unwrap();
+        assert_eq!(access_key(&world, US).1, AccessKeyStatus::Active);
+    }
+}
+
+#[test]
+fn a_repeated_renewal_retires_only_the_older_session_keys() {
+    for has_arrived in [false, true] {
+        let mut world = cluster(2, false);
+        world.replace_session_keys(US); // the backup lacks this key
+        world.settle().unwrap();
+        wait(&mut world);
+        world.replace_session_keys(US);
+        if has_arrived {
+            world.settle().unwrap();
+        }
+        world.restore(0, true, 0);
+        world.finish().unwrap();
+        assert_eq!(world.groups[EU].identities().session_keys().count(), usize::from(has_arrived));
     }
 }

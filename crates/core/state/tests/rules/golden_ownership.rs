@@ -72,12 +72,7 @@ fn rows_of_version_15_are_read_and_written() {
             report: report(),
             incoming,
         })),
-        Row::JournalEntry(Arc::new(JournalEntry {
-            number: 1,
-            id: user.id(),
-            rank: Some(record().rank),
-        })),
-        Row::JournalEntry(Arc::new(JournalEntry { number: 2, id: key.clone(), rank: None })),
+        Row::JournalEntry(Arc::new(JournalEntry { number: 1, id: user.id(), rank: record().rank })),
         Row::StagedIdentity(Arc::new(StagedRow {
             from: region(EU),
             id: user.id(),

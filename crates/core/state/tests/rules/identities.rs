@@ -1,6 +1,7 @@
 //! Identities: effects of changes, errors, and queries.
 
 mod credentials;
+mod revocations;
 
 use std::collections::BTreeSet;
 

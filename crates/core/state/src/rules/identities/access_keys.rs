@@ -9,6 +9,7 @@ use crate::quotas::ACCESS_KEYS_PER_USER;
 use crate::records::identities::{AccessKeyRecord, AccessKeyStatus};
 use crate::records::identity_changes::NewAccessKey;
 use crate::records::identity_messages::IdentityMessage;
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::rows::{IdentityRow, IdentityRowId, Row};
 use crate::rules::identities::{refusals, revocations};
 
@@ -26,9 +27,6 @@ pub(super) fn create(draft: &mut Draft<'_>, new: &NewAccessKey) -> Outcome {
 
 /// Stores a new key. The caller has checked the quota.
 pub(super) fn put_new(draft: &mut Draft<'_>, new: &NewAccessKey) -> Outcome {
-    if draft.state.is_revoked(&new.id) {
-        return Ok(CommandResult::Nothing); // the configured key of a first administrator
-    }
     let row = AccessKeyRecord {
         id: new.id.clone(),
         account: new.account,
@@ -37,7 +35,9 @@ pub(super) fn put_new(draft: &mut Draft<'_>, new: &NewAccessKey) -> Outcome {
         created_at: draft.now,
         sealed: new.sealed.clone(),
     };
-    draft.put_identity(IdentityRow::AccessKey(Arc::new(row)))
+    // The configured key of a first administrator may have been revoked before.
+    let row = draft.state.restrict(IdentityRow::AccessKey(Arc::new(row)));
+    row.map_or(Ok(CommandResult::Nothing), |row| draft.put_identity(row))
 }
 
 /// Changes the status of a key. The status is sent to other Regions without the secret, so that a
@@ -50,6 +50,9 @@ pub(super) fn update(
     status: AccessKeyStatus,
 ) -> Outcome {
     let former = find(draft, account, user, id)?;
+    if status == AccessKeyStatus::Active && draft.state.format() >= OWNERSHIP_FORMAT {
+        revocations::lift_deactivations(draft, id);
+    }
     let row = IdentityRow::AccessKey(Arc::new(AccessKeyRecord {
         status,
         ..AccessKeyRecord::clone(former)
@@ -67,7 +70,7 @@ pub(super) fn delete(
 ) -> Outcome {
     find(draft, account, user, id)?;
     if draft.state.has_safeguards() {
-        revocations::revoke(draft, id);
+        revocations::revoke(draft, [id.clone()]);
     } else {
         draft.delete_identity(IdentityRowId::AccessKey(id.clone()));
     }

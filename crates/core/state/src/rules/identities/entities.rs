@@ -23,9 +23,11 @@ use crate::records::identities::{
 use crate::records::identity_changes::{
     Entity, Membership, NewAccessKey, NewGroup, NewRole, NewUser, Tagged,
 };
+use crate::records::ownership::OWNERSHIP_FORMAT;
+use crate::records::revocations::name_of_principal;
 use crate::records::rows::{IdentityRow, IdentityRowId, Row};
 use crate::rules::identities::{
-    access_keys, instance_profiles, oidc_providers, policies, refusals,
+    access_keys, instance_profiles, oidc_providers, policies, refusals, revocations,
 };
 use crate::tables::identities::Kind;
 
@@ -138,8 +140,18 @@ pub(super) fn delete(draft: &mut Draft<'_>, entity: &Entity) -> Outcome {
     {
         draft.put(Row::EmptiedAccount(*account));
     }
-    draft.delete_identity(id);
+    delete_row(draft, id);
     Ok(CommandResult::Nothing)
+}
+
+/// Users and roles are revoked as well, so that no promotion or restore brings them back.
+fn delete_row(draft: &mut Draft<'_>, row: IdentityRowId) {
+    if let IdentityRowId::User(id) | IdentityRowId::Role(id) = &row
+        && draft.state.format() >= OWNERSHIP_FORMAT
+    {
+        revocations::revoke(draft, [name_of_principal(id)]);
+    }
+    draft.delete_identity(row);
 }
 
 /// Creates the first user of an account, with the permissions to create others.
@@ -204,7 +216,7 @@ pub(super) fn delete_service_linked_role(
     if row.linked_service.is_none() {
         return Err(refusals::invalid_input("The role is not linked to a service."));
     }
-    draft.delete_identity(IdentityRowId::Role(row.id.clone()));
+    delete_row(draft, IdentityRowId::Role(row.id.clone()));
     Ok(CommandResult::Nothing)
 }
 

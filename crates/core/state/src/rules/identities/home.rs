@@ -12,7 +12,7 @@ use crate::records::ownership::{OWNERSHIP_FORMAT, Owner, Record};
 use crate::records::plans::Watch;
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::records::signed_promotions::Role;
-use crate::rules::identities::{journal, legacy, regions, sending};
+use crate::rules::identities::{legacy, regions, sending};
 use crate::tables::region_state::RegionState;
 
 /// How long before a promotion an operator may have signed its generation.
@@ -163,13 +163,7 @@ fn may_switch(state: &RegionState) -> bool {
 }
 
 fn begin_term(draft: &mut Draft<'_>, record: &Record) {
-    // After a restore has changed rows, the other Regions need the whole copy. They fetch it.
-    // That includes rows which a restored Region has passed on while there was no owner.
-    if journal::has_repetitions(draft.state) {
-        journal::include_repetitions(draft, &record.rank);
-    } else if let Some(former) = draft.state.identity_record()
-        && !draft.state.identities_lack_owner()
-    {
+    if let Some(former) = draft.state.identity_record() {
         sending::begin_change(draft, former, record);
         sending::end_change(draft);
     }

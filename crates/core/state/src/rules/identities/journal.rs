@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use crate::draft::Draft;
 use crate::quotas::LOST_CHANGES;
-use crate::records::identities::{AccessKeyRecord, AccessKeyStatus};
 use crate::records::identity_messages::IdentityMessage;
 use crate::records::identity_transfers::JournalEntry;
 use crate::records::ownership::{Rank, Record};
@@ -23,14 +22,14 @@ pub(super) const RECENT_MAX: usize = 200;
 pub(super) type NewRows = BTreeMap<IdentityRowId, Option<IdentityRow>>;
 
 /// Adds entries, and drops the oldest ones above the limit. Call it once per command.
-pub(crate) fn append(
+pub(super) fn append(
     draft: &mut Draft<'_>,
     ids: impl IntoIterator<Item = IdentityRowId>,
-    rank: Option<&Rank>,
+    rank: &Rank,
 ) {
     let newest = draft.state.identity_journal().next_back().map_or(0, |entry| entry.number);
     for (number, id) in (newest + 1..).zip(ids) {
-        draft.put(Row::JournalEntry(Arc::new(JournalEntry { number, id, rank: rank.cloned() })));
+        draft.put(Row::JournalEntry(Arc::new(JournalEntry { number, id, rank: rank.clone() })));
         if number > LOST_CHANGES as u64 {
             draft.changes.push(Change::Delete(RowId::JournalEntry(number - LOST_CHANGES as u64)));
         }
@@ -38,42 +37,13 @@ pub(crate) fn append(
 }
 
 pub(super) fn recent_ranks(state: &RegionState) -> Vec<Rank> {
-    let mut ranks: Vec<&Rank> =
-        state.identity_journal().rev().filter_map(|entry| entry.rank.as_ref()).collect();
+    let mut ranks: Vec<&Rank> = state.identity_journal().rev().map(|entry| &entry.rank).collect();
     ranks.dedup();
     ranks.into_iter().take(RECENT_MAX).cloned().collect()
 }
 
-/// Returns the deactivations that a restore took from an audit trail, until a term includes them.
-fn repetitions(state: &RegionState) -> impl Iterator<Item = &JournalEntry> {
-    let entries = state.last_restore().into_iter().flat_map(|_| state.identity_journal());
-    entries.filter(|entry| entry.rank.is_none())
-}
-
-pub(super) fn has_repetitions(state: &RegionState) -> bool {
-    repetitions(state).next().is_some()
-}
-
-/// Counts the repetitions as changes of `rank` from now on.
-pub(super) fn include_repetitions(draft: &mut Draft<'_>, rank: &Rank) {
-    repetitions(draft.state).for_each(|entry| set_rank(draft, entry, rank));
-}
-
-/// Lists the repetition, if any, that a row from a home without a record undoes.
-pub(super) fn overrule_repetition(draft: &mut Draft<'_>, row: &IdentityRow) {
-    let state = draft.state;
-    let mut entries = repetitions(state).filter(|entry| entry.id == row.id()).peekable();
-    let wanted = deactivated(row);
-    if entries.peek().is_some() && wanted.is_some() {
-        draft
-            .changes
-            .extend(entries.map(|entry| Change::Delete(RowId::JournalEntry(entry.number))));
-        lost::record(draft, lost::describe(state, wanted.as_ref(), Some(row)));
-    }
-}
-
 fn set_rank(draft: &mut Draft<'_>, entry: &JournalEntry, rank: &Rank) {
-    let entry = JournalEntry { rank: Some(rank.clone()), ..entry.clone() };
+    let entry = JournalEntry { rank: rank.clone(), ..entry.clone() };
     draft.put(Row::JournalEntry(Arc::new(entry)));
 }
 
@@ -85,36 +55,13 @@ pub(super) fn replace_copy(
     mut rows: NewRows,
 ) -> NewRows {
     let state = draft.state;
-    let mut losses = BTreeMap::new();
-    // A restored home is about to begin a term, which will include its repetitions.
-    let will_renew = new.owner().region == *state.region() && *new.owner() != state.as_owner();
-    for entry in repetitions(state) {
-        let Some(row) = rows.get_mut(&entry.id) else { continue };
-        let Some(wanted) = row.as_ref().and_then(deactivated) else { continue };
-        if will_renew {
-            *row = Some(wanted);
-        } else {
-            losses.insert(entry.id.clone(), lost::describe(state, Some(&wanted), row.as_ref()));
-        }
-    }
-    if !will_renew {
-        // A later copy may bring the rows that this one lacks.
-        let expects_more = state.other_regions().any(|region| state.awaits(region))
-            || state.reported_records().any(|reported| reported.replaces(new));
-        let is_last = *new.owner() == state.as_owner() || !expects_more;
-        let settled = repetitions(state).filter(|entry| is_last || rows.contains_key(&entry.id));
-        settled.for_each(|entry| set_rank(draft, entry, &new.rank));
-    }
-
     rows.retain(|id, row| !is_same(state.identities().row(id).as_ref(), row.as_ref()));
     let discarded = discarded_rows(draft, new, recent, &rows);
-    for (id, row) in rows.iter().filter(|(id, _)| discarded.contains(id)) {
-        let own = state.identities().row(id);
-        let loss = || lost::describe(state, own.as_ref(), row.as_ref());
-        losses.entry(id.clone()).or_insert_with(loss);
-    }
-    lost::record(draft, losses.into_values().flatten());
-    append(draft, rows.keys().cloned(), Some(&new.rank));
+    let losses = rows.iter().filter(|(id, _)| discarded.contains(id)).filter_map(|(id, row)| {
+        lost::describe(state, state.identities().row(id).as_ref(), row.as_ref())
+    });
+    lost::record(draft, losses);
+    append(draft, rows.keys().cloned(), &new.rank);
     rows
 }
 
@@ -127,14 +74,13 @@ fn discarded_rows(
 ) -> BTreeSet<IdentityRowId> {
     let state = draft.state;
     let Some(own) = state.identity_record() else { return discarded_without_record(state, new) };
-    let ranks = || state.identity_journal().filter_map(|entry| entry.rank.as_ref());
+    let ranks = || state.identity_journal().map(|entry| &entry.rank);
     let fork = ranks().find(|rank| recent.iter().any(|theirs| theirs.contradicts(rank)));
     if fork.is_none() && new.covers(&own.rank) {
         return BTreeSet::new();
     }
     let is_discarded = |entry: &JournalEntry| {
-        let rank = entry.rank.as_ref();
-        rank.is_some_and(|rank| !new.covers(rank) || fork.is_some_and(|fork| rank >= fork))
+        !new.covers(&entry.rank) || fork.is_some_and(|fork| entry.rank >= *fork)
     };
     let mut ids = BTreeSet::new();
     for entry in state.identity_journal().filter(|entry| is_discarded(entry)) {
@@ -163,14 +109,6 @@ fn discarded_without_record(state: &RegionState, new: &Record) -> BTreeSet<Ident
         return BTreeSet::new();
     }
     state.identities().shared_rows().map(|row| row.id()).collect()
-}
-
-/// Returns the inactive form of an access key; `None` unless the row is an active one.
-fn deactivated(row: &IdentityRow) -> Option<IdentityRow> {
-    let IdentityRow::AccessKey(key) = row else { return None };
-    let inactive =
-        AccessKeyRecord { status: AccessKeyStatus::Inactive, ..AccessKeyRecord::clone(key) };
-    (key.status == AccessKeyStatus::Active).then(|| IdentityRow::AccessKey(Arc::new(inactive)))
 }
 
 /// Compares rows without their secrets, which are sealed anew on every delivery.

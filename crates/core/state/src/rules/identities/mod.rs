@@ -9,7 +9,7 @@
 //! | `entities`, `policies`, `access_keys`, `session_keys`, `regions` | changes |
 //! | `instance_profiles`, `account_aliases`, `oidc_providers` | changes |
 //! | [`home`] | moving the home |
-//! | `revocations` | deletions of access keys, which work in every Region |
+//! | `revocations` | withdrawals of access that no copy undoes |
 //! | `sending`, `receiving` | replication between Regions |
 //! | `journal`, `lost` | finding and listing discarded changes |
 //! | `legacy` | the rules until there is a record |
@@ -26,7 +26,7 @@ mod account_aliases;
 mod entities;
 pub mod home;
 mod instance_profiles;
-pub(crate) mod journal;
+mod journal;
 pub(crate) mod legacy;
 pub(crate) mod lost;
 mod oidc_providers;
@@ -69,7 +69,7 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
     let result = change_rows(draft, change)?;
     sending::end_change(draft);
     let ids: BTreeSet<IdentityRowId> = draft.changes.iter().filter_map(changed_identity).collect();
-    journal::append(draft, ids, Some(&record.rank));
+    journal::append(draft, ids, &record.rank);
     home::store(draft, &record);
     Ok(result)
 }
@@ -193,6 +193,18 @@ impl Draft<'_> {
         self.put(stored);
         self.send_to_other_regions(&identity_messages::IdentityMessage::about(&row));
         Ok(CommandResult::Identity(row))
+    }
+
+    /// Stores or deletes a row in this Region only.
+    fn write_identity(&mut self, id: IdentityRowId, row: Option<IdentityRow>) {
+        if let Some(row) = row {
+            return self.put(Row::Identity(row));
+        }
+        // If this Region becomes the home, it must not create the first administrator again.
+        if let Some(IdentityRow::User(user)) = self.state.identities().row(&id) {
+            self.put(Row::EmptiedAccount(user.account));
+        }
+        self.changes.push(Change::Delete(RowId::Identity(id)));
     }
 
     /// Deletes a row here and in the other Regions.

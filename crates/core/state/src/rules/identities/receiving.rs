@@ -65,9 +65,7 @@ fn is_plausible(report: &Report, purpose: &Purpose) -> bool {
 fn accepts(state: &RegionState, from: &Region, offered: &Record, transfer: &Transfer) -> bool {
     let own = state.identity_record().map(|record| &record.rank);
     let fits = match transfer {
-        Transfer::Since(base) => {
-            state.is_replaced_by(offered) && own == Some(base) && !journal::has_repetitions(state)
-        }
+        Transfer::Since(base) => state.is_replaced_by(offered) && own == Some(base),
         Transfer::Whole { .. } => {
             let is_repair = own == Some(&offered.rank) && offered.owner().region == *from;
             state.is_replaced_by(offered) || is_repair
@@ -187,28 +185,17 @@ pub(crate) fn complete(draft: &mut Draft<'_>, from: &Region) {
         }
         rows = journal::replace_copy(draft, record, recent, rows);
     } else {
-        journal::append(draft, rows.keys().cloned(), Some(&record.rank));
+        journal::append(draft, rows.keys().cloned(), &record.rank);
     }
     for (id, row) in rows {
-        write_row(draft, id, row);
+        draft.write_identity(id, row);
     }
     home::store(draft, record);
     store_report(draft, from, announced, None);
 }
 
-/// Revocations merge in any order, so no copy brings a revoked key back.
+/// Revocations merge in any order, so no copy undoes one.
 fn staged_rows(state: &RegionState, from: &Region) -> NewRows {
-    let valid = state.staged_rows(from).filter(|staged| !state.is_revoked_row(&staged.id));
-    valid.map(|staged| (staged.id.clone(), staged.row.clone())).collect()
-}
-
-fn write_row(draft: &mut Draft<'_>, id: IdentityRowId, row: Option<IdentityRow>) {
-    if let Some(row) = row {
-        return draft.put(Row::Identity(row));
-    }
-    // If this Region becomes the home, it must not create the first administrator again.
-    if let Some(IdentityRow::User(user)) = draft.state.identities().row(&id) {
-        draft.put(Row::EmptiedAccount(user.account));
-    }
-    draft.changes.push(Change::Delete(RowId::Identity(id)));
+    let restricted = |staged: &StagedRow| state.restrict(staged.row.clone()?);
+    state.staged_rows(from).map(|staged| (staged.id.clone(), restricted(staged))).collect()
 }

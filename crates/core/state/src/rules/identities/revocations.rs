@@ -1,23 +1,31 @@
-//! Revocations of access keys and session keys, which hold in every Region, and the end of all
+//! [Revocations](crate::records::revocations), which hold in every Region, and the end of all
 //! sessions in one.
 //!
 //! A Region passes each revocation that is new to it on to all others, so that one delivery is
 //! enough. It sends all of them to a Region that begins to read them, and in a resynchronization.
 //!
-//! Always true: no message stores a key whose revocation is here.
+//! Always true:
+//!
+//! - A Region's rows are those of its rank, as [restricted](RegionState::restrict) by its
+//!   revocations. Nothing else changes a row outside of a rank.
+//! - A revocation travels ahead of the rows that show its effect. A Region that has seen the effect
+//!   can therefore never be set back by an older copy.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
-use meridian_crypto::SessionKeyId;
 use meridian_model::{AccessKeyId, ErrorCode, Region, ServiceError, Timestamp};
 
 use crate::draft::{CommandResult, Draft};
 use crate::quotas::REVOCATIONS;
+use crate::records::identities::AccessKeyStatus;
 use crate::records::messages::Message;
 use crate::records::ownership::OWNERSHIP_FORMAT;
-use crate::records::revocations::{Revocation, name_of_session_key};
-use crate::records::rows::{Change, IdentityRowId, Row, RowId};
+use crate::records::revocations::{Revocation, StatusMark};
+use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::rules::key_sets::resync::{self, Scope};
+use crate::tables::identities::IdentityTable;
 use crate::tables::region_state::RegionState;
 
 /// Revocations in one message; each takes less than 150 bytes.
@@ -35,27 +43,74 @@ pub(super) fn require_readers(state: &RegionState) -> Result<(), ServiceError> {
     Err(ServiceError::new(ErrorCode::UnsupportedOperation, message))
 }
 
-/// Deletes an access key here, and in all other Regions.
-pub(super) fn revoke(draft: &mut Draft<'_>, id: &AccessKeyId) {
-    spread(draft, &[Revocation { at: draft.now, id: id.clone() }], None);
+/// Adds revocations here, and in all other Regions. Call it once per command.
+pub(super) fn revoke(draft: &mut Draft<'_>, names: impl IntoIterator<Item = AccessKeyId>) {
+    spread(draft, &dated(names, draft.now), None);
 }
 
-/// Makes sure that no promotion or restore brings these session keys back.
-pub(crate) fn revoke_session_keys(draft: &mut Draft<'_>, ids: &[SessionKeyId]) {
-    spread(draft, &of_session_keys(ids, draft.now), None);
+/// Adds revocations to a backup. The other Regions get them when they admit the restored one.
+pub(crate) fn repeat(draft: &mut Draft<'_>, names: impl IntoIterator<Item = AccessKeyId>) {
+    let new = keep(draft, &dated(names, draft.now));
+    enforce_new(draft, &new);
 }
 
-pub(crate) fn of_session_keys(ids: &[SessionKeyId], at: Timestamp) -> Vec<Revocation> {
-    ids.iter().map(|id| Revocation { at, id: name_of_session_key(*id) }).collect()
+/// Keeps an access key inactive in every copy, unless it has been activated since.
+pub(crate) fn repeat_deactivation(draft: &mut Draft<'_>, key: &AccessKeyId) {
+    let last = draft.state.revocation_table().last_mark(key);
+    let at = last.map_or(draft.now, |last| last.at.max(draft.now));
+    repeat(draft, [StatusMark { at, status: AccessKeyStatus::Inactive }.name(key)]);
 }
 
-/// Deletes the session keys that are revoked, counting the `new` revocations too.
-pub(crate) fn delete_session_keys(draft: &mut Draft<'_>, new: &[Revocation]) {
-    let state = draft.state;
-    for key in state.identities().session_keys() {
-        let name = name_of_session_key(key.id);
-        if state.is_revoked(&name) || new.iter().any(|revocation| revocation.id == name) {
-            draft.changes.push(Change::Delete(RowId::Identity(IdentityRowId::SessionKey(key.id))));
+/// Lifts the key's deactivations until now, including those that a restore has yet to repeat.
+pub(super) fn lift_deactivations(draft: &mut Draft<'_>, key: &AccessKeyId) {
+    let last = draft.state.revocation_table().last_mark(key);
+    let at = last.map_or(draft.now, |last| last.at.plus(Duration::from_millis(1)).max(draft.now));
+    revoke(draft, [StatusMark { at, status: AccessKeyStatus::Active }.name(key)]);
+}
+
+fn dated(names: impl IntoIterator<Item = AccessKeyId>, at: Timestamp) -> Vec<Revocation> {
+    names.into_iter().map(|id| Revocation { at, id }).collect()
+}
+
+/// Applies the revocations that an earlier storage format has only stored.
+pub(crate) fn enforce_all(draft: &mut Draft<'_>) {
+    enforce(draft, &[], draft.state.identities().shared_rows());
+}
+
+fn enforce_new(draft: &mut Draft<'_>, new: &[Revocation]) {
+    let identities = draft.state.identities();
+    let names = new.iter().map(|revocation| &revocation.id);
+    // A mark may have a shortened ID. Only restores deactivate, so this scan is rare.
+    if names.clone().filter_map(StatusMark::from_name).any(StatusMark::deactivates) {
+        return enforce(draft, new, identities.shared_rows());
+    }
+    let affected = names.flat_map(|name| rows_that_depend_on(identities, name.as_str()));
+    let session_keys = identities.session_keys().cloned().map(IdentityRow::SessionKey);
+    enforce(draft, new, affected.chain(session_keys));
+}
+
+fn rows_that_depend_on(identities: &IdentityTable, id: &str) -> Vec<IdentityRow> {
+    let mut rows = Vec::new();
+    rows.extend(identities.access_key(id).cloned().map(IdentityRow::AccessKey));
+    if let Some(user) = identities.user_by_id(id) {
+        let keys = identities.access_keys_of(user.account, Some(&user.id));
+        rows.extend(keys.cloned().map(IdentityRow::AccessKey));
+        rows.push(IdentityRow::User(Arc::clone(user)));
+    }
+    if let Some(role) = identities.role_by_id(id) {
+        let profiles = identities.instance_profiles_of(role, None);
+        rows.extend(profiles.cloned().map(IdentityRow::InstanceProfile));
+        rows.push(IdentityRow::Role(Arc::clone(role)));
+    }
+    rows
+}
+
+fn enforce(draft: &mut Draft<'_>, new: &[Revocation], rows: impl Iterator<Item = IdentityRow>) {
+    let table = draft.state.revocation_table().with(new);
+    for row in rows {
+        let left = table.restrict(row.clone());
+        if left.as_ref() != Some(&row) {
+            draft.write_identity(row.id(), left);
         }
     }
 }
@@ -77,10 +132,15 @@ pub(crate) fn receive(draft: &mut Draft<'_>, from: &Region, revocations: &[Revoc
 
 /// Sends all revocations, in at least one message.
 pub(crate) fn send_all(draft: &mut Draft<'_>, to: &Region) {
-    let all: Vec<Revocation> = draft.state.revocations().cloned().collect();
-    if all.is_empty() {
+    if draft.state.revocations().len() == 0 {
         draft.send(to, Message::Revoked(Vec::new()));
     }
+    send_ahead_of_copy(draft, to);
+}
+
+/// Sends all revocations, if there are any.
+pub(super) fn send_ahead_of_copy(draft: &mut Draft<'_>, to: &Region) {
+    let all: Vec<Revocation> = draft.state.revocations().cloned().collect();
     send(draft, to, &all);
 }
 
@@ -97,7 +157,7 @@ fn spread(draft: &mut Draft<'_>, revocations: &[Revocation], from: Option<&Regio
         send(draft, region, &new);
     }
     if state.format() >= OWNERSHIP_FORMAT {
-        delete_session_keys(draft, &new);
+        enforce_new(draft, &new);
     }
     for Revocation { id, .. } in revocations {
         if state.identities().access_key(id.as_str()).is_none() {
@@ -106,20 +166,20 @@ fn spread(draft: &mut Draft<'_>, revocations: &[Revocation], from: Option<&Regio
         let row = IdentityRowId::AccessKey(id.clone());
         if state.identities().is_home(state.region()) && state.identity_record().is_none() {
             draft.delete_identity(row); // Regions of earlier versions read only this message
-        } else {
+        } else if state.format() < OWNERSHIP_FORMAT {
             draft.changes.push(Change::Delete(RowId::Identity(row)));
         }
     }
 }
 
 /// Stores revocations, and drops the oldest ones above the limit. Returns those that were added.
-pub(crate) fn keep(draft: &mut Draft<'_>, revocations: &[Revocation]) -> Vec<Revocation> {
+fn keep(draft: &mut Draft<'_>, revocations: &[Revocation]) -> Vec<Revocation> {
     let state = draft.state;
     // A time in the future would keep a row from being dropped, and displace later ones.
     let unknown: BTreeMap<&AccessKeyId, Timestamp> = revocations
         .iter()
-        .filter(|it| !state.is_revoked(&it.id))
-        .map(|it| (&it.id, it.at.min(draft.now)))
+        .filter(|given| !state.is_revoked(&given.id))
+        .map(|given| (&given.id, given.at.min(draft.now)))
         .collect();
     let mut new: BTreeSet<Revocation> =
         unknown.into_iter().map(|(id, at)| Revocation { at, id: id.clone() }).collect();

@@ -14,7 +14,7 @@ use crate::records::messages::Message;
 use crate::records::ownership::{Groups, OWNERSHIP_FORMAT, Record, Term};
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::records::signed_promotions::Role;
-use crate::rules::identities::journal;
+use crate::rules::identities::{journal, revocations};
 use crate::tables::region_state::RegionState;
 
 /// The facts whose change a Region reports to all others at once.
@@ -103,14 +103,9 @@ pub(super) fn end_change(draft: &mut Draft<'_>) {
     draft.state.other_regions().for_each(|to| draft.send(to, Message::IdentitiesComplete));
 }
 
-/// Sends the record with all rows. A restored home that has repeated changes waits for its next
-/// term, because its rows no longer match its rank.
+/// Sends the record with all rows.
 pub(crate) fn send_copy(draft: &mut Draft<'_>, to: &Region) {
-    if draft.state.identities().is_home(draft.state.region())
-        && journal::has_repetitions(draft.state)
-    {
-        return;
-    }
+    revocations::send_ahead_of_copy(draft, to);
     let recent = journal::recent_ranks(draft.state);
     report(draft, to, Purpose::Transfer(Transfer::Whole { recent }));
     for row in draft.state.identities().shared_rows() {

@@ -13,6 +13,7 @@ use crate::draft::{Draft, Outcome};
 use crate::records::identities::SessionKeyRecord;
 use crate::records::identity_changes::NewSessionKey;
 use crate::records::ownership::OWNERSHIP_FORMAT;
+use crate::records::revocations::name_of_session_key;
 use crate::records::rows::{IdentityRow, IdentityRowId};
 use crate::rules::identities::revocations;
 
@@ -54,12 +55,15 @@ fn replace_except(
         return Err(ServiceError::internal()); // the random 128-bit ID exists already
     }
     let retired: Vec<SessionKeyId> = former.into_iter().filter(|id| Some(*id) != kept).collect();
-    for id in &retired {
-        draft.delete_identity(IdentityRowId::SessionKey(*id));
-    }
+    let mut created_at = draft.now;
     if draft.state.format() >= OWNERSHIP_FORMAT {
-        revocations::revoke_session_keys(draft, &retired);
+        revocations::revoke(draft, retired.iter().copied().map(name_of_session_key));
+        // A clock that was set back must not produce keys that count as retired.
+        created_at = created_at.max(draft.state.revocation_table().session_cutoff());
     }
-    let row = SessionKeyRecord { id: new.id, created_at: draft.now, sealed: new.sealed.clone() };
+    for id in retired {
+        draft.delete_identity(IdentityRowId::SessionKey(id));
+    }
+    let row = SessionKeyRecord { id: new.id, created_at, sealed: new.sealed.clone() };
     draft.put_identity(IdentityRow::SessionKey(Arc::new(row)))
 }

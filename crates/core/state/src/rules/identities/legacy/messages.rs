@@ -18,8 +18,8 @@ use crate::records::identity_messages::{IdentityMessage, SecretReference};
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::resync::IdentityPart;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
-use crate::rules::identities::journal;
 use crate::rules::identities::legacy::lost;
+use crate::rules::identities::revocations;
 use crate::rules::key_sets::resync::Scope;
 use crate::rules::key_sets::{digests, resync};
 use crate::tables::region_state::RegionState;
@@ -52,6 +52,9 @@ pub(crate) fn send_part(
     if is_record_expected(draft.state, to) {
         return None;
     }
+    if part == IdentityPart::FIRST && draft.state.format() >= OWNERSHIP_FORMAT {
+        revocations::send_ahead_of_copy(draft, to);
+    }
     match part {
         IdentityPart::Ids(after) => Some(send_ids(draft, to, after)),
         IdentityPart::Rows { place, after } => send_rows(draft, to, place, after.as_ref()),
@@ -63,7 +66,6 @@ pub(crate) fn send_part(
 fn is_record_expected(state: &RegionState, to: &Region) -> bool {
     let awaits_third = state.other_regions().any(|region| region != to && state.awaits(region));
     state.reported_records().next().is_some()
-        || (journal::has_repetitions(state) && state.all_read_records())
         || (awaits_third && state.format() >= OWNERSHIP_FORMAT)
 }
 
@@ -180,16 +182,22 @@ pub(crate) fn receive(draft: &mut Draft<'_>, from: &Region, message: &IdentityMe
         IdentityMessage::Digest(expected) => {
             digests::compare_newer_identities(draft, from, *expected);
         }
-        IdentityMessage::Put(row) => draft.put(Row::Identity(row.clone())),
+        IdentityMessage::Put(row) => store(draft, row.clone()),
         IdentityMessage::Delete(id) => {
             draft.changes.push(Change::Delete(RowId::Identity(id.clone())));
         }
         IdentityMessage::AccessKeyStatus { id, status } => {
             if let Some(row) = draft.state.identities().access_key(id.as_str()) {
                 let row = AccessKeyRecord { status: *status, ..AccessKeyRecord::clone(row) };
-                draft.put(Row::Identity(IdentityRow::AccessKey(Arc::new(row))));
+                store(draft, IdentityRow::AccessKey(Arc::new(row)));
             }
         }
+    }
+}
+
+fn store(draft: &mut Draft<'_>, row: IdentityRow) {
+    if let Some(row) = draft.state.restrict(row) {
+        draft.put(Row::Identity(row));
     }
 }
 
@@ -200,12 +208,8 @@ pub(crate) fn receive_secret(
     reference: &SecretReference,
     sealed: &SealedSecret,
 ) {
-    let row = reference.row(sealed);
-    if draft.state.is_revoked_row(&row.id()) {
-        return;
-    }
+    let Some(row) = draft.state.restrict(reference.row(sealed)) else { return };
     if may_be_home(draft.state, from) {
-        journal::overrule_repetition(draft, &row);
         draft.put(Row::Identity(row));
     } else {
         lost::refuse(draft, from, &IdentityMessage::Secret(reference.clone()));
