@@ -80,6 +80,9 @@ pub(crate) fn facts_of(state: &RegionState) -> BTreeSet<Fact> {
 pub(crate) struct Notes {
     visible: BTreeSet<Fact>,
     deleted: BTreeSet<String>,
+    /// The deletions that this copy saw without a record. Another history may delete the same row
+    /// under a record later, but that is a different change.
+    deleted_without_record: BTreeSet<String>,
     /// The backups from which this copy descends.
     backups: BTreeSet<usize>,
     /// What a restore has repeated from the audit trail, until the Regions agree.
@@ -166,6 +169,9 @@ impl Ledger {
             let is_at_risk = is_contested || !is_under_record || self.is_in_doubt(&fact);
             let entry =
                 Entry { change: self.changes, answer: Answer::Open, is_under_record, is_at_risk };
+            if fact.event == Event::Deleted && !is_under_record {
+                self.copies[at].deleted_without_record.insert(fact.row.clone());
+            }
             self.entries.insert(fact, entry);
         }
         if !is_under_record {
@@ -200,6 +206,11 @@ impl Ledger {
         for fact in self.read_drops(at, state, &listed) {
             let is_final = fact.event == Event::Deleted || self.copies[at].repeated.contains(&fact);
             let Some(entry) = self.entries.get_mut(&fact) else { continue };
+            let is_earlier_change = fact.event == Event::Deleted
+                && self.copies[at].deleted_without_record.remove(&fact.row);
+            if is_earlier_change && entry.is_under_record {
+                continue; // an owner has had the row since, so that change was lost already
+            }
             if entry.is_under_record && is_final {
                 self.violations.push(format!("{region} drops the final {fact:?}"));
             } else if entry.is_under_record && !listed.contains(&&fact.row) {
@@ -222,10 +233,13 @@ impl Ledger {
         let mut dropped = Vec::new();
         for fact in before.difference(&notes.visible) {
             let is_gone = !notes.visible.contains(&fact.with(Event::Created));
-            if is_gone && self.entries.contains_key(&fact.with(Event::Deleted)) {
+            if is_gone && let Some(deletion) = self.entries.get(&fact.with(Event::Deleted)) {
                 // A listed row may be gone because the new copy never had it.
                 if !listed.contains(&&fact.row) {
                     notes.deleted.insert(fact.row.clone());
+                    if !deletion.is_under_record {
+                        notes.deleted_without_record.insert(fact.row.clone());
+                    }
                 }
             } else if !fact.row.starts_with(SESSION_KEY) {
                 dropped.push(fact.clone());
