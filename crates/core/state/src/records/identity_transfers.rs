@@ -99,6 +99,8 @@ pub struct PeerReport {
     pub report: Report,
     /// The transfer whose rows are being collected.
     pub incoming: Option<Transfer>,
+    /// Whether it had a record before this Region's admission was complete.
+    pub had_record_at_admission: bool,
 }
 
 /// A row of a transfer that is not complete yet. Requests never see it.

@@ -6,7 +6,7 @@ use meridian_model::AccessKeyId;
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::identity_transfers::{HomeView, Purpose, Report, Transfer};
 use meridian_state::records::messages::{Delivered, Message};
-use meridian_state::records::ownership::{Groups, Owner};
+use meridian_state::records::ownership::{Groups, OWNERSHIP_FORMAT, Owner};
 use meridian_state::records::recovery::Repetition;
 use meridian_state::{IdentityChange, Op};
 
@@ -327,5 +327,47 @@ fn a_repeated_renewal_retires_only_the_older_session_keys() {
         world.restore(0, true, 0);
         world.finish().unwrap();
         assert_eq!(world.groups[EU].identities().session_keys().count(), usize::from(has_arrived));
+    }
+}
+
+/// Returns two Regions in the storage format before ownership records.
+fn old_cluster(requires_signatures: bool) -> World {
+    let mut world = World::unconfigured(Kind::Careless, 2, requires_signatures);
+    world.formats.fill(OWNERSHIP_FORMAT - 1);
+    world.start();
+    world
+}
+
+fn upgrade(world: &mut World) {
+    world.all().for_each(|at| world.upgrade(at));
+    world.settle().unwrap();
+}
+
+#[test]
+fn an_old_backup_of_a_former_home_lists_nothing() {
+    for requires_signatures in [false, true] {
+        let mut world = old_cluster(requires_signatures);
+        assert!(world.hand_over_home(US, EU));
+        world.settle().unwrap();
+        upgrade(&mut world);
+        world.restore(0, false, 0);
+        wait(&mut world);
+        assert!(world.create_user(EU));
+        assert_eq!(finish_with_rows_of(&mut world, EU), [0, 0]);
+    }
+}
+
+#[test]
+fn revocations_also_precede_a_copy_without_a_record() {
+    for delivered in 0..12 {
+        let mut world = old_cluster(false);
+        upgrade(&mut world);
+        world.replace_session_keys(US);
+        world.restore(1, false, 0);
+        world.restore(0, true, 0);
+        world.admit_everywhere();
+        world.exchange(US, EU, delivered).unwrap();
+        world.restore(0, false, 0);
+        assert_eq!(finish_with_rows_of(&mut world, EU), [0, 0]);
     }
 }

@@ -71,6 +71,7 @@ fn rows_of_version_15_are_read_and_written() {
             region: region(EU),
             report: report(),
             incoming,
+            had_record_at_admission: true,
         })),
         Row::JournalEntry(Arc::new(JournalEntry { number: 1, id: user.id(), rank: record().rank })),
         Row::StagedIdentity(Arc::new(StagedRow {

@@ -99,11 +99,13 @@ fn discarded_rows(
 /// old: listing its rows would ask operators to undo later changes.
 fn discarded_without_record(state: &RegionState, new: &Record) -> BTreeSet<IdentityRowId> {
     let first = new.history.first().unwrap_or(&new.rank);
-    let is_old_backup = state.generation(Role::IdentityHome) < first.term.generation
-        && state.last_restore().is_some_and(|restore| {
-            !restore.awaited.is_empty()
-                || u64::from(restore.incarnation.0) >= first.changed_at.as_millis() / 1_000
-        });
+    // A restored home refuses changes until it is admitted, and once it has heard of a record.
+    let is_unchanged_since_restore = state.other_regions().any(|region| {
+        state.awaits(region)
+            || state.peer_report(region).is_some_and(|peer| peer.had_record_at_admission)
+    });
+    let is_old_backup =
+        is_unchanged_since_restore && state.generation(Role::IdentityHome) < first.term.generation;
     let is_founder = first.term.owner.region == *state.region();
     if !state.identities().is_home(state.region()) || is_founder || is_old_backup {
         return BTreeSet::new();

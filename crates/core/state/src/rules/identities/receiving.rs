@@ -81,8 +81,14 @@ fn store_report(
     incoming: Option<&Transfer>,
 ) {
     drop_staged(draft, from);
-    let row =
-        PeerReport { region: from.clone(), report: report.clone(), incoming: incoming.cloned() };
+    let state = draft.state;
+    let row = PeerReport {
+        region: from.clone(),
+        report: report.clone(),
+        incoming: incoming.cloned(),
+        had_record_at_admission: (state.awaits(from) && report.view.record().is_some())
+            || state.peer_report(from).is_some_and(|peer| peer.had_record_at_admission),
+    };
     draft.put(Row::IdentityReport(Arc::new(row)));
 }
 
