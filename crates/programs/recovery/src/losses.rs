@@ -141,6 +141,7 @@ impl Losses {
         let mut settled = BTreeSet::new();
         let mut owners = BTreeSet::new();
         let has_all_records = self.nodes_without_trail.is_empty() && !self.has_other_history;
+        let times = repetitions::identity_times(trails, SystemClock.now());
         for (subject, last) in repetitions::last_values(trails, has_all_records) {
             if let Subject::AccessKey(id) = &subject
                 && last.value != Value::Enabled
@@ -149,6 +150,7 @@ impl Losses {
                 let key = state.identities().access_key(id.as_str()).filter(|key| is_active(key));
                 owners.extend(key.map(|key| (key.account, key.user.clone())));
             }
+            let at = times.get(&subject).copied().unwrap_or(at);
             let mut is_settled = last.is_certain;
             for step in repetitions::steps(&subject, last.value, SystemClock.now()) {
                 match meridian_state::repeat(state, &step, at) {

@@ -8,12 +8,14 @@
 //! there is any doubt whether a deletion was cancelled, the key is only disabled.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use meridian_audit::changes::Change;
 use meridian_model::{AccessKeyId, GrantId, KeyId, KeyState, Timestamp};
 use meridian_state::RegionState;
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::recovery::Repetition;
+use meridian_system::time_text::parse_moment;
 
 /// Something that has one value at a time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -114,6 +116,28 @@ pub(crate) fn last_values(trails: &[Vec<Change>], has_all_trails: bool) -> BTree
         Some((subject.clone(), choose(&subject, &found, doubts, has_all_trails)?))
     };
     candidates.into_iter().filter_map(decide).collect()
+}
+
+/// Returns when access keys and session keys were last changed. Other Regions compare these times
+/// with later activations and newer session keys.
+pub(crate) fn identity_times(
+    trails: &[Vec<Change>],
+    now: Timestamp,
+) -> BTreeMap<Subject, Timestamp> {
+    let mut times: BTreeMap<Subject, Timestamp> = BTreeMap::new();
+    let certain = trails.iter().flatten().filter(|change| change.is_certain);
+    for (subject, (time, _)) in certain.filter_map(timed_effect) {
+        // Within its second, a deactivation counts as last, and a renewal spares its own key.
+        let rounding = match subject {
+            Subject::AccessKey(_) => Duration::from_millis(999),
+            Subject::Sessions => Duration::ZERO,
+            _ => continue,
+        };
+        let at = parse_moment(time, now).unwrap_or(now).plus(rounding).min(now);
+        let latest = times.entry(subject).or_insert(at);
+        *latest = at.max(*latest);
+    }
+    times
 }
 
 fn timed_effect(change: &Change) -> Option<(Subject, (&str, Value))> {
