@@ -204,7 +204,10 @@ impl Ledger {
             self.violations.push(format!("{region} lists {listed:?}, but nothing has diverged"));
         }
         for fact in self.read_drops(at, state, &listed) {
-            let is_final = fact.event == Event::Deleted || self.copies[at].repeated.contains(&fact);
+            // A promotion may still discard the whole access key.
+            let is_reactivated = self.copies[at].repeated.contains(&fact)
+                && self.copies[at].visible.contains(&fact.with(Event::Created));
+            let is_final = fact.event == Event::Deleted || is_reactivated;
             let Some(entry) = self.entries.get_mut(&fact) else { continue };
             let is_earlier_change = fact.event == Event::Deleted
                 && self.copies[at].deleted_without_record.remove(&fact.row);
