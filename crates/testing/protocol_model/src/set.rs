@@ -1,26 +1,17 @@
-//! Small sets of Regions and of versions of key material.
+//! Small sets of Regions and of changes.
 
 use std::fmt;
 
 /// A Region, by its number.
 pub type Region = u8;
 
-/// A version of key material, by its number. The first one is 0.
-pub type Version = u8;
-
-/// A set of at most eight Regions or versions.
+/// A set of at most eight Regions or changes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Set(u8);
 
 impl Set {
     /// The empty set.
     pub const EMPTY: Self = Self(0);
-
-    /// Returns the set with one member.
-    #[must_use]
-    pub const fn of(member: u8) -> Self {
-        Self(1 << member)
-    }
 
     /// Returns whether the set contains `member`.
     #[must_use]
@@ -32,12 +23,6 @@ impl Set {
     #[must_use]
     pub const fn with(self, member: u8) -> Self {
         Self(self.0 | (1 << member))
-    }
-
-    /// Returns the set with `member` removed.
-    #[must_use]
-    pub const fn without(self, member: u8) -> Self {
-        Self(self.0 & !(1 << member))
     }
 
     /// Returns the union of both sets.
