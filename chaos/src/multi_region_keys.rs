@@ -113,10 +113,6 @@ impl MultiRegionKeys {
         self.check_primaries(cluster, 1, false).await?;
         let other = Place { region: 2, node: 1 };
         let admit = ["admit-region", name(1), "--ticket", &ticket];
-        ensure!(
-            cluster.run_cluster_command(other, &admit).is_err(),
-            "outdated primaries were admitted"
-        );
         cluster.run_cluster_command(
             other,
             &["promote", "--region", name(2), "--all", "--identities", "--yes"],

@@ -7,11 +7,11 @@ use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::command::{Command, Op};
 use crate::records::groups::Tenure;
 use crate::records::recovery::{Repetition, RestorePlan};
-use crate::records::rows::{Change, Meta, Row, RowChange, RowId, row_checksum};
+use crate::records::rows::{Change, Meta, Row, RowChange, row_checksum};
 use crate::records::signed_promotions::Role;
 use crate::rules::identities::sending::{self, News};
 use crate::rules::key_sets::{
-    delivery, digests, failover, membership, primary, resync, signed_promotions,
+    self, delivery, digests, primary, promotion, resync, signed_promotions, survey,
 };
 use crate::rules::{
     aliases, clock, deletion, domain_keys, grants, groups, identities, import, key_stores, keys,
@@ -43,22 +43,35 @@ pub fn apply(state: &mut RegionState, command: &Command) -> Applied {
         Op::SetClock { .. } => command.at,
         _ => state.clock().max(command.at), // a new leader's clock may be behind
     };
+    let mut applied = Applied::new(Ok(CommandResult::Nothing));
+    run_step(state, &mut applied, |draft| survey::switch_for(draft, &command.op));
+
     let mut draft = Draft::new(state, now);
-    let outcome = decide(&mut draft, &command.op);
+    applied.outcome = decide(&mut draft, &command.op);
     plans::standby::note_moves(&mut draft);
-    let mut changes = if outcome.is_ok() { draft.changes } else { Vec::new() };
+    let kept = if applied.outcome.is_ok() { draft } else { Draft::new(state, now) };
+    let Draft { mut changes, changed_sets, .. } = kept;
     if now != state.clock() {
         changes.push(Change::Put(Row::Meta(Meta { clock: now })));
     }
     changes.extend(groups::date_tenure(state, command.at));
-    let mut applied = Applied::new(outcome);
     commit_and_report(state, changes, &mut applied);
 
-    let mut draft = Draft::new(state, now);
-    identities::home::settle(&mut draft);
-    let changes = draft.changes;
-    commit_and_report(state, changes, &mut applied);
+    run_step(state, &mut applied, |draft| primary::publish_changes(draft, &changed_sets));
+    for step in
+        [identities::home::settle, survey::switch_if_ready, survey::end_doubt, survey::begin_round]
+    {
+        run_step(state, &mut applied, step);
+    }
     applied
+}
+
+/// Runs a rule that has to see what the steps before it have committed.
+fn run_step(state: &mut RegionState, applied: &mut Applied, rule: impl FnOnce(&mut Draft<'_>)) {
+    let mut draft = Draft::new(state, state.clock());
+    rule(&mut draft);
+    let changes = draft.changes;
+    commit_and_report(state, changes, applied);
 }
 
 /// Commits changes. If they concern the identity home, the other Regions are told the result.
@@ -117,12 +130,7 @@ pub fn repeat(
 ) -> Result<bool, ServiceError> {
     let mut draft = Draft::new(state, now);
     repetition::repeat(&mut draft, repetition)?;
-    let is_changed = draft.changes.iter().any(|change| {
-        !matches!(
-            change,
-            Change::Put(Row::JournalEntry(_)) | Change::Delete(RowId::JournalEntry(_))
-        )
-    });
+    let is_changed = !draft.changes.is_empty();
     for change in draft.changes {
         state.commit(change);
     }
@@ -154,7 +162,7 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
         }
         Op::AddDomainKey(wrapped) => domain_keys::add(draft, wrapped),
         Op::Tick => Ok(schedule::tick(draft)),
-        Op::ReserveReplica(reserve) => membership::reserve_replica(draft, reserve),
+        Op::ReserveReplica(reserve) => primary::reserve_replica(draft, reserve),
         Op::ApplyMessage { from, sequence, committed_at, message } => {
             Ok(delivery::apply_message(draft, from, *sequence, *committed_at, message))
         }
@@ -179,12 +187,13 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
             import::delete(draft, *key_id, *material_id)
         }
         Op::Identity(change) => identities::apply(draft, change),
-        Op::Promote(promote) => failover::promote(draft, promote),
+        Op::Promote(promote) => promotion::promote(draft, promote),
         Op::TrimOutbox { to, through } => Ok(resync::trim(draft, to, *through)),
         Op::SendDigests { to } => Ok(digests::send(draft, to)),
         Op::RemoveRegion { region } => removal::remove(draft, region),
         Op::MoveIdentityHome { to } => identities::home::promote(draft, to),
         Op::AskForIdentityReports => Ok(sending::inquire(draft)),
+        Op::AskForKeySets(keys) => Ok(key_sets::sending::fetch(draft, keys)),
         Op::SetClock { deletions_held_until } => Ok(clock::set_clock(draft, *deletions_held_until)),
         Op::RaiseFormat(format) => Ok(clock::raise_format(draft, *format)),
         Op::KeepSignedPromotions(given) => Ok(signed_promotions::keep(draft, given)),

@@ -48,11 +48,20 @@ pub(crate) struct Draft<'a> {
     pub(crate) cursors: BTreeMap<Region, LinkCursor>,
     /// Number of lost changes that this draft has recorded.
     pub(crate) lost: u64,
+    /// The key sets to publish after the commit, each with its former rotation period.
+    pub(crate) changed_sets: BTreeMap<KeyId, Option<u32>>,
 }
 
 impl<'a> Draft<'a> {
     pub(crate) fn new(state: &'a RegionState, now: Timestamp) -> Self {
-        Self { state, now, changes: Vec::new(), cursors: BTreeMap::new(), lost: 0 }
+        Self {
+            state,
+            now,
+            changes: Vec::new(),
+            cursors: BTreeMap::new(),
+            lost: 0,
+            changed_sets: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn put(&mut self, row: Row) {

@@ -140,7 +140,10 @@ impl Failover {
 
     /// Returns whether the other Regions would refuse a takeover, which would split the cluster.
     pub(crate) fn lacks_signature(&self, watch: &Watch) -> bool {
-        self.group.state().requires_signed_promotions() && !self.is_validly_signed(&watch.plan)
+        let (state, plan) = (self.group.state(), &watch.plan);
+        let is_vouched =
+            plan.signed.as_ref().is_some_and(|signed| state.is_vouched(&plan.terms, signed));
+        state.requires_signed_promotions() && !is_vouched && !self.is_validly_signed(plan)
     }
 
     /// A signature stops being valid when its CA is replaced.

@@ -351,10 +351,15 @@ impl<'a> ReceiverSession<'a> {
     /// Returns the message, unless it is a mandate with a signature that is not valid.
     fn verify_mandate(&self, message: Box<PlanMessage>) -> Message {
         let is_valid = match &*message {
-            PlanMessage::Mandate(it) | PlanMessage::KnownMandate(it) => {
-                self.site.notary().accepts(it)
+            PlanMessage::Mandate(mandate) | PlanMessage::KnownMandate(mandate) => {
+                let (notary, state) = (self.site.notary(), self.site.local.state());
+                let is_vouched =
+                    state.is_vouched(&mandate.signed.decision.terms, &mandate.operator);
+                notary.accepts(mandate) || (is_vouched && notary.is_genuine(&mandate.signed))
             }
             PlanMessage::Pair { .. }
+            | PlanMessage::Offer(_)
+            | PlanMessage::Vouch(_)
             | PlanMessage::Releasing(_)
             | PlanMessage::Closed { .. }
             | PlanMessage::Event(_) => true,

@@ -73,6 +73,7 @@ pub(crate) fn key_of(message: &Message) -> Option<KeyId> {
         Message::SetMembership(membership) | Message::PrimaryChanged(membership) => {
             Some(membership.key_id)
         }
+        Message::KeySet(message) => message.key_id(),
         Message::SetRotation(rotation) => Some(rotation.key_id),
         Message::HandOver(hand_over) => Some(hand_over.membership.key_id),
         Message::ReplicaCreated(key_id)

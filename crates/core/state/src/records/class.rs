@@ -95,6 +95,7 @@ impl Op {
             | Self::AddDomainKey(_)
             | Self::Tick
             | Self::AskForIdentityReports
+            | Self::AskForKeySets(_)
             | Self::ApplyMessage { .. }
             | Self::AcknowledgeOutbox { .. }
             | Self::CreateGrant(_)

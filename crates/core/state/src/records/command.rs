@@ -283,6 +283,8 @@ pub enum Op {
     Monitoring(Box<MonitoringChange>),
     /// Asks all Regions which copy of the identities they have. A newer one is then fetched.
     AskForIdentityReports,
+    /// Fetches any newer copies of these key sets, before they are promoted.
+    AskForKeySets(Vec<KeyId>),
 }
 
 impl From<KeyStoreCommand> for Op {
@@ -350,7 +352,7 @@ impl Op {
             | Self::AdoptRecoveryRecipient(_) => SAFEGUARD_FORMAT,
             Self::Plan(_) => PLAN_FORMAT,
             Self::Monitoring(_) => MONITORING_FORMAT,
-            Self::AskForIdentityReports => OWNERSHIP_FORMAT,
+            Self::AskForIdentityReports | Self::AskForKeySets(_) => OWNERSHIP_FORMAT,
         }
     }
 }

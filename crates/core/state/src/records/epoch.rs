@@ -1,17 +1,20 @@
-//! Epochs of primacy: the number of forced and planned changes of the primary of a set.
-//!
-//! An epoch is stored, sent and compared as one number. Its upper 32 bits, the generation, count
-//! the forced failovers of a set. Its lower 32 bits count the changes of the primary since the last
-//! forced failover. So all changes that a lost primary still makes belong to an earlier generation.
+//! The [`Term`] of a key set as one number: the generation in the upper 32 bits, and the number in
+//! the lower ones.
 
 use std::fmt;
+
+use crate::records::ownership::Term;
 
 /// An epoch of primacy. Its text form for operators is `generation.number`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Epoch(pub u64);
 
 impl Epoch {
-    /// Returns the number of forced failovers.
+    pub(crate) const fn of(term: &Term) -> Self {
+        Self((term.generation as u64) << 32 | term.number as u64)
+    }
+
+    /// Returns the generation, which is 0 until the first forced failover.
     #[must_use]
     pub const fn generation(self) -> u32 {
         (self.0 >> 32) as u32

@@ -17,6 +17,7 @@ use crate::records::epoch::Epoch;
 use crate::records::identities::ForcedHome;
 use crate::records::identity_messages::{IdentityMessage, SecretReference};
 use crate::records::identity_transfers::{Purpose, Report};
+use crate::records::key_sets::SetMessage;
 use crate::records::keys::{
     AutomaticRotation, MultiRegion, PendingRotation, ReplicaStatus, Rotated,
 };
@@ -225,6 +226,8 @@ pub enum Message {
     IdentitiesComplete,
     /// The sender was restored from a backup that lacks its replica of this key.
     ReplicaLost(KeyId),
+    /// A message about key sets that have ownership records.
+    KeySet(Box<SetMessage>),
 }
 
 /// A message as it is applied: as [`Message`], but with the sealed material or secret.
@@ -299,10 +302,16 @@ impl Message {
             | Self::IdentityLost(_) => 4,
             Self::SignedPromotion(_) | Self::WhoLeads(_) => SIGNED_PROMOTION_FORMAT,
             Self::Revoked(_) | Self::Rejoin { .. } => SAFEGUARD_FORMAT,
-            Self::Plan(_) => PLAN_FORMAT,
-            Self::IdentityReport(_) | Self::IdentitiesComplete | Self::ReplicaLost(_) => {
+            Self::Plan(message)
+                if matches!(**message, PlanMessage::Offer(_) | PlanMessage::Vouch(_)) =>
+            {
                 OWNERSHIP_FORMAT
             }
+            Self::Plan(_) => PLAN_FORMAT,
+            Self::IdentityReport(_)
+            | Self::IdentitiesComplete
+            | Self::ReplicaLost(_)
+            | Self::KeySet(_) => OWNERSHIP_FORMAT,
         }
     }
 }

@@ -12,6 +12,7 @@ pub mod identities;
 pub mod identity_changes;
 pub mod identity_messages;
 pub mod identity_transfers;
+pub mod key_sets;
 pub mod key_stores;
 pub mod keys;
 pub mod links;

@@ -170,8 +170,7 @@ impl Record {
     /// former group, which could otherwise still bring it a newer copy.
     #[must_use]
     pub fn is_cleared_by(&self, own: &Groups, reported: Option<&Self>, theirs: &Groups) -> bool {
-        let is_current = |(region, group)| own.get(region).is_none_or(|known| known == group);
-        theirs.iter().all(is_current) && !reported.is_some_and(|other| other.replaces(self))
+        groups_agree(own, theirs) && !reported.is_some_and(|other| other.replaces(self))
     }
 
     /// Where promotions must be signed, returns whether the holder of this record accepts `offered`
@@ -218,6 +217,11 @@ impl Record {
             history: self.ranks().skip(dropped).cloned().collect(),
         }
     }
+}
+
+/// Returns whether another Region accepts no group besides the ones in `own`.
+pub(crate) fn groups_agree(own: &Groups, theirs: &Groups) -> bool {
+    theirs.iter().all(|(region, group)| own.get(region).is_none_or(|known| known == group))
 }
 
 /// Returns the generation for a promotion at `now`. Using the time makes the most recent promotion

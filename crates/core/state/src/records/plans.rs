@@ -303,7 +303,7 @@ pub struct Mandates {
 /// A message about a plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PlanMessage {
-    /// The offer of a pairing. The standby joins if it has this sum of the roles of the sender.
+    /// The offer of a pairing under the legacy rules. The standby joins if it has this sum.
     Pair {
         /// The plan.
         serial: u64,
@@ -327,6 +327,24 @@ pub enum PlanMessage {
     Event(PlanEvent),
     /// A mandate that the receiver may know, in a resynchronization. The link has verified it.
     KnownMandate(Mandate),
+    /// The offer of a pairing. It follows the sender's copies of all key sets on the link.
+    Offer(Offer),
+    /// The sender's own signed plan. Its word keeps the signature valid when the CA is replaced.
+    Vouch(Plan),
+}
+
+/// The content of [`PlanMessage::Offer`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Offer {
+    /// The plan.
+    pub serial: u64,
+    /// The pairing.
+    pub pairing: u64,
+    /// The last of the standby's messages that the owner has applied.
+    pub applied: u64,
+    /// The digest of the identities if the owner is their home, and otherwise 0. They are fetched
+    /// on demand, so the order on the link doesn't show that they have arrived.
+    pub identities: u64,
 }
 
 impl From<PlanMessage> for Message {

@@ -22,6 +22,7 @@ use crate::records::identities::{
     RoleRecord, SessionKeyRecord, UserRecord,
 };
 use crate::records::identity_transfers::{JournalEntry, PeerReport, StagedRow};
+use crate::records::key_sets::{SetExchange, SetNotes, SetSurvey};
 use crate::records::key_stores::{DeletedHsmKey, KeyStoreRecord, StoreKeyRecord};
 use crate::records::keys::{
     AliasRecord, KeyRecord, MaterialRecord, PolicyRecord, RotationRecord, TagsRecord, VersionRecord,
@@ -30,7 +31,7 @@ use crate::records::links::{LinkCursor, LinkHealth, OutboxRow};
 use crate::records::lost_changes::{LostChange, LostIdentityChange, PrimacyNote};
 use crate::records::monitoring::{Definition, Delivery, HistoryItem, Kind, NotificationKey};
 use crate::records::ownership::Record;
-use crate::records::plans::{Case, Mandates, OwnPlan, Watch};
+use crate::records::plans::{Case, Mandates, OwnPlan, Plan, Watch};
 use crate::records::promotion::Dispute;
 use crate::records::quorum::ActionRequest;
 use crate::records::recovery::{LastBackup, RecoveryRecipient, Restore};

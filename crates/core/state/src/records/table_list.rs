@@ -272,6 +272,20 @@ macro_rules! region_tables {
             76 JournalEntry(Arc<JournalEntry>), version |_| 15,
                 id (number: u64) = |row| row.number,
                 in identity_journal: OrdMap<u64, Arc<JournalEntry>>;
+            /// Present once key sets follow ownership records.
+            77 SetSurvey(Arc<SetSurvey>), version |_| 15, in set_survey: Option<Arc<SetSurvey>>;
+            /// The history of a key set, and what is unsettled about it.
+            78 SetNotes(Arc<(KeyId, SetNotes)>), version |_| 15,
+                id (key_id: KeyId) = |row| row.0,
+                in set_notes: OrdMap<KeyId, Arc<(KeyId, SetNotes)>>;
+            /// The progress of the exchange of key sets with another Region.
+            79 SetExchange(Arc<(Region, SetExchange)>), version |_| 15,
+                id (region: Region) = |row| row.0.clone(),
+                in set_exchanges: OrdMap<Region, Arc<(Region, SetExchange)>>;
+            /// The newest signed plan of a Region, as that Region has sent it.
+            80 VouchedPlan(Arc<Plan>), version |_| 15,
+                id (owner: Region) = |row| row.terms.owner.clone(),
+                in vouched_plans: OrdMap<Region, Arc<Plan>>;
         }
     };
 }

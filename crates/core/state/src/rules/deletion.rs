@@ -4,11 +4,12 @@ use meridian_model::time::days;
 use meridian_model::{KeyId, KeyState, MultiRegionKeyType};
 
 use crate::draft::{Draft, Outcome};
+use crate::records::key_sets::SetNotes;
 use crate::records::keys::{Deletion, KeyRecord};
 use crate::records::lost_changes::PrimacyNote;
 use crate::records::messages::Message;
 use crate::records::rows::{Change, RowId};
-use crate::rules::key_sets::membership::FIRST_EPOCH;
+use crate::rules::key_sets::sending;
 use crate::rules::key_states::Requirement;
 use crate::rules::key_stores;
 
@@ -66,21 +67,11 @@ pub(crate) fn delete(draft: &mut Draft<'_>, key_id: KeyId) {
     draft.forget_signed_promotions(key_id);
     draft.record_rotation_received(key_id);
     draft.forget_role(key_id);
+    draft.put_set_notes(key_id, SetNotes::default());
     rows.push(RowId::Key(key_id));
     draft.changes.extend(rows.into_iter().map(Change::Delete));
     let here = draft.state.region().clone();
-    if let Some(set) = key.multi_region.as_ref().filter(|set| set.primary != here) {
-        let primary = set.primary.clone();
-        let epoch = set.epoch;
-        // `ReplicaDeleted` contains no epoch and refers to the first one. In a later epoch, it
-        // could arrive after the primary has changed and changed back.
-        let message = if epoch == FIRST_EPOCH {
-            Message::ReplicaDeleted(key_id)
-        } else {
-            Message::ReplicaMissing { key_id, epoch }
-        };
-        draft.send(&primary, message);
-    }
+    sending::report_deletion(draft, key);
     let is_recorded_later = key_stores::release_key(draft, key);
     if !is_recorded_later {
         draft.send(&here, Message::KeyDeleted { account: key.account, key_id });

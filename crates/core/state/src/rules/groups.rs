@@ -17,7 +17,7 @@ use crate::records::recovery::Incarnation;
 use crate::records::rows::{Change, Row, RowId};
 use crate::rules::identities::legacy::home;
 use crate::rules::identities::receiving;
-use crate::rules::key_sets::resync;
+use crate::rules::key_sets::{resync, survey};
 use crate::rules::recovery;
 
 pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
@@ -89,6 +89,7 @@ pub(crate) fn forget_lineage(draft: &mut Draft<'_>) {
 /// Removes what is known about the group of `region`.
 pub(crate) fn forget(draft: &mut Draft<'_>, region: &Region) {
     receiving::forget(draft, region);
+    survey::forget(draft, region);
     if draft.state.has_safeguards() {
         let rows = [RowId::PeerGroup(region.clone()), RowId::RevocationReader(region.clone())];
         draft.changes.extend(rows.map(Change::Delete));
@@ -99,7 +100,7 @@ fn store(draft: &mut Draft<'_>, peer: &PeerGroup) {
     draft.put(Row::PeerGroup(Arc::new(peer.clone())));
 }
 
-/// Repeating the command changes nothing. (model: `admit`)
+/// Repeating the command changes nothing.
 fn admit(
     draft: &mut Draft<'_>,
     peer: &PeerGroup,

@@ -22,13 +22,13 @@ use meridian_model::{KeyId, KeyMaterialId, KeySpec, KeyState, OriginType, Servic
 use crate::draft::{Draft, Outcome};
 use crate::records::command::{ImportKind, ImportMaterial};
 use crate::records::keys::{Imported, KeyRecord, PendingRotation, RotationRecord, VersionRecord};
-use crate::records::messages::{Message, SharedRotation};
+use crate::records::messages::Message;
 use crate::records::rows::{Change, Row, RowId};
-use crate::rules::key_sets::shared_rotation::{confirm_installed, replicas_of};
+use crate::rules::key_sets::sending::confirm_import;
 use crate::rules::key_states::Requirement;
 use crate::rules::rotation::store;
 use crate::tables::region_state::RegionState;
-use crate::tables::rotation::{is_replica, rotation_of};
+use crate::tables::rotation::{is_replica, replicas_of, rotation_of};
 
 /// Relation of imported material to the versions of its key.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub(crate) fn import(draft: &mut Draft<'_>, given: &ImportMaterial) -> Outcome {
     } else if draft.state.pending_version(key_id) == Some(material_id)
         && is_replica(draft.state, key)
     {
-        confirm_installed(draft, key, material_id);
+        confirm_import(draft, key, material_id);
     }
     let is_here = |version: &Arc<VersionRecord>| {
         version.material_id == material_id
@@ -209,7 +209,7 @@ fn remove(
 }
 
 /// Returns the state that follows `state` when a permanent version of the material is missing.
-const fn state_without_material(state: KeyState) -> KeyState {
+pub(crate) const fn state_without_material(state: KeyState) -> KeyState {
     match state {
         // Missing material is checked when one of these states ends.
         KeyState::PendingDeletion | KeyState::PendingReplicaDeletion | KeyState::Updating => state,
@@ -217,7 +217,7 @@ const fn state_without_material(state: KeyState) -> KeyState {
     }
 }
 
-fn forget(draft: &mut Draft<'_>, key_id: KeyId, material_id: KeyMaterialId) {
+pub(crate) fn forget(draft: &mut Draft<'_>, key_id: KeyId, material_id: KeyMaterialId) {
     for row in [RowId::Material(key_id, material_id), RowId::Version(key_id, material_id)] {
         draft.changes.push(Change::Delete(row));
     }
@@ -227,44 +227,6 @@ fn forget(draft: &mut Draft<'_>, key_id: KeyId, material_id: KeyMaterialId) {
 fn put_pending(draft: &mut Draft<'_>, key: &KeyRecord, pending: Option<PendingRotation>) {
     let rotation = RotationRecord { pending, ..rotation_of(draft.state, key.key_id) };
     store(draft, key, rotation);
-}
-
-/// Keeps only those versions of a replica that its primary has announced. Returns the state of the
-/// key, which may lack one of them.
-///
-/// A version that this Region had rotated to while it was the primary, but that the new primary
-/// does not have, becomes pending again or is deleted. Its owner can import it again.
-pub(crate) fn follow_primary(
-    draft: &mut Draft<'_>,
-    key: &KeyRecord,
-    shared: &SharedRotation,
-) -> KeyState {
-    let state = draft.state;
-    let key_id = key.key_id;
-    let pending = shared.pending.as_ref().map(|pending| pending.material_id);
-    let waited = state.pending_version(key_id);
-    let mut is_complete = shared.versions.keys().all(|id| state.material(key_id, *id).is_some());
-    for version in state
-        .versions_of(key_id)
-        .filter(|version| !shared.versions.contains_key(&version.material_id))
-    {
-        let material_id = version.material_id;
-        if pending == Some(material_id) {
-            draft.put(Row::Version(Arc::new(VersionRecord {
-                rotation: None,
-                ..VersionRecord::clone(version)
-            })));
-        } else if version.rotation.is_some() || waited == Some(material_id) {
-            forget(draft, key_id, material_id);
-        } else {
-            is_complete &= state.material(key_id, material_id).is_some(); // the first version
-        }
-    }
-    match key.state {
-        KeyState::PendingImport if is_complete => KeyState::Enabled,
-        other if is_complete => other,
-        other => state_without_material(other),
-    }
 }
 
 /// Returns the key if its material is imported and its state meets `requirement`.

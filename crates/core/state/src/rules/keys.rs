@@ -7,9 +7,10 @@ use meridian_model::{KeyId, KeyState, ServiceError};
 use crate::draft::{Draft, Outcome};
 use crate::quotas::{ResourceQuota, TAGS_PER_KEY};
 use crate::records::command::{CreateKey, NewMaterial};
+use crate::records::key_sets::SetNotes;
 use crate::records::keys::{KeyRecord, MaterialRecord, MultiRegion, PolicyRecord};
 use crate::records::rows::Row;
-use crate::rules::key_sets::membership::FIRST_EPOCH;
+use crate::rules::key_sets::FIRST_EPOCH;
 use crate::rules::key_states::Requirement;
 use crate::rules::rotation;
 
@@ -34,6 +35,10 @@ pub(crate) fn insert(draft: &mut Draft<'_>, create: &CreateKey) -> Outcome {
         draft.put_material(key_id, material);
     }
     let state = if create.material.is_some() { KeyState::Enabled } else { KeyState::PendingImport };
+    if key_id.is_multi_region() && draft.state.has_set_records() {
+        let group = draft.state.set_owner(draft.state.region()).group;
+        draft.put_set_notes(key_id, SetNotes { group, ..SetNotes::default() });
+    }
     let multi_region = key_id.is_multi_region().then(|| MultiRegion {
         epoch: FIRST_EPOCH,
         version: 1,

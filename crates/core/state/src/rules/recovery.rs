@@ -10,22 +10,26 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_model::{ErrorCode, KeyState, Region, ServiceError};
+use meridian_model::{ErrorCode, KeyId, KeyState, Region, ServiceError};
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::quotas::MISSING_CHANGES;
 use crate::records::class::OpClass;
 use crate::records::command::Op;
 use crate::records::groups::GroupId;
+use crate::records::key_sets::Doubt;
 use crate::records::links::LinkCursor;
 use crate::records::messages::Message;
 use crate::records::recovery::{
     Incarnation, LastBackup, RecoveryRecipient, Restore, RestorePlan, SAFEGUARD_FORMAT,
 };
 use crate::records::rows::{Change, Meta, Row, RowId};
+use crate::records::signed_promotions::Role;
 use crate::rules::identities::receiving;
-use crate::rules::key_sets::resync;
+use crate::rules::key_sets::{resync, survey};
 use crate::rules::{clock, deletion, groups, plans};
+use crate::tables::region_state::RegionState;
+use crate::tables::rotation::is_replica;
 
 /// The longest waiting period of a deletion.
 pub(super) const WINDOW_DAYS: u32 = 30;
@@ -34,7 +38,7 @@ const DESCRIPTION_MAX: usize = 2_000;
 /// So many fingerprints of former recovery keys fit into a row.
 const REPLACED_KEYS_MAX: usize = 1_000;
 
-/// Begins a new incarnation. (model: `restore`)
+/// Begins a new incarnation.
 pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
     let state = draft.state;
     let incarnation = state.newest_incarnation().next(plan.now);
@@ -43,6 +47,7 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
         draft.changes.push(Change::Delete(RowId::Resync(region.clone())));
         if plan.peers.contains(region) {
             receiving::forget(draft, region);
+            survey::forget(draft, region);
             let last_sent = incarnation.sequence_base();
             draft.put_cursor(region, LinkCursor { last_sent, ..state.cursor(region) });
         } else {
@@ -73,6 +78,7 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
     draft.changes.push(Change::Delete(RowId::Successor));
     groups::forget_lineage(draft);
     plans::restore(draft);
+    survey::begin(draft, Doubt::Restored);
     expect_nodes(draft, plan.expected_nodes);
     list_missing(draft, plan.missing_changes);
     let complete_until = plan.complete_until;
@@ -126,13 +132,23 @@ pub(crate) fn adopt_recipient(draft: &mut Draft<'_>, new: &RecoveryRecipient) ->
 
 /// Refuses a change of shared properties that may be outdated here.
 pub(crate) fn check(draft: &Draft<'_>, op: &Op) -> Result<(), ServiceError> {
-    let OpClass::SharedProperty(key_id) = op.class() else { return Ok(()) };
-    if !draft.state.may_be_outdated(key_id) {
-        return Ok(());
+    let state = draft.state;
+    // The legacy rules don't look at imports. A replica's imports are its own business.
+    let is_checked = |key_id| {
+        matches!(op.class(), OpClass::SharedProperty(_))
+            || (state.has_set_records()
+                && state.key(key_id).is_some_and(|key| !is_replica(state, key)))
+    };
+    match state.shared_role(op) {
+        Some(Role::Primary(key_id)) if is_checked(key_id) => require_current(state, key_id),
+        Some(Role::Primary(_) | Role::IdentityHome) | None => Ok(()),
     }
-    let message = "This Region was restored. Shared properties of multi-Region keys can be changed \
-                   after all other Regions have admitted it.";
-    Err(ServiceError::new(ErrorCode::KmsInvalidState, message))
+}
+
+pub(crate) fn require_current(state: &RegionState, key_id: KeyId) -> Result<(), ServiceError> {
+    let blocker = state.set_blocker(key_id);
+    blocker
+        .map_or(Ok(()), |why| Err(ServiceError::new(ErrorCode::KmsInvalidState, why.to_string())))
 }
 
 /// Admits a restored Region that does not name its group, because it has nodes of an earlier
@@ -163,7 +179,7 @@ fn require_other_region(draft: &Draft<'_>, region: &Region) -> Result<(), Servic
 }
 
 /// Accepts the messages of a restored Region from now on, and sends it `first` and the state of
-/// this one. (model: `admit`)
+/// this one.
 pub(super) fn accept(
     draft: &mut Draft<'_>,
     region: &Region,
@@ -175,15 +191,14 @@ pub(super) fn accept(
     let invalid = |message: String| Err(ServiceError::new(ErrorCode::Validation, message));
     let replicas = state.promotable(Some(region), None);
     let replicas = replicas.filter(|key| state.can_promote(key.key_id).is_ok()).count();
-    if replicas > 0 {
+    if replicas > 0 && state.outdates_sets_of(region) {
         return invalid(format!(
             "{replicas} keys have their primary in {region}, whose data is outdated. First run \
              `meridian region promote --region {} --from {region}`.",
             state.region()
         ));
     }
-    // If this Region was restored too, its identities are no better. Keys are promoted even then,
-    // because a promotion collects the versions of their material from all Regions.
+    // If this Region was restored too, its identities are no better.
     if state.identities().is_home(region) && state.outdates_identities_of(region) {
         return invalid(format!(
             "The home of identities is {region}, whose data is outdated. First run `meridian \
@@ -196,6 +211,11 @@ pub(super) fn accept(
     groups::forget(draft, region);
     resync::restart(draft, region, first);
     plans::end_plans_with(draft, region);
+    if state.own_plan().is_some_and(|own| {
+        own.plan.terms.standby == *region && (own.is_active() || own.is_in_doubt)
+    }) {
+        survey::begin(draft, Doubt::Standby(region.clone()));
+    }
     Ok(())
 }
 

@@ -1,9 +1,9 @@
 //! Removal of a Region that will not return.
 //!
 //! Primaries of this Region remove their replicas in that Region and no longer wait for it.
-//! Replicas whose primary is there are not changed; an operator has to promote them. The messages
-//! for the Region and the position of its link are deleted, so that a new Region with the same name
-//! starts from the beginning.
+//! Replicas whose primary is there lose any scheduled deletion, and need a promotion. The
+//! messages for the Region and the position of its link are deleted, so that a new Region with the
+//! same name starts from the beginning.
 
 use std::sync::Arc;
 
@@ -13,8 +13,9 @@ use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::identities::ClusterRegions;
 use crate::records::promotion::RemovedRegion;
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
-use crate::rules::key_sets::membership::remove_lost_replica;
+use crate::rules::key_sets::primary::give_up_member;
 use crate::rules::key_sets::resync::stop_awaiting;
+use crate::rules::key_sets::survey;
 use crate::rules::{groups, plans};
 
 /// Primaries that one command changes.
@@ -35,18 +36,23 @@ pub(crate) fn remove(draft: &mut Draft<'_>, region: &Region) -> Outcome {
             format!("{region} is the home of identities: make another Region the home first.");
         return Err(ServiceError::new(ErrorCode::Validation, message));
     }
-    let has_replica_there = |key_id: KeyId| {
+    let is_affected = |key_id: KeyId| {
         let set = state.key(key_id).and_then(|key| key.multi_region.as_ref());
-        set.is_some_and(|set| &set.primary == state.region() && set.replicas.contains_key(region))
+        let may_be_last =
+            state.has_set_records() && state.key(key_id).is_some_and(|key| key.deletion.is_some());
+        set.is_some_and(|set| {
+            (&set.primary == state.region() && set.replicas.contains_key(region))
+                || (may_be_last && set.primary == *region)
+        })
     };
-    let all =
-        || state.keys_after(None).map(|key| key.key_id).filter(|key_id| has_replica_there(*key_id));
+    let all = || state.keys_after(None).map(|key| key.key_id).filter(|key_id| is_affected(*key_id));
     let keys: Vec<KeyId> = all().take(KEYS_PER_COMMAND).collect();
     let remaining = all().nth(KEYS_PER_COMMAND).is_some();
     for key_id in &keys {
-        remove_lost_replica(draft, region, *key_id);
+        give_up_member(draft, region, *key_id);
     }
     if !remaining {
+        survey::remove_standby(draft, region);
         plans::end_plans_with(draft, region);
         forget(draft, region, known);
         stop_awaiting(draft, region);

@@ -2,7 +2,7 @@
 //!
 //! Generated versions are kept until the key is deleted. All of them decrypt; only the current one
 //! encrypts. The part of the rotation that concerns other Regions of a set is in
-//! [`crate::rules::key_sets::shared_rotation`].
+//! [`crate::rules::key_sets::primary`].
 //!
 //! Always true: a key rotates only while it is enabled, and only to a version that every Region of
 //! its set has.
@@ -22,7 +22,7 @@ use crate::records::keys::{
 };
 use crate::records::messages::{Message, RotatedKey};
 use crate::records::rows::Row;
-use crate::rules::key_sets::shared_rotation::share;
+use crate::rules::key_sets::sending::{send_pending, share};
 use crate::rules::key_states::Requirement;
 use crate::tables::region_state::RegionState;
 use crate::tables::rotation::{is_replica, rotation_of};
@@ -162,7 +162,7 @@ fn begin(
         return draft.put_key(rotated);
     }
     store(draft, key, rotation);
-    crate::rules::key_sets::shared_rotation::send_pending(draft, key, material_id);
+    send_pending(draft, key, material_id);
     CommandResult::Key(Arc::new(key.clone()))
 }
 
@@ -180,6 +180,17 @@ pub(crate) fn complete(
     put_version(draft, key.key_id, pending.material_id, done);
     draft.put(Row::Rotation(Arc::new(rotation.clone())));
     share(draft, &rotated, &rotation, Some((pending.material_id, done)));
+    record_event(draft, key, kind, pending.material_id);
+    rotated
+}
+
+/// Notes in the audit trail that `key` is rotated to the version `current`.
+pub(crate) fn record_event(
+    draft: &mut Draft<'_>,
+    key: &KeyRecord,
+    kind: RotationType,
+    current: KeyMaterialId,
+) {
     let here = draft.state.region().clone();
     let event = RotatedKey {
         account: key.account,
@@ -187,10 +198,9 @@ pub(crate) fn complete(
         origin: key.origin,
         kind,
         previous: key.current_material,
-        current: pending.material_id,
+        current,
     };
     draft.send(&here, Message::KeyRotated(event));
-    rotated
 }
 
 /// Records the rotation that made a version current.

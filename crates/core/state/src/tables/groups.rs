@@ -38,7 +38,7 @@ impl RegionState {
     }
 
     /// Returns the decision about a group of `peer`. A group has no introduction while it has nodes
-    /// of an earlier version. (model: `accepts`)
+    /// of an earlier version.
     #[must_use]
     pub fn standing_of(&self, peer: &Region, theirs: Option<&Introduction>) -> Standing {
         let known = self.peer_group(peer).map(|signed| signed.group);
@@ -76,7 +76,7 @@ impl RegionState {
     }
 
     /// Returns the group for which this one must stop serving. `met` is a group of this Region of
-    /// which the node has proof. (model: `meet`)
+    /// which the node has proof.
     #[must_use]
     pub fn successor(&self, met: Option<GroupId>) -> Option<GroupId> {
         let stored = self.tables.successor;

@@ -28,10 +28,10 @@ pub enum HomeBlocker {
     /// That Region was configured as the first home too.
     #[error("{0} is also configured as the identity home. See `meridian status`.")]
     Rival(Region),
-    /// The standby was restored, and that Region may know of a takeover from before the restore.
+    /// The standby was restored or removed, and that Region may know of a takeover before then.
     #[error(
-        "This Region's standby was restored and may have taken over before that. Identities can \
-         be changed again once `meridian region admit` has finished in {0}."
+        "This Region's former standby may have taken over. Identities can be changed again once \
+         {0} is reachable, and any `meridian region admit` has finished there."
     )]
     PossiblyReplaced(Region),
 }
@@ -98,6 +98,9 @@ impl RegionState {
     /// ruled out only when every Region has cut off the former group and reported, or when an
     /// operator has promoted a Region since the restore.
     fn blocker_after_plan(&self, record: &Record) -> Option<HomeBlocker> {
+        if self.doubts_removed_standby(record.generation()) {
+            return self.awaits_sets_from().pop().map(HomeBlocker::PossiblyReplaced);
+        }
         let standby = &self.own_plan()?.plan.terms.standby;
         let restored = self.peer_group(standby)?.group;
         if restored.incarnation.0 <= record.generation() {
@@ -140,14 +143,15 @@ impl RegionState {
         })
     }
 
-    /// Returns whether `region` follows this home in a generation that the home never entered.
-    /// They then can't agree on a first record.
+    /// Returns whether `region` is in a later generation, as the home or following this one as the
+    /// home. They then can't agree on a first record.
     fn has_missed_legacy_move(&self, region: &Region) -> bool {
         let view = self.identity_report(region).map(|report| &report.view);
         let Some(HomeView::Legacy(theirs)) = view else { return false };
+        let follows_this =
+            self.identities().is_home(self.region()) && theirs.home == *self.region();
         self.identity_record().is_none()
-            && self.identities().is_home(self.region())
-            && theirs.home == *self.region()
+            && (follows_this || theirs.home == *region)
             && theirs.generation > self.generation(Role::IdentityHome)
     }
 
@@ -180,6 +184,12 @@ impl RegionState {
     #[must_use]
     pub fn identity_report(&self, region: &Region) -> Option<&Report> {
         self.peer_report(region).map(|peer| &peer.report)
+    }
+
+    /// Returns whether `region` has reported since it applied a message that follows `sequence`.
+    #[must_use]
+    pub fn has_report_after(&self, region: &Region, sequence: u64) -> bool {
+        self.identity_report(region).is_some_and(|report| report.applied > sequence)
     }
 
     /// Returns the record that `region` has reported, if it replaces the copy here.
@@ -221,7 +231,12 @@ impl RegionState {
     /// A hand-over to the standby needs no release, so the standby may take over before it arrives.
     /// Its mandate then names the previous owner. The mandate may be closed already,
     /// because the sender is the owner either way.
-    fn has_crossed_hand_over(&self, own: &Record, sender: &Region, offered: &Record) -> bool {
+    pub(crate) fn has_crossed_hand_over(
+        &self,
+        own: &Record,
+        sender: &Region,
+        offered: &Record,
+    ) -> bool {
         let previous = own.history.last().filter(|end| end.term.generation == own.generation());
         let has_replaced = |owner: &Region| {
             let plan = self.own_plan().filter(|own| own.replaced_in > 0).map(|own| &own.plan.terms);
@@ -231,7 +246,7 @@ impl RegionState {
             takeovers.any(|terms| terms.owner == *owner && terms.standby == *sender)
         };
         own.owner().region == *sender
-            && offered.generation() == self.next_home_generation()
+            && offered.generation() == own.generation().saturating_add(1)
             && previous.is_some_and(|end| has_replaced(&end.term.owner.region))
     }
 
@@ -315,6 +330,13 @@ impl RegionState {
         let peers = self.tables.peer_groups.values();
         let own = self.group().map(|group| (self.region().clone(), group));
         peers.map(|peer| (peer.region.clone(), peer.signed.group)).chain(own).collect()
+    }
+
+    pub(crate) fn restored_groups(&self) -> Groups {
+        let peers = self.tables.peer_groups.values().map(|peer| (&peer.region, peer.signed.group));
+        let all = peers.chain(self.group().map(|group| (self.region(), group)));
+        let restored = all.filter(|(_, group)| group.incarnation.0 > 0);
+        restored.map(|(region, group)| (region.clone(), group)).collect()
     }
 
     pub(crate) fn peer_report(&self, region: &Region) -> Option<&PeerReport> {

@@ -8,6 +8,7 @@ mod groups;
 pub mod identities;
 pub mod identity_home;
 mod imported_material;
+pub mod key_sets;
 mod key_stores;
 mod keys;
 pub mod log_position;

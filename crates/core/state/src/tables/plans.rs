@@ -7,8 +7,8 @@ use meridian_model::{KeyId, KeyMaterialId, KeyState, Region};
 use crate::records::class::OpClass;
 use crate::records::command::Op;
 use crate::records::keys::{KeyRecord, MultiRegion};
-use crate::records::plans::{Case, Mandates, OwnPlan, Phase, PlanId, Watch, WatchPhase};
-use crate::records::signed_promotions::Role;
+use crate::records::plans::{Case, Mandates, OwnPlan, Phase, PlanId, Terms, Watch, WatchPhase};
+use crate::records::signed_promotions::{OperatorSignature, Role};
 use crate::tables::region_state::RegionState;
 use crate::tables::sums;
 
@@ -22,6 +22,7 @@ pub struct Ticket {
     was_covered: bool,
     was_replaced: bool,
     replaced_in: u64,
+    generation: u32,
 }
 
 /// The decision about a committed change.
@@ -74,6 +75,14 @@ impl RegionState {
     #[must_use]
     pub fn case(&self, id: &PlanId) -> Option<&Case> {
         self.tables.cases.get(&id.owner).map(Arc::as_ref).filter(|it| it.plan.serial == id.serial)
+    }
+
+    /// Returns whether the owner in `terms` has said that this is the signature of its plan.
+    #[must_use]
+    pub fn is_vouched(&self, terms: &Terms, signed: &OperatorSignature) -> bool {
+        let sent = self.tables.vouched_plans.get(&terms.owner).map(Arc::as_ref);
+        let mut plans = sent.into_iter().chain(self.own_plan().map(|own| &own.plan));
+        plans.any(|plan| plan.terms == *terms && plan.signed.as_ref() == Some(signed))
     }
 
     /// Returns the mandates for the roles of each Region.
@@ -151,10 +160,16 @@ impl RegionState {
         self.identities().is_home(owner) || self.sums().of_replicas(owner) != 0
     }
 
-    /// Returns whether a key of this Region offers its role to another Region.
+    /// Returns whether a hand-over holds up the next pairing, as it does under the legacy rules.
     #[must_use]
     pub const fn is_handing_over(&self) -> bool {
-        self.sums().handing_over > 0
+        self.sums().handing_over > 0 && !self.has_set_records()
+    }
+
+    /// Returns whether this Region has ever replaced the current group of `owner`.
+    pub(crate) fn has_taken_over_from(&self, owner: &Region) -> bool {
+        self.set_exchange(owner).takeover_ends_at.is_some()
+            || self.watch_of(owner).is_some_and(Watch::has_taken_over)
     }
 
     /// Returns the roles of `owner` that have moved or were released since its last matching offer.
@@ -173,7 +188,9 @@ impl RegionState {
     pub fn would_take_over(&self, key: &KeyRecord) -> bool {
         let is_settled =
             |set: &MultiRegion| !self.is_unsettled(&set.primary, Role::Primary(key.key_id));
-        key.multi_region.as_ref().is_some_and(is_settled) && self.can_promote(key.key_id).is_ok()
+        key.multi_region.as_ref().is_some_and(is_settled)
+            && self.is_guarded(key)
+            && self.can_promote(key.key_id).is_ok()
     }
 
     /// Returns whether a running takeover has yet to promote this key.
@@ -230,6 +247,7 @@ impl RegionState {
             was_covered: self.plan_for(role).is_some() || self.is_handing_over_covered(role),
             was_replaced: self.own_plan().is_some_and(OwnPlan::is_replaced),
             replaced_in: self.own_plan().map_or(0, |own| own.replaced_in),
+            generation: self.generation(role),
         }
     }
 
@@ -240,7 +258,9 @@ impl RegionState {
         let Some(own) = self.own_plan().filter(|_| is_covered) else {
             return Acknowledgement::Granted;
         };
-        if ticket.was_replaced || ticket.replaced_in != own.replaced_in {
+        // The copy of a takeover can arrive before the decision of the witness.
+        let is_overruled = ticket.was_covered && ticket.generation < self.generation(ticket.role);
+        if is_overruled || ticket.was_replaced || ticket.replaced_in != own.replaced_in {
             return Acknowledgement::Withheld;
         }
         match own.phase {

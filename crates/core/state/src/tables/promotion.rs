@@ -7,6 +7,7 @@ use meridian_model::{KeyId, KeyState, MultiRegionKeyType, Region};
 use crate::records::keys::{KeyRecord, MultiRegion};
 use crate::records::promotion::{Dispute, DisputeKind, PromoteRefusal};
 use crate::records::signed_promotions::Role;
+use crate::tables::key_sets::SetBlocker;
 use crate::tables::region_state::RegionState;
 
 impl RegionState {
@@ -40,10 +41,25 @@ impl RegionState {
                 DisputeKind::UnknownReplica => dispute.region == set.primary,
             }
         };
-        self.tables.disputes.values().filter(move |dispute| {
+        self.stored_disputes().filter(move |dispute| {
             let set = self.key(dispute.key_id).and_then(|key| key.multi_region.as_ref());
-            self.is_region(&dispute.region) && set.is_some_and(|set| is_open(dispute, set))
+            self.is_region(&dispute.region)
+                && set.is_some_and(|set| self.has_set_records() || is_open(dispute, set))
         })
+    }
+
+    /// Returns the keys that an admission promotes: a restore has lost their primary, and no Region
+    /// has reported a newer copy.
+    pub fn orphans(&self) -> impl Iterator<Item = KeyId> {
+        let is_lost = |dispute: &&Dispute| {
+            dispute.kind == DisputeKind::MissingPrimary && self.was_restored(&dispute.region)
+        };
+        let keys = self.disputes().filter(is_lost).map(|dispute| dispute.key_id);
+        keys.filter(|key_id| self.can_promote(*key_id).is_ok())
+    }
+
+    pub(crate) fn stored_disputes(&self) -> impl Iterator<Item = &Dispute> {
+        self.tables.disputes.values()
     }
 
     pub(crate) fn dispute(&self, key_id: KeyId) -> Option<&Dispute> {
@@ -78,11 +94,21 @@ pub(crate) fn check_promotable(
 ) -> Result<(&Arc<KeyRecord>, &MultiRegion), PromoteRefusal> {
     let key = state.key(key_id).ok_or(PromoteRefusal::NotFound)?;
     let set = key.multi_region.as_ref().ok_or(PromoteRefusal::NotMultiRegion)?;
-    if set.role(state.region()) == MultiRegionKeyType::Primary {
+    // A promotion lets a primary stop waiting for a Region that is lost. A signed one also wins
+    // over Regions that have missed how it became the primary.
+    let is_signed = || state.has_set_records() && state.has_unused_signature(Role::Primary(key_id));
+    let is_waiting = || {
+        matches!(
+            state.set_blocker(key_id),
+            Some(SetBlocker::Behind(_) | SetBlocker::PossiblyReplaced(_))
+        )
+    };
+    if set.role(state.region()) == MultiRegionKeyType::Primary && !is_waiting() && !is_signed() {
         return Err(PromoteRefusal::AlreadyPrimary);
     }
     match key.state {
         KeyState::Creating => return Err(PromoteRefusal::Incomplete),
+        KeyState::PendingReplicaDeletion if state.has_set_records() => {}
         // A primary is deleted only after its replicas, but this key already has a waiting period
         // of its own.
         KeyState::PendingDeletion | KeyState::PendingReplicaDeletion => {

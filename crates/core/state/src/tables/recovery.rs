@@ -5,6 +5,7 @@ use std::sync::Arc;
 use meridian_crypto::WrappedDomainKey;
 use meridian_model::{KeyId, OriginType, Region};
 
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::recovery::{
     Incarnation, LastBackup, RecoveryRecipient, Restore, SAFEGUARD_FORMAT,
 };
@@ -67,11 +68,17 @@ impl RegionState {
     }
 
     /// Returns whether the key is a multi-Region key of which other Regions may have a newer state
-    /// than this restored Region.
+    /// than this one.
     #[must_use]
     pub fn may_be_outdated(&self, key_id: KeyId) -> bool {
-        self.last_restore().is_some_and(|restore| !restore.awaited.is_empty())
-            && self.key(key_id).is_some_and(|key| key.multi_region.is_some())
+        self.set_blocker(key_id).is_some()
+    }
+
+    /// Returns whether this Region must promote the keys of a restored Region before it admits it.
+    /// Only the legacy rules need that. A backup can't tell whether the cluster still uses them.
+    #[must_use]
+    pub fn outdates_sets_of(&self, restored: &Region) -> bool {
+        !self.has_set_records() && (self.format() < OWNERSHIP_FORMAT || !self.awaits(restored))
     }
 
     /// Returns whether this Region was restored, and has not yet received all generated material

@@ -1,6 +1,6 @@
 //! Queries for the rotation of a key.
 
-use meridian_model::{KeyId, MultiRegionKeyType};
+use meridian_model::{KeyId, MultiRegionKeyType, Region};
 
 use crate::records::keys::{KeyRecord, RotationRecord};
 use crate::tables::region_state::RegionState;
@@ -16,4 +16,13 @@ pub(crate) fn is_replica(state: &RegionState, key: &KeyRecord) -> bool {
     key.multi_region
         .as_ref()
         .is_some_and(|set| set.role(state.region()) == MultiRegionKeyType::Replica)
+}
+
+/// Returns the Regions of the replicas, if the key of this Region is the primary.
+pub(crate) fn replicas_of(state: &RegionState, key: &KeyRecord) -> Vec<Region> {
+    let set = key
+        .multi_region
+        .as_ref()
+        .filter(|set| set.role(state.region()) == MultiRegionKeyType::Primary);
+    set.map(|set| set.replicas.keys().cloned().collect()).unwrap_or_default()
 }

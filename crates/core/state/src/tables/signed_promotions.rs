@@ -1,12 +1,36 @@
 //! Queries for signed promotions.
 
-use meridian_model::Region;
+use meridian_model::{Region, Timestamp};
 
 use crate::records::epoch::Epoch;
 use crate::records::signed_promotions::Role;
 use crate::tables::region_state::RegionState;
 
+/// How long before a promotion an operator may have signed its generation.
+const SIGNING_TIME_MS: u64 = 10 * 60 * 1_000;
+
 impl RegionState {
+    /// Returns the generation for a promotion at `now`: the one that an operator has just signed,
+    /// if there is one.
+    pub(crate) fn generation_of_promotion(&self, role: Role, now: Timestamp) -> u32 {
+        let at = |time| match role {
+            Role::IdentityHome => self.home_generation_to_promote(time),
+            Role::Primary(key_id) => self.set_generation_to_promote(key_id, time),
+        };
+        let earliest = at(Timestamp::from_millis(now.as_millis().saturating_sub(SIGNING_TIME_MS)));
+        let mut signed = self.signed_promotions(role).into_iter().flat_map(|row| row.signed.keys());
+        let own =
+            signed.rfind(|(generation, region)| region == self.region() && *generation >= earliest);
+        own.map_or_else(|| at(now), |(generation, _)| *generation)
+    }
+
+    pub(crate) fn has_unused_signature(&self, role: Role) -> bool {
+        let mut signed = self.signed_promotions(role).into_iter().flat_map(|row| row.signed.keys());
+        signed.any(|(generation, region)| {
+            region == self.region() && *generation > self.generation(role)
+        })
+    }
+
     /// Returns whether `region` may take over the role in this generation.
     #[must_use]
     pub fn may_take_over(&self, role: Role, generation: u32, region: &Region) -> bool {

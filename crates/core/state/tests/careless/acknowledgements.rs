@@ -1,19 +1,18 @@
-//! Shared changes wait for their confirmation as they do in `service`. Whatever is acknowledged
-//! must be in the Region that has the role now.
+//! Shared changes wait for their confirmation as they do in `service`. The ledgers are told
+//! which ones are acknowledged.
 
 use meridian_fuzz_support::Seed;
-use meridian_model::{KeyId, KeyMaterialId};
+use meridian_model::KeyId;
+use meridian_state::Op;
 use meridian_state::records::plans::{Move, OwnPlan, OwnerChange};
 use meridian_state::tables::plans::{Acknowledgement, Ticket};
-use meridian_state::{Op, RegionState};
 
-use crate::world::{Kind, World, changes_identities, choose};
+use crate::key_ledger::Change;
+use crate::world::{World, changes_identities, choose};
 
 #[derive(Clone, Debug)]
 enum Effect {
-    /// Each request has a longer period than all before it.
-    Period(KeyId, u32),
-    Material(KeyId, KeyMaterialId),
+    KeySet(KeyId, Change),
     /// The number of an identity change in the ledger.
     Identities(usize),
     /// The command that follows a release.
@@ -39,19 +38,6 @@ impl Waiting {
 pub(crate) struct Requests {
     waiting: Vec<Waiting>,
     released: Vec<(usize, Op)>,
-    acknowledged: Vec<Effect>,
-}
-
-fn effect_of(op: &Op) -> Option<Effect> {
-    match op {
-        Op::EnableKeyRotation { key_id, period_days } => {
-            Some(Effect::Period(*key_id, *period_days))
-        }
-        Op::RotateKey(rotate) => {
-            Some(Effect::Material(rotate.key_id, rotate.material.as_ref()?.id))
-        }
-        _ => None,
-    }
 }
 
 fn move_of(op: &Op) -> Option<Move> {
@@ -77,7 +63,7 @@ impl World {
             None if changes_identities(&op) => {
                 (Some(Effect::Identities(self.ledger.changes + 1)), op)
             }
-            None => (effect_of(&op), op),
+            None => (Change::of(&op).map(|(key_id, change)| Effect::KeySet(key_id, change)), op),
         };
         let is_done = self.commit(at, op);
         let sent = |to| self.groups[at].cursor(&self.region(to)).last_sent;
@@ -122,6 +108,18 @@ impl World {
         self.answer(waiting);
     }
 
+    pub(crate) fn answer_key_requests(&mut self) {
+        let is_for_key = |waiting: &mut Waiting| matches!(waiting.effect, Effect::KeySet(..));
+        let waiting = self.requests.waiting.extract_if(.., is_for_key).collect();
+        self.answer(waiting);
+    }
+
+    /// Requests die with the group that serves them.
+    pub(crate) fn abort_requests(&mut self, at: usize) {
+        self.requests.waiting.retain(|waiting| waiting.at != at);
+        self.requests.released.retain(|(region, _)| *region != at);
+    }
+
     /// Leaves the waiting requests without an answer.
     pub(crate) fn abort_identity_requests(&mut self, at: usize) {
         self.requests.waiting.retain(|waiting| waiting.at != at || !waiting.is_for_identities());
@@ -149,9 +147,9 @@ impl World {
             match waiting.effect {
                 Effect::Move(op) => self.requests.released.push((at, *op)),
                 Effect::Identities(change) => self.ledger.acknowledge(change),
-                effect => {
-                    self.note(format!("{}: acknowledges {effect:?}", self.region(at)));
-                    self.requests.acknowledged.push(effect);
+                Effect::KeySet(key_id, change) => {
+                    self.note(format!("{}: acknowledges {change:?}", self.region(at)));
+                    self.key_ledger.acknowledge(key_id, change);
                 }
             }
         }
@@ -160,7 +158,13 @@ impl World {
 
     fn is_confirmed(&self, own: &OwnPlan, waiting: &Waiting) -> bool {
         let standby = self.position(&own.plan.terms.standby);
-        self.groups[standby].confirms(&own.plan.id(), own.pairing, waiting.through[standby])
+        self.standby_confirms(waiting.at, own, waiting.through[standby])
+    }
+
+    pub(crate) fn standby_confirms(&self, at: usize, own: &OwnPlan, through: u64) -> bool {
+        let standby = self.position(&own.plan.terms.standby);
+        self.accept_each_other(at, standby)
+            && self.groups[standby].confirms(&own.plan.id(), own.pairing, through)
     }
 
     pub(crate) fn move_released_role(&mut self) {
@@ -169,36 +173,5 @@ impl World {
         {
             self.reached.insert("a released role moves");
         }
-    }
-
-    /// Returns the Regions that are the primary in the key's newest epoch.
-    fn newest_owners(&self, key_id: KeyId) -> impl Iterator<Item = &RegionState> {
-        let view = move |state: &RegionState| {
-            let set = state.key(key_id)?.multi_region.as_ref()?;
-            Some((set.epoch, set.primary == *state.region()))
-        };
-        let newest = self.groups.iter().filter_map(view).map(|(epoch, _)| (epoch, true)).max();
-        self.groups.iter().filter(move |state| view(state) == newest)
-    }
-
-    pub(crate) fn check_acknowledged(&self) -> Result<(), String> {
-        let changes =
-            self.requests.acknowledged.iter().filter(|_| self.kind == Kind::CarefulWithPlans);
-        for effect in changes {
-            let loser = match effect {
-                Effect::Period(key_id, days) => self.newest_owners(*key_id).find(|it| {
-                    let automatic = it.rotation(*key_id).and_then(|rotation| rotation.automatic);
-                    automatic.is_none_or(|automatic| automatic.period_days < *days)
-                }),
-                Effect::Material(key_id, id) => {
-                    self.newest_owners(*key_id).find(|it| it.material(*key_id, *id).is_none())
-                }
-                Effect::Identities(_) | Effect::Move(_) => None,
-            };
-            if let Some(state) = loser {
-                return Err(format!("{} has the role, but lacks {effect:?}", state.region()));
-            }
-        }
-        Ok(())
     }
 }

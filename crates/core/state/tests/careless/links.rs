@@ -21,6 +21,11 @@ impl World {
         self.groups[at].standing_of(&self.region(of), Some(&self.introduce(of, at).1))
     }
 
+    pub(crate) fn accept_each_other(&self, one: usize, other: usize) -> bool {
+        let accepts = |at, peer| self.serves(at) && self.standing(at, peer) == Standing::Accepted;
+        accepts(one, other) && accepts(other, one)
+    }
+
     /// Returns whether `at` accepts the group of `peer`.
     fn meet(&mut self, at: usize, peer: usize) -> bool {
         let (signed, theirs) = self.introduce(peer, at);
@@ -118,6 +123,7 @@ impl World {
     /// Delivers messages until no link has any.
     pub(crate) fn settle(&mut self) -> Result<(), String> {
         self.settle_links(&self.pairs())?;
+        self.note_agreed_sets();
         self.check_status()
     }
 
@@ -135,9 +141,11 @@ impl World {
     }
 
     pub(crate) fn compare_digests(&mut self) -> Result<(), String> {
+        self.note("the Regions compare digests".to_owned());
         for (from, to) in self.pairs() {
             self.commit(from, Op::SendDigests { to: self.region(to) });
         }
-        self.settle()
+        self.settle()?;
+        self.check_quiet_sets()
     }
 }

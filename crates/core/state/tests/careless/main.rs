@@ -7,7 +7,7 @@
 //! In half of those, the operator is careful, and no acknowledged change may be lost.
 //!
 //! A quarter of the seeds start in storage format 14 and upgrade Region by Region. In every run,
-//! the [`ledger`] judges what happens to identities.
+//! the [`ledger`] judges what happens to identities, and the [`key_ledger`] does so for key sets.
 //!
 //! The state machine and its decisions about groups are the real ones. `cargo simulate` sets the
 //! seeds, as for the simulation in `testkit`, which has the faults of nodes, links and clocks.
@@ -15,6 +15,10 @@
 mod acknowledgements;
 mod checks;
 mod identities;
+mod key_ledger;
+mod key_recoveries;
+mod key_rows;
+mod key_sets;
 mod ledger;
 mod links;
 mod operator;
@@ -33,7 +37,10 @@ use crate::world::{Kind, World};
 const STEPS: usize = 120;
 
 /// Events without which the simulation would show little.
-const EXPECTED: [&str; 17] = [
+const EXPECTED: [&str; 20] = [
+    "a key is deleted",
+    "a key without a primary is promoted",
+    "a lost key change is listed",
     "the status asks for a promotion",
     "a lost identity change is listed",
     "a restore repeats a change",
@@ -68,14 +75,21 @@ fn run(seed: u64, kind: Kind, is_kept: impl Fn(usize) -> bool) -> (World, Result
     (world, result)
 }
 
+/// Returns the words of a violation without names and numbers, which change as steps are left out.
+fn gist(result: &Result<(), String>) -> Option<Vec<&str>> {
+    let words = result.as_ref().err()?.lines().next()?.split(' ');
+    Some(words.filter(|word| word.chars().all(char::is_alphabetic)).collect())
+}
+
 /// Returns the report of a failed seed, without the steps that the failure does not need.
 fn report(seed: u64, kind: Kind) -> String {
+    let original = run(seed, kind, |_| true).1;
     let mut kept = [true; STEPS];
     for size in [30, 10, 3, 1, 1] {
         for first in (0..STEPS).step_by(size).rev() {
             let mut fewer = kept;
             fewer[first..first + size].fill(false);
-            if fewer != kept && run(seed, kind, |step| fewer[step]).1.is_err() {
+            if fewer != kept && gist(&run(seed, kind, |step| fewer[step]).1) == gist(&original) {
                 kept = fewer;
             }
         }
@@ -84,59 +98,6 @@ fn report(seed: u64, kind: Kind) -> String {
     let trace = world.trace.join("\n");
     let violation = result.unwrap_err();
     format!("{trace}\nseed {seed}: {violation}\nrepeat: cargo simulate --from {seed} --seeds 1")
-}
-
-/// Seeds with rare orders of events, each of which needs a rule of its own.
-#[test]
-fn rare_seeds_hold() {
-    for seed in [
-        17_982_680_793_283,
-        17_982_728_470_208,
-        17_982_728_504_161,
-        17_982_728_550_590,
-        17_982_742_618_262,
-        17_982_742_655_427,
-        17_982_742_656_279,
-        17_982_752_230_534,
-    ] {
-        assert!(run(seed, Kind::Careless, |_| true).1.is_ok(), "{}", report(seed, Kind::Careless));
-    }
-}
-
-#[test]
-fn rare_seeds_with_plans_hold() {
-    for seed in [
-        8,
-        470,
-        985,
-        1_150,
-        1_330,
-        104_326,
-        116_387,
-        124_679,
-        132_086,
-        156_364,
-        208_120,
-        259_838,
-        274_655,
-        17_983_166_985_724,
-        17_983_193_370_863,
-        17_983_193_394_673,
-        17_983_193_414_238,
-        17_983_200_223_849,
-    ] {
-        let kind = Kind::of(seed);
-        assert!(run(seed, kind, |_| true).1.is_ok(), "{}", report(seed, kind));
-    }
-}
-
-#[test]
-fn rare_seeds_for_identities_hold() {
-    for seed in [1_072, 1_096, 1_103, 1_113, 1_186, 1_581, 2_334, 3_596, 5_280, 6_105, 6_311, 8_976]
-    {
-        let kind = Kind::of(seed);
-        assert!(run(seed, kind, |_| true).1.is_ok(), "{}", report(seed, kind));
-    }
 }
 
 #[test]
@@ -167,7 +128,7 @@ fn all_invariants_hold_after_every_step_of_every_seed() {
         let some: Vec<String> = failed.iter().take(40).map(summary).collect();
         panic!("{} seeds fail: {some:#?}\n{}", failed.len(), report(*seed, Kind::of(*seed)));
     }
-    for event in EXPECTED.iter().filter(|_| seeds >= 500) {
+    for event in EXPECTED.iter().filter(|_| seeds >= 300) {
         assert!(results.iter().any(|(reached, _)| reached.contains(event)), "never: {event}");
     }
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use meridian_fuzz_support::Seed;
 use meridian_model::{KeyId, Partition};
-use meridian_state::records::command::Promote;
 use meridian_state::records::groups::{GroupChange, Standing};
 use meridian_state::records::recovery::{Repetition, RestorePlan};
 use meridian_state::records::signed_promotions::{OperatorSignature, Role, SignedPromotion};
@@ -22,12 +21,8 @@ impl World {
             9 => self.recover(at, seed.below(3)),
             10 => self.start_empty(at),
             11 => self.start_old_nodes(at, seed),
-            12 => self.promote_keys(at, self.replicas_of(at, other)),
-            13 => {
-                let mut links = seed.derive("reachable");
-                let reachable: Vec<usize> = self.all().filter(|_| links.below(2) == 0).collect();
-                self.promote_home(at, &reachable);
-            }
+            12 => self.promote_keys(at, &self.replicas_of(at, other), &self.reachable(seed)),
+            13 => drop(self.promote_home(at, &self.reachable(seed))),
             14 => self.admit(at, other),
             15..17 => self.promote_and_admit(at, other),
             17..19 => self.fail_back(at, other),
@@ -35,18 +30,25 @@ impl World {
         }
     }
 
+    fn reachable(&self, seed: &mut Seed) -> Vec<usize> {
+        let mut links = seed.derive("reachable");
+        self.all().filter(|_| links.below(2) == 0).collect()
+    }
+
     pub(crate) fn back_up(&mut self, at: usize) {
         if self.serves(at) {
             self.note(format!("{}: backup {}", self.region(at), self.backups.len()));
             let is_shared = self.is_idle() && !self.shows_risk();
             self.ledger.back_up(at, self.backups.len(), is_shared);
+            self.key_ledger.back_up(at, self.backups.len());
             self.backups.push(self.save(at));
         }
     }
 
     pub(crate) fn save(&self, at: usize) -> Saved {
         let state = self.groups[at].clone();
-        Saved { at, state, notes: self.ledger.notes(at), trail_len: self.trails.len() }
+        let (notes, key_notes) = (self.ledger.notes(at), self.key_ledger.notes(at));
+        Saved { at, state, notes, key_notes, trail_len: self.trails.len() }
     }
 
     fn restore_any_backup(&mut self, at: usize, seed: &mut Seed) {
@@ -89,7 +91,8 @@ impl World {
         self.begin_group(self.save(at), "is recovered", node);
     }
 
-    fn begin_group(&mut self, Saved { at, mut state, notes, .. }: Saved, what: &str, node: u64) {
+    fn begin_group(&mut self, mut saved: Saved, what: &str, node: u64) {
+        let at = saved.at;
         // One node cannot be restored twice in a second. Several nodes can.
         let is_taken = |group: &RegionState| {
             let group = group.group().unwrap();
@@ -109,28 +112,31 @@ impl World {
             expected_nodes: BTreeMap::new(),
             missing_changes: Vec::new(),
         };
-        meridian_state::restore(&mut state, plan);
-        self.replace_group(at, state, notes, what);
+        meridian_state::restore(&mut saved.state, plan);
+        self.replace_group(saved, what);
     }
 
     fn start_empty(&mut self, at: usize) {
         let state = RegionState::new(self.region(at), Partition::Aws);
-        self.replace_group(at, state, Notes::default(), "starts empty");
+        let (notes, key_notes) = (Notes::default(), BTreeMap::new());
+        self.replace_group(Saved { at, state, notes, key_notes, trail_len: 0 }, "starts empty");
     }
 
     fn start_old_nodes(&mut self, at: usize, seed: &mut Seed) {
         let own = (0..self.stopped.len()).filter(|number| self.stopped[*number].at == at);
         if let Some(number) = choose(seed, own) {
-            let Saved { state, notes, .. } = self.stopped.remove(number);
-            self.replace_group(at, state, notes, &format!("runs on the old nodes {number}"));
+            let saved = self.stopped.remove(number);
+            self.replace_group(saved, &format!("runs on the old nodes {number}"));
+            self.key_ledger.sets.values_mut().for_each(|set| set.diverge(at));
             self.ledger.diverge(at);
         }
     }
 
-    fn replace_group(&mut self, at: usize, state: RegionState, notes: Notes, what: &str) {
+    fn replace_group(&mut self, Saved { at, state, notes, key_notes, .. }: Saved, what: &str) {
         self.note(format!("{}: {what}", self.region(at)));
-        self.abort_identity_requests(at);
+        self.abort_requests(at);
         self.stopped.push(self.save(at));
+        self.key_ledger.replace(at, key_notes, &state);
         self.groups[at] = state;
         self.ledger.replace(at, notes, &self.groups);
         self.configure(at);
@@ -160,19 +166,6 @@ impl World {
         self.groups[at].promotable(Some(&self.region(from)), None).map(|key| key.key_id).collect()
     }
 
-    pub(crate) fn promote_keys(&mut self, at: usize, keys: Vec<KeyId>) {
-        for key_id in keys {
-            if !self.may_promote(at, Role::Primary(key_id)) {
-                return;
-            }
-            let epoch = self.groups[at].key(key_id).unwrap().multi_region.as_ref().unwrap().epoch;
-            let generation = meridian_state::Epoch(epoch).forced().generation();
-            self.sign(at, Role::Primary(key_id), generation, at);
-            let promote = Promote { keys: vec![key_id], request: Vec::new() };
-            self.request(at, &format!("promotes {key_id}"), Op::Promote(promote));
-        }
-    }
-
     fn admit(&mut self, at: usize, restored: usize) {
         if at == restored
             || !self.serves(restored)
@@ -196,7 +189,11 @@ impl World {
         if at == restored || self.standing(at, restored) != Standing::NotAdmitted {
             return;
         }
-        self.promote_keys(at, self.replicas_of(at, restored));
+        let is_legacy =
+            !self.groups[at].has_set_records() && self.groups[at].last_restore().is_none();
+        if is_legacy || !self.groups.iter().any(RegionState::has_set_records) {
+            self.promote_keys(at, &self.replicas_of(at, restored), &[]);
+        }
         let state = &self.groups[at];
         if state.identities().is_home(&region) && state.outdates_identities_of(&region) {
             self.promote_home(at, &self.all().collect::<Vec<_>>());

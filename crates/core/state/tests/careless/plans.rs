@@ -124,6 +124,7 @@ impl World {
         self.plans.are_undermined = true;
         self.abort_identity_requests(owner);
         let region = self.region(owner);
+        self.key_ledger.undermine(&region);
         let follows = |at: usize| self.groups[at].identities().is_home(&region);
         for at in self.all().filter(|at| follows(owner) && !follows(*at)) {
             self.ledger.diverge(at);
@@ -255,8 +256,9 @@ impl World {
         self.plans.decisions.clone().into_iter().for_each(|decision| self.learn(decision));
         let survivors = self.groups.clone();
         self.check_identities(&survivors)?;
-        self.keys.iter().try_for_each(|key_id| self.check_set(*key_id, &survivors))?;
+        self.keys.iter().try_for_each(|key_id| self.check_set(*key_id))?;
         for at in self.all() {
+            self.settle()?;
             self.pair(at)?;
             let Some(own) = self.plan_of(at) else { continue };
             let standby = &self.groups[self.position(&own.plan.terms.standby)];
@@ -264,6 +266,6 @@ impl World {
                 return Err(format!("{} does not pair again: {own:?}", self.region(at)));
             }
         }
-        self.check_acknowledged()
+        self.check_step()
     }
 }

@@ -2,12 +2,14 @@
 
 use meridian_model::{ErrorCode, KeyId};
 use meridian_state::records::command::UpdatePrimaryRegion;
-use meridian_state::records::messages::{Delivered, Membership, Message};
+use meridian_state::records::key_sets::{Intent, SetMessage, SetReport};
+use meridian_state::records::messages::{Delivered, Message};
+use meridian_state::records::ownership::Owner;
 use meridian_state::records::plans::{
     Consent, OwnerChange, PlanMessage, StandbyChange, WatchPhase,
 };
 use meridian_state::records::quorum::QuorumChange;
-use meridian_state::{Command, Epoch, Op, apply};
+use meridian_state::{Command, Op, apply};
 
 use crate::world::{Kind, World};
 
@@ -109,14 +111,15 @@ fn a_mandate_allows_one_takeover() {
     let known = set(&world, THIRD, key_id).clone();
     assert_eq!(known.primary, world.region(OWNER));
     forge(&mut world, PlanMessage::Mandate(mandate).into());
-    let claim = Membership {
-        key_id,
-        epoch: Epoch(known.epoch).forced().0,
-        version: known.version + 1,
-        primary: world.region(STANDBY),
-        replicas: known.replicas.clone(),
-    };
-    forge(&mut world, Message::PrimaryChanged(claim));
+    let mut copy = world.groups[THIRD].set_copy(key_id).unwrap();
+    copy.replicas.remove(&world.region(STANDBY));
+    copy.record = copy
+        .record
+        .taken_over(Owner { region: world.region(STANDBY), group: world.group(STANDBY) });
+    let claim =
+        SetReport { copy, intent: Intent::Inform, replies_left: 0, is_from_old_backup: false };
+    forge(&mut world, SetMessage::Report(Box::new(claim)).into());
+    assert_eq!(world.groups[THIRD].disputes().count(), 1);
     assert_eq!(*set(&world, THIRD, key_id), known);
     assert_eq!(world.groups[THIRD].mandates().next().unwrap().outdated, 1);
 }
@@ -149,4 +152,32 @@ fn a_restore_ends_the_plans_of_its_region() {
         world.groups[OWNER].active_plan().is_none() && world.groups[OWNER].may_have_lost_home()
     );
     assert_eq!(world.groups[STANDBY].watches().count(), 0);
+}
+
+#[test]
+fn an_owner_that_removes_its_standby_first_asks_whether_it_was_replaced() {
+    for is_replaced in [false, true] {
+        let mut world = paired(1, false);
+        if is_replaced {
+            world.replace(OWNER);
+            world.exchange(STANDBY, THIRD, 64).unwrap();
+        }
+        assert!(world.commit(OWNER, Op::RemoveRegion { region: world.region(STANDBY) }));
+        let accepted =
+            |world: &mut World| [world.set_period(OWNER, world.keys[0]), world.create_user(OWNER)];
+        assert_eq!(accepted(&mut world), [false; 2]);
+        world.settle_links(&[(OWNER, THIRD), (THIRD, OWNER)]).unwrap();
+        assert_eq!(accepted(&mut world), [!is_replaced; 2]);
+    }
+}
+
+#[test]
+fn a_change_that_a_takeover_has_undone_is_not_acknowledged_when_the_plan_ends() {
+    let mut world = paired(1, false);
+    world.set_period(OWNER, world.keys[0]);
+    world.replace(OWNER);
+    world.settle().unwrap();
+    let serial = world.groups[OWNER].own_plan().unwrap().plan.serial;
+    assert!(world.commit(OWNER, OwnerChange::Disable(serial, Consent::OfStandby).into()));
+    assert_eq!(world.answer_requests(), 0);
 }

@@ -32,11 +32,7 @@ impl World {
         let primary = key.and_then(|key| choose(seed, self.primaries(key).into_iter()));
         match (seed.below(12), key.zip(primary)) {
             (0..4, Some((key_id, primary))) => self.replicate(primary, key_id, other),
-            (4..6, Some((key_id, primary))) => {
-                let material = Some(self.new_material());
-                let rotate = RotateKey { key_id, kind: RotationType::OnDemand, material };
-                self.request(primary, &format!("rotates {key_id}"), Op::RotateKey(rotate));
-            }
+            (4..6, Some((key_id, primary))) => self.rotate(primary, key_id),
             (6..8, Some((key_id, primary))) => self.hand_over(primary, key_id, other),
             (8, _) => self.create_access_key(at),
             (9, _) => self.delete_access_key(at, seed),
@@ -62,6 +58,12 @@ impl World {
         self.all().filter(is_primary).collect()
     }
 
+    pub(crate) fn rotate(&mut self, at: usize, key_id: KeyId) {
+        let material = Some(self.new_material());
+        let rotate = RotateKey { key_id, kind: RotationType::OnDemand, material };
+        self.request(at, &format!("rotates {key_id}"), Op::RotateKey(rotate));
+    }
+
     pub(crate) fn hand_over(&mut self, at: usize, key_id: KeyId, to: usize) {
         let region = self.region(to);
         let what = format!("hands {key_id} to {region}");
@@ -70,9 +72,12 @@ impl World {
     }
 
     pub(crate) fn replicate(&mut self, at: usize, key_id: KeyId, to: usize) {
-        if self.groups[to].key(key_id).is_some() {
-            return;
+        if self.groups[to].key(key_id).is_none() {
+            self.reserve_replica(at, key_id, to);
         }
+    }
+
+    pub(crate) fn reserve_replica(&mut self, at: usize, key_id: KeyId, to: usize) {
         let reserve = ReserveReplica {
             key_id,
             region: self.region(to),

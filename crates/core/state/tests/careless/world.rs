@@ -1,6 +1,6 @@
 //! The Regions of one run, their backups, and the groups that do not run at the moment.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use meridian_fuzz_support::Seed;
@@ -12,6 +12,7 @@ use meridian_state::records::recovery::Repetition;
 use meridian_state::{Command, IdentityChange, Op, RegionState, apply};
 
 use crate::acknowledgements::Requests;
+use crate::key_ledger::{self, KeyLedger};
 use crate::ledger::{Ledger, Notes};
 use crate::plans::Plans;
 
@@ -42,6 +43,7 @@ pub(crate) struct Saved {
     pub(crate) at: usize,
     pub(crate) state: RegionState,
     pub(crate) notes: Notes,
+    pub(crate) key_notes: BTreeMap<KeyId, key_ledger::Notes>,
     /// The length of the audit trails at that time.
     pub(crate) trail_len: usize,
 }
@@ -60,6 +62,7 @@ pub(crate) struct World {
     /// The changes that a restore can repeat, each with the Region whose audit trail has it.
     pub(crate) trails: Vec<(usize, Repetition)>,
     pub(crate) ledger: Ledger,
+    pub(crate) key_ledger: KeyLedger,
     /// The newest storage format that each Region's nodes support.
     pub(crate) formats: Vec<u8>,
     /// The identity home in each Region's configuration.
@@ -106,6 +109,7 @@ impl World {
             keys: Vec::new(),
             trails: Vec::new(),
             ledger: Ledger::new(regions),
+            key_ledger: KeyLedger::default(),
             formats: vec![COMMAND_FORMAT; regions],
             configured_homes: vec![0; regions],
             applied: BTreeSet::new(),
@@ -127,6 +131,7 @@ impl World {
     pub(crate) fn step(&mut self, seed: &mut Seed) -> Result<(), String> {
         self.now = self.now.plus(Duration::from_millis(1 + seed.below(1_500)));
         self.step_of_identities(&mut seed.derive("identities"));
+        self.step_of_key_sets(&mut seed.derive("key sets"));
         let at = self.random_region(seed);
         let other = self.random_region(seed);
         if self.kind != Kind::Careless && seed.below(3) == 0 {
@@ -142,6 +147,10 @@ impl World {
                 if self.groups.iter().any(RegionState::identities_lack_owner) {
                     self.promote_newest_copy()?; // the last step of `region admit`
                 }
+                if seed.below(3) == 0 {
+                    self.compare_digests()?;
+                }
+                self.promote_orphans()?;
             }
             _ if self.kind == Kind::CarefulWithPlans => self.work_carefully(at, other, seed),
             _ => self.operate(at, other, seed),
@@ -165,7 +174,10 @@ impl World {
         let last_loss =
             |state: &RegionState| state.lost_identities().next_back().map(|loss| loss.number);
         let (changes, loss) = (state.identities().changes(), last_loss(state));
-        let is_done = apply(state, &Command { at: self.now, op }).outcome.is_ok();
+        let key_loss = last_key_loss(state);
+        let command = Command { at: self.now, op };
+        let applied = apply(state, &command);
+        let is_done = applied.outcome.is_ok();
         let has_listed = loss != last_loss(state);
         if is_by_user && is_done {
             self.ledger.change(at, state);
@@ -174,6 +186,12 @@ impl World {
         }
         if has_listed {
             self.reached.insert("a lost identity change is listed");
+        }
+        if key_loss != last_key_loss(state) {
+            self.reached.insert("a lost key change is listed");
+        }
+        if is_done && !applied.changes.is_empty() {
+            self.key_ledger.observe(&self.groups, at, &command, key_loss);
         }
         is_done
     }
@@ -220,6 +238,10 @@ impl World {
     pub(crate) fn random_region(&self, seed: &mut Seed) -> usize {
         *seed.pick(&self.all().collect::<Vec<_>>())
     }
+}
+
+fn last_key_loss(state: &RegionState) -> u64 {
+    state.lost_changes().next_back().map_or(0, |loss| loss.number)
 }
 
 pub(crate) fn changes_identities(op: &Op) -> bool {

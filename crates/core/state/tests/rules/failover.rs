@@ -17,7 +17,11 @@ fn a_replica_takes_the_role_and_the_lost_primary_is_fenced_on_its_return() {
     let mut world = World::with_set(&[US, EU, SOUTH]);
     world.cut(US);
     let epoch = world.promote(SOUTH).expect("promoted");
-    assert_eq!((Epoch(epoch).generation(), Epoch(epoch).number()), (1, 0));
+    assert_eq!(
+        (Epoch(epoch).generation(), Epoch(epoch).number()),
+        (1_000, 0),
+        "the time in seconds"
+    );
     world.settle();
     assert_eq!(world.primaries(), [US, SOUTH], "the lost one does not know yet");
     world.on_demand(US).expect("the lost primary does not know yet that it is fenced");
@@ -49,12 +53,9 @@ fn whatever_a_lost_primary_changed_is_listed_once() {
     // The request for the replica must not arrive before the new primary has sent its own.
     world.hold(US, "sa-east-1");
     world.settle();
-    let replica = LostChangeKind::Replica(region("sa-east-1"));
-    let expected =
-        [LostChangeKind::Deletion(9), replica, LostChangeKind::AutomaticRotation(Some(90))];
+    let expected = [LostChangeKind::AutomaticRotation(Some(90))];
     assert_eq!(world.lost(US), expected);
-    assert_eq!(world.key(US).state, KeyState::Disabled);
-    assert_eq!(world.key(US).deletion, None);
+    assert_eq!(world.key(US).state, KeyState::PendingDeletion);
     world.heal();
     world.settle();
     world.assert_converged();
@@ -135,18 +136,14 @@ fn a_change_that_was_handed_over_in_vain_is_listed() {
 }
 
 #[test]
-fn the_membership_of_the_new_primary_is_valid_even_with_a_lower_version() {
+fn a_replica_that_was_handed_over_in_vain_joins_the_set() {
     let mut world = two_hand_overs_to_one_region(|world| {
+        world.hold(EU, "sa-east-1");
         world.release(SOUTH, "sa-east-1");
         world.replicate(SOUTH, "sa-east-1").expect("reserved");
         world.settle();
+        world.cut("sa-east-1");
     });
-    let version =
-        |world: &World, name: &str| world.key(name).multi_region.as_ref().expect("a set").version;
-    assert!(
-        version(&world, SOUTH) > version(&world, US),
-        "the offer that was not accepted has the higher version"
-    );
     world.heal();
     world.settle();
     world.assert_converged();
@@ -178,10 +175,12 @@ fn a_fenced_primary_lists_no_setting_that_the_new_one_has_taken_over() {
 fn a_version_that_only_a_fenced_region_has_used_decrypts_everywhere() {
     let mut world = World::with_set(&[US, SOUTH]);
     world.hold(EU, US);
+    world.hold(US, SOUTH);
     world.replicate(US, EU).expect("reserved");
     world.settle(); // EU has a replica that only US knows
     world.cut(US);
     world.promote(SOUTH).expect("promoted");
+    world.replace_home(SOUTH);
     world.run(SOUTH, Op::RemoveRegion { region: region(US) }).expect("removed");
     world.on_demand(SOUTH).expect("rotated");
     let used = world.current(SOUTH);
@@ -252,8 +251,11 @@ fn a_replica_that_a_lost_primary_makes_again_joins_before_it_belongs_to_the_new_
     assert_eq!(world.current(EU), 1, "it waits for SOUTH");
     world.deliver_from(SOUTH, EU); // the former replica was deleted
     assert_eq!(world.current(EU), 2);
-    let set = world.key(SOUTH).multi_region.as_ref().expect("a set");
-    assert_eq!(set.primary, region(US), "it lacks the version that the set of EU encrypts with");
+    assert_eq!(
+        world.state(SOUTH).materials_of(key_id).count(),
+        2,
+        "it follows EU only with that version"
+    );
     world.heal();
     world.settle();
     world.assert_converged();
@@ -272,12 +274,6 @@ fn a_replica_reports_an_unknown_new_primary_to_the_lost_one() {
     world.trim(US, EU);
     world.heal();
     world.settle();
-    assert_eq!(
-        world.primaries(),
-        [EU, SOUTH],
-        "EU does not accept a primary that it does not know"
-    );
-    world.compare_all();
     world.assert_converged();
     assert_eq!(world.primaries(), [SOUTH]);
 }
@@ -303,7 +299,7 @@ fn claim(world: &mut World, from: &str, at: &str, forge: impl FnOnce(&mut Member
 
 #[test]
 fn a_region_without_a_replica_takes_the_role_from_nobody() {
-    let mut world = World::with_set(&[US, EU]);
+    let mut world = World::with_legacy_set(&[US, EU]);
     claim(&mut world, SOUTH, US, |_| {});
     assert_eq!(world.primaries(), [US]);
     claim(&mut world, EU, US, |_| {});
@@ -315,7 +311,7 @@ fn announcements_that_use_up_all_numbers_are_rejected() {
     let forgeries: [fn(&mut Membership); 2] =
         [|claimed| claimed.epoch = u64::MAX, |claimed| claimed.version = u64::MAX];
     for forge in forgeries {
-        let mut world = World::with_set(&[US, EU, SOUTH]);
+        let mut world = World::with_legacy_set(&[US, EU, SOUTH]);
         claim(&mut world, EU, US, forge);
         assert_eq!(world.primaries(), [US]);
     }
@@ -326,7 +322,7 @@ fn refusals() {
     let mut world = World::with_set(&[US, EU]);
     let single = world.create_single(EU);
     let key_id = world.key_id;
-    assert_eq!(world.promote(US), Err(PromoteRefusal::AlreadyPrimary));
+    assert_eq!(world.promote_unsigned(US), Err(PromoteRefusal::AlreadyPrimary));
     assert_eq!(world.promote(SOUTH), Err(PromoteRefusal::NotFound));
     assert_eq!(world.state(EU).can_promote(single), Err(PromoteRefusal::NotMultiRegion));
     assert_eq!(
@@ -340,7 +336,9 @@ fn refusals() {
     world.hold(US, SOUTH);
     world.replicate(US, SOUTH).expect("reserved");
     world.heal();
-    world.deliver_from(US, SOUTH); // the replica without its material
+    while world.find(SOUTH).is_none() {
+        world.deliver_from(US, SOUTH);
+    }
     assert_eq!(world.promote(SOUTH), Err(PromoteRefusal::Incomplete));
     let too_many: Vec<KeyId> = (0..=u16::from(u8::MAX) * 2 + 1)
         .map(|number| {
@@ -380,17 +378,14 @@ fn a_pending_version_goes_on_where_it_is_and_is_given_up_where_it_is_not() {
         let mut world = World::with_set(&[US, EU, SOUTH]);
         world.hold(US, SOUTH);
         world.on_demand(US).expect("started");
-        world.deliver_from(US, EU); // the rotation settings
+        world.deliver_from(US, EU); // the new version
         if arrives {
-            world.deliver_from(US, EU); // the new version
+            world.deliver_from(US, EU); // the copy in which it is pending
         }
         world.cut(US);
         world.promote(EU).expect("promoted");
         world.settle();
-        assert_eq!(
-            world.state(EU).rotation(world.key_id).expect("known").pending.is_some(),
-            arrives
-        );
+        assert_eq!(world.state(EU).pending_version(world.key_id).is_some(), arrives);
         world.heal();
         world.settle();
         world.assert_converged();
@@ -419,6 +414,7 @@ fn a_region_that_is_removed_is_waited_for_no_more() {
 #[test]
 fn replicas_without_a_primary_are_listed() {
     let mut world = World::with_set(&[US, EU]);
+    world.replace_home(EU);
     let command = Command { at: world.now, op: Op::RemoveRegion { region: region(US) } };
     let done = apply(world.regions.get_mut(&region(EU)).expect("a Region"), &command)
         .outcome
@@ -428,4 +424,37 @@ fn replicas_without_a_primary_are_listed() {
         (removed.changed, removed.remaining, removed.orphans),
         (0, false, vec![world.key_id])
     );
+}
+
+#[test]
+fn replicas_that_only_the_lost_primary_has_introduced_find_each_other() {
+    for promoted in [&[EU][..], &[SOUTH], &[EU, SOUTH], &[SOUTH, EU]] {
+        let mut world = World::with_set(&[US, EU]);
+        world.hold(US, EU);
+        world.replicate(US, SOUTH).unwrap();
+        world.settle();
+        world.cut(US);
+        for at in promoted {
+            world.pass_days(1);
+            world.promote_unsigned(at).unwrap();
+        }
+        world.settle();
+        let set = |at| world.key(at).multi_region.clone().unwrap();
+        assert_eq!(set(EU), set(SOUTH));
+        assert_eq!(
+            (set(EU).primary, set(EU).replicas.len()),
+            (region(promoted.last().unwrap()), 2)
+        );
+    }
+}
+
+#[test]
+fn removing_the_primary_region_stops_the_deletion_of_a_replica() {
+    let mut world = World::with_set(&[EU, US]);
+    world.run(US, Op::ScheduleKeyDeletion { key_id: world.key_id, window_days: 7 }).unwrap();
+    assert_eq!(world.state(US).removed_primary(), None);
+    world.run(US, Op::RemoveRegion { region: region(EU) }).unwrap();
+    assert_eq!(world.key(US).state, KeyState::Disabled);
+    assert_eq!(world.lost(US), [LostChangeKind::Deletion(7)]);
+    assert_eq!(world.state(US).removed_primary(), Some(&region(EU)));
 }

@@ -7,6 +7,7 @@ use meridian_model::{Partition, Timestamp};
 use meridian_state::{Op, OutboxRow, RegionState};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
+use proptest::test_runner::RngSeed;
 
 use crate::world::{DAY_MS, EU, REGIONS, SOUTH, US, World, region};
 
@@ -183,7 +184,10 @@ impl World {
 /// Runs `steps` on a set of three keys, then completes everything that is in progress. Returns the
 /// numbers of epochs and of versions.
 fn run(steps: &[Step]) -> (usize, usize) {
-    let mut world = World::with_set(&[US, EU, SOUTH]);
+    run_in(World::with_set(&[US, EU, SOUTH]), steps)
+}
+
+fn run_in(mut world: World, steps: &[Step]) -> (usize, usize) {
     let mut primaries = BTreeMap::new();
     for step in steps {
         world.take(step);
@@ -210,14 +214,36 @@ fn run(steps: &[Step]) -> (usize, usize) {
     (primaries.len(), world.versions()[0])
 }
 
+/// `PROPTEST_RNG_SEED` and `PROPTEST_CASES` try other cases.
+fn config() -> ProptestConfig {
+    let given = ProptestConfig::default();
+    match given.rng_seed {
+        RngSeed::Random => ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(1), ..given },
+        RngSeed::Fixed(_) => given,
+    }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 100, ..ProptestConfig::default() })]
+    #![proptest_config(config())]
 
     #[test]
     fn one_primary_no_unconfirmed_material_and_agreement_in_the_end(
         steps in prop::collection::vec(any_step(), 0..120)
     ) {
         run(&steps);
+    }
+
+    #[test]
+    fn regions_can_switch_to_records_at_any_moment(
+        before in prop::collection::vec(any_step(), 0..60),
+        after in prop::collection::vec(any_step(), 0..120),
+    ) {
+        let mut world = World::with_legacy_set(&[US, EU, SOUTH]);
+        for step in &before {
+            world.take(step);
+        }
+        world.set_regions();
+        run_in(world, &after);
     }
 
     #[test]

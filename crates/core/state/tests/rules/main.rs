@@ -2,6 +2,7 @@
 //! of commands and rows.
 
 mod failover;
+mod forged_copies;
 mod golden;
 mod golden_failover;
 mod golden_files;
@@ -10,6 +11,7 @@ mod golden_format_6;
 mod golden_format_7;
 mod golden_identities;
 mod golden_import;
+mod golden_key_sets;
 mod golden_lineage;
 mod golden_managed_keys;
 mod golden_ownership;

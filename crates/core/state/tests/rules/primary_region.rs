@@ -138,7 +138,7 @@ fn the_old_primary_is_a_replica_from_the_moment_it_hands_over() {
 /// Found by the protocol model.
 #[test]
 fn a_version_that_a_former_primary_had_promised_is_confirmed_to_the_new_one() {
-    let mut world = World::with_set(&[US, EU]);
+    let mut world = World::with_legacy_set(&[US, EU]);
     world.on_demand(US).expect("started");
     world.replicate(US, SOUTH).expect("reserved");
     for (from, to) in [(US, EU), (US, EU), (EU, US), (US, SOUTH), (SOUTH, US)] {

@@ -2,11 +2,12 @@
 
 use meridian_model::time::days;
 use meridian_model::{ErrorCode, KeyState, ServiceError, Timestamp};
+use meridian_state::records::command::{ImportKind, ImportMaterial};
 use meridian_state::records::recovery::{Incarnation, RestorePlan};
 use meridian_state::{Op, RegionState};
 use proptest::prelude::*;
 
-use crate::world::{EU, REGIONS, SOUTH, US, World, region};
+use crate::world::{EU, REGIONS, SOUTH, US, World, creation, material, region};
 
 pub(crate) fn plan(name: &str, now: Timestamp) -> RestorePlan {
     let peers = REGIONS.into_iter().filter(|peer| *peer != name).map(region).collect();
@@ -52,7 +53,7 @@ fn admit_everywhere(world: &mut World, restored: &str) {
 
 #[test]
 fn a_restored_primary_changes_nothing_until_it_follows_the_promoted_one() {
-    let mut world = World::with_set(&[US, EU]);
+    let mut world = World::with_legacy_set(&[US, EU]);
     let backup = world.state(US).clone();
     world.on_demand(US).unwrap();
     world.settle();
@@ -87,8 +88,9 @@ fn a_restored_region_refuses_the_role_until_it_has_every_version() {
             world.settle();
         }
         restore(&mut world, US, backup);
+        world.promote(EU).unwrap();
         for at in &REGIONS[1..] {
-            promote_and_admit(&mut world, at, US);
+            admit(&mut world, at, US).unwrap();
         }
         world.heal();
         for _ in 0..delivered {
@@ -192,4 +194,87 @@ proptest! {
         prop_assert_eq!((world.currents(), world.versions()), before);
         prop_assert!(!world.state(lost).may_be_outdated(world.key_id));
     }
+}
+
+#[test]
+fn a_restore_that_loses_the_primary_stops_the_deletion_of_a_replica() {
+    let mut world = World::with_set(&[US]);
+    let backup = world.state(EU).clone();
+    world.replicate(US, EU).unwrap();
+    world.settle();
+    world.run(US, Op::ScheduleKeyDeletion { key_id: world.key_id, window_days: 7 }).unwrap();
+    world.promote(EU).unwrap();
+    world.settle();
+    restore(&mut world, EU, backup);
+    admit_everywhere(&mut world, EU);
+    assert_eq!(world.key(US).deletion, None);
+    assert_eq!(world.lost(US).len(), 1);
+}
+
+#[test]
+fn a_newer_copy_does_not_bring_a_removed_region_back() {
+    let mut world = World::with_set(&[US, EU, SOUTH]);
+    let backup = world.state(US).clone();
+    world.on_demand(US).unwrap();
+    world.settle();
+    restore(&mut world, US, backup);
+    world.cut(SOUTH);
+    world.run(US, Op::RemoveRegion { region: region(SOUTH) }).unwrap();
+    for at in [EU, REGIONS[3]] {
+        admit(&mut world, at, US).unwrap();
+        world.release(at, US);
+    }
+    world.settle();
+    world.on_demand(US).unwrap();
+    world.settle();
+    assert_eq!([world.current(US), world.current(EU)], [3, 3]);
+}
+
+/// Makes a key with imported key material the set of this world.
+fn create_external(world: &mut World) {
+    world.key_id = meridian_model::KeyId::multi_region([8; 16]);
+    let Op::CreateKey(mut create) = creation(world.key_id, material(0)) else { unreachable!() };
+    (create.origin, create.material) = (meridian_model::OriginType::External, None);
+    world.run(US, Op::CreateKey(create)).unwrap();
+}
+
+fn import(world: &mut World, at: &str, number: u8, kind: Option<ImportKind>) -> bool {
+    let (key_id, material) = (world.key_id, material(number));
+    let import = ImportMaterial { key_id, material, kind, description: None, valid_to: None };
+    world.settle();
+    world.run(at, Op::ImportMaterial(import)).is_ok()
+}
+
+#[test]
+fn a_backup_from_before_the_first_import_accepts_only_that_key_material() {
+    let mut world = World::with_set(&[US]);
+    create_external(&mut world);
+    let backup = world.state(US).clone();
+    assert!(import(&mut world, US, 1, None));
+    world.replicate(US, EU).unwrap();
+    world.settle();
+    restore(&mut world, US, backup);
+    admit_everywhere(&mut world, US);
+    assert_eq!(world.key(US).state, KeyState::PendingImport);
+    assert!(!import(&mut world, US, 9, None) && import(&mut world, US, 1, None));
+    assert_eq!(world.key(US).state, KeyState::Enabled);
+}
+
+#[test]
+fn imported_key_material_that_has_encrypted_outlives_its_undone_rotation() {
+    let mut world = World::with_set(&[US]);
+    create_external(&mut world);
+    assert!(import(&mut world, US, 1, None));
+    world.replicate(US, EU).unwrap();
+    assert!(import(&mut world, EU, 1, None) && import(&mut world, US, 2, Some(ImportKind::New)));
+    assert!(import(&mut world, EU, 2, None));
+    world.settle();
+    world.on_demand(US).unwrap();
+    world.promote(EU).unwrap();
+    world.settle();
+    let (key_id, used) = (world.key_id, material(2).id);
+    world.run(EU, Op::DeleteImportedMaterial { key_id, material_id: Some(used) }).unwrap();
+    world.compare_all();
+    assert_eq!((world.currents(), world.versions()), (vec![1, 1], vec![2, 1]));
+    assert_eq!(world.state(EU).link_health(&region(US)).differing_keys, 0);
 }

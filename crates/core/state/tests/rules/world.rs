@@ -18,7 +18,7 @@ use meridian_state::records::promotion::PromoteRefusal;
 use meridian_state::records::signed_promotions::{OperatorSignature, Role, SignedPromotion};
 use meridian_state::tables::schedule::Due;
 use meridian_state::{
-    Command, CommandResult, Epoch, KeyRecord, Op, OutboxRow, RegionState, ReplicaStatus, apply,
+    Command, CommandResult, KeyRecord, Op, OutboxRow, RegionState, ReplicaStatus, apply,
 };
 
 pub(crate) const US: &str = "us-east-1";
@@ -86,6 +86,19 @@ impl World {
     /// Creates a primary in the first of `members` and replicas in the others. All messages are
     /// delivered.
     pub(crate) fn with_set(members: &[&str]) -> Self {
+        let mut world = Self::empty();
+        world.set_regions();
+        world.settle();
+        assert!(world.regions.values().all(RegionState::has_set_records));
+        world.add_set(members)
+    }
+
+    /// The same in Regions that haven't switched to records. They do after [`Self::set_regions`].
+    pub(crate) fn with_legacy_set(members: &[&str]) -> Self {
+        Self::empty().add_set(members)
+    }
+
+    fn empty() -> Self {
         let regions = REGIONS
             .iter()
             .map(|name| (region(name), RegionState::new(region(name), Partition::Aws)));
@@ -102,12 +115,16 @@ impl World {
         for name in REGIONS {
             world.run(name, Op::RaiseFormat(COMMAND_FORMAT)).expect("never refused");
         }
-        world.create(members[0], key_id);
-        for replica in &members[1..] {
-            world.replicate(members[0], replica).expect("reserved");
-            world.settle();
-        }
         world
+    }
+
+    fn add_set(mut self, members: &[&str]) -> Self {
+        self.create(members[0], self.key_id);
+        for replica in &members[1..] {
+            self.replicate(members[0], replica).expect("reserved");
+            self.settle();
+        }
+        self
     }
 
     /// Sets the list of Regions everywhere, as the configuration does.
@@ -119,6 +136,11 @@ impl World {
             };
             self.run(name, Op::Identity(Box::new(regions))).expect("never refused");
         }
+    }
+
+    /// Makes `at` the identity home, so that it can remove us-east-1.
+    pub(crate) fn replace_home(&mut self, at: &str) {
+        self.run(at, Op::MoveIdentityHome { to: region(at) }).expect("promoted");
     }
 
     pub(crate) fn create_single(&mut self, at: &str) -> KeyId {
@@ -222,8 +244,8 @@ impl World {
 
     /// Promotes the replica of a Region with an operator's signature. Returns the epoch.
     pub(crate) fn promote(&mut self, at: &str) -> Result<u64, PromoteRefusal> {
-        if let Some(set) = self.find(at).and_then(|key| key.multi_region.as_ref()) {
-            let generation = Epoch(set.epoch).forced().generation();
+        if self.find(at).is_some() {
+            let generation = self.state(at).set_generation_to_promote(self.key_id, self.now);
             self.sign_promotion(at, Role::Primary(self.key_id), generation);
         }
         self.promote_unsigned(at)

@@ -338,7 +338,8 @@ impl Oracle {
         let Some(periods) = self.periods.get(&key_id) else { return Ok(()) };
         let found = primary.period_days();
         let mut newer: BTreeSet<Option<u32>> = BTreeSet::from([found]);
-        for ((epoch, region), held) in periods.iter().rev() {
+        // A primary that only took a period over has acknowledged nothing, and excuses nothing.
+        for ((epoch, region), held) in periods.iter().rev().filter(|(_, held)| held.len() > 1) {
             let last = held.last().copied().flatten();
             let is_newest = (*epoch, region) == (primary.set.epoch, &primary.group.region);
             let is_listed =
@@ -427,7 +428,16 @@ impl Holder<'_> {
         let key_id = self.key.key_id;
         let rotation =
             state.rotation(key_id).map(|row| (row.automatic, row.on_demand, row.pending.is_some()));
-        let history = state.permanent_versions(key_id).map(|row| (row.material_id, row.rotation));
+        // Imported key material stays in the Region that has listed its rotation as lost.
+        let is_undone = |id| {
+            state
+                .lost_changes()
+                .any(|lost| (lost.key_id, &lost.what) == (key_id, &LostChangeKind::Rotation(id)))
+        };
+        let history = state
+            .permanent_versions(key_id)
+            .map(|row| (row.material_id, row.rotation))
+            .filter(|(id, rotation)| rotation.is_some() || !is_undone(*id));
         let materials = versions.iter().map(|id| (id, self.group.keeper.open(state, key_id, *id)));
         vec![
             format!("{:?}", self.set),

@@ -16,7 +16,7 @@ use meridian_state::records::identity_changes::{Entity, IdentityChange, NewUser}
 use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::records::signed_promotions::{OperatorSignature, Role, SignedPromotion};
 use meridian_state::tables::schedule::Due;
-use meridian_state::{CommandResult, Epoch, Op, RegionState, ReplicaStatus};
+use meridian_state::{CommandResult, Op, RegionState, ReplicaStatus};
 
 use super::Violation;
 use super::group::{Committed, Group, Waiter};
@@ -450,11 +450,8 @@ const CIPHERTEXTS_MAX: usize = 24;
 fn approvals_for(state: &RegionState, op: &Op) -> Option<Op> {
     let roles: Vec<(Role, u32)> = match op {
         Op::Promote(promote) => {
-            let generation = |key_id: &KeyId| {
-                // A key that is not here yet may arrive before this is committed.
-                let set = state.key(*key_id).and_then(|key| key.multi_region.as_ref());
-                set.map_or(1, |set| Epoch(set.epoch).forced().generation())
-            };
+            let generation =
+                |key_id: &KeyId| state.set_generation_to_promote(*key_id, state.clock());
             promote.keys.iter().map(|key_id| (Role::Primary(*key_id), generation(key_id))).collect()
         }
         Op::MoveIdentityHome { .. } => {

@@ -7,10 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use meridian_model::shapes::{
     DisableKeyRequest, RotateKeyOnDemandRequest, UpdatePrimaryRegionRequest,
 };
-use meridian_model::{Clock, ErrorCode, KeyId, KeyState, MultiRegionKeyType, Region};
-use meridian_state::records::command::Command;
-use meridian_state::records::messages::{Delivered, Membership, Message};
-use meridian_state::{Op, RegionState, ReplicaStatus};
+use meridian_model::{ErrorCode, KeyId, KeyState, MultiRegionKeyType, Region};
+use meridian_state::RegionState;
 use meridian_testkit::waiting::{assert_refused, retry};
 use meridian_testkit::{Client, Cluster, Place, region};
 use serde_json::Value;
@@ -197,52 +195,5 @@ async fn a_change_that_was_committed_is_completed_when_the_other_region_is_back(
         assert_eq!(cluster.client(place).decrypt(&ciphertext).await.expect("decrypted"), b"text");
         cluster.assert_equal_rows(place).await;
     }
-    cluster.shutdown().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_would_refuse_the_role_refuses_beforehand() {
-    let cluster = Cluster::builder().regions(&[EAST, WEST, SOUTH]).nodes(1).start().await;
-    let east = region(EAST);
-    let west = region(WEST);
-    let south = region(SOUTH);
-    let key_id = create_key_in_three_regions(&cluster).await;
-    // The forged message takes the number of the next real one, so none may be under way.
-    let has_met =
-        |state: &RegionState| state.other_regions().all(|it| state.peer_members(it).is_some());
-    cluster.await_state(Place::Everywhere, "the introductions", has_met).await;
-    let is_idle =
-        |state: &RegionState| state.other_regions().all(|it| state.outbox_for(it).next().is_none());
-    cluster.await_state(Place::Everywhere, "empty outboxes", is_idle).await;
-    // The south gets the message of the east that the west is the primary, but not yet the one of
-    // the west itself.
-    let leader = cluster.await_leader(&south).await;
-    let state = cluster.state(&leader);
-    let set = state.key(key_id).and_then(|key| key.multi_region.as_ref()).expect("a set");
-    let made = |region: &Region| (region.clone(), ReplicaStatus::Created);
-    let changed = Membership {
-        key_id,
-        epoch: set.epoch + 1,
-        version: set.version + 1,
-        primary: west,
-        replicas: [made(&east), made(&south)].into(),
-    };
-    let sequence = state.cursor(&east).last_applied + 1;
-    let message = Delivered::Plain(Message::PrimaryChanged(changed));
-    let at = cluster.clock().now();
-    let op = Op::ApplyMessage { from: east.clone(), sequence, committed_at: at, message };
-    cluster
-        .group(&leader)
-        .propose(&Command { at, op })
-        .await
-        .expect("proposed")
-        .outcome
-        .expect("applied");
-    assert!(cluster.state(&leader).awaits_rotation_settings(key_id));
-
-    assert_refused(
-        change_primary(&cluster.client(&east), key_id, &south).await,
-        ErrorCode::KmsInvalidState,
-    );
     cluster.shutdown().await;
 }

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use meridian_model::{ErrorCode, Region, ServiceError, Timestamp};
+use meridian_model::{ErrorCode, Region, ServiceError};
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::identities::ClusterRegions;
@@ -14,9 +14,6 @@ use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::records::signed_promotions::Role;
 use crate::rules::identities::{legacy, regions, sending};
 use crate::tables::region_state::RegionState;
-
-/// How long before a promotion an operator may have signed its generation.
-const SIGNING_TIME_MS: u64 = 10 * 60 * 1_000;
 
 /// Makes this Region the home by force. It begins a new generation even if it is the home already,
 /// which is how an operator settles a dispute.
@@ -34,8 +31,7 @@ pub(crate) fn promote(draft: &mut Draft<'_>, to: &Region) -> Outcome {
     if !state.all_read_records() {
         return legacy::home::move_here(draft);
     }
-    let generation = signed_generation(state, draft.now)
-        .unwrap_or_else(|| state.home_generation_to_promote(draft.now));
+    let generation = state.generation_of_promotion(Role::IdentityHome, draft.now);
     require_signature(state, generation, to)?;
     let promoted = match state.identity_record() {
         Some(record) => record.promoted(generation, state.as_owner()),
@@ -58,14 +54,6 @@ pub fn require_identities(state: &RegionState) -> Result<(), ServiceError> {
          access key. Promote a Region that has them, or restore one.",
         state.region()
     )))
-}
-
-/// Returns the generation that an operator has just signed for this Region.
-fn signed_generation(state: &RegionState, now: Timestamp) -> Option<u32> {
-    let earliest = Timestamp::from_millis(now.as_millis().saturating_sub(SIGNING_TIME_MS));
-    let mut signed = state.signed_promotions(Role::IdentityHome)?.signed.keys();
-    let (generation, _) = signed.rfind(|(_, region)| region == state.region())?;
-    (*generation >= state.home_generation_to_promote(earliest)).then_some(*generation)
 }
 
 fn require_signature(

@@ -39,6 +39,14 @@ pub(crate) fn report(draft: &mut Draft<'_>, from: &Region, report: &Report, purp
     if incoming.is_some() {
         return;
     }
+    // The legacy rules drop an announcement that overtakes its mandate.
+    if let Some(forced) = legacy::home::announced(state, from)
+        && forced.home == *state.region()
+        && theirs.is_none()
+        && report.view.generation() < forced.generation
+    {
+        draft.send_home(from, forced);
+    }
     let is_behind =
         state.identity_record().is_some_and(|own| theirs.is_none_or(|its| own.replaces(its)));
     if theirs.is_some_and(|record| state.is_replaced_by(record) && state.trusts(from, record)) {

@@ -11,31 +11,31 @@
 //! Changes in progress are not compared either: reserved replicas, and confirmations of a version.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use meridian_model::{KeyId, KeyState, Region};
+use meridian_model::{KeyId, Region};
 
 use crate::draft::{CommandResult, Draft};
 use crate::records::digests::{Differences, Digest, Divergence, KeyDigest};
-use crate::records::epoch::Epoch;
 use crate::records::identities::PROVIDER_FORMAT;
 use crate::records::identity_messages::IdentityMessage;
-use crate::records::keys::{KeyRecord, MultiRegion, ReplicaStatus, created};
+use crate::records::keys::{KeyRecord, MultiRegion, created};
 use crate::records::links::LinkHealth;
-use crate::records::messages::{Holdings, Message, membership};
+use crate::records::messages::Message;
 use crate::records::rows::Row;
 use crate::rules::identities::sending;
-use crate::rules::key_sets::rejoining;
-use crate::rules::key_sets::resync::send_key;
+use crate::rules::key_sets::legacy;
+use crate::rules::key_sets::sending::{inquire, send_key};
 use crate::rules::plans::mandates;
 use crate::tables::region_state::RegionState;
 use crate::tables::sums::{bucket_of, buckets, digest, identities, newer_identities};
 
 /// Keys per [`Message::KeyDigests`]; each takes at most 37 bytes.
-const KEYS_PER_MESSAGE: usize = 1_000;
+pub(super) const KEYS_PER_MESSAGE: usize = 1_000;
 
 /// Maximum number of keys whose digests one command sends, unless a single bucket has more. The
 /// remaining buckets differ in the next comparison as well.
-const KEYS_PER_ANSWER: usize = 8_000;
+pub(super) const KEYS_PER_ANSWER: usize = 8_000;
 
 /// No digest is sent while this many messages are waiting: the other Region is unreachable or
 /// behind.
@@ -54,7 +54,7 @@ fn primaries_for<'a>(
 }
 
 /// Returns the keys of this Region whose primary is in `from`.
-fn replicas_of<'a>(
+pub(super) fn replicas_of<'a>(
     state: &'a RegionState,
     from: &'a Region,
 ) -> impl Iterator<Item = (&'a KeyRecord, &'a MultiRegion)> {
@@ -82,6 +82,7 @@ pub(crate) fn send(draft: &mut Draft<'_>, to: &Region) -> CommandResult {
         draft.send_identity(to, IdentityMessage::Digest(newer_identities(state)));
     }
     if let Some(own) = state.own_plan() {
+        mandates::vouch(draft, own, to);
         mandates::send_closed(draft, own, to);
     }
     CommandResult::Nothing
@@ -101,18 +102,45 @@ pub(crate) fn compare(draft: &mut Draft<'_>, from: &Region, expected: &Digest) {
     // More messages do not help a Region that does not apply the waiting ones.
     let is_behind = state.outbox_for(from).nth(BACKLOG_MAX).is_some();
     if !differing.is_empty() && !is_behind {
-        report_membership(draft, from, &differing);
-        ask_restored_primary(draft, from, &differing);
-        draft.send(from, Message::Differs(Differences::Buckets(differing)));
+        ask_for_details(draft, from, &differing);
     }
     if !is_behind {
-        rejoining::repeat_requests(draft, from);
+        retry_disputes(draft, from);
     }
     let should_match = state.identities().is_home(from) && has_same_rank(state, from);
     if should_match && expected.identities.is_some_and(|expected| expected != identities(state)) {
         request_identities(draft, from, &mut health);
     }
     draft.put(Row::LinkHealth((from.clone(), health)));
+}
+
+/// A primary sends no digest for a replica that it doesn't know, so those report themselves.
+fn ask_for_details(draft: &mut Draft<'_>, primary: &Region, buckets: &[u8]) {
+    let state = draft.state;
+    let question = Message::Differs(Differences::Buckets(buckets.to_vec()));
+    if !state.has_set_records() {
+        legacy::digests::report_membership(draft, primary, buckets);
+        legacy::digests::ask_restored_primary(draft, primary, buckets);
+        return draft.send(primary, question);
+    }
+    draft.send(primary, question);
+    let may_be_unknown = |(key, set): &(&KeyRecord, &MultiRegion)| {
+        let is_confirmed = set.version > 0 && created(set).any(|region| region == state.region());
+        buckets.binary_search(&bucket_of(key.key_id)).is_ok()
+            && (!is_confirmed || state.may_have_forked(key.key_id))
+    };
+    for (key, _) in replicas_of(state, primary).filter(may_be_unknown).take(KEYS_PER_ANSWER) {
+        send_key(draft, key, primary);
+    }
+}
+
+fn retry_disputes(draft: &mut Draft<'_>, with: &Region) {
+    if !draft.state.has_set_records() {
+        return legacy::rejoining::repeat_requests(draft, with);
+    }
+    for dispute in draft.state.stored_disputes().take(KEYS_PER_ANSWER) {
+        inquire(draft, dispute.key_id, with);
+    }
 }
 
 /// Compares the identities that are not in a [`Digest`] with those of their home.
@@ -133,42 +161,6 @@ fn request_identities(draft: &mut Draft<'_>, home: &Region, health: &mut LinkHea
     health.differing_identities += 1;
     health.last_differed_at = Some(draft.now);
     draft.send_identity(home, IdentityMessage::Ask);
-}
-
-/// Reports this Region as a member to the primary that it knows, for keys that may differ. If a
-/// forced failover has moved the role, the former primary forwards the message to the new one.
-/// Without a forced failover, the report is needed only while the creation of the replica is not
-/// confirmed.
-fn report_membership(draft: &mut Draft<'_>, primary: &Region, buckets: &[u8]) {
-    let state = draft.state;
-    let here = state.region();
-    let may_be_unknown = |key: &KeyRecord, set: &MultiRegion| {
-        let is_doubtful = Epoch(set.epoch).generation() > 0
-            || set.replicas.get(here) == Some(&ReplicaStatus::Reserved);
-        is_doubtful && buckets.binary_search(&bucket_of(key.key_id)).is_ok()
-    };
-    for (key, _) in replicas_of(state, primary)
-        .filter(|(key, set)| may_be_unknown(key, set))
-        .take(KEYS_PER_ANSWER)
-    {
-        draft.send(
-            primary,
-            Message::MemberUnknown { key_id: key.key_id, region: here.clone(), hops: 0 },
-        );
-    }
-}
-
-/// Asks for the keys that may differ. After a restore, the primary may lack a key or its replica,
-/// and then sends no digest of it.
-fn ask_restored_primary(draft: &mut Draft<'_>, primary: &Region, buckets: &[u8]) {
-    if !rejoining::follows_restore(draft, primary) {
-        return;
-    }
-    let keys = replicas_of(draft.state, primary).map(|(key, _)| key.key_id);
-    let differs = |key_id: &KeyId| buckets.binary_search(&bucket_of(*key_id)).is_ok();
-    for key_id in keys.filter(differs).take(KEYS_PER_MESSAGE) {
-        draft.send(primary, Message::WhoLeads(key_id));
-    }
 }
 
 /// Handles differences that another Region has found.
@@ -218,56 +210,30 @@ fn send_key_digests(draft: &mut Draft<'_>, to: &Region, wanted: &[u8]) {
 /// Compares keys, and reports those that differ to the primary, which sends them again.
 pub(crate) fn compare_keys(draft: &mut Draft<'_>, from: &Region, expected: &[KeyDigest]) {
     let state = draft.state;
+    if !state.has_set_records() {
+        return legacy::digests::compare_keys(draft, from, expected);
+    }
     let mut differing = Vec::new();
-    for KeyDigest { key_id, epoch, digest: expected } in expected.iter().take(KEYS_PER_MESSAGE) {
-        let Some(key) = state.key(*key_id) else {
-            // the same answer as to an announcement
-            draft.send(from, Message::ReplicaMissing { key_id: *key_id, epoch: *epoch });
-            continue;
-        };
-        let Some(set) = key.multi_region.as_ref() else { continue };
-        let is_older = (*epoch, from) < (set.epoch, &set.primary);
-        if is_older {
-            announce_primary(draft, from, key, set, *epoch);
-            if key.state != KeyState::Updating && rejoining::follows_restore(draft, from) {
-                rejoining::note_missing(draft, from, *key_id);
-            }
-        }
-        if !is_older && !set.missing_materials.is_empty() {
-            // Not an error: a former primary may still be sending them, or may have dropped them.
-            let materials = set.missing_materials.iter().copied().collect();
-            draft
-                .send(from, Message::Wants(Holdings { key_id: *key_id, epoch: *epoch, materials }));
-            continue;
-        }
-        if !is_older && digest(state, key, set) != *expected {
-            differing.push(key);
+    for expected in expected.iter().take(KEYS_PER_MESSAGE) {
+        // In the other cases the difference is no fault, and the ownership rule takes care of it.
+        let comparable = state.key(expected.key_id).and_then(|key| {
+            let set = key.multi_region.as_ref().filter(|set| set.missing_materials.is_empty())?;
+            ((set.epoch, &set.primary) <= (expected.epoch, from)).then_some((key, set))
+        });
+        match comparable {
+            Some((key, set)) if digest(state, key, set) != expected.digest => differing.push(key),
+            Some(_) => {}
+            None => inquire(draft, expected.key_id, from),
         }
     }
-    if differing.is_empty() {
-        return;
-    }
-    let keys = differing.iter().map(|key| key.key_id).collect();
-    draft.send(from, Message::Differs(Differences::Keys(keys)));
-    record_divergence(draft, from, differing.iter().map(AsRef::as_ref));
+    report_differences(draft, from, &differing);
 }
 
-/// Reports the current primary to a Region that was the primary in `epoch`. That Region may not
-/// know the current one.
-fn announce_primary(
-    draft: &mut Draft<'_>,
-    former: &Region,
-    key: &KeyRecord,
-    set: &MultiRegion,
-    epoch: u64,
-) {
-    let is_forced = Epoch(set.epoch).generation() > Epoch(epoch).generation();
-    let is_third = &set.primary != former && &set.primary != draft.state.region();
-    // Nothing else is sent to a Region that is not a member.
-    let is_outsider = draft.state.has_safeguards() && set.regions().all(|region| region != former);
-    if is_outsider || (is_forced && is_third && draft.state.has_rules_of_format_5()) {
-        draft.send_signed_promotions(former, key.key_id, set.epoch);
-        draft.send(former, Message::PrimaryChanged(membership(key.key_id, set)));
+pub(super) fn report_differences(draft: &mut Draft<'_>, to: &Region, keys: &[&Arc<KeyRecord>]) {
+    if !keys.is_empty() {
+        let ids = keys.iter().map(|key| key.key_id).collect();
+        draft.send(to, Message::Differs(Differences::Keys(ids)));
+        record_divergence(draft, to, keys.iter().map(AsRef::as_ref));
     }
 }
 

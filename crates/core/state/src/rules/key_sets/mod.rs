@@ -1,25 +1,32 @@
-//! Multi-Region keys: sets of a primary and its replicas, which messages keep consistent.
+//! Multi-Region keys. Each member of a key set has a copy of its shared properties, and a copy with
+//! a higher [rank](crate::records::ownership) replaces one with a lower rank.
 //!
 //! | module | content |
 //! |---|---|
-//! | [`delivery`] | messages of other Regions, in order |
-//! | [`membership`] | replicas: requested, created, refused, deleted |
-//! | [`shared_rotation`] | rotation, in every Region of the set |
-//! | [`primary`] | planned change of the primary |
-//! | [`failover`], [`fencing`] | forced change of the primary, and its effects |
-//! | [`signed_promotions`] | Regions that may announce changes of a set |
-//! | [`digests`], [`resync`] | comparison and repair of replicas |
-//! | [`rejoining`] | keys of a restored Region that their sets do not know |
-//!
-//! The modules use each other: a change of the primary, for example, ends a rotation.
+//! | `set` | loading and storing a copy |
+//! | [`primary`] | the changes that a primary makes |
+//! | `promotion` | becoming the primary by force |
+//! | `sending`, `receiving`, `imported` | the exchange of copies and key material |
+//! | `trust`, `signed_promotions` | whose copies are accepted |
+//! | `losses` | listing the changes that a newer copy discards |
+//! | `survey` | the switch to records, and hearing from all Regions after a restore |
+//! | `delivery`, `digests`, `resync` | message order, cross-checks and repair |
+//! | `legacy` | the rules until all Regions read records |
 
 pub(crate) mod delivery;
 pub(crate) mod digests;
-pub(crate) mod failover;
-pub(crate) mod fencing;
-pub mod membership;
+mod imported;
+mod legacy;
+mod losses;
 pub mod primary;
-pub(crate) mod rejoining;
+pub(crate) mod promotion;
+mod receiving;
 pub(crate) mod resync;
-pub(crate) mod shared_rotation;
+pub(crate) mod sending;
+mod set;
 pub(crate) mod signed_promotions;
+pub(crate) mod survey;
+mod trust;
+
+/// The first epoch of a set.
+pub(crate) const FIRST_EPOCH: u64 = 1;

@@ -10,8 +10,11 @@ use std::sync::Arc;
 use meridian_model::Region;
 
 use crate::draft::Draft;
-use crate::records::plans::{Mandate, Mandates, OwnPlan, PlanMessage, Verdict};
+use crate::records::plans::{Mandate, Mandates, OwnPlan, Plan, PlanMessage, Verdict};
 use crate::records::rows::Row;
+
+/// More bytes than a plan with its certificate needs.
+const PLAN_LEN_MAX: usize = 16 * 1024;
 
 /// Stores a mandate of this Region, and sends it before the claims that need it.
 pub(super) fn announce(draft: &mut Draft<'_>, mandate: &Mandate) {
@@ -62,8 +65,27 @@ pub(crate) fn send_closed(draft: &mut Draft<'_>, own: &OwnPlan, to: &Region) {
     }
 }
 
+/// Sends this Region's signed plan, whose signature it verified when the plan began.
+pub(crate) fn vouch(draft: &mut Draft<'_>, own: &OwnPlan, to: &Region) {
+    if own.plan.signed.is_some() && draft.state.has_set_records() {
+        draft.send(to, PlanMessage::Vouch(own.plan.clone()).into());
+    }
+}
+
+/// An owner gains nothing by lying here, because it could hand its roles to the standby anyway.
+pub(super) fn note_vouched(draft: &mut Draft<'_>, from: &Region, plan: &Plan) {
+    let row = Row::VouchedPlan(Arc::new(plan.clone()));
+    if plan.terms.owner == *from && plan.terms.check().is_ok() && row.encode().len() <= PLAN_LEN_MAX
+    {
+        draft.put(row);
+    }
+}
+
 /// Sends all mandates before a resynchronization, whose claims may rest on them.
 pub(crate) fn send_known(draft: &mut Draft<'_>, to: &Region) {
+    if let Some(own) = draft.state.own_plan() {
+        vouch(draft, own, to);
+    }
     for mandate in draft.state.mandates().filter_map(|mandates| mandates.newest.as_ref()) {
         draft.send(to, PlanMessage::KnownMandate(mandate.clone()).into());
     }

@@ -40,8 +40,12 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &PlanChange) -> Outcome {
 pub(crate) fn receive(draft: &mut Draft<'_>, from: &Region, message: &PlanMessage) {
     match message {
         PlanMessage::Pair { serial, pairing, sum } => {
-            standby::join(draft, &PlanId { owner: from.clone(), serial: *serial }, *pairing, *sum);
+            if *sum == draft.state.sum_of(from) {
+                standby::join(draft, &PlanId { owner: from.clone(), serial: *serial }, *pairing);
+            }
         }
+        PlanMessage::Offer(offer) => standby::consider(draft, from, offer),
+        PlanMessage::Vouch(plan) => mandates::note_vouched(draft, from, plan),
         PlanMessage::Releasing(role) => standby::unsettle(draft, from, *role),
         PlanMessage::Mandate(mandate) => mandates::receive(draft, mandate),
         PlanMessage::KnownMandate(mandate) => mandates::keep(draft, mandate),

@@ -6,7 +6,8 @@ use meridian_model::{ErrorCode, Region, ServiceError};
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::plans::{
-    Consent, Decision, Move, OwnPlan, OwnerChange, Phase, Plan, PlanMessage, PlanStep, Verdict,
+    Consent, Decision, Move, Offer, OwnPlan, OwnerChange, Phase, Plan, PlanMessage, PlanStep,
+    Verdict,
 };
 use crate::records::rows::Row;
 use crate::records::signed_promotions::Role;
@@ -14,6 +15,7 @@ use crate::rules::identities::home;
 use crate::rules::key_sets::primary;
 use crate::rules::plans::{invalid, mandates, overtaken, record};
 use crate::tables::region_state::RegionState;
+use crate::tables::sums;
 
 pub(super) fn apply(draft: &mut Draft<'_>, change: &OwnerChange) -> Outcome {
     let own = draft.state.active_plan().ok_or_else(overtaken);
@@ -95,15 +97,21 @@ fn disable(
     Ok(())
 }
 
-/// Sends the sum of the roles behind all their changes. A refused hand-over would revive a role
-/// that is not in the sum. (model: `offer`)
+/// Sends the offer behind all changes to the roles. (model: `offer`)
 fn offer(draft: &mut Draft<'_>, own: &OwnPlan, pairing: u64) -> Result<(), ServiceError> {
-    if pairing != own.next_offer() || draft.state.is_handing_over() {
+    let (state, standby, serial) = (draft.state, &own.plan.terms.standby, own.plan.serial);
+    let has_unsent_sets = state.has_set_records() && state.resync(standby).is_some();
+    if pairing != own.next_offer() || has_unsent_sets || state.is_handing_over() {
         return Err(overtaken());
     }
-    let standby = &own.plan.terms.standby;
-    let sum = draft.state.sum_for(standby);
-    draft.send(standby, PlanMessage::Pair { serial: own.plan.serial, pairing, sum }.into());
+    let message = if state.has_set_records() {
+        let applied = state.cursor(standby).last_applied;
+        let identities = sums::of_home(state, state.region());
+        PlanMessage::Offer(Offer { serial, pairing, applied, identities })
+    } else {
+        PlanMessage::Pair { serial, pairing, sum: state.sum_for(standby) }
+    };
+    draft.send(standby, message.into());
     let phase = if own.is_replaced() { Phase::Returning } else { Phase::Paired };
     let offered = OwnPlan { pairing, phase, offers: own.offers + 1, ..own.clone() };
     if phase == own.phase {
@@ -144,6 +152,7 @@ fn finish_return(draft: &mut Draft<'_>, own: &OwnPlan, pairing: u64) {
 fn enter(draft: &mut Draft<'_>, own: OwnPlan) {
     let state = draft.state;
     record(draft, &own.plan.terms, own.pairing, PlanStep::Entered(own.phase));
+    state.other_regions().for_each(|to| mandates::vouch(draft, &own, to));
     if let Some(pairing) = own.closed_pairing().filter(|_| own.was_signed) {
         mandates::close(draft, state.region(), pairing);
         state.other_regions().for_each(|to| mandates::send_closed(draft, &own, to));

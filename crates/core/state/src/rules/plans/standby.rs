@@ -8,15 +8,18 @@ use meridian_model::{KeyId, OriginType, Region, ServiceError};
 use crate::draft::Draft;
 use crate::records::keys::KeyRecord;
 use crate::records::plans::{
-    Mandate, Plan, PlanId, PlanStep, SignedDecision, StandbyChange, Verdict, Watch, WatchPhase,
+    Mandate, Offer, Plan, PlanId, PlanStep, SignedDecision, StandbyChange, Verdict, Watch,
+    WatchPhase,
 };
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::records::signed_promotions::Role;
 use crate::rules::identities::home;
-use crate::rules::key_sets::failover::promote_key;
+use crate::rules::key_sets::promotion::promote_key;
+use crate::rules::key_sets::survey;
 use crate::rules::plans::owner::check_party;
 use crate::rules::plans::{invalid, mandates, overtaken, record};
 use crate::tables::region_state::RegionState;
+use crate::tables::sums;
 
 /// Keys that one command promotes. Requests of clients wait for it.
 const PAGE_KEYS: usize = 100;
@@ -83,15 +86,25 @@ fn settle(draft: &mut Draft<'_>, owner: &Region) {
     draft.changes.extend(rows.map(Change::Delete));
 }
 
-/// Joins a pairing if this Region has exactly the roles that the owner has. (model: `join`)
-pub(super) fn join(draft: &mut Draft<'_>, id: &PlanId, pairing: u64, sum: u64) {
+/// Joins a pairing, unless the owner may still believe in roles that this Region has taken.
+pub(super) fn consider(draft: &mut Draft<'_>, owner: &Region, offer: &Offer) {
+    let state = draft.state;
+    let takeover_ends_at = state.set_exchange(owner).takeover_ends_at;
+    let knows_takeover = state.resync(owner).is_none() && Some(offer.applied) >= takeover_ends_at;
+    let is_informed = knows_takeover || !state.has_taken_over_from(owner);
+    if is_informed && offer.identities == sums::of_home(state, owner) {
+        join(draft, &PlanId { owner: owner.clone(), serial: offer.serial }, offer.pairing);
+    }
+}
+
+pub(super) fn join(draft: &mut Draft<'_>, id: &PlanId, pairing: u64) {
     let Some(watch) = draft.state.watch(id) else { return };
     let is_open = match watch.phase {
         WatchPhase::Waiting | WatchPhase::Joined => pairing >= watch.pairing,
         WatchPhase::TakingOver(_) => false,
         WatchPhase::TookOver => pairing > watch.pairing,
     };
-    if is_open && sum == draft.state.sum_of(&id.owner) {
+    if is_open {
         settle(draft, &id.owner);
         put(draft, Watch { pairing, phase: WatchPhase::Joined, ..watch.clone() });
     }
@@ -147,7 +160,8 @@ fn moved_role(state: &RegionState, change: &Change) -> Option<(Region, Role)> {
 }
 
 fn moved_primary<'a>(state: &RegionState, key: &'a KeyRecord) -> Option<&'a Region> {
-    let set = key.multi_region.as_ref()?;
+    // With records, a key set arrives whole.
+    let set = key.multi_region.as_ref().filter(|_| !state.has_set_records())?;
     let has_moved = match state.key(key.key_id).and_then(|it| it.multi_region.as_ref()) {
         Some(former) => (former.epoch, &former.primary) != (set.epoch, &set.primary),
         // A new replica with generated material is `Creating` until its state is complete.
@@ -200,10 +214,13 @@ fn take_over_page(draft: &mut Draft<'_>, owner: &Region) {
         }
     }
     record(draft, &watch.plan.terms, watch.pairing, PlanStep::TakeoverEnded);
+    survey::note_takeover(draft, owner);
     put(draft, Watch { phase: WatchPhase::TookOver, ..watch.clone() });
 }
 
 /// Returns whether the key was promoted.
 fn take_over_key(draft: &mut Draft<'_>, key_id: KeyId) -> bool {
-    draft.state.awaits_takeover(key_id) && promote_key(draft, key_id, REQUESTER).is_ok()
+    // One more outranks the replaced owner, but not an operator's promotion.
+    let generation = draft.state.generation(Role::Primary(key_id)).saturating_add(1);
+    draft.state.awaits_takeover(key_id) && promote_key(draft, key_id, generation, REQUESTER).is_ok()
 }

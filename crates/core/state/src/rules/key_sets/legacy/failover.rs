@@ -5,41 +5,22 @@
 //! later changes of the lost primary are ignored, and announces itself to every Region of the set.
 //! A rotation that the lost primary had started continues if the new version is here, and is
 //! dropped otherwise. Regions in which the lost primary had requested replicas are asked whether
-//! these exist. [`crate::rules::key_sets::fencing`] describes the effects on the lost primary.
-//!
-//! The crate `meridian-protocol-model` specifies this; "model:" names the action there.
+//! these exist. `fencing` describes the effects on the lost primary.
 
-use std::collections::BTreeSet;
+use meridian_model::{KeyId, KeyState, Region};
 
-use meridian_model::{ErrorCode, KeyId, KeyState, Region, ServiceError};
-
-use crate::draft::{CommandResult, Draft, Outcome};
-use crate::quotas::PROMOTIONS_PER_COMMAND;
-use crate::records::command::Promote;
+use crate::draft::Draft;
 use crate::records::epoch::Epoch;
 use crate::records::keys::{KeyRecord, MultiRegion, ReplicaStatus};
 use crate::records::messages::{ForcedPrimary, Message};
-use crate::records::promotion::{PromoteRefusal, Promotion};
-use crate::records::rows::{Change, Row, RowId};
+use crate::records::promotion::PromoteRefusal;
 use crate::records::signed_promotions::Role;
 use crate::rules::import::state_after_updating;
-use crate::rules::key_sets::membership::ask_to_join;
-use crate::rules::key_sets::primary::{announce_role, exchange};
+use crate::rules::key_sets::legacy::membership::ask_to_join;
+use crate::rules::key_sets::legacy::primary::{announce_role, exchange};
 use crate::tables::promotion::check_promotable;
 
-/// Promotes keys. Each key can be refused on its own.
-pub(crate) fn promote(draft: &mut Draft<'_>, promote: &Promote) -> Outcome {
-    let keys: BTreeSet<KeyId> = promote.keys.iter().copied().collect();
-    if keys.len() > PROMOTIONS_PER_COMMAND {
-        let message = format!("At most {PROMOTIONS_PER_COMMAND} keys are promoted at once.");
-        return Err(ServiceError::new(ErrorCode::Validation, message));
-    }
-    let promoted =
-        |key_id| Promotion { key_id, result: promote_key(draft, key_id, &promote.request) };
-    Ok(CommandResult::Promoted(keys.into_iter().map(promoted).collect()))
-}
-
-/// Takes over the role of the primary without a hand-over. (model: `promote`)
+/// Takes over the role of the primary without a hand-over.
 pub(crate) fn promote_key(
     draft: &mut Draft<'_>,
     key_id: KeyId,
@@ -78,31 +59,4 @@ pub(crate) fn promote_key(
         ForcedPrimary { account: key.account, key_id, former, epoch, request: request.to_vec() };
     draft.send(&here, Message::PrimaryForced(event));
     Ok(epoch)
-}
-
-impl Draft<'_> {
-    /// Records that this Region has taken a role from `former`, so that it can be returned.
-    pub(crate) fn record_former_owner(&mut self, role: Role, former: &Region) {
-        if self.state.has_safeguards() {
-            self.put(Row::FormerOwner((role, former.clone())));
-        }
-    }
-
-    pub(crate) fn forget_former_owner(&mut self, role: Role) {
-        if self.state.former_owner(role).is_some() {
-            self.changes.push(Change::Delete(RowId::FormerOwner(role)));
-        }
-    }
-
-    /// Removes the rows about the former role of a key.
-    pub(crate) fn forget_role(&mut self, key_id: KeyId) {
-        self.forget_former_owner(Role::Primary(key_id));
-        self.forget_dispute(key_id);
-    }
-
-    pub(crate) fn forget_dispute(&mut self, key_id: KeyId) {
-        if self.state.dispute(key_id).is_some() {
-            self.changes.push(Change::Delete(RowId::Dispute(key_id)));
-        }
-    }
 }

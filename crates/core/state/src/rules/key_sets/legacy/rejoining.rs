@@ -17,8 +17,8 @@ use crate::records::plans::PLAN_FORMAT;
 use crate::records::promotion::{Dispute, DisputeKind};
 use crate::records::rows::{Change, Row};
 use crate::rules::deletion;
-use crate::rules::key_sets::fencing::add_member;
-use crate::rules::key_sets::signed_promotions::report_current_primary;
+use crate::rules::key_sets::legacy::fencing::add_member;
+use crate::rules::key_sets::legacy::signed_promotions::report_current_primary;
 
 /// Requests that one command repeats.
 const REQUESTS_MAX: usize = 1_000;
@@ -52,7 +52,7 @@ pub(crate) fn is_correction(
 }
 
 /// Announces the set to a Region that hears of it in no other way, if a restore may have separated
-/// their keys. (model: `announce_to_outsider`)
+/// their keys.
 pub(crate) fn announce(draft: &mut Draft<'_>, key: &KeyRecord, set: &MultiRegion, to: &Region) {
     if follows_restore(draft, to) {
         draft.send_signed_promotions(to, key.key_id, set.epoch);
@@ -131,7 +131,7 @@ fn forget_claim(draft: &mut Draft<'_>, from: &Region, key_id: KeyId) {
     }
 }
 
-/// Processes [`Message::Rejoin`]. (model: `rejoin`)
+/// Processes [`Message::Rejoin`].
 pub(crate) fn receive(draft: &mut Draft<'_>, from: &Region, reference: &MaterialReference) {
     let state = draft.state;
     let Some(key) = state.key(reference.key_id).filter(|_| follows_restore(draft, from)) else {

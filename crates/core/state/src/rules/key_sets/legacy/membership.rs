@@ -2,8 +2,7 @@
 //! arrives.
 //!
 //! Only the primary changes the membership. Every change has a higher (epoch, version) and is
-//! announced to all Regions of the set. The crate `meridian-protocol-model` specifies this;
-//! "model:" names the action there.
+//! announced to all Regions of the set.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,20 +25,18 @@ use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::rows::Row;
 use crate::rules::deletion::start_window;
 use crate::rules::import::{state_after_updating, state_without_deletion};
-use crate::rules::key_sets::fencing::follow;
-use crate::rules::key_sets::resync::send_key;
-use crate::rules::key_sets::signed_promotions::{is_accepted, request_current_primary};
-use crate::rules::key_sets::{fencing, primary, rejoining, shared_rotation};
+use crate::rules::key_sets::FIRST_EPOCH;
+use crate::rules::key_sets::legacy::fencing::follow;
+use crate::rules::key_sets::legacy::resync::send_key;
+use crate::rules::key_sets::legacy::signed_promotions::{is_accepted, request_current_primary};
+use crate::rules::key_sets::legacy::{fencing, primary, rejoining, shared_rotation};
+use crate::rules::key_sets::losses::record_lost_change;
 use crate::rules::key_states::Requirement;
 use crate::tables::region_state::RegionState;
 
-/// The first epoch of a set.
-pub(crate) const FIRST_EPOCH: u64 = 1;
-
 /// Reserves a replica in another Region and requests it there.
 ///
-/// Repeating the command before the other Region has answered succeeds and changes nothing. (model:
-/// `replicate`)
+/// Repeating the command before the other Region has answered succeeds and changes nothing.
 pub(crate) fn reserve_replica(draft: &mut Draft<'_>, reserve: &ReserveReplica) -> Outcome {
     let key = draft.key(reserve.key_id)?;
     let here = draft.state.region();
@@ -146,7 +143,7 @@ fn imported_versions(draft: &Draft<'_>, key: &KeyRecord) -> Vec<ImportedVersion>
 
 /// Asks a Region that may have a replica of `key`, the primary, to join its set, and sends every
 /// version of the material. This does not create a replica, because only the requester of a replica
-/// knows its policy. The caller then sends the rotation settings. (model: `ask_to_join`)
+/// knows its policy. The caller then sends the rotation settings.
 pub(crate) fn ask_to_join(draft: &mut Draft<'_>, key: &KeyRecord, region: &Region) {
     let Some(set) = &key.multi_region else { return };
     let replica = described(draft, key, set);
@@ -158,8 +155,7 @@ pub(crate) fn ask_to_join(draft: &mut Draft<'_>, key: &KeyRecord, region: &Regio
     send_materials(draft, key, set.epoch, materials, region);
 }
 
-/// Adds the key of this Region, if it exists, to the set of a primary that may not know it. (model:
-/// `join_set`)
+/// Adds the key of this Region, if it exists, to the set of a primary that may not know it.
 pub(crate) fn join_set(
     draft: &mut Draft<'_>,
     from: &Region,
@@ -244,7 +240,7 @@ pub(crate) fn answer(
     draft.send(to, message);
 }
 
-/// Processes the answer to a request for a replica. (model: `replica_created`)
+/// Processes the answer to a request for a replica.
 pub(crate) fn replica_answered(draft: &mut Draft<'_>, from: &Region, answer: &ReplicaAnswer) {
     let ReplicaAnswer { key_id, epoch, version, refused } = *answer;
     let Some(key) = draft.state.key(key_id) else { return };
@@ -323,7 +319,7 @@ pub(crate) fn create_imported_replica(
 }
 
 /// Creates the replica that the primary in `from` requests, or sends the reason of a refusal.
-/// Returns whether the replica was created. (model: `create_replica`)
+/// Returns whether the replica was created.
 ///
 /// A promoted primary may request a replica that the lost primary has requested as well. If that
 /// replica exists, it joins the set.
@@ -376,7 +372,7 @@ pub(crate) fn create_replica(
 }
 
 /// Stores a version of the material. When the last missing version arrives, the replica becomes
-/// usable. (model: `install`)
+/// usable.
 pub(crate) fn install_material(
     draft: &mut Draft<'_>,
     from: &Region,
@@ -456,8 +452,7 @@ fn fill_gap(
     }
 }
 
-/// Records that the replica in `from` exists, and announces it to every Region of the set. (model:
-/// `replica_created`)
+/// Records that the replica in `from` exists, and announces it to every Region of the set.
 pub(crate) fn replica_created(draft: &mut Draft<'_>, from: &Region, key_id: KeyId) {
     let Some(key) = draft.state.key(key_id) else { return };
     change_membership(draft, key, None, |set| {
@@ -503,7 +498,7 @@ pub(crate) fn remove_lost_replica(draft: &mut Draft<'_>, region: &Region, key_id
 
 fn without_deletion(draft: &mut Draft<'_>, key: &KeyRecord) -> KeyRecord {
     if let Some(deletion) = key.deletion {
-        fencing::record_lost_change(draft, key, LostChangeKind::Deletion(deletion.window_days));
+        record_lost_change(draft, key, LostChangeKind::Deletion(deletion.window_days));
     }
     KeyRecord { state: state_without_deletion(draft.state, key), deletion: None, ..key.clone() }
 }
@@ -554,7 +549,7 @@ fn change_membership(
 ///
 /// A promoted primary first announces itself. A key that has not received that announcement was
 /// created later, for a primary that was already lost. It has only the material of the lost
-/// primary, so it does not belong to the set before it is asked to join. (model: `set_membership`)
+/// primary, so it does not belong to the set before it is asked to join.
 pub(crate) fn set_membership(draft: &mut Draft<'_>, from: &Region, announced: &Membership) {
     let key = draft
         .state
@@ -572,4 +567,21 @@ pub(crate) fn set_membership(draft: &mut Draft<'_>, from: &Region, announced: &M
         return draft.send(from, Message::MemberUnknown { key_id: key.key_id, region, hops: 0 });
     }
     primary::follow_announcement(draft, from, key, announced);
+}
+
+/// Tells the primary that this replica is being deleted.
+pub(crate) fn report_deletion(draft: &mut Draft<'_>, key: &KeyRecord) {
+    let (key_id, here) = (key.key_id, draft.state.region());
+    if let Some(set) = key.multi_region.as_ref().filter(|set| set.primary != *here) {
+        let primary = set.primary.clone();
+        let epoch = set.epoch;
+        // `ReplicaDeleted` contains no epoch and refers to the first one. In a later epoch, it
+        // could arrive after the primary has changed and changed back.
+        let message = if epoch == FIRST_EPOCH {
+            Message::ReplicaDeleted(key_id)
+        } else {
+            Message::ReplicaMissing { key_id, epoch }
+        };
+        draft.send(&primary, message);
+    }
 }

@@ -5,34 +5,31 @@
 //! for the audit trail. It sends all material that was ever current to the new primary, so that
 //! every Region can decrypt what was encrypted with it. Regions also report members of the set that
 //! the new primary does not know.
-//!
-//! The crate `meridian-protocol-model` specifies this; "model:" names the action there.
-
-use std::sync::Arc;
 
 use meridian_model::{
     KeyId, KeyMaterialId, KeySpec, KeyState, MultiRegionKeyType, OriginType, Region,
 };
 
 use crate::draft::Draft;
-use crate::quotas::{LOST_CHANGES, VERSIONS_FOUND};
+use crate::quotas::VERSIONS_FOUND;
 use crate::records::epoch::Epoch;
 use crate::records::keys::{
     AutomaticRotation, Deletion, KeyRecord, MultiRegion, ReplicaStatus, Rotated,
 };
-use crate::records::lost_changes::{LostChange, LostChangeKind, PrimacyNote};
+use crate::records::lost_changes::{LostChangeKind, PrimacyNote};
 use crate::records::messages::{MaterialReference, Membership, Message, SharedRotation};
 use crate::records::plans::PLAN_FORMAT;
 use crate::records::rows::{Change, Row, RowId};
 use crate::rules::import::{state_after_updating, state_without_deletion};
-use crate::rules::key_sets::membership::ask_to_join;
-use crate::rules::key_sets::rejoining::follows_restore;
-use crate::rules::key_sets::shared_rotation;
+use crate::rules::key_sets::legacy::membership::ask_to_join;
+use crate::rules::key_sets::legacy::rejoining::follows_restore;
+use crate::rules::key_sets::legacy::shared_rotation;
+use crate::rules::key_sets::losses::record_lost_change;
+use crate::rules::key_sets::sending::send_pending;
 use crate::rules::rotation::put_version;
 use crate::tables::rotation::rotation_of;
 
 /// Returns the key after it has applied `announced`, which is newer. The key is not stored yet.
-/// (model: `follow`)
 ///
 /// After a forced failover, each Region reports the members that it knows and the primary does not,
 /// and a former primary is fenced.
@@ -223,12 +220,12 @@ pub(crate) fn version_found(
     let rotation = rotation_of(draft.state, key.key_id);
     shared_rotation::share(draft, key, &rotation, Some((reference.material_id, rotated)));
     if draft.state.material(key.key_id, reference.material_id).is_some() {
-        shared_rotation::send_pending(draft, key, reference.material_id);
+        send_pending(draft, key, reference.material_id);
     }
 }
 
 /// Asks the replica in `region` to join the set. If the primary is in another Region, forwards the
-/// report to it. (model: `adopt`)
+/// report to it.
 pub(crate) fn member_unknown(draft: &mut Draft<'_>, key_id: KeyId, region: &Region, hops: u8) {
     let Some(key) = draft.state.key(key_id) else {
         return report_member_to_all(draft, key_id, region, hops);
@@ -307,37 +304,7 @@ fn report_member_to_all(draft: &mut Draft<'_>, key_id: KeyId, region: &Region, h
     }
 }
 
-/// Records a lost change as a row and as an event.
-pub(crate) fn record_lost_change(draft: &mut Draft<'_>, key: &KeyRecord, what: LostChangeKind) {
-    let epoch = key.multi_region.as_ref().map_or(0, |set| set.epoch);
-    let note = draft.state.primacy_note(key.key_id);
-    let lost = LostChange {
-        number: draft.next_lost_number(),
-        key_id: key.key_id,
-        account: key.account,
-        epoch: note.fenced.unwrap_or(epoch),
-        what,
-        at: draft.now,
-    };
-    draft.put(Row::LostChange(Arc::new(lost.clone())));
-    let here = draft.state.region().clone();
-    draft.send(&here, Message::ChangeLost(lost));
-}
-
 impl Draft<'_> {
-    /// Returns the number of the next lost change. Deletes the oldest one if there are too many.
-    fn next_lost_number(&mut self) -> u64 {
-        let newest = self.state.lost_changes().next_back().map_or(0, |lost| lost.number);
-        self.lost += 1;
-        let number = newest + self.lost;
-        if let Some(dropped) =
-            number.checked_sub(LOST_CHANGES as u64).filter(|dropped| *dropped > 0)
-        {
-            self.changes.push(Change::Delete(RowId::LostChange(dropped)));
-        }
-        number
-    }
-
     /// Stores the notes about a key, or deletes them if they are empty.
     pub(crate) fn put_note(&mut self, note: PrimacyNote) {
         if note == PrimacyNote::empty(note.key_id) {

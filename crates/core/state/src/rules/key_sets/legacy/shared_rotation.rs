@@ -6,28 +6,27 @@
 //! stores what the primary of its epoch sends.
 //!
 //! Always true: a pending version can decrypt in every Region that has it, and does not encrypt.
-//!
-//! The crate `meridian-protocol-model` specifies this; "model:" names the action there.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use meridian_crypto::SealedMaterial;
-use meridian_model::{
-    KeyId, KeyMaterialId, KeyState, MultiRegionKeyType, OriginType, Region, RotationType,
-};
+use meridian_model::{KeyId, KeyMaterialId, KeyState, OriginType, Region, RotationType};
 
 use crate::draft::Draft;
 use crate::records::command::NewMaterial;
 use crate::records::epoch::Epoch;
-use crate::records::keys::{KeyRecord, MultiRegion, PendingRotation, Rotated, RotationRecord};
+use crate::records::keys::{
+    KeyRecord, MultiRegion, PendingRotation, Rotated, RotationRecord, VersionRecord,
+};
 use crate::records::messages::{Holdings, MaterialReference, Message, SharedRotation};
 use crate::records::rows::Row;
-use crate::rules::import::follow_primary;
-use crate::rules::key_sets::fencing::{compare_rotation, is_rotatable};
+use crate::rules::import::{forget, state_without_material};
+use crate::rules::key_sets::legacy::fencing::{compare_rotation, is_rotatable};
+use crate::rules::key_sets::sending::send_pending;
 use crate::rules::rotation::{complete, put_version, store};
 use crate::tables::region_state::RegionState;
-use crate::tables::rotation::rotation_of;
+use crate::tables::rotation::{replicas_of, rotation_of};
 
 /// Sends the rotation settings of the key to every replica. `newest` is a version that the current
 /// command makes current.
@@ -62,15 +61,6 @@ pub(crate) fn record_synchronized(draft: &mut Draft<'_>, key: &KeyRecord) {
     }
 }
 
-/// Returns the Regions of the replicas, if the key of this Region is the primary.
-pub(crate) fn replicas_of(state: &RegionState, key: &KeyRecord) -> Vec<Region> {
-    let set = key
-        .multi_region
-        .as_ref()
-        .filter(|set| set.role(state.region()) == MultiRegionKeyType::Primary);
-    set.map(|set| set.replicas.keys().cloned().collect()).unwrap_or_default()
-}
-
 /// Returns the rotation settings and versions that the primary sends.
 pub(crate) fn shared_rotation(
     state: &RegionState,
@@ -92,21 +82,7 @@ pub(crate) fn shared_rotation(
     }
 }
 
-/// Sends the pending version to every replica.
-pub(crate) fn send_pending(draft: &mut Draft<'_>, key: &KeyRecord, material_id: KeyMaterialId) {
-    let Some(set) = &key.multi_region else { return };
-    let reference = MaterialReference {
-        account: key.account,
-        key_id: key.key_id,
-        material_id,
-        epoch: set.epoch,
-    };
-    for region in set.replicas.keys() {
-        draft.send(region, Message::TransferMaterial(reference));
-    }
-}
-
-/// Applies the rotation settings that the primary in `from` sends. (model: `set_rotation`)
+/// Applies the rotation settings that the primary in `from` sends.
 pub(crate) fn set_rotation(draft: &mut Draft<'_>, from: &Region, shared: &SharedRotation) {
     let Some(key) = draft.state.key(shared.key_id) else { return };
     let is_by_primary = |set: &MultiRegion| &set.primary == from && set.epoch == shared.epoch;
@@ -140,7 +116,9 @@ pub(crate) fn set_rotation(draft: &mut Draft<'_>, from: &Region, shared: &Shared
         key.current_material
     };
     let is_imported = key.origin == OriginType::External;
-    let state = if is_imported { follow_primary(draft, key, shared) } else { key.state };
+    let pending = shared.pending.as_ref().map(|pending| pending.material_id);
+    let state =
+        if is_imported { follow_primary(draft, key, &shared.versions, pending) } else { key.state };
     draft.put_key(KeyRecord { state, current_material, ..KeyRecord::clone(key) });
 }
 
@@ -208,7 +186,7 @@ pub(crate) fn install_pending(
 }
 
 /// Records that the replica in `from` has the pending version. The last confirmation completes the
-/// rotation. (model: `material_installed`)
+/// rotation.
 pub(crate) fn material_installed(
     draft: &mut Draft<'_>,
     from: &Region,
@@ -251,7 +229,7 @@ pub(crate) fn stop_waiting_for(
 }
 
 /// Sends the rotation settings to a replica that is being created. The pending rotation waits for
-/// this replica as well. (model: `join`)
+/// this replica as well.
 pub(crate) fn join(draft: &mut Draft<'_>, key: &KeyRecord, region: &Region) {
     let Some(known) = draft.state.rotation(key.key_id) else { return };
     let mut rotation = RotationRecord::clone(known);
@@ -320,4 +298,41 @@ pub(crate) fn is_complete(state: &RegionState, key_id: KeyId) -> bool {
     let wanted = key.current_material.into_iter().chain(started);
     !is_missing
         && wanted.into_iter().all(|material_id| state.material(key_id, material_id).is_some())
+}
+
+/// Keeps only those versions of a replica that its primary has announced. Returns the state of the
+/// key, which may lack one of them.
+///
+/// A version that this Region had rotated to while it was the primary, but that the new primary
+/// does not have, becomes pending again or is deleted. Its owner can import it again.
+fn follow_primary(
+    draft: &mut Draft<'_>,
+    key: &KeyRecord,
+    versions: &BTreeMap<KeyMaterialId, Rotated>,
+    pending: Option<KeyMaterialId>,
+) -> KeyState {
+    let state = draft.state;
+    let key_id = key.key_id;
+    let waited = state.pending_version(key_id);
+    let mut is_complete = versions.keys().all(|id| state.material(key_id, *id).is_some());
+    for version in
+        state.versions_of(key_id).filter(|version| !versions.contains_key(&version.material_id))
+    {
+        let material_id = version.material_id;
+        if pending == Some(material_id) {
+            draft.put(Row::Version(Arc::new(VersionRecord {
+                rotation: None,
+                ..VersionRecord::clone(version)
+            })));
+        } else if version.rotation.is_some() || waited == Some(material_id) {
+            forget(draft, key_id, material_id);
+        } else {
+            is_complete &= state.material(key_id, material_id).is_some(); // the first version
+        }
+    }
+    match key.state {
+        KeyState::PendingImport if is_complete => KeyState::Enabled,
+        other if is_complete => other,
+        other => state_without_material(other),
+    }
 }

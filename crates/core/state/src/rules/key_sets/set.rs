@@ -1,0 +1,158 @@
+//! One key set while a command works on it: loaded from the rows, changed, and stored once.
+
+use std::sync::Arc;
+
+use meridian_model::{KeyId, KeyState, OriginType, Region};
+
+use crate::draft::{CommandResult, Draft};
+use crate::records::epoch::Epoch;
+use crate::records::key_sets::{OpenQuestions, SetCopy, SetNotes};
+use crate::records::keys::{Deletion, KeyRecord, MultiRegion, VersionRecord};
+use crate::records::promotion::{Dispute, DisputeKind};
+use crate::records::rows::{Change, Row, RowId};
+use crate::rules::deletion::start_window;
+use crate::rules::rotation::put_version;
+use crate::tables::region_state::RegionState;
+use crate::tables::rotation::rotation_of;
+
+pub(super) struct KeySet<'a> {
+    pub(super) state: &'a RegionState,
+    /// The key's own properties. Its shared ones are overwritten from `copy` when it is stored.
+    pub(super) key: KeyRecord,
+    pub(super) copy: SetCopy,
+    pub(super) open: OpenQuestions,
+}
+
+impl<'a> KeySet<'a> {
+    pub(super) fn load(state: &'a RegionState, key_id: KeyId) -> Option<Self> {
+        let copy = state.set_copy(key_id)?;
+        let mut open = state.open_questions(key_id);
+        open.strays.retain(|region| state.is_region(region));
+        open.newer.retain(|region, _| state.is_region(region));
+        Some(Self { state, key: KeyRecord::clone(state.key(key_id)?), copy, open })
+    }
+
+    pub(super) fn here(&self) -> &'a Region {
+        self.state.region()
+    }
+
+    pub(super) fn is_primary(&self) -> bool {
+        self.copy.primary() == self.here()
+    }
+
+    /// Returns whether this Region may change the set now.
+    pub(super) fn is_owned(&self) -> bool {
+        self.is_primary() && self.state.blocker_of(&self.copy, &self.open).is_none()
+    }
+
+    /// Imported key material never leaves its Region.
+    pub(super) fn shares_material(&self) -> bool {
+        self.key.origin != OriginType::External
+    }
+
+    pub(super) fn knows(&self, region: &Region) -> bool {
+        self.copy.lists(region) || self.open.strays.contains(region)
+    }
+
+    /// Returns the other Regions that have a key, or may have one.
+    pub(super) fn peers(&self) -> impl Iterator<Item = &Region> {
+        self.copy.members().chain(&self.open.strays).filter(|region| *region != self.here())
+    }
+
+    /// Returns what the status has to show about this set.
+    pub(super) fn dispute(&self) -> Option<Dispute> {
+        let newest = self.open.newer.iter().max_by_key(|(_, newer)| &newer.rank);
+        let (region, kind) = match newest {
+            Some((region, newer)) if newer.is_trusted => (region, DisputeKind::UnknownReplica),
+            Some((region, _)) => (region, DisputeKind::SecondPrimary),
+            None if self.open.lacks_primary => (self.copy.primary(), DisputeKind::MissingPrimary),
+            None if self.copy.lists(self.here()) => return None,
+            None => (self.copy.primary(), DisputeKind::UnknownReplica),
+        };
+        Some(Dispute { key_id: self.key.key_id, region: region.clone(), epoch: self.epoch(), kind })
+    }
+
+    pub(super) const fn epoch(&self) -> u64 {
+        Epoch::of(&self.copy.record.rank.term).0
+    }
+
+    /// Writes the rows that have changed, and returns the key.
+    pub(super) fn store(self, draft: &mut Draft<'_>) -> CommandResult {
+        let (state, key_id) = (self.state, self.key.key_id);
+        match self.dispute() {
+            Some(dispute) => draft.put(Row::Dispute(dispute)),
+            None => draft.forget_dispute(key_id),
+        }
+        let key = self.key_row(draft);
+        let SetCopy {
+            record,
+            rotation,
+            period_set,
+            versions,
+            requester,
+            departed,
+            first_import,
+            ..
+        } = self.copy;
+        if let Some(material_id) = first_import.filter(|id| state.version(key_id, *id).is_none()) {
+            let row = VersionRecord { key_id, material_id, rotation: None, import: None };
+            draft.put(Row::Version(Arc::new(row)));
+        }
+        for (id, rotated) in versions {
+            if state.version(key_id, id).and_then(|row| row.rotation) != Some(rotated) {
+                put_version(draft, key_id, id, rotated);
+            }
+        }
+        if rotation != rotation_of(state, key_id) {
+            draft.put(Row::Rotation(Arc::new(rotation)));
+        }
+        let (group, history) = (record.owner().group, record.history);
+        draft.put_set_notes(
+            key_id,
+            SetNotes { group, history, departed, period_set, requester, open: self.open },
+        );
+        match state.key(key_id).filter(|stored| ***stored == key) {
+            Some(stored) => CommandResult::Key(Arc::clone(stored)),
+            None => draft.put_key(key),
+        }
+    }
+
+    fn key_row(&self, draft: &Draft<'_>) -> KeyRecord {
+        let set = MultiRegion {
+            epoch: self.epoch(),
+            version: self.copy.record.rank.position,
+            primary: self.copy.primary().clone(),
+            replicas: self.copy.replicas.clone(),
+            missing_materials: self.copy.missing.clone(),
+        };
+        let current_material = self.copy.current;
+        let key = KeyRecord { current_material, multi_region: Some(set), ..self.key.clone() };
+        // A scheduled deletion waits exactly as long as the key is a primary with replicas.
+        let must_wait = self.is_primary() && !self.copy.replicas.is_empty();
+        match key.deletion {
+            Some(deletion) if must_wait => KeyRecord {
+                state: KeyState::PendingReplicaDeletion,
+                deletion: Some(Deletion { due: None, ..deletion }),
+                ..key
+            },
+            Some(Deletion { window_days, due: None }) => start_window(draft, &key, window_days),
+            None if key.state == KeyState::Creating && self.copy.missing.is_empty() => {
+                KeyRecord { state: KeyState::Enabled, ..key }
+            }
+            Some(_) | None => key,
+        }
+    }
+}
+
+impl Draft<'_> {
+    /// Stores the notes about a set, or deletes them if they are empty.
+    pub(crate) fn put_set_notes(&mut self, key_id: KeyId, notes: SetNotes) {
+        let wanted = (notes != SetNotes::default()).then_some(notes);
+        if wanted.as_ref() != self.state.set_notes(key_id) {
+            self.changes.push(match wanted {
+                Some(notes) => Change::Put(Row::SetNotes(Arc::new((key_id, notes)))),
+                None => Change::Delete(RowId::SetNotes(key_id)),
+            });
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Single recoveries, promotions and takeovers of key sets, in the world of the simulation.
+
+use std::time::Duration;
+
+use meridian_model::KeyState;
+use meridian_state::records::lost_changes::LostChangeKind;
+use meridian_state::records::plans::Phase;
+
+use crate::key_rows::Rows;
+use crate::key_sets::WINDOW_DAYS;
+use crate::world::{Kind, World};
+
+const US: usize = 0;
+const EU: usize = 1;
+const AP: usize = 2;
+
+/// Returns Regions that share two keys from us-east-1, without and with signed promotions. Each
+/// Region's first backup predates the keys.
+fn clusters(regions: usize) -> [World; 2] {
+    [false, true].map(|requires_signatures| {
+        let mut world = World::of(Kind::Careless, regions, requires_signatures);
+        for number in 0..2 {
+            world.create_key(US);
+            world.all().for_each(|to| world.replicate(US, world.keys[number], to));
+        }
+        world.settle().unwrap();
+        wait(&mut world);
+        world
+    })
+}
+
+fn wait(world: &mut World) {
+    world.now = world.now.plus(Duration::from_mins(1));
+}
+
+fn first_key(world: &World, at: usize) -> Rows {
+    Rows::of(&world.groups[at], world.keys[0]).unwrap()
+}
+
+/// Gives the first key a new rotation period, and returns it once it is acknowledged.
+fn change_period(world: &mut World, at: usize) -> Option<u32> {
+    assert!(world.set_period(at, world.keys[0]));
+    assert_eq!(world.answer_requests(), 1);
+    first_key(world, at).period
+}
+
+fn losses(world: &World, at: usize) -> Vec<LostChangeKind> {
+    world.groups[at].lost_changes().map(|loss| loss.what.clone()).collect()
+}
+
+#[test]
+fn a_recovered_primary_keeps_the_rotation_setting_that_only_it_has() {
+    for mut world in clusters(2) {
+        let period = change_period(&mut world, US);
+        world.recover(US, 0);
+        assert!(!world.set_period(US, world.keys[0]));
+        world.finish().unwrap();
+        assert_eq!(first_key(&world, EU).period, period);
+        assert_eq!(world.primaries(world.keys[0]), [US]);
+    }
+}
+
+#[test]
+fn a_restored_primary_takes_the_newest_copy() {
+    for healthy in [EU, AP] {
+        for mut world in clusters(3) {
+            world.back_up(US);
+            let period = change_period(&mut world, US);
+            world.exchange(US, healthy, 64).unwrap();
+            world.restore(world.backups.len() - 1, false, 0);
+            world.finish().unwrap();
+            assert_eq!(first_key(&world, US).period, period);
+            assert_eq!(world.primaries(world.keys[0]), [US]);
+        }
+    }
+}
+
+#[test]
+fn the_most_recent_promotion_of_a_key_wins() {
+    for (first, second) in [(AP, EU), (EU, AP)] {
+        for mut world in clusters(3) {
+            let key_id = world.keys[0];
+            world.promote_keys(first, &[key_id], &[]);
+            let lost = change_period(&mut world, first);
+            wait(&mut world);
+            world.promote_keys(second, &[key_id], &[]);
+            let kept = change_period(&mut world, second);
+            world.finish().unwrap();
+            assert_eq!(world.primaries(key_id), [second]);
+            assert_eq!(first_key(&world, first).period, kept);
+            assert_eq!(losses(&world, first), [LostChangeKind::AutomaticRotation(lost)]);
+        }
+    }
+}
+
+#[test]
+fn a_replica_lost_in_a_restore_starts_no_countdown() {
+    for mut world in clusters(2) {
+        world.schedule_deletion(US, world.keys[0]);
+        world.restore(EU, false, 0);
+        world.finish().unwrap();
+        assert_eq!(first_key(&world, US).key.state, KeyState::Disabled);
+        assert_eq!(losses(&world, US), [LostChangeKind::Deletion(WINDOW_DAYS)]);
+    }
+}
+
+#[test]
+fn a_replica_lost_before_its_primary_heard_of_it_starts_no_countdown() {
+    let mut world = World::of(Kind::Careless, 2, false);
+    world.create_key(US);
+    world.replicate(US, world.keys[0], EU);
+    world.exchange(US, EU, 64).unwrap();
+    assert_eq!(first_key(&world, EU).key.state, KeyState::Enabled);
+    world.schedule_deletion(US, world.keys[0]);
+    world.restore(EU, false, 0);
+    world.finish().unwrap();
+    assert_ne!(first_key(&world, US).key.state, KeyState::PendingDeletion);
+}
+
+#[test]
+fn a_hand_over_to_a_lost_region_does_not_block_the_fail_back() {
+    let links = [(US, EU), (EU, US)];
+    for mut world in clusters(3) {
+        let [stuck, other] = world.keys[..] else { unreachable!() };
+        world.enable(US, EU, false);
+        world.pair(US).unwrap();
+        world.hand_over(US, stuck, AP);
+        world.settle_links(&links).unwrap();
+        world.answer_requests();
+        world.move_released_role();
+        assert_eq!(first_key(&world, US).key.state, KeyState::Updating);
+
+        world.replace(US);
+        world.learn(world.plans.decisions[0].clone());
+        world.settle_links(&links).unwrap();
+        assert_eq!(world.primaries(other), [EU]);
+        world.pair(US).unwrap();
+        assert_eq!(world.groups[US].own_plan().unwrap().phase, Phase::Paired);
+        world.fail_back(EU, US);
+        world.settle_links(&links).unwrap();
+        assert_eq!(world.primaries(other), [US]);
+        world.finish().unwrap();
+    }
+}
+
+#[test]
+fn a_takeover_keeps_a_scheduled_deletion() {
+    for mut world in clusters(2) {
+        world.enable(US, EU, false);
+        world.pair(US).unwrap();
+        world.schedule_deletion(US, world.keys[0]);
+        world.replace(US);
+        world.finish().unwrap();
+        assert_eq!(world.primaries(world.keys[0]), [EU]);
+        assert_eq!(first_key(&world, US).key.state, KeyState::PendingDeletion);
+        assert_eq!(losses(&world, US), []);
+    }
+}
