@@ -152,7 +152,15 @@ impl Place {
 /// Returns all versions of the key material, except generated material that other Regions have not
 /// received yet: clients do not know its ID.
 fn versions(state: &RegionState, key: &KeyRecord) -> Vec<Version> {
-    let here = state.materials_of(key.key_id).map(|row| row.material_id);
+    // Other generated material without a rotation is on its way to one, or was abandoned.
+    let unrotated = state
+        .materials_of(key.key_id)
+        .filter(|row| state.version(key.key_id, row.material_id).is_none());
+    let first = unrotated.min_by_key(|row| {
+        let id = Some(row.material_id);
+        (id != key.current_material, id == state.pending_version(key.key_id), row.created_at)
+    });
+    let here = first.into_iter().map(|row| row.material_id);
     let known = state.versions_of(key.key_id).map(|version| version.material_id);
     let pending = pending(state, key).map(|pending| pending.material_id);
     let ids: BTreeSet<KeyMaterialId> = here.chain(known).chain(pending).collect();
