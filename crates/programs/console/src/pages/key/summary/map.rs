@@ -213,9 +213,7 @@ fn line(y: usize, tone: Tone, words: &str, rest: &str) -> Markup {
 fn epoch_words(epoch: u64) -> String {
     match (epoch >> 32, epoch & u64::from(u32::MAX)) {
         (0, changes) => format!("Epoch {changes} · no forced failover"),
-        (forced, changes) => {
-            format!("Epoch {forced}.{changes} · {}", format::count(forced, "forced failover"))
-        }
+        (generation, changes) => format!("Epoch {generation}.{changes} · after a forced failover"),
     }
 }
 
@@ -224,8 +222,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_epoch_counts_forced_failovers() {
+    fn an_epoch_shows_a_forced_failover() {
         assert_eq!(epoch_words(1), "Epoch 1 · no forced failover");
-        assert_eq!(epoch_words((2 << 32) + 1), "Epoch 2.1 · 2 forced failovers");
+        assert_eq!(epoch_words((2 << 32) + 1), "Epoch 2.1 · after a forced failover");
     }
 }
