@@ -9,7 +9,7 @@ import pytest
 from kms_checks import key_state, refused
 from own_deployment import eventually, meridian
 from own_regions import EU, US, WEST, error_of, initialized, linked
-from planned_regions import enable, failover, planned
+from planned_regions import enable, planned
 from processes import wait_until
 
 SIGNED = "require_approvals = true"
@@ -308,14 +308,19 @@ def test_a_takeover_that_a_region_cannot_verify_is_shown_and_can_be_signed(tmp_p
         assert "disagree" not in west.command("status")
 
 
-def test_a_plan_that_a_former_ca_has_signed_is_not_reported_as_working(tmp_path):
+def test_a_signed_plan_outlives_its_ca(tmp_path):
     with planned(tmp_path, plans=False, admin=SIGNED) as cluster:
-        us = cluster.regions[0]
+        us, eu, west = cluster.regions
+        key_id, key = us.share_key(eu, west), ann_with_key(us, eu, west)
         enable(us, EU, WEST, operator(us))
         for step in (["--replace-ca"], [], []):
             meridian("deployment", "renew-certificates", *step, f"--directory={us.files}")
             for region in cluster.regions:
                 region.command("node", "reload")
-        wait_until(lambda: "--operator" in (failover(us).get("obstacle") or ""), "the blocker")
-        enable(us, EU, WEST, operator(us))
         cluster.await_protection(us)
+        us.kill(1)
+        wait_until(lambda: west.primary(key_id) == EU, "the takeover")
+        deactivate(eu, key)
+        us.start(1)
+        wait_until(lambda: not us.accepts(key) and not west.accepts(key), "the deactivation")
+        assert us.primary(key_id) == EU

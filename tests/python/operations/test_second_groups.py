@@ -28,7 +28,7 @@ def restore(region, backup, *options):
     region.start(*region.nodes)
 
 
-def test_a_restore_takes_five_steps_and_the_way_back_one(tmp_path):
+def test_a_restore_takes_five_steps_and_moves_no_role(tmp_path):
     with linked(tmp_path, nodes=3) as (us, eu):
         key_id, single = us.share_key(eu), us.message()
         backup = us.backup("backup")
@@ -42,11 +42,9 @@ def test_a_restore_takes_five_steps_and_the_way_back_one(tmp_path):
         us.await_voters(1, 2, 3)
         for message in (single, later):
             us.assert_decrypts(message, 3)
-        assert [us.primary(key_id), us.status()["identityHome"]] == [EU, US]
+        assert [us.primary(key_id), us.status()["identityHome"]] == [US, US]
         assert "No Region waits" in eu.command(*ADMIT)
 
-        assert f"1 primary keys to {US}" in eu.command("region", "fail-back", "--to", US)
-        assert [us.primary(key_id), us.status()["identityHome"]] == [US, US]
         eu.assert_decrypts(us.rotate(key_id))
         assert "cannot be decoded" not in us.log() + eu.log()
         assert "No Region has a role" in us.command("region", "fail-back", "--to", US)
@@ -60,10 +58,14 @@ def test_one_command_admits_a_region_in_all_others_that_require_signatures(tmp_p
     with linked(tmp_path, (US, EU, WEST), admin="require_approvals = true") as (us, eu, west):
         keys = [us.share_key(eu), us.share_key(west), us.share_key(eu, west)]
         operator = f"--operator={us.files}/admin"
-        restore(us, us.backup("backup"))
+        backup = us.backup("backup")
+        later = us.share_key(west)
+        eu.command("region", "promote", f"--region={EU}", f"--key-id={keys[0]}", "--yes", operator)
+        restore(us, backup)
         eu.command(*ADMIT, fails="give --operator")
         eu.command(*ADMIT, operator)
-        assert [us.primary(key_id) for key_id in keys] == [EU, WEST, EU]
+        assert [us.primary(key_id) for key_id in keys] == [EU, US, US]
+        assert west.primary(later) == WEST
         us.command("region", "fail-back", "--to", US, fails="give --operator")
         us.command("region", "fail-back", "--to", US, operator)
         assert [us.primary(key_id) for key_id in keys] == [US] * 3
@@ -82,7 +84,7 @@ def test_a_second_restore_corrects_the_first(tmp_path):
         restore(us, right)
         eu.command(*ADMIT)
         wait_until(lambda: us.primary(key_id) == EU, "one primary")
-        wait_until(lambda: "does not know this replica" not in us.command("status"), "the set")
+        wait_until(lambda: "gets no new key material" not in us.command("status"), "the set")
         us.assert_decrypts(eu.rotate(key_id))
 
 

@@ -1,5 +1,6 @@
 //! `meridian region admit`
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use anyhow::{Result, bail, ensure};
@@ -11,6 +12,9 @@ use serde_json::json;
 
 use crate::connection::RegionConnection;
 use crate::output::{Confirmation, Console, Output};
+
+const KEY_SETS: &str = "Each multi-Region key keeps its newest copy and its primary Region. If the \
+                        backup lacks a primary key, a replica is promoted.\n";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
@@ -48,8 +52,12 @@ impl Arguments {
             super::require_available(&cluster, region)?;
         }
         let plan = meridian_admin::plan_admissions(&cluster, self.restored.as_ref());
-        let lacks_home = cluster.statuses.values().any(|status| status.identities.lacks_owner);
-        if plan.is_empty() && !lacks_home {
+        let is_unfinished = cluster.statuses.values().any(|status| {
+            status.identities.lacks_owner
+                || status.key_sets.orphans > 0
+                || !status.key_sets.awaited.is_empty()
+        });
+        if plan.is_empty() && !is_unfinished {
             if let Some((region, reason)) =
                 cluster.unavailable.iter().next().filter(|_| self.restored.is_none())
             {
@@ -61,6 +69,7 @@ impl Arguments {
         }
         let mut text: String = plan.iter().map(|step| line(step, true)).collect();
         text.extend(cluster.compare_identities(None).as_ref().map(super::identities::describe));
+        text.extend(cluster.ranks_key_sets().then_some(KEY_SETS));
         let successor = cluster.successor_of_identity_home();
         let condition =
             if cluster.unavailable.is_empty() { "" } else { ", if all admissions succeed" };
@@ -90,8 +99,8 @@ impl Arguments {
                 format!("{} Repeat the command afterwards.", line(failed, false).trim_end());
             return Ok(Output::new(&done, "")?.with_error(&error));
         }
-        match meridian_admin::settle_identities(&cluster, &mut done, signer).await {
-            Ok(home) => report(&done, home.as_ref()),
+        match settle(&cluster, &mut done, signer).await {
+            Ok(text) => Output::new(&done, text),
             Err(error) => {
                 let error = format!("the Regions are linked again, but {error}");
                 Ok(Output::new(&done, "")?.with_error(&error))
@@ -100,14 +109,31 @@ impl Arguments {
     }
 }
 
-fn report(done: &[Admission], home: Option<&Region>) -> Result<Output> {
+/// Waits until the identities and all keys have an owner, and describes the result.
+async fn settle(
+    cluster: &ClusterSurvey,
+    done: &mut [Admission],
+    signer: Option<Signer<'_>>,
+) -> Result<String> {
+    let home = meridian_admin::settle_identities(cluster, done, signer).await?;
+    let demoted = done.iter().filter(|step| step.keys > 0 || step.identities);
+    let demoted: BTreeSet<Region> = demoted.map(|step| step.restored.clone()).collect();
+    let promoted = cluster.settle_key_sets(done, signer).await?;
     let mut text = "The restored Regions have the shared data of all others.\n".to_owned();
     text.extend(home.map(|home| format!("The identity home is {home}.\n")));
-    let demoted = done.iter().filter(|step| step.keys > 0 || step.identities);
-    for region in demoted.map(|step| &step.restored).collect::<std::collections::BTreeSet<_>>() {
+    for (region, count) in promoted {
+        let _ = writeln!(text, "{region} has promoted the keys that the backup lacks ({count}).");
+    }
+    for (region, count) in cluster.new_losses().await? {
+        let _ = writeln!(
+            text,
+            "{region} has lost shared changes ({count}); see `meridian region lost-changes` there."
+        );
+    }
+    for region in demoted {
         let _ = writeln!(text, "To return its roles: meridian region fail-back --to {region}");
     }
-    Output::new(&done, text)
+    Ok(text)
 }
 
 fn line(step: &Admission, is_plan: bool) -> String {

@@ -204,7 +204,7 @@ fn check_lost_region(status: &RegionStatus, lost: &Region) -> Result<()> {
     );
     if link.is_some_and(|link| link.outgoing.connected && link.incoming.connected) {
         print_stderr(&format!(
-            "Warning: {lost} is connected to {region}. Unless it was restored, move its keys with \
+            "Warning: {lost} is connected to {region}. Move its keys with \
              UpdatePrimaryRegion, which loses no changes.\n"
         ));
     }
@@ -230,6 +230,7 @@ async fn question(client: &AdminClient, promotion: &Promotion) -> Result<String>
     let keys = match keys {
         None => None,
         Some(PromotedKeys::Sets(sets)) => Some(format!("{} keys", sets.len())),
+        Some(PromotedKeys::Orphans) => Some("all replicas without a primary".to_owned()),
         Some(PromotedKeys::All) => Some("all replicas".to_owned()),
         Some(PromotedKeys::From(lost)) => {
             let status = client.call(Some(region), GetStatus).await?;
@@ -279,6 +280,19 @@ fn summary(outcome: &PromotionOutcome, region: &Region, dry_run: bool) -> String
     }
     if let Some(home) = &outcome.identities_would_leave {
         let _ = writeln!(text, "The home of identities is {home}, and would be {region}.");
+    }
+    if let Some(unknown) = outcome
+        .may_have_newer_keys
+        .as_ref()
+        .filter(|unknown| outcome.promoted > 0 && !unknown.is_empty())
+    {
+        let verb = if dry_run { "would be" } else { "are" };
+        let _ = writeln!(
+            text,
+            "Any newer key changes in {} {verb} discarded, and listed there by `meridian region \
+             lost-changes`. Apart from those, {region} has the newest copies.",
+            status::names(unknown)
+        );
     }
     let verb = if dry_run { "would be promoted" } else { "promoted" };
     let _ = write!(text, "{} {verb} in {region} ({:.1} s)", outcome.promoted, outcome.seconds);

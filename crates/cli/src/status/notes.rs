@@ -59,8 +59,8 @@ pub(crate) fn lost_changes(lost: &LostChanges) -> String {
     text
 }
 
-pub(crate) fn names(regions: &[Region]) -> String {
-    regions.iter().map(Region::as_str).collect::<Vec<_>>().join(", ")
+pub(crate) fn names<'a>(regions: impl IntoIterator<Item = &'a Region>) -> String {
+    regions.into_iter().map(Region::as_str).collect::<Vec<_>>().join(", ")
 }
 
 fn time(at_ms: u64) -> String {

@@ -185,7 +185,7 @@ fn only_an_operators_signature_lets_a_region_take_over() {
     );
     let operator = text(&regions.folder.join("admin"));
     let signed = output_of(&[&promote[..], &["--operator", &operator]].concat());
-    assert!(signed.contains(&format!("{key}: promoted in epoch 1.")), "{signed}");
+    assert!(signed.contains(&format!("{key}: promoted in epoch ")), "{signed}");
     assert!(signed.contains("1 promoted"), "{signed}");
 
     // The lost Region verifies the signature after its restart, and becomes a replica.

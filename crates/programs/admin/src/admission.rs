@@ -18,7 +18,7 @@ use crate::promotion::{
 };
 
 /// Time for which the next step waits for the messages of the last one.
-const DELIVERY_TIME: Duration = Duration::from_mins(1);
+pub(crate) const DELIVERY_TIME: Duration = Duration::from_mins(1);
 
 /// The admission of one Region in another one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -30,7 +30,7 @@ pub struct Admission {
     pub restored: Region,
     /// Its ticket.
     pub ticket: String,
-    /// The number of keys that are promoted first. In a plan, several Regions may count one key.
+    /// The number of keys that are promoted. In a plan, several Regions may count one key.
     pub keys: usize,
     /// True if `region` first becomes the home of identities.
     pub identities: bool,
@@ -67,7 +67,7 @@ pub fn plan_admissions(cluster: &ClusterSurvey, only: Option<&Region>) -> Vec<Ad
     plan.sort_by_key(|step| order.get(&step.region).copied().unwrap_or((true, true)));
     for step in &mut plan {
         if let Some(status) = cluster.statuses.get(&step.region) {
-            step.keys = status.replicas_of.get(&step.restored).copied().unwrap_or_default();
+            step.keys = keys_to_take(cluster, status, &step.restored);
             step.identities =
                 must_take_home(status, &step.restored) && moved_homes.insert(step.restored.clone());
         }
@@ -86,6 +86,15 @@ fn admitting_regions<'a>(
     };
     let refused = restored.links.iter().filter(|link| link.needs_admission && !waits(&link.peer));
     refused.map(|link| &link.peer).chain(&restored.recovery.awaited).collect()
+}
+
+/// Key sets without records cannot be compared, so their replicas are promoted first.
+fn keys_to_take(cluster: &ClusterSurvey, status: &RegionStatus, restored: &Region) -> usize {
+    let will_switch = cluster.ranks_key_sets() && status.recovery.awaited.contains(restored);
+    if status.key_sets.has_records || will_switch {
+        return 0;
+    }
+    status.replicas_of.get(restored).copied().unwrap_or_default()
 }
 
 /// Identities without a record cannot be compared, so those of a Region that was not restored are
@@ -193,7 +202,7 @@ async fn execute(
     let is_admitted = status.links.iter().any(|link| {
         link.peer == step.restored && link.admitted_ticket.as_ref() == Some(&step.ticket)
     });
-    let has_replicas = !is_admitted && status.replicas_of.contains_key(&step.restored);
+    let has_replicas = !is_admitted && keys_to_take(cluster, &status, &step.restored) > 0;
     let promotion = Promotion {
         region: step.region.clone(),
         keys: has_replicas.then(|| PromotedKeys::From(step.restored.clone())),

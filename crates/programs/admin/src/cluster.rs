@@ -60,6 +60,24 @@ impl ClusterSurvey {
         self.statuses.values().any(|status| status.quorum.requires_signatures)
     }
 
+    /// Returns how many lost changes each Region has listed since the survey.
+    ///
+    /// # Errors
+    /// If a Region no longer responds.
+    pub async fn new_losses(&self) -> Result<BTreeMap<Region, u64>, ClientError> {
+        let listed = |status: &RegionStatus| {
+            status.lost_changes.first.first().map_or(0, |newest| newest.number)
+                + status.lost_identities.first.first().map_or(0, |newest| newest.number)
+        };
+        let mut losses = BTreeMap::new();
+        for (region, before) in &self.statuses {
+            let now = self.client.call(Some(region), GetStatus).await?;
+            losses.insert(region.clone(), listed(&now).saturating_sub(listed(before)));
+        }
+        losses.retain(|_, count| *count > 0);
+        Ok(losses)
+    }
+
     /// Returns the status of `region` as soon as `is_done`, or the last one after `wait`.
     pub(crate) async fn await_status(
         &self,

@@ -24,6 +24,7 @@ mod client;
 mod cluster;
 mod fail_back;
 mod identity_home;
+mod key_sets;
 mod listener;
 mod members;
 mod promotion;
@@ -38,6 +39,7 @@ pub use client::{AdminClient, ClientError, NodeAddress};
 pub use cluster::ClusterSurvey;
 pub use fail_back::{FailingBack, Returned};
 pub use identity_home::{HomeError, IdentityComparison};
+pub use key_sets::KeySetError;
 pub use listener::{AdminListener, SOCKET_FILE_NAME};
 pub use members::{
     MemberChange, MemberError, MemberEvent, MemberPlan, Membership, NewNode, change_members,

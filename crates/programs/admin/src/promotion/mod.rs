@@ -49,6 +49,10 @@ pub struct PromotionOutcome {
     /// The Regions that may have had identity changes which the promotion has discarded.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub may_have_newer_identities: Vec<Region>,
+    /// The Regions that may have key changes which the promotion discards; `None` if the copies
+    /// were not compared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub may_have_newer_keys: Option<BTreeSet<Region>>,
     /// The result for each key, ordered by key ID.
     pub keys: Vec<PromotedKey>,
     /// The reasons why steps could not be signed.
@@ -134,7 +138,7 @@ async fn run(
         move_identity_home(client, region, signer, &mut report).await?;
     }
     if let Some(keys) = keys {
-        promote_keys(client, region, keys, mode, &mut report).await?;
+        outcome.may_have_newer_keys = promote_keys(client, region, keys, mode, &mut report).await?;
     }
     outcome.seconds = started.elapsed().as_secs_f64();
     Ok(outcome)
@@ -156,14 +160,16 @@ pub(crate) async fn move_identity_home(
     Ok(())
 }
 
+/// Returns the Regions that may have newer copies.
 async fn promote_keys(
     client: &AdminClient,
     region: &Region,
     selected: &PromotedKeys,
     mode: Mode<'_>,
     report: &mut impl FnMut(PromotionEvent),
-) -> Result<(), ClientError> {
+) -> Result<Option<BTreeSet<Region>>, ClientError> {
     let mut after = None;
+    let mut may_have_newer: Option<BTreeSet<Region>> = None;
     loop {
         let keys = page_of(selected, after.as_deref());
         let request = Promote { keys, after, dry_run: matches!(mode, Mode::Plan) };
@@ -176,9 +182,12 @@ async fn promote_keys(
         for key in page.keys {
             report(PromotionEvent::Key(key));
         }
+        if let Some(regions) = page.may_have_newer {
+            may_have_newer.get_or_insert_default().extend(regions);
+        }
         after = page.next;
         if after.is_none() {
-            return Ok(());
+            return Ok(may_have_newer);
         }
     }
 }
@@ -192,7 +201,7 @@ fn page_of(keys: &PromotedKeys, after: Option<&str>) -> PromotedKeys {
                 sets.iter().filter(|set| after.is_none_or(|after| set.as_str() > after)).collect();
             PromotedKeys::Sets(remaining.into_iter().take(SETS_PER_REQUEST).cloned().collect())
         }
-        PromotedKeys::From(_) | PromotedKeys::All => keys.clone(),
+        PromotedKeys::From(_) | PromotedKeys::All | PromotedKeys::Orphans => keys.clone(),
     }
 }
 

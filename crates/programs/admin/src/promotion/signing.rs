@@ -104,7 +104,7 @@ fn roles_to_sign(
 ) -> Result<Vec<(Role, u32)>, SigningError> {
     let is_selected = |key: &&PromotedKey| match selected {
         PromotedKeys::Sets(named) => named.contains(&key.key_id),
-        PromotedKeys::From(_) | PromotedKeys::All => true,
+        PromotedKeys::From(_) | PromotedKeys::All | PromotedKeys::Orphans => true,
     };
     let mut roles = Vec::new();
     for key in listed.iter().filter(is_selected) {

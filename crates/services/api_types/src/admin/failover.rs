@@ -1,5 +1,7 @@
 //! Promotions after the loss of a Region, and the changes that they have lost.
 
+use std::collections::BTreeSet;
+
 use meridian_model::Region;
 use meridian_state::records::ownership::Record;
 use serde::{Deserialize, Serialize};
@@ -14,6 +16,8 @@ pub enum PromotedKeys {
     From(Region),
     /// All replicas in the Region that receives the request.
     All,
+    /// Replicas whose primary is missing from a restored Region.
+    Orphans,
 }
 
 /// Results for some of the keys that an operator wants to promote.
@@ -27,6 +31,10 @@ pub struct PromotedPage {
     /// Data that an operator needs to sign for these keys. Present only in a dry run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signing: Option<Signing>,
+    /// The Regions that may have newer copies of these keys, because they didn't answer or aren't
+    /// trusted. `None` if copies can't be compared yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub may_have_newer: Option<BTreeSet<Region>>,
 }
 
 /// The result for one key.
@@ -125,6 +133,34 @@ pub struct IdentityStatus {
 }
 
 impl IdentityStatus {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// How far a Region agrees with the others about its key sets.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct KeySetProgress {
+    /// True once the key sets follow ownership records.
+    pub has_records: bool,
+    /// The Regions whose copies must arrive before the primaries here accept changes.
+    pub awaited: Vec<Region>,
+    /// True while the Region has more pages of its copies to send.
+    pub is_sending: bool,
+    /// The number of replicas that an admission has to promote.
+    pub orphans: usize,
+    /// The number of keys with a risk in the status, unless they are being created or deleted.
+    pub disputed: usize,
+}
+
+impl KeySetProgress {
+    /// Returns whether nothing is left for an admission to do.
+    #[must_use]
+    pub fn is_settled(&self) -> bool {
+        self.awaited.is_empty() && self.disputed == 0
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         *self == Self::default()
     }

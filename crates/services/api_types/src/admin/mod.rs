@@ -26,8 +26,8 @@ mod status;
 pub use administration::{Administration, Operator};
 pub use calls::AdminCall;
 pub use failover::{
-    IdentityHome, IdentityStatus, LostIdentity, LostKeyChange, PromotedKey, PromotedKeys,
-    PromotedPage, Removal, SIGNED_ROLES_MAX, SignedRole, SignedRoles, Signing,
+    IdentityHome, IdentityStatus, KeySetProgress, LostIdentity, LostKeyChange, PromotedKey,
+    PromotedKeys, PromotedPage, Removal, SIGNED_ROLES_MAX, SignedRole, SignedRoles, Signing,
 };
 pub use listed::{LISTED_MAX, Listed};
 pub use monitoring::{AuditPage, ManageQuotas, PendingQuota, QuotaStatus, Quotas, SearchAudit};

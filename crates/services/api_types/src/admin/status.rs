@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use meridian_model::Region;
 use serde::{Deserialize, Serialize};
 
-use crate::admin::failover::{IdentityStatus, LostIdentity, LostKeyChange};
+use crate::admin::failover::{IdentityStatus, KeySetProgress, LostIdentity, LostKeyChange};
 use crate::admin::listed::Listed;
 use crate::admin::node_status::NodeStatus;
 use crate::admin::plans::FailoverStatus;
@@ -33,6 +33,9 @@ pub struct RegionStatus {
     /// This Region's copy of the identities. Nodes of version 0.3.0 don't report it.
     #[serde(default, skip_serializing_if = "IdentityStatus::is_empty")]
     pub identities: IdentityStatus,
+    /// The state of its multi-Region key sets.
+    #[serde(default, skip_serializing_if = "KeySetProgress::is_empty")]
+    pub key_sets: KeySetProgress,
     /// No key is deleted before this time, in milliseconds since 1970. Set after a clock was wrong
     /// or the Region was down.
     #[serde(default, skip_serializing_if = "Option::is_none")]

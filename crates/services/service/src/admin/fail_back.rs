@@ -45,7 +45,12 @@ impl Admin {
             identity_home_generation: state.home_generation_to_hand_over(),
         };
         let keys = results.into_iter().collect::<Result<_, _>>()?;
-        Ok(Response::Promoted(PromotedPage { keys, next, signing: Some(signing) }))
+        Ok(Response::Promoted(PromotedPage {
+            keys,
+            next,
+            signing: Some(signing),
+            may_have_newer: None,
+        }))
     }
 
     async fn hand_back(

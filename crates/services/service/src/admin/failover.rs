@@ -2,22 +2,26 @@
 //! Also the changes that a Region reports as lost when it returns.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use meridian_api_types::admin::{
-    LostIdentity, LostKeyChange, Operator, PromotedKey, PromotedKeys, PromotedPage, Removal,
-    Response,
+    KeySetProgress, LostIdentity, LostKeyChange, Operator, PromotedKey, PromotedKeys, PromotedPage,
+    Removal, Response,
 };
-use meridian_model::{ErrorCode, KeyId, Region, ServiceError};
+use meridian_model::{ErrorCode, KeyId, KeyState, Region, ServiceError, Timestamp};
 use meridian_state::quotas::PROMOTIONS_PER_COMMAND;
 use meridian_state::records::command::Promote;
 use meridian_state::records::lost_changes::{LostChange, LostIdentityChange};
 use meridian_state::records::promotion::Promotion;
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::rules::identities::session_keys::SESSION_KEY_RENEWAL_FORMAT;
-use meridian_state::{CommandResult, Epoch, MultiRegion, Op, RegionState};
+use meridian_state::{CommandResult, Op, RegionState};
 
-use crate::admin::Admin;
+use crate::admin::{Admin, invalid};
 use crate::changes::commit::Rejected;
+
+/// How often a promotion waits for a busy Region before it asks the operator to retry.
+const FETCH_ROUNDS: usize = 10;
 
 impl Admin {
     /// Promotes the next page of the selected keys: at most as many as fit into one command.
@@ -28,12 +32,22 @@ impl Admin {
         after: Option<&str>,
         dry_run: bool,
     ) -> Result<Response, Rejected> {
-        let state = self.node.state();
         let after = after.map(parse_key_id).transpose()?;
-        let (page, next) = next_page(&state, keys, after)?;
+        let (page, next) = next_page(&self.node.state(), keys, after)?;
         if let Some(key_id) = page.first() {
             self.require_newest_data(Role::Primary(*key_id)).await?;
         }
+        let may_have_newer = if *keys == PromotedKeys::Orphans {
+            None // their Regions have compared them already
+        } else {
+            self.fetch_newest_sets(&page, after.is_none()).await?
+        };
+        // A fetched copy may show that another Region has become the primary.
+        let state = self.node.state();
+        let still_selected =
+            selection(&state, keys, after)?.take_while(|key_id| Some(key_id) <= page.last());
+        let page: Vec<KeyId> =
+            still_selected.filter(|key_id| page.binary_search(key_id).is_ok()).collect();
         let promotions: Vec<Promotion> = if dry_run {
             // 0 means "no epoch", because epochs start at 1.
             let simulated = |key_id: &KeyId| Promotion {
@@ -51,14 +65,91 @@ impl Admin {
             };
             promotions
         };
+        let signed_at = dry_run.then(|| state.clock().max(self.node.now()));
         let keys =
-            promotions.iter().map(|promotion| promoted_key(&state, promotion, dry_run)).collect();
+            promotions.iter().map(|promotion| promoted_key(&state, promotion, signed_at)).collect();
         let signing = if dry_run { self.signing(&state) } else { None };
         Ok(Response::Promoted(PromotedPage {
             keys,
             next: next.map(|key_id| key_id.to_string()),
             signing,
+            may_have_newer,
         }))
+    }
+
+    /// Fetches the newest copies that any reachable Region has. Returns the Regions that may still
+    /// have newer ones. That always includes a primary, which may be making changes.
+    async fn fetch_newest_sets(
+        &self,
+        keys: &[KeyId],
+        is_first_page: bool,
+    ) -> Result<Option<BTreeSet<Region>>, Rejected> {
+        let before = self.node.state();
+        if !before.has_set_records() || keys.is_empty() {
+            return Ok(None);
+        }
+        let sets = keys.iter().filter_map(|key_id| before.key(*key_id)?.multi_region.as_ref());
+        let primaries: BTreeSet<&Region> = sets.map(|set| &set.primary).collect();
+        let links = self.links()?;
+        // A Region that is down delays only the first page.
+        let is_worth_asking = |region: &&Region| {
+            primaries.iter().any(|primary| primary != region)
+                && links
+                    .watch_outgoing(region)
+                    .is_some_and(|link| is_first_page || link.borrow().connected)
+        };
+        let asked: Vec<&Region> = before.other_regions().filter(is_worth_asking).collect();
+        if !asked.is_empty() {
+            self.node.commit(Op::AskForKeySets(keys.to_vec())).await?;
+        }
+        for region in &asked {
+            links.wake(region);
+        }
+        let has_answered = |state: &RegionState, region: &Region| {
+            asked.contains(&region)
+                && state.has_report_after(region, before.cursor(region).last_sent)
+        };
+        let waits_for = |state: &RegionState, region: &Region| {
+            let sends_material = |key_id: &KeyId| {
+                state.expects_newer_set(*key_id)
+                    && state.newer_sets_in(*key_id).any(|ahead| ahead == region)
+            };
+            !has_answered(state, region) || keys.iter().any(sends_material)
+        };
+        let state = self.await_regions(&asked, waits_for).await?;
+        let unknown = state
+            .other_regions()
+            .filter(|region| primaries.contains(region) || !has_answered(&state, region));
+        let ahead = keys.iter().flat_map(|key_id| state.newer_sets_in(*key_id));
+        Ok(Some(unknown.chain(ahead).cloned().collect()))
+    }
+
+    /// Waits for Regions as long as their links make progress. Only a silent one is given up on.
+    async fn await_regions(
+        &self,
+        regions: &[&Region],
+        waits_for: impl Fn(&RegionState, &Region) -> bool,
+    ) -> Result<Arc<RegionState>, ServiceError> {
+        let links = self.links()?;
+        let progress = |region: &Region| {
+            let acknowledged = links.watch_outgoing(region).map(|link| link.borrow().last_acked);
+            (self.node.state().cursor(region).last_applied, acknowledged)
+        };
+        for _ in 0..FETCH_ROUNDS {
+            let before: Vec<_> = regions.iter().map(|region| (*region, progress(region))).collect();
+            let state = self
+                .await_state(|state| !regions.iter().any(|region| waits_for(state, region)))
+                .await;
+            if !before
+                .iter()
+                .any(|(region, start)| waits_for(&state, region) && progress(region) != *start)
+            {
+                return Ok(state);
+            }
+        }
+        Err(invalid(
+            "Newer copies of these keys may still be arriving from other Regions. Try again.",
+        ))
     }
 
     /// Removes a lost Region, or the first part of its replicas.
@@ -81,6 +172,13 @@ impl Admin {
             && state.identities().is_home(state.region())
             && state.format() >= SESSION_KEY_RENEWAL_FORMAT
         {
+            if let Some(why) = self.await_state(RegionState::owns_identities).await.home_blocker() {
+                return Err(invalid(format!(
+                    "{region} is removed, but it still has the session keys. {why} Then run this \
+                     command again."
+                ))
+                .into());
+            }
             self.renew_session_keys().await?;
         }
         Ok(Response::Removal(Removal {
@@ -93,12 +191,23 @@ impl Admin {
 
 /// Returns the next page of the selected keys, and the key ID after which the page that follows
 /// starts.
-fn next_page<'a>(
+fn next_page(
+    state: &RegionState,
+    keys: &PromotedKeys,
+    after: Option<KeyId>,
+) -> Result<(Vec<KeyId>, Option<KeyId>), ServiceError> {
+    let mut selected = selection(state, keys, after)?;
+    let page: Vec<KeyId> = selected.by_ref().take(PROMOTIONS_PER_COMMAND).collect();
+    let next = selected.next().and(page.last().copied());
+    Ok((page, next))
+}
+
+fn selection<'a>(
     state: &'a RegionState,
     keys: &'a PromotedKeys,
     after: Option<KeyId>,
-) -> Result<(Vec<KeyId>, Option<KeyId>), ServiceError> {
-    let mut selected: Box<dyn Iterator<Item = KeyId> + 'a> = match keys {
+) -> Result<Box<dyn Iterator<Item = KeyId> + Send + 'a>, ServiceError> {
+    Ok(match keys {
         PromotedKeys::Sets(sets) => {
             let sets: BTreeSet<KeyId> =
                 sets.iter().map(|set| parse_key_id(set)).collect::<Result<_, _>>()?;
@@ -114,31 +223,42 @@ fn next_page<'a>(
             Box::new(state.promotable(Some(region), after).map(|key| key.key_id))
         }
         PromotedKeys::All => Box::new(state.promotable(None, after).map(|key| key.key_id)),
-    };
-    let page: Vec<KeyId> = selected.by_ref().take(PROMOTIONS_PER_COMMAND).collect();
-    let next = selected.next().and(page.last().copied());
-    Ok((page, next))
+        PromotedKeys::Orphans => {
+            Box::new(state.orphans().filter(move |key_id| Some(*key_id) > after))
+        }
+    })
 }
 
-fn promoted_key(before: &RegionState, promotion: &Promotion, dry_run: bool) -> PromotedKey {
+fn promoted_key(
+    before: &RegionState,
+    promotion: &Promotion,
+    signed_at: Option<Timestamp>,
+) -> PromotedKey {
     let set = before.key(promotion.key_id).and_then(|key| key.multi_region.as_ref());
     PromotedKey {
         key_id: promotion.key_id.to_string(),
         former: set.map(|set| set.primary.clone()),
         epoch: promotion.result.ok().filter(|epoch| *epoch > 0),
         refused: promotion.result.err().map(|refusal| refusal.to_string()),
-        generation: set.filter(|_| dry_run).map(|set| generation_to_sign(set, before.region())),
+        generation: set
+            .and(signed_at)
+            .map(|now| before.set_generation_to_promote(promotion.key_id, now)),
     }
 }
 
-/// Returns the generation that a promotion would begin. For a key that was promoted already,
-/// returns its current generation, because operators may also sign afterwards.
-fn generation_to_sign(set: &MultiRegion, here: &Region) -> u32 {
-    let epoch = Epoch(set.epoch);
-    if &set.primary == here && epoch.generation() > 0 {
-        epoch.generation()
-    } else {
-        epoch.forced().generation()
+pub(super) fn key_set_progress(state: &RegionState) -> KeySetProgress {
+    if !state.has_set_records() {
+        return KeySetProgress::default();
+    }
+    let disputed = state.disputes().filter_map(|dispute| state.key(dispute.key_id));
+    KeySetProgress {
+        has_records: true,
+        awaited: state.awaits_sets_from(),
+        is_sending: state.other_regions().any(|region| state.resync(region).is_some()),
+        orphans: state.orphans().count(),
+        disputed: disputed
+            .filter(|key| !matches!(key.state, KeyState::Creating | KeyState::PendingDeletion))
+            .count(),
     }
 }
 

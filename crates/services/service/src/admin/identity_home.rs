@@ -53,8 +53,7 @@ impl Admin {
         before.other_regions().for_each(|region| links.wake(region));
 
         let has_answered = |state: &RegionState, region: &Region| {
-            let report = state.identity_report(region);
-            report.is_some_and(|report| report.applied > before.cursor(region).last_sent)
+            state.has_report_after(region, before.cursor(region).last_sent)
         };
         let is_lost_home = |region: &Region| {
             let is_connected = links.watch_outgoing(region).is_some_and(|to| to.borrow().connected);
@@ -81,7 +80,10 @@ impl Admin {
     }
 
     /// Returns the first state that `is_done` accepts, or the current one after [`FETCH_TIME`].
-    async fn await_state(&self, is_done: impl Fn(&RegionState) -> bool) -> Arc<RegionState> {
+    pub(super) async fn await_state(
+        &self,
+        is_done: impl Fn(&RegionState) -> bool,
+    ) -> Arc<RegionState> {
         let mut applied = self.node.group().applied();
         let mut state = self.node.state();
         let reached = async {

@@ -108,6 +108,7 @@ impl Admin {
             // The last two have no effect without a valid signature, where one is required.
             Administration::Status { .. }
             | Administration::Promote { dry_run: true, .. }
+            | Administration::Promote { keys: PromotedKeys::Orphans, .. }
             | Administration::StoreSignedPromotion(_)
             | Administration::HandOverIdentityHome { .. } => Ok(()),
             Administration::Promote { keys: PromotedKeys::From(restored), .. } => {

@@ -305,6 +305,14 @@ fn failing_backups(situation: &Situation<'_>) -> Option<String> {
 }
 
 fn not_admitted(situation: &Situation<'_>) -> Option<String> {
+    if let Some(region) =
+        situation.found.awaits_sets_from.first().filter(|_| situation.awaited.is_empty())
+    {
+        return Some(format!(
+            "primary keys refuse shared changes until {region} has sent its copies; make sure \
+             that it is running, and after a restore run `meridian region admit`"
+        ));
+    }
     let regions: Vec<&str> = situation.awaited.iter().map(Region::as_str).collect();
     let verb = if regions.len() == 1 { "has" } else { "have" };
     (!regions.is_empty()).then(|| {

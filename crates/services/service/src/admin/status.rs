@@ -18,7 +18,7 @@ use meridian_replication::{
 };
 use meridian_state::{Epoch, KeyRecord, RegionState, ReplicaStatus};
 
-use crate::admin::failover::{lost_identity, lost_key_change};
+use crate::admin::failover::{key_set_progress, lost_identity, lost_key_change};
 use crate::admin::identity_home::identity_status;
 use crate::admin::quorum::quorum_status;
 use crate::admin::recovery::recovery_status;
@@ -42,6 +42,7 @@ impl Admin {
             term: group.leadership.term,
             identity_home: state.identities().regions().map(|regions| regions.home.clone()),
             identities: identity_status(&state),
+            key_sets: key_set_progress(&state),
             deletions_held_until_ms: state
                 .deletions_held_until(self.node.now())
                 .map(Timestamp::as_millis),
@@ -137,6 +138,8 @@ impl Admin {
             nodes_of_other_groups: self.node.group().nodes_of_other_groups(),
             missing_changes: state.missing_changes().len(),
             disputes: state.disputes().cloned().collect(),
+            removed_primary: state.removed_primary().cloned(),
+            awaits_sets_from: state.awaits_sets_from(),
             home_dispute: state.home_dispute().cloned(),
             identities_lack_owner: state.identities_lack_owner(),
             home_blocker: state

@@ -18,6 +18,10 @@ pub(in crate::admin) struct Findings {
     pub(in crate::admin) nodes_of_other_groups: BTreeMap<NodeId, OtherGroup>,
     pub(in crate::admin) missing_changes: usize,
     pub(in crate::admin) disputes: Vec<Dispute>,
+    /// A Region outside the cluster that is still the primary of a key.
+    pub(in crate::admin) removed_primary: Option<Region>,
+    /// The Regions whose key sets must arrive before the primaries here accept changes.
+    pub(in crate::admin) awaits_sets_from: Vec<Region>,
     /// A Region that disagrees about the identity home.
     pub(in crate::admin) home_dispute: Option<Region>,
     pub(in crate::admin) identities_lack_owner: bool,
@@ -85,13 +89,19 @@ impl Findings {
     pub(super) fn two_primaries(&self) -> Option<String> {
         let (keys, region) = self.keys_with(DisputeKind::SecondPrimary)?;
         Some(format!(
-            "{keys}: {region} claims the primary, which this Region cannot verify; \
-             repeat `meridian region promote --key-id` there with --operator, or recover \
-             this Region and admit it"
+            "{keys}: {region} has a newer copy, which this Region cannot verify; run `meridian \
+             region promote --key-id` with --operator in the primary Region that {region} names, \
+             or recover this Region and admit it"
         ))
     }
 
     pub(super) fn no_primary(&self) -> Option<String> {
+        if let Some(region) = &self.removed_primary {
+            return Some(format!(
+                "some keys have their primary in {region}, which is not in the cluster; run \
+                 `meridian region promote --from {region}`"
+            ));
+        }
         let (keys, region) = self.keys_with(DisputeKind::MissingPrimary)?;
         Some(format!(
             "{keys}: the primary does not exist in {region}; run `meridian region promote --key-id`"
@@ -167,8 +177,8 @@ impl Findings {
     pub(super) fn unknown_replicas(&self) -> Option<String> {
         let (keys, region) = self.keys_with(DisputeKind::UnknownReplica)?;
         Some(format!(
-            "{keys}: the primary in {region} does not know this replica, which gets no new key \
-             material; if this lasts, delete the replica, and replicate the key again"
+            "{keys}: this replica gets no new key material from {region}; if this lasts, call \
+             ReplicateKey for this Region again"
         ))
     }
 

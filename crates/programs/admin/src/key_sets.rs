@@ -1,0 +1,96 @@
+//! The last step of an admission: making sure that every key set has a primary.
+
+use std::collections::BTreeMap;
+
+use meridian_api_types::admin::calls::GetStatus;
+use meridian_api_types::admin::{PromotedKeys, RegionStatus};
+use meridian_model::Region;
+
+use crate::admission::{Admission, DELIVERY_TIME};
+use crate::client::ClientError;
+use crate::cluster::ClusterSurvey;
+use crate::promotion::{Promotion, PromotionError, Signer, promote};
+
+/// A copy, its answer, a question to all Regions, and their answers.
+const DELIVERY_ROUNDS: usize = 4;
+
+/// Reasons why not every key set is known to have a working primary.
+#[derive(Debug, thiserror::Error)]
+pub enum KeySetError {
+    /// A request has failed.
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    /// The keys that a backup lacks could not be promoted in this Region.
+    #[error("{0} could not promote the keys that the backup lacks: {1}")]
+    Promotion(Region, PromotionError),
+    /// The same, because the operator has given no signing key.
+    #[error("{0} needs a signature to promote the keys that the backup lacks; give --operator")]
+    Unsigned(Region),
+    /// This Region is still waiting for others, or disagrees with them.
+    #[error("some multi-Region keys are not settled in {0}; see `meridian status` there")]
+    Unsettled(Region),
+}
+
+impl ClusterSurvey {
+    /// Returns whether key sets follow ownership records, so that the newest copies win.
+    #[must_use]
+    pub fn ranks_key_sets(&self) -> bool {
+        self.statuses.values().any(|status| status.key_sets.has_records)
+    }
+
+    /// Waits until the Regions have exchanged their key sets, and promotes the keys that a backup
+    /// lacks. Notes that in `done`, and returns how many each Region has promoted.
+    ///
+    /// # Errors
+    /// [`KeySetError`]. The step can be retried.
+    pub async fn settle_key_sets(
+        &self,
+        done: &mut [Admission],
+        signer: Option<Signer<'_>>,
+    ) -> Result<BTreeMap<Region, usize>, KeySetError> {
+        let mut promoted = BTreeMap::new();
+        let others = self.statuses.keys().filter(|region| **region != self.entry);
+        let regions: Vec<&Region> = std::iter::once(&self.entry).chain(others).collect();
+        self.await_key_sets(|status| status.key_sets.awaited.is_empty()).await?;
+        for region in regions.iter().cycle().take(DELIVERY_ROUNDS * regions.len()) {
+            self.await_delivery(region, DELIVERY_TIME).await?;
+        }
+        for region in regions {
+            if self.client.call(Some(region), GetStatus).await?.key_sets.orphans == 0 {
+                continue;
+            }
+            // A Region that doesn't answer may have a newer copy.
+            if let Some(silent) = self.unavailable.keys().next() {
+                return Err(KeySetError::Unsettled(silent.clone()));
+            }
+            if signer.is_none() && self.requires_signatures() {
+                return Err(KeySetError::Unsigned(region.clone()));
+            }
+            let keys = Some(PromotedKeys::Orphans);
+            let promotion = Promotion { region: region.clone(), keys, identities: false };
+            let outcome = promote(&self.client, &promotion, signer, drop).await;
+            let outcome = outcome.map_err(|why| KeySetError::Promotion(region.clone(), why))?;
+            if !outcome.refused.is_empty() {
+                return Err(KeySetError::Unsettled(region.clone()));
+            }
+            for step in done.iter_mut().filter(|step| step.region == *region) {
+                let formers = outcome.keys.iter().filter_map(|key| key.former.as_ref());
+                step.keys += formers.filter(|former| **former == step.restored).count();
+            }
+            promoted.insert(region.clone(), outcome.promoted);
+            self.await_delivery(region, DELIVERY_TIME).await?;
+        }
+        self.await_key_sets(|status| status.key_sets.is_settled()).await?;
+        Ok(promoted)
+    }
+
+    async fn await_key_sets(&self, is_done: fn(&RegionStatus) -> bool) -> Result<(), KeySetError> {
+        let is_ready = |status: &RegionStatus| is_done(status) && !status.key_sets.is_sending;
+        for region in self.statuses.keys() {
+            if !is_ready(&self.await_status(region, DELIVERY_TIME, is_ready).await?) {
+                return Err(KeySetError::Unsettled(region.clone()));
+            }
+        }
+        Ok(())
+    }
+}
