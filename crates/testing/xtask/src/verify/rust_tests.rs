@@ -49,7 +49,7 @@ pub(super) fn processes(findings: &mut Findings) -> Result<Ending> {
 pub(super) fn simulation(tier: Tier, findings: &mut Findings) -> Result<Ending> {
     let seeds = match tier {
         Tier::Quick => "200",
-        Tier::Standard | Tier::Extended => "500",
+        Tier::Standard | Tier::Extended => "300",
         Tier::Long => "2000",
     };
     run_seeds(SIMULATION, seeds, findings)

@@ -168,7 +168,7 @@ pub(super) static ALL: &[Step] = &[
         tier: Quick,
         lane: Background,
         needs: Some("build"),
-        about: "the protocol between Regions with 200, 500 or 2,000 seeds, by tier",
+        about: "the protocol between Regions with 200, 300 or 2,000 seeds, by tier",
         advice: AFTER_SEED,
         run: rust_tests::simulation,
     },
