@@ -379,3 +379,20 @@ fn a_key_of_its_own_region_has_no_primary_to_change() {
         ErrorCode::UnsupportedOperation
     );
 }
+
+#[test]
+fn a_hand_over_across_the_switch_to_records_is_in_the_audit_trail() {
+    let mut world = World::with_legacy_set(&[US, EU]);
+    world.set_regions();
+    world.hold(SOUTH, US);
+    world.hold(EU, US);
+    world.hold("sa-east-1", US);
+    world.settle();
+    assert!(world.state(EU).has_set_records() && !world.state(US).has_set_records());
+    world.change_primary(US, EU).expect("started");
+    world.heal();
+    world.settle();
+    world.assert_converged();
+    let events = world.state(EU).outbox_for(world.state(EU).region());
+    assert_eq!(events.filter(|row| matches!(row.message, Message::PrimaryUpdated(_))).count(), 1);
+}

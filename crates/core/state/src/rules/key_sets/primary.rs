@@ -216,8 +216,10 @@ impl KeySet<'_> {
             return self.publish(draft);
         }
         let request = std::mem::take(&mut self.copy.requester);
+        // A hand-over that began under the legacy rules has no history.
+        let is_moved = former.is_some() || self.copy.record.history.is_empty();
         self.take_up(draft);
-        if former.is_some() {
+        if is_moved {
             let event = NewPrimary { account: self.key.account, key_id: self.key.key_id, request };
             draft.send(self.here(), Message::PrimaryUpdated(event));
         }
