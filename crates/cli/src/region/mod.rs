@@ -33,8 +33,8 @@ pub(crate) enum Command {
     LostChanges(RegionConnection),
     /// Link a Region that was restored or recovered with all others again.
     ///
-    /// Other Regions first take over its primary keys, because they may be outdated. All Regions
-    /// end up with the newest identities. Run it once, in any Region. It can be repeated.
+    /// All Regions end up with the newest identities and key settings. If the backup lacks a
+    /// primary key, a replica is promoted. Run it once, in any Region. It can be repeated.
     Admit(admission::Arguments),
     /// Return the roles that promotions have taken from a Region. No change is lost.
     ///
