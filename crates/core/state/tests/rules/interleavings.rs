@@ -215,7 +215,7 @@ fn run_in(mut world: World, steps: &[Step]) -> (usize, usize) {
 }
 
 /// `PROPTEST_RNG_SEED` and `PROPTEST_CASES` try other cases.
-fn config() -> ProptestConfig {
+pub(crate) fn config() -> ProptestConfig {
     let given = ProptestConfig::default();
     match given.rng_seed {
         RngSeed::Random => ProptestConfig { cases: 100, rng_seed: RngSeed::Fixed(1), ..given },

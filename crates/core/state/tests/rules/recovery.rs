@@ -158,6 +158,8 @@ fn a_ticket_fits_one_region_and_one_restore() {
 }
 
 proptest! {
+    #![proptest_config(crate::interleavings::config())]
+
     /// The backup is written while the messages of one change are on their way.
     #[test]
     fn regions_agree_after_any_changes_since_the_backup(

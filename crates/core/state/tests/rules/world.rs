@@ -2,6 +2,7 @@
 //! them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use meridian_crypto::{DomainKeyId, SealedMaterial};
 use meridian_model::{
@@ -86,11 +87,14 @@ impl World {
     /// Creates a primary in the first of `members` and replicas in the others. All messages are
     /// delivered.
     pub(crate) fn with_set(members: &[&str]) -> Self {
-        let mut world = Self::empty();
-        world.set_regions();
-        world.settle();
-        assert!(world.regions.values().all(RegionState::has_set_records));
-        world.add_set(members)
+        static SWITCHED: LazyLock<BTreeMap<Region, RegionState>> = LazyLock::new(|| {
+            let mut world = World::empty();
+            world.set_regions();
+            world.settle();
+            assert!(world.regions.values().all(RegionState::has_set_records));
+            world.regions
+        });
+        Self { regions: SWITCHED.clone(), ..Self::empty() }.add_set(members)
     }
 
     /// The same in Regions that haven't switched to records. They do after [`Self::set_regions`].
