@@ -162,7 +162,19 @@ impl fmt::Debug for Region {
     }
 }
 
-serde_as_text!(Region);
+/// Nearly every row and message names a Region, so this bypasses the formatter.
+impl Serialize for Region {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.0)
+    }
+}
+
+impl<'de> serde::Deserialize<'de> for Region {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = <String as serde::Deserialize>::deserialize(deserializer)?;
+        text.parse().map_err(serde::de::Error::custom)
+    }
+}
 
 /// A partition of Regions; the second element of every ARN.
 #[derive(

@@ -32,57 +32,85 @@ pub struct Applied {
 }
 
 impl Applied {
-    const fn new(outcome: Outcome) -> Self {
-        Self { outcome, changes: Vec::new(), checksum_change: 0 }
+    const fn empty() -> Self {
+        Self { outcome: Ok(CommandResult::Nothing), changes: Vec::new(), checksum_change: 0 }
+    }
+
+    fn add(&mut self, before: &RegionState, change: &Change) {
+        let encoded = change.encode();
+        let share =
+            |value: Option<&[u8]>| value.map_or(0, |value| row_checksum(&encoded.key, value));
+        let removed = share(before.replaced_by(change).as_deref());
+        let added = share(encoded.value.as_deref());
+        self.checksum_change = self.checksum_change.wrapping_add(added).wrapping_sub(removed);
+        self.changes.push(encoded);
     }
 }
 
+/// Sees each change just before it is made.
+pub type Observer<'a> = &'a mut dyn FnMut(&RegionState, &Change);
+
 /// Applies one committed command. Equal state and equal command give equal bytes on every node.
 pub fn apply(state: &mut RegionState, command: &Command) -> Applied {
+    let mut applied = Applied::empty();
+    let outcome = apply_observed(state, command, &mut |before, change| applied.add(before, change));
+    Applied { outcome, ..applied }
+}
+
+/// Like [`apply`], for a caller that doesn't need the changed rows as bytes.
+///
+/// # Errors
+/// If a rule refuses the command.
+pub fn apply_observed(
+    state: &mut RegionState,
+    command: &Command,
+    observer: Observer<'_>,
+) -> Outcome {
     let now = match command.op {
         Op::SetClock { .. } => command.at,
         _ => state.clock().max(command.at), // a new leader's clock may be behind
     };
-    let mut applied = Applied::new(Ok(CommandResult::Nothing));
-    run_step(state, &mut applied, |draft| survey::switch_for(draft, &command.op));
+    run_step(state, observer, |draft| survey::switch_for(draft, &command.op));
 
     let mut draft = Draft::new(state, now);
-    applied.outcome = decide(&mut draft, &command.op);
+    let outcome = decide(&mut draft, &command.op);
     plans::standby::note_moves(&mut draft);
-    let kept = if applied.outcome.is_ok() { draft } else { Draft::new(state, now) };
+    let kept = if outcome.is_ok() { draft } else { Draft::new(state, now) };
     let Draft { mut changes, changed_sets, .. } = kept;
     if now != state.clock() {
         changes.push(Change::Put(Row::Meta(Meta { clock: now })));
     }
     changes.extend(groups::date_tenure(state, command.at));
-    commit_and_report(state, changes, &mut applied);
+    commit_and_report(state, changes, observer);
 
-    run_step(state, &mut applied, |draft| primary::publish_changes(draft, &changed_sets));
+    run_step(state, observer, |draft| primary::publish_changes(draft, &changed_sets));
     for step in
         [identities::home::settle, survey::switch_if_ready, survey::end_doubt, survey::begin_round]
     {
-        run_step(state, &mut applied, step);
+        run_step(state, observer, step);
     }
-    applied
+    outcome
 }
 
 /// Runs a rule that has to see what the steps before it have committed.
-fn run_step(state: &mut RegionState, applied: &mut Applied, rule: impl FnOnce(&mut Draft<'_>)) {
+fn run_step(state: &mut RegionState, observer: Observer<'_>, rule: impl FnOnce(&mut Draft<'_>)) {
     let mut draft = Draft::new(state, state.clock());
     rule(&mut draft);
     let changes = draft.changes;
-    commit_and_report(state, changes, applied);
+    if !changes.is_empty() {
+        commit_and_report(state, changes, observer);
+    }
 }
 
 /// Commits changes. If they concern the identity home, the other Regions are told the result.
-fn commit_and_report(state: &mut RegionState, changes: Vec<Change>, applied: &mut Applied) {
+fn commit_and_report(state: &mut RegionState, changes: Vec<Change>, observer: Observer<'_>) {
     let before = changes.iter().any(News::depends_on).then(|| News::of(state));
-    commit(state, changes, applied);
+    commit(state, changes, observer);
     if before.is_some_and(|before| before != News::of(state)) {
         let mut draft = Draft::new(state, state.clock());
         sending::inform_all(&mut draft);
         let reports = draft.changes;
-        commit(state, reports, applied);
+        commit(state, reports, observer);
     }
 }
 
@@ -91,22 +119,26 @@ pub fn apply_blank(state: &mut RegionState, tenure: Tenure) -> Applied {
     let mut draft = Draft::new(state, state.clock());
     groups::begin_tenure(&mut draft, tenure);
     let changes = draft.changes;
-    let mut applied = Applied::new(Ok(CommandResult::Nothing));
-    commit(state, changes, &mut applied);
+    let mut applied = Applied::empty();
+    commit(state, changes, &mut |before, change| applied.add(before, change));
     applied
 }
 
-fn commit(state: &mut RegionState, changes: Vec<Change>, applied: &mut Applied) {
-    for change in changes {
-        let encoded = change.encode();
-        let share =
-            |value: Option<&[u8]>| value.map_or(0, |value| row_checksum(&encoded.key, value));
-        let removed = share(state.replaced_by(&change).as_deref());
-        let added = share(encoded.value.as_deref());
-        applied.checksum_change = applied.checksum_change.wrapping_add(added).wrapping_sub(removed);
-        applied.changes.push(encoded);
-        state.commit(change);
-    }
+fn commit(state: &mut RegionState, changes: Vec<Change>, observer: Observer<'_>) {
+    state.commit_all(without_overwritten_cursors(changes), observer);
+}
+
+/// Each message moves its link's cursor, but only the last position has to be stored.
+fn without_overwritten_cursors(mut changes: Vec<Change>) -> impl Iterator<Item = Change> {
+    let mut links = Vec::new();
+    changes.reverse();
+    changes.retain(|change| {
+        let Change::Put(Row::Cursor((region, _))) = change else { return true };
+        let is_last = !links.contains(region);
+        links.extend(is_last.then(|| region.clone()));
+        is_last
+    });
+    changes.into_iter().rev()
 }
 
 /// Turns the state of a backup, or of a surviving node, into the first state of a new Raft group.

@@ -514,19 +514,39 @@ impl RegionState {
 
     /// Makes a change that the rules have decided. This cannot fail.
     pub(crate) fn commit(&mut self, change: Change) {
-        match indexed_key(&change) {
-            Some(key_id) => self.change_indexed(key_id, |tables| store(tables, change)),
-            None => store(&mut self.tables, change),
+        self.commit_all(std::iter::once(change), &mut |_, _| ());
+    }
+
+    /// Makes changes in order, and shows each one to `observer` first. Indexes are updated once for
+    /// consecutive changes to a key, so `observer` may read only rows.
+    pub(crate) fn commit_all(
+        &mut self,
+        changes: impl Iterator<Item = Change>,
+        observer: &mut dyn FnMut(&Self, &Change),
+    ) {
+        let mut changes = changes.peekable();
+        while let Some(key_id) = changes.peek().map(indexed_key) {
+            let belongs = |change: &Change| indexed_key(change).is_none_or(|id| Some(id) == key_id);
+            let mut store_run = |state: &mut Self| {
+                while let Some(change) = changes.next_if(belongs) {
+                    observer(state, &change);
+                    store(&mut state.tables, change);
+                }
+            };
+            match key_id {
+                Some(key_id) => self.change_indexed(key_id, store_run),
+                None => store_run(self),
+            }
         }
     }
 
     /// Changes the rows of a key, then updates the schedule and the digests that depend on them.
-    fn change_indexed(&mut self, key_id: KeyId, change: impl FnOnce(&mut RegionTables)) {
+    fn change_indexed(&mut self, key_id: KeyId, change: impl FnOnce(&mut Self)) {
         for due in due_of(self, key_id) {
             self.schedule.remove(&due);
         }
         let former = sums::part_of(self, key_id);
-        change(&mut self.tables);
+        change(self);
         let part = sums::part_of(self, key_id);
         if part != former {
             self.sums.replace(former.as_ref(), part.as_ref());
