@@ -119,7 +119,12 @@ impl Failover {
             )));
         }
         let question = StandbyQuestion::Dismiss { serial: own.plan.serial, pairing: own.pairing };
-        self.ask::<()>(standby, &Question::Standby(question), CALL_TIME).await.map_err(|error| {
+        let dismissal = async {
+            // The standby's old nodes could answer too, but they get no link.
+            self.require_link(standby)?;
+            self.ask::<()>(standby, &Question::Standby(question), CALL_TIME).await
+        };
+        dismissal.await.map_err(|error| {
             unavailable(format!(
                 "Neither {witness} nor {standby} has agreed to the end of the plan. {} {advice}",
                 error.message

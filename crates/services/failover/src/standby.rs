@@ -22,7 +22,7 @@ use crate::protocol::{
 /// The next page of a takeover waits while a connected Region lacks more messages. Changes of
 /// clients wait behind them for their confirmation.
 const BACKLOG_MAX: u64 = 500;
-/// Pause between two pages, in which requests of clients are committed.
+/// How long a takeover waits if it can't commit the next page.
 const PAGE_PAUSE: Duration = Duration::from_millis(20);
 /// Time for which a fail-back waits for the pairing; less than the limit of a relayed request.
 const RETURN_TIME: Duration = Duration::from_millis(1_500);
@@ -53,6 +53,7 @@ impl Failover {
                 self.end_watch(&id(serial), PlanChange::Forget(id(serial))).await?;
             }
             StandbyQuestion::Dismiss { serial, pairing } => {
+                self.require_memory_of(from)?;
                 let dismissal = PlanChange::Standby(StandbyChange::Dismiss(id(serial), pairing));
                 self.end_watch(&id(serial), dismissal).await?;
             }
@@ -81,6 +82,18 @@ impl Failover {
         }
         let message = "The signature is not one of an operator of this cluster.";
         Err(ServiceError::new(ErrorCode::AccessDenied, message))
+    }
+
+    fn require_memory_of(&self, owner: &Region) -> Result<(), ServiceError> {
+        let state = self.group.state();
+        if !state.may_have_forgotten_plan(owner) {
+            return Ok(());
+        }
+        Err(invalid(format!(
+            "{} has lost data, and may have taken over before that. Restore it if necessary, and \
+             run `meridian region admit`, which also ends the plan.",
+            state.region()
+        )))
     }
 
     async fn end_watch(&self, id: &PlanId, change: PlanChange) -> Result<(), ServiceError> {
@@ -140,7 +153,8 @@ impl Failover {
 
     /// Returns whether the other Regions would refuse a takeover, which would split the cluster.
     pub(crate) fn lacks_signature(&self, watch: &Watch) -> bool {
-        let (state, plan) = (self.group.state(), &watch.plan);
+        let state = self.group.state();
+        let plan = &watch.plan;
         let is_vouched =
             plan.signed.as_ref().is_some_and(|signed| state.is_vouched(&plan.terms, signed));
         state.requires_signed_promotions() && !is_vouched && !self.is_validly_signed(plan)
@@ -216,7 +230,11 @@ impl Failover {
             // A link to the owner has no answers, but may not have noticed that yet.
             let mut links = self.links.status().into_iter().filter(|link| link.peer != owner);
             if links.all(|link| !link.outgoing.connected || link.outbox <= BACKLOG_MAX) {
-                note_delay(commit(&self.group, StandbyChange::TakeOverPage(owner.clone())).await);
+                let page = commit(&self.group, StandbyChange::TakeOverPage(owner.clone())).await;
+                if page.is_ok() {
+                    continue; // requests that arrived meanwhile are ahead of the next page
+                }
+                note_delay(page);
             }
             sleep(PAGE_PAUSE).await;
         }

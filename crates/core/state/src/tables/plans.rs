@@ -66,6 +66,13 @@ impl RegionState {
         self.watch_of(&id.owner).filter(|watch| watch.plan.serial == id.serial)
     }
 
+    /// Returns whether an earlier group of this Region may have taken over from `owner`. After a
+    /// restore or a start without data, this group can't tell, and must not agree to end the plan.
+    #[must_use]
+    pub fn may_have_forgotten_plan(&self, owner: &Region) -> bool {
+        self.awaits(owner) || self.peer_group(owner).is_none()
+    }
+
     /// Returns the plans in which this group is the witness.
     pub fn cases(&self) -> impl Iterator<Item = &Case> {
         self.tables.cases.values().map(Arc::as_ref)
