@@ -15,7 +15,7 @@ use crate::records::identity_transfers::{PeerReport, Purpose, Report, StagedRow,
 use crate::records::ownership::Record;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::rules::identities::journal::{self, NewRows};
-use crate::rules::identities::{home, legacy, sending};
+use crate::rules::identities::{home, legacy, revocations, sending};
 use crate::rules::key_sets::{digests, resync};
 use crate::tables::region_state::RegionState;
 
@@ -192,6 +192,10 @@ pub(crate) fn complete(draft: &mut Draft<'_>, from: &Region) {
     let accepted = announced.view.record().filter(|record| accepts(state, from, record, transfer));
     let Some(record) = accepted else { return report(draft, from, announced, &Purpose::Inform) };
 
+    revocations::name_retired(
+        draft,
+        state.staged_rows(from).filter_map(|staged| staged.row.as_ref()),
+    );
     let mut rows = staged_rows(state, from);
     if let Transfer::Whole { recent } = transfer {
         for row in state.identities().shared_rows() {

@@ -22,7 +22,7 @@ use crate::quotas::REVOCATIONS;
 use crate::records::identities::AccessKeyStatus;
 use crate::records::messages::Message;
 use crate::records::ownership::OWNERSHIP_FORMAT;
-use crate::records::revocations::{Revocation, StatusMark};
+use crate::records::revocations::{Revocation, StatusMark, name_of_session_key};
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::rules::key_sets::resync::{self, Scope};
 use crate::tables::identities::IdentityTable;
@@ -176,10 +176,11 @@ fn spread(draft: &mut Draft<'_>, revocations: &[Revocation], from: Option<&Regio
 fn keep(draft: &mut Draft<'_>, revocations: &[Revocation]) -> Vec<Revocation> {
     let state = draft.state;
     // A time in the future would keep a row from being dropped, and displace later ones.
+    let latest = latest_plausible_time(draft);
     let unknown: BTreeMap<&AccessKeyId, Timestamp> = revocations
         .iter()
         .filter(|given| !state.is_revoked(&given.id))
-        .map(|given| (&given.id, given.at.min(draft.now)))
+        .map(|given| (&given.id, given.at.min(latest)))
         .collect();
     let mut new: BTreeSet<Revocation> =
         unknown.into_iter().map(|(id, at)| Revocation { at, id: id.clone() }).collect();
@@ -193,6 +194,23 @@ fn keep(draft: &mut Draft<'_>, revocations: &[Revocation]) -> Vec<Revocation> {
     }
     draft.changes.extend(new.iter().cloned().map(Row::Revocation).map(Change::Put));
     new.into_iter().collect()
+}
+
+/// Even if this Region's clock is behind, a cutoff must retire the session keys that are here.
+fn latest_plausible_time(draft: &Draft<'_>) -> Timestamp {
+    let keys = draft.state.identities().session_keys();
+    let keys = keys.filter(|_| draft.state.format() >= OWNERSHIP_FORMAT);
+    keys.map(|key| key.created_at.plus(Duration::from_millis(1))).fold(draft.now, Timestamp::max)
+}
+
+/// Revokes by name the session keys that a cutoff has retired here, but not in the sender.
+pub(super) fn name_retired<'a>(draft: &mut Draft<'_>, sent: impl Iterator<Item = &'a IdentityRow>) {
+    let cutoff = draft.state.revocation_table().session_cutoff();
+    let retired = sent.filter_map(|row| {
+        let IdentityRow::SessionKey(key) = row else { return None };
+        (key.created_at < cutoff).then(|| name_of_session_key(key.id))
+    });
+    revoke(draft, retired);
 }
 
 /// Refuses the session tokens that were issued until `until`.
