@@ -20,6 +20,7 @@ use crate::records::groups::GroupId;
 use crate::records::key_sets::Doubt;
 use crate::records::links::LinkCursor;
 use crate::records::messages::Message;
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::recovery::{
     Incarnation, LastBackup, RecoveryRecipient, Restore, RestorePlan, SAFEGUARD_FORMAT,
 };
@@ -136,7 +137,7 @@ pub(crate) fn check(draft: &Draft<'_>, op: &Op) -> Result<(), ServiceError> {
     // The legacy rules don't look at imports. A replica's imports are its own business.
     let is_checked = |key_id| {
         matches!(op.class(), OpClass::SharedProperty(_))
-            || (state.has_set_records()
+            || (state.format() >= OWNERSHIP_FORMAT
                 && state.key(key_id).is_some_and(|key| !is_replica(state, key)))
     };
     match state.shared_role(op) {

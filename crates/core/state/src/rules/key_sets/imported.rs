@@ -13,7 +13,8 @@ use crate::rules::key_sets::set::KeySet;
 impl KeySet<'_> {
     /// Deletes a version that the copy has withdrawn, unless it has ever encrypted here.
     pub(super) fn follow_imports(&mut self, draft: &mut Draft<'_>) {
-        let (state, key_id) = (self.state, self.key.key_id);
+        let state = self.state;
+        let key_id = self.key.key_id;
         for row in state.versions_of(key_id) {
             let id = row.material_id;
             if self.copy.versions.contains_key(&id) || self.copy.first_import == Some(id) {
@@ -39,7 +40,8 @@ impl KeySet<'_> {
         let is_complete =
             self.copy.current.is_some() && needed.all(|id| self.copy.held.contains(id));
         self.key.state = match self.key.state {
-            KeyState::PendingImport if is_complete => KeyState::Enabled,
+            // The key may have been disabled before its key material went missing.
+            KeyState::PendingImport if is_complete => KeyState::Disabled,
             other if is_complete => other,
             other => state_without_material(other),
         };

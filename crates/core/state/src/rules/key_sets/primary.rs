@@ -30,7 +30,8 @@ pub(crate) fn reserve_replica(draft: &mut Draft<'_>, reserve: &ReserveReplica) -
     if !state.has_set_records() {
         return legacy::membership::reserve_replica(draft, reserve);
     }
-    let (key, region) = (draft.key(reserve.key_id)?, &reserve.region);
+    let key = draft.key(reserve.key_id)?;
+    let region = &reserve.region;
     let set = KeySet::load(state, key.key_id).filter(KeySet::is_primary);
     let mut set = set.ok_or_else(|| ServiceError::not_a_primary_key(state.key_arn(key)))?;
     draft.require(key.key_id, Requirement::Replicable)?;
@@ -67,7 +68,8 @@ pub(crate) fn reserve_replica(draft: &mut Draft<'_>, reserve: &ReserveReplica) -
 
 /// Hands the set over to a replica. Retrying while the hand-over is in progress succeeds.
 pub(crate) fn update(draft: &mut Draft<'_>, update: &UpdatePrimaryRegion) -> Outcome {
-    let (state, key) = (draft.state, draft.key(update.key_id)?);
+    let state = draft.state;
+    let key = draft.key(update.key_id)?;
     let is_recipient = |set: &MultiRegion| set.primary == update.region;
     if key.state == KeyState::Updating && key.multi_region.as_ref().is_some_and(is_recipient) {
         return Ok(CommandResult::Key(Arc::clone(key)));
@@ -186,7 +188,7 @@ impl KeySet<'_> {
         if self.key.state == KeyState::Updating {
             self.key.state = state_after_updating(self.state, &self.key);
         }
-        let SetCopy { rotation, held, replicas, .. } = &mut self.copy;
+        let SetCopy { rotation, held, .. } = &mut self.copy;
         // Only the legacy rules let a pending version arrive without its key material.
         let lost = rotation
             .pending
@@ -194,12 +196,17 @@ impl KeySet<'_> {
         if let Some(lost) = lost {
             record_lost_change(draft, &self.key, LostChangeKind::PendingRotation(lost.material_id));
         }
-        if let Some(pending) = &mut rotation.pending {
-            pending.waiting_for = replicas.keys().cloned().collect();
-        }
+        self.await_confirmations();
         self.renew();
         self.copy.record = self.copy.record.changed(Timestamp::default());
         self.announce(draft);
+    }
+
+    /// Only a primary tracks who has the pending version, so a new one has to ask everyone.
+    pub(super) fn await_confirmations(&mut self) {
+        if let Some(pending) = &mut self.copy.rotation.pending {
+            pending.waiting_for = self.copy.replicas.keys().cloned().collect();
+        }
     }
 
     /// Takes the set back from a recipient that has no key.

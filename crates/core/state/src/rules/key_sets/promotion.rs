@@ -36,7 +36,8 @@ pub(crate) fn promote_key(
     generation: u32,
     request: &[u8],
 ) -> Result<u64, PromoteRefusal> {
-    let (state, here) = (draft.state, draft.state.region());
+    let state = draft.state;
+    let here = draft.state.region();
     if !state.has_set_records() {
         return legacy::failover::promote_key(draft, key_id, request);
     }
@@ -59,7 +60,8 @@ pub(crate) fn promote_key(
     if former != *here {
         draft.record_former_owner(Role::Primary(key_id), &former);
     }
-    let (account, epoch) = (set.key.account, set.epoch());
+    let account = set.key.account;
+    let epoch = set.epoch();
     let event = ForcedPrimary { account, key_id, former, epoch, request: request.to_vec() };
     draft.send(here, Message::PrimaryForced(event));
     set.store(draft);

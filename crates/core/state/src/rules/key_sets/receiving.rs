@@ -11,8 +11,7 @@ use meridian_model::{KeyState, OriginType, Region};
 use crate::draft::Draft;
 use crate::records::command::NewMaterial;
 use crate::records::key_sets::{
-    Absence, Doubt, Intent, NewerCopy, OpenQuestions, ReplicaRequest, SetCopy, SetMessage,
-    SetReport,
+    Absence, Intent, NewerCopy, OpenQuestions, ReplicaRequest, SetCopy, SetMessage, SetReport,
 };
 use crate::records::keys::{KeyRecord, PolicyRecord, ReplicaStatus};
 use crate::records::messages::{MaterialReference, Message};
@@ -73,14 +72,15 @@ pub(super) fn material(
     }
     set.copy.held.insert(id);
     let is_last = set.copy.missing.remove(&id) && set.copy.missing.is_empty();
-    if is_last && set.owes_confirmation() {
+    if is_last && set.owes_confirmation(&set.copy) {
         set.send(draft, set.copy.primary(), Intent::Inform);
     }
     set.store(draft);
 }
 
 fn receive_without_key(draft: &mut Draft<'_>, from: &Region, report: &SetReport) {
-    let (state, copy) = (draft.state, &report.copy);
+    let state = draft.state;
+    let copy = &report.copy;
     let is_listed = copy.lists(state.region());
     let cause = match &report.intent {
         Intent::Create(request)
@@ -174,17 +174,19 @@ impl KeySet<'_> {
             self.open.newer.insert(from.clone(), NewerCopy { rank, is_trusted });
             return false;
         }
-        let (rank, was_primary) = (self.copy.record.rank.clone(), self.is_primary());
+        let rank = self.copy.record.rank.clone();
+        let was_primary = self.is_primary();
         let strays = self.open.strays.clone();
         self.replace(draft, theirs);
         if rank == self.copy.record.rank {
             return false;
         }
         // Members listen to the primary that they know, and a standby must hear of this before
-        // the next pairing.
+        // the next pairing. A restored primary has to hear from the members of its new copy.
+        let tells_all = was_primary || (self.is_primary() && !self.copy.is_handed_over());
         for to in self.peers().filter(|to| *to != from) {
             let is_new_stray = !self.copy.lists(to) && !strays.contains(to);
-            if was_primary || is_new_stray || to == self.copy.primary() {
+            if tells_all || is_new_stray || to == self.copy.primary() {
                 self.send(draft, to, Intent::Inform);
             }
         }
@@ -192,7 +194,8 @@ impl KeySet<'_> {
     }
 
     fn is_outranked_by(&self, from: &Region, report: &SetReport) -> bool {
-        let (own, theirs) = (&self.copy, &report.copy);
+        let own = &self.copy;
+        let theirs = &report.copy;
         // A replica that is still waiting for key material has no rank to speak of.
         if !theirs.missing.is_empty() {
             return false;
@@ -201,8 +204,7 @@ impl KeySet<'_> {
             return true;
         }
         // Equal ranks differ only in damaged rows, and in changes from before the first record.
-        let wins_tie = from == own.primary()
-            || (self.is_primary() && self.state.set_doubt() == Some(&Doubt::OldBackup));
+        let wins_tie = from == own.primary() || (self.is_primary() && self.loses_ties());
         let is_tie = theirs.record.rank == own.record.rank && !own.has_same_data(theirs);
         theirs.record.replaces(&own.record) || (is_tie && wins_tie && !report.is_from_old_backup)
     }
@@ -229,6 +231,12 @@ impl KeySet<'_> {
             self.follow_imports(draft);
         }
         if self.is_primary() {
+            self.await_confirmations();
+            let may_be_lost =
+                |region: &Region| !new.lists(region) && self.state.was_restored(region);
+            if old.record.owner().region == *self.here() && old.replicas.keys().any(may_be_lost) {
+                self.cancel_deletion(draft);
+            }
             // An operator has removed these Regions here, but not in the new copy.
             for region in old.departed.iter().filter(|region| new.lists(region)) {
                 if !self.state.is_region(region) && !new.is_handed_over() {
@@ -251,7 +259,8 @@ impl KeySet<'_> {
         if self.copy.record.generation() > 0 || self.state.may_have_forked(self.key.key_id) {
             self.open.strays.extend(old.members().cloned());
         }
-        let (state, copy) = (self.state, &self.copy);
+        let state = self.state;
+        let copy = &self.copy;
         self.open.strays.retain(|region| {
             !copy.lists(region) && region != state.region() && state.is_region(region)
         });
@@ -259,14 +268,15 @@ impl KeySet<'_> {
 
     /// Returns whether `from` would learn anything from the copy here.
     fn has_reply(&self, from: &Region, report: &SetReport, has_published: bool) -> bool {
-        let (own, theirs) = (&self.copy, &report.copy);
+        let own = &self.copy;
+        let theirs = &report.copy;
         let is_with_primary = self.is_primary() || from == own.primary();
         if is_with_primary && self.shares_material() && own.held != theirs.held {
             return true;
         }
         let owes_answer = own.replicas.get(self.here()) != Some(&ReplicaStatus::Created)
             || own.is_handed_over()
-            || self.owes_confirmation();
+            || self.owes_confirmation(theirs);
         !has_published
             && (report.intent != Intent::Inform
                 || own.record.rank != theirs.record.rank
@@ -275,8 +285,8 @@ impl KeySet<'_> {
                 || !self.knows(from))
     }
 
-    fn owes_confirmation(&self) -> bool {
-        self.copy.rotation.pending.as_ref().is_some_and(|pending| {
+    fn owes_confirmation(&self, of_primary: &SetCopy) -> bool {
+        of_primary.rotation.pending.as_ref().is_some_and(|pending| {
             pending.waiting_for.contains(self.here())
                 && self.copy.held.contains(&pending.material_id)
         })

@@ -6,7 +6,7 @@ use meridian_model::{KeyId, KeyMaterialId, Region};
 
 use crate::draft::{CommandResult, Draft};
 use crate::quotas::PROMOTIONS_PER_COMMAND;
-use crate::records::key_sets::{Absence, Doubt, Intent, SetCopy, SetMessage, SetReport};
+use crate::records::key_sets::{Absence, Intent, SetCopy, SetMessage, SetReport};
 use crate::records::keys::{KeyRecord, Rotated, RotationRecord};
 use crate::records::messages::{MaterialReference, Message};
 use crate::records::ownership::Rank;
@@ -35,7 +35,7 @@ impl KeySet<'_> {
             copy: self.copy.clone(),
             intent: if is_stray { Intent::Inquire } else { intent },
             replies_left,
-            is_from_old_backup: self.state.set_doubt() == Some(&Doubt::OldBackup),
+            is_from_old_backup: self.loses_ties(),
         };
         draft.send(to, SetMessage::Report(Box::new(report)).into());
     }

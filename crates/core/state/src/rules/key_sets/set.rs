@@ -6,7 +6,7 @@ use meridian_model::{KeyId, KeyState, OriginType, Region};
 
 use crate::draft::{CommandResult, Draft};
 use crate::records::epoch::Epoch;
-use crate::records::key_sets::{OpenQuestions, SetCopy, SetNotes};
+use crate::records::key_sets::{Doubt, NewerCopy, OpenQuestions, SetCopy, SetNotes};
 use crate::records::keys::{Deletion, KeyRecord, MultiRegion, VersionRecord};
 use crate::records::promotion::{Dispute, DisputeKind};
 use crate::records::rows::{Change, Row, RowId};
@@ -45,6 +45,13 @@ impl<'a> KeySet<'a> {
         self.is_primary() && self.state.blocker_of(&self.copy, &self.open).is_none()
     }
 
+    /// A backup without records may lack changes that have the same rank. That still holds while
+    /// the key material of such a copy is on its way.
+    pub(super) fn loses_ties(&self) -> bool {
+        let is_tie = |newer: &NewerCopy| newer.is_trusted && newer.rank == self.copy.record.rank;
+        self.state.set_doubt() == Some(&Doubt::OldBackup) || self.open.newer.values().any(is_tie)
+    }
+
     /// Imported key material never leaves its Region.
     pub(super) fn shares_material(&self) -> bool {
         self.key.origin != OriginType::External
@@ -62,7 +69,9 @@ impl<'a> KeySet<'a> {
     /// Returns what the status has to show about this set.
     pub(super) fn dispute(&self) -> Option<Dispute> {
         let newest = self.open.newer.iter().max_by_key(|(_, newer)| &newer.rank);
-        let (region, kind) = match newest {
+        // A replica without its key material is no rival of another primary.
+        let is_stranded = self.open.lacks_primary && !self.copy.missing.is_empty();
+        let (region, kind) = match newest.filter(|_| !is_stranded) {
             Some((region, newer)) if newer.is_trusted => (region, DisputeKind::UnknownReplica),
             Some((region, _)) => (region, DisputeKind::SecondPrimary),
             None if self.open.lacks_primary => (self.copy.primary(), DisputeKind::MissingPrimary),
@@ -78,7 +87,8 @@ impl<'a> KeySet<'a> {
 
     /// Writes the rows that have changed, and returns the key.
     pub(super) fn store(self, draft: &mut Draft<'_>) -> CommandResult {
-        let (state, key_id) = (self.state, self.key.key_id);
+        let state = self.state;
+        let key_id = self.key.key_id;
         match self.dispute() {
             Some(dispute) => draft.put(Row::Dispute(dispute)),
             None => draft.forget_dispute(key_id),
@@ -106,7 +116,8 @@ impl<'a> KeySet<'a> {
         if rotation != rotation_of(state, key_id) {
             draft.put(Row::Rotation(Arc::new(rotation)));
         }
-        let (group, history) = (record.owner().group, record.history);
+        let group = record.owner().group;
+        let history = record.history;
         draft.put_set_notes(
             key_id,
             SetNotes { group, history, departed, period_set, requester, open: self.open },

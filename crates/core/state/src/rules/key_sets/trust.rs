@@ -45,7 +45,8 @@ impl KeySet<'_> {
         {
             return true;
         }
-        let (state, own) = (self.state, &self.copy.record);
+        let state = self.state;
+        let own = &self.copy.record;
         let promoted = || state.promoted(Role::Primary(self.key.key_id), offered.generation());
         let is_signed = promoted().any(|region| region == sender);
         if !state.requires_signed_promotions() {

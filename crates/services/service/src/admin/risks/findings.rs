@@ -104,7 +104,8 @@ impl Findings {
         }
         let (keys, region) = self.keys_with(DisputeKind::MissingPrimary)?;
         Some(format!(
-            "{keys}: the primary does not exist in {region}; run `meridian region promote --key-id`"
+            "{keys}: the primary does not exist in {region}; run `meridian region promote \
+             --key-id`, or delete the replica if it is still being created"
         ))
     }
 
