@@ -143,16 +143,17 @@ impl RegionState {
         })
     }
 
-    /// Returns whether `region` is in a later generation, as the home or following this one as the
-    /// home. They then can't agree on a first record.
+    /// Returns whether `region` knows of a move that this Region has missed, to either of the
+    /// two. They then can't agree on a first record.
     fn has_missed_legacy_move(&self, region: &Region) -> bool {
         let view = self.identity_report(region).map(|report| &report.view);
         let Some(HomeView::Legacy(theirs)) = view else { return false };
-        let follows_this =
-            self.identities().is_home(self.region()) && theirs.home == *self.region();
+        let follows_this = theirs.home == *self.region();
+        let own = self.generation(Role::IdentityHome);
+        let is_rival = theirs.generation == own && !self.identities().is_home(&theirs.home);
         self.identity_record().is_none()
             && (follows_this || theirs.home == *region)
-            && theirs.generation > self.generation(Role::IdentityHome)
+            && (theirs.generation > own || is_rival)
     }
 
     /// Returns whether the Raft group that owned the identities has been replaced or removed.
