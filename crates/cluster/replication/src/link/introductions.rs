@@ -100,7 +100,10 @@ impl LinkContext {
         let is_refused = accepted.zip(state.group()).is_some_and(|(it, own)| it != own);
         let reported = facts.and_then(|facts| state.group_reported_by(peer, facts));
         let is_replaced = reported.zip(state.group()).is_some_and(|(it, own)| it.supersedes(own));
-        let refusal = is_replaced
+        // Only a restored group can be admitted, unless the other Region is the restored one.
+        let has_no_ticket =
+            state.last_restore().is_none() && facts.is_some_and(|facts| !facts.awaits_receiver);
+        let refusal = (is_replaced || (is_refused && has_no_ticket))
             .then_some(LinkProblem::Replaced)
             .or(is_refused.then_some(LinkProblem::NotAdmitted));
         match state.standing_of(peer, facts) {

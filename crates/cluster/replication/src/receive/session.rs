@@ -352,7 +352,8 @@ impl<'a> ReceiverSession<'a> {
     fn verify_mandate(&self, message: Box<PlanMessage>) -> Message {
         let is_valid = match &*message {
             PlanMessage::Mandate(mandate) | PlanMessage::KnownMandate(mandate) => {
-                let (notary, state) = (self.site.notary(), self.site.local.state());
+                let notary = self.site.notary();
+                let state = self.site.local.state();
                 let is_vouched =
                     state.is_vouched(&mandate.signed.decision.terms, &mandate.operator);
                 notary.accepts(mandate) || (is_vouched && notary.is_genuine(&mandate.signed))
