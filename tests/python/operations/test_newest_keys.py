@@ -7,7 +7,7 @@ import pytest
 from kms_checks import key_state
 from own_deployment import eventually, meridian
 from own_regions import EU, US, WEST, error_of, linked
-from planned_regions import planned
+from planned_regions import enable, planned
 from processes import wait_until
 
 
@@ -65,6 +65,10 @@ def test_a_lagging_region_overwrites_nothing_in_an_admission(tmp_path, admin, he
         us.restore(backup)
         us.start(1)
         eu.start(1)
+        plan = eu.command("region", "admit", "--dry-run")
+        assert f"{WEST} has a newer copy of 2 keys" in plan
+        assert f"{US} lacks the primary of 1 key" in plan
+        assert "may lose" not in plan
         eu.command("region", "admit", "--yes", f"--operator={eu.files}/admin")
         for region in (eu, west):
             assert [region.primary(old), region.primary(new)] == [US, heir]
@@ -119,3 +123,22 @@ def test_a_takeover_keeps_a_scheduled_deletion(tmp_path):
             "PendingDeletion",
             "Enabled",
         ]
+
+
+def test_a_restored_standby_does_not_agree_to_end_the_plan(tmp_path):
+    with planned(tmp_path, plans=False) as cluster:
+        us, eu, west = cluster.regions
+        key_id = us.share_key(eu)
+        enable(us, EU, WEST)
+        cluster.await_rest(us)
+        us.kill(1)
+        set_period(eu, key_id, 100)
+        west.kill(1)
+        eu.kill(1)
+        meridian("node", "recover", eu.config(), "--yes")
+        eu.start(1)
+        us.start(1)
+        us.command("failover", "disable", fails="has agreed to the end of the plan")
+        west.start(1)
+        us.command("region", "admit", "--yes")
+        assert (us.primary(key_id), period(us, key_id)) == (EU, 100)

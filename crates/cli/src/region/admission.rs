@@ -7,14 +7,13 @@ use anyhow::{Result, bail, ensure};
 use meridian_admin::{Admission, ClusterSurvey, Signer};
 use meridian_api_types::admin::calls;
 use meridian_model::Region;
+use meridian_state::operator::key_records::KeyComparison;
 use meridian_system::SystemClock;
 use serde_json::json;
 
 use crate::connection::RegionConnection;
 use crate::output::{Confirmation, Console, Output};
-
-const KEY_SETS: &str = "Each multi-Region key keeps its newest copy and its primary Region. If the \
-                        backup lacks a primary key, a replica is promoted.\n";
+use crate::status::names;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
@@ -51,7 +50,8 @@ impl Arguments {
         if let Some(region) = &self.restored {
             super::require_available(&cluster, region)?;
         }
-        let plan = meridian_admin::plan_admissions(&cluster, self.restored.as_ref());
+        let keys = cluster.compare_key_sets().await;
+        let plan = meridian_admin::plan_admissions(&cluster, self.restored.as_ref(), keys.as_ref());
         let is_unfinished = cluster.statuses.values().any(|status| {
             status.identities.lacks_owner
                 || status.key_sets.orphans > 0
@@ -69,13 +69,10 @@ impl Arguments {
         }
         let mut text: String = plan.iter().map(|step| line(step, true)).collect();
         text.extend(cluster.compare_identities(None).as_ref().map(super::identities::describe));
-        text.extend(cluster.ranks_key_sets().then_some(KEY_SETS));
-        let successor = cluster.successor_of_identity_home();
-        let condition =
-            if cluster.unavailable.is_empty() { "" } else { ", if all admissions succeed" };
+        text.extend(keys.as_ref().map(describe_keys));
+        let successor = cluster.facts().successor_of_identity_home();
         text.extend(
-            successor
-                .map(|region| format!("{region} will be promoted to identity home{condition}.\n")),
+            successor.map(|region| format!("{region} will be promoted to identity home.\n")),
         );
         if self.dry_run {
             return Output::new(&plan, text + "Nothing was changed.\n");
@@ -134,6 +131,33 @@ async fn settle(
         let _ = writeln!(text, "To return its roles: meridian region fail-back --to {region}");
     }
     Ok(text)
+}
+
+fn describe_keys(comparison: &KeyComparison) -> String {
+    let KeyComparison { newest_in, may_lose, missing_primaries, unknown } = comparison;
+    let keys = |count: usize| if count == 1 { "1 key".to_owned() } else { format!("{count} keys") };
+    let mut text = "Each multi-Region key keeps its newest copy.\n".to_owned();
+    for (region, &count) in newest_in {
+        let _ = writeln!(text, "{region} has a newer copy of {}.", keys(count));
+    }
+    for (region, &count) in may_lose {
+        let _ = writeln!(
+            text,
+            "{region} may lose changes to {}; see `meridian region lost-changes` there afterwards.",
+            keys(count)
+        );
+    }
+    for (region, &count) in missing_primaries {
+        let _ = writeln!(
+            text,
+            "{region} lacks the primary of {}, so a replica has to be promoted.",
+            keys(count)
+        );
+    }
+    if !unknown.is_empty() {
+        let _ = writeln!(text, "The keys in {} could not be compared.", names(unknown));
+    }
+    text
 }
 
 fn line(step: &Admission, is_plan: bool) -> String {

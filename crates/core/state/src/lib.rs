@@ -8,6 +8,7 @@
 //!
 //! | layer | content |
 //! |---|---|
+//! | [`operator`] | decisions in admissions and promotions, which take several commands |
 //! | [`apply()`] | finds the rule of a command and commits its changes |
 //! | [`rules`] | decisions: what a command changes, or why it is refused |
 //! | [`draft`] | changes of one command |
@@ -17,6 +18,7 @@
 
 pub mod apply;
 pub mod draft;
+pub mod operator;
 pub mod quotas;
 pub mod records;
 pub mod rules;

@@ -7,6 +7,7 @@ use futures::future::join_all;
 use meridian_api_types::admin::RegionStatus;
 use meridian_api_types::admin::calls::{GetStatus, ListRegions};
 use meridian_model::Region;
+use meridian_state::operator::admission::Survey;
 use tokio::time::Instant;
 
 use crate::client::{AdminClient, ClientError};
@@ -52,6 +53,16 @@ impl ClusterSurvey {
             }
         }
         Ok(Self { client, entry, statuses, unavailable })
+    }
+
+    /// Returns the facts on which an admission decides.
+    #[must_use]
+    pub fn facts(&self) -> Survey<'_, RegionStatus> {
+        Survey {
+            entry: &self.entry,
+            regions: &self.statuses,
+            is_complete: self.unavailable.is_empty(),
+        }
     }
 
     /// Returns whether a Region accepts a new primary only with the signature of an operator.

@@ -86,7 +86,7 @@ impl FailingBack<'_> {
         if taken.identities && !self.dry_run {
             self.cluster.await_delivery(&region, HAND_OVER_TIME).await?;
             self.return_home(&region, last_page).await?;
-            if self.cluster.newest_identities().is_some() {
+            if self.cluster.facts().newest_identities().is_some() {
                 self.cluster.await_identity_home(self.to).await?;
             }
         }

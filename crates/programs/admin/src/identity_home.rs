@@ -52,33 +52,24 @@ pub enum HomeError {
     NotFollowed(Region),
 }
 
-pub(crate) fn record_of(status: &RegionStatus) -> Option<&Record> {
+fn record_of(status: &RegionStatus) -> Option<&Record> {
     status.identities.record.as_ref()
 }
 
 impl ClusterSurvey {
-    /// Returns the newest record, and a Region that has it. The owner's Region comes first.
-    pub(crate) fn newest_identities(&self) -> Option<(&Region, &Record)> {
-        self.identity_records().max_by_key(|(region, record)| {
-            (&record.rank, record.owner().region == **region, self.entry == **region)
-        })
-    }
-
-    fn identity_records(&self) -> impl Iterator<Item = (&Region, &Record)> {
-        self.statuses.iter().filter_map(|(region, status)| Some((region, record_of(status)?)))
-    }
-
     /// Compares all copies with the one that survives. That is the newest one, unless `promoted`
     /// requires signatures and so doesn't accept it. Returns `None` if no copy has a rank.
     #[must_use]
     pub fn compare_identities(&self, promoted: Option<&Region>) -> Option<IdentityComparison> {
-        let (holder, newest) = self.newest_identities()?;
+        let (holder, newest) = self.facts().newest_identities()?;
         let status = promoted.and_then(|region| self.statuses.get(region));
         let own = status.filter(|status| status.quorum.requires_signatures).and_then(record_of);
         let surviving = own.filter(|own| !own.trusts(holder, newest, false)).unwrap_or(newest);
 
-        let holders = self.identity_records().filter(|(_, record)| record.rank == newest.rank);
+        let holders =
+            self.facts().identity_records().filter(|(_, record)| record.rank == newest.rank);
         let losses = self
+            .facts()
             .identity_records()
             .map(|(region, record)| (region.clone(), record.changes_missing_from(surviving)));
         let unranked = self.statuses.values().filter(|status| record_of(status).is_none());
@@ -100,7 +91,7 @@ impl ClusterSurvey {
         to: &Region,
         signer: Option<Signer<'_>>,
     ) -> Result<Region, HomeError> {
-        let (_, record) = self.newest_identities().ok_or(HomeError::NoRecord)?;
+        let (_, record) = self.facts().newest_identities().ok_or(HomeError::NoRecord)?;
         let home = &record.owner().region;
         if home != to {
             let status = self.statuses.get(home).filter(|status| status.identities.accepts_changes);

@@ -1,10 +1,12 @@
-//! The last step of an admission: making sure that every key set has a primary.
+//! Key sets in an admission: comparing them first, and making sure that each ends with a primary.
 
 use std::collections::BTreeMap;
 
-use meridian_api_types::admin::calls::GetStatus;
+use meridian_api_types::admin::calls::{GetStatus, ListKeyRecords};
 use meridian_api_types::admin::{PromotedKeys, RegionStatus};
-use meridian_model::Region;
+use meridian_model::{KeyId, Region};
+use meridian_state::operator::key_records::KeyComparison;
+use meridian_state::records::ownership::Record;
 
 use crate::admission::{Admission, DELIVERY_TIME};
 use crate::client::ClientError;
@@ -32,10 +34,44 @@ pub enum KeySetError {
 }
 
 impl ClusterSurvey {
-    /// Returns whether key sets follow ownership records, so that the newest copies win.
-    #[must_use]
-    pub fn ranks_key_sets(&self) -> bool {
-        self.statuses.values().any(|status| status.key_sets.has_records)
+    /// Compares the Regions' copies of all key sets. Returns `None` if none has a record.
+    pub async fn compare_key_sets(&self) -> Option<KeyComparison> {
+        if !self.facts().ranks_key_sets() {
+            return None;
+        }
+        let unknown = self.unavailable.keys().cloned().collect();
+        let mut comparison = KeyComparison { unknown, ..KeyComparison::default() };
+        let mut sets: BTreeMap<KeyId, Vec<(Region, Record)>> = BTreeMap::new();
+        for (region, status) in &self.statuses {
+            let Some(records) = self.key_records(status).await else {
+                comparison.unknown.push(region.clone());
+                continue;
+            };
+            for (key_id, record) in records {
+                sets.entry(key_id).or_default().push((region.clone(), record));
+            }
+        }
+        for copies in sets.values() {
+            comparison.add(copies);
+        }
+        Some(comparison)
+    }
+
+    /// Returns `None` if the Region has no records, or stops answering.
+    async fn key_records(&self, status: &RegionStatus) -> Option<BTreeMap<KeyId, Record>> {
+        if !status.key_sets.has_records {
+            return None;
+        }
+        let mut records = BTreeMap::new();
+        loop {
+            let after = records.keys().next_back().copied();
+            records.extend(
+                self.client.call(Some(&status.region), ListKeyRecords { after }).await.ok()?,
+            );
+            if records.keys().next_back().copied() == after {
+                return Some(records);
+            }
+        }
     }
 
     /// Waits until the Regions have exchanged their key sets, and promotes the keys that a backup

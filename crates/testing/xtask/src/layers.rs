@@ -45,7 +45,18 @@ const CRATES: [(&str, Layers<'static>); 7] = [
             &["primitives"],
         ],
     ),
-    ("core/state", &[&["apply"], &["rules"], &["draft"], &["tables"], &["records"], &["quotas"]]),
+    (
+        "core/state",
+        &[
+            &["operator"],
+            &["apply"],
+            &["rules"],
+            &["draft"],
+            &["tables"],
+            &["records"],
+            &["quotas"],
+        ],
+    ),
     (
         "cluster/storage",
         &[

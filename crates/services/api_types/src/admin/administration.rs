@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use meridian_model::Region;
+use meridian_model::{KeyId, Region};
 use meridian_pki::SignedAction;
 use meridian_state::records::plans::Terms;
 use meridian_state::records::signed_promotions::OperatorSignature;
@@ -45,6 +45,11 @@ pub enum Administration {
     Simulate(Simulation),
     /// Lists the stored policies that the current validation rules would refuse.
     CheckPolicies,
+    /// Returns the next page of the key sets' ownership records.
+    ListKeyRecords {
+        /// Continues after this key ID.
+        after: Option<KeyId>,
+    },
     /// Promotes replicas of this Region to primaries, because the Region of their primary is lost.
     /// At most `PROMOTIONS_PER_COMMAND` per request.
     Promote {
@@ -181,6 +186,7 @@ impl Administration {
             Self::Status { .. }
             | Self::Simulate(_)
             | Self::CheckPolicies
+            | Self::ListKeyRecords { .. }
             | Self::SearchAudit(_)
             | Self::Quotas(ManageQuotas::List(_)) => true,
             Self::Promote { dry_run, .. } | Self::FailBack { dry_run, .. } => *dry_run,
@@ -196,6 +202,7 @@ impl Administration {
             Self::Status { .. } => "GetClusterStatus",
             Self::TransferLeader { .. } => "TransferLeader",
             Self::Simulate(_) => "SimulatePolicy",
+            Self::ListKeyRecords { .. } => "ListKeyRecords",
             Self::CheckPolicies => "CheckPolicies",
             Self::Promote { .. } => "PromoteReplicaKeys",
             Self::StoreSignedPromotion(_) => "ApproveForcedChanges",

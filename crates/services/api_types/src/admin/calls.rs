@@ -3,9 +3,10 @@
 //! JSON.
 
 use meridian_identity::VpcEndpoint;
-use meridian_model::Region;
 use meridian_model::nodes::Joining;
+use meridian_model::{KeyId, Region};
 use meridian_pki::SignedAction;
+use meridian_state::records::ownership::Record;
 use meridian_state::records::plans::Terms;
 use meridian_state::records::signed_promotions::OperatorSignature;
 use serde::de::DeserializeOwned;
@@ -125,6 +126,16 @@ admin_call!(Simulate => Simulated, |call| Request::Region(Administration::Simula
 #[derive(Clone, Copy, Debug)]
 pub struct CheckPolicies;
 admin_call!(CheckPolicies => PolicyCheck, |_| Request::Region(Administration::CheckPolicies));
+
+/// Returns the next page of the key sets' ownership records. The last page is empty.
+#[derive(Clone, Copy, Debug)]
+pub struct ListKeyRecords {
+    /// Continues after this key ID.
+    pub after: Option<KeyId>,
+}
+admin_call!(ListKeyRecords => Vec<(KeyId, Record)>, |ListKeyRecords { after }| {
+    Request::Region(Administration::ListKeyRecords { after })
+});
 
 /// Promotes one page of replicas to primaries.
 #[derive(Clone, Debug)]

@@ -19,6 +19,7 @@ mod passphrase;
 mod plans;
 mod policies;
 mod readiness;
+mod region_facts;
 mod request;
 mod response;
 mod status;

@@ -2,7 +2,8 @@
 
 use meridian_identity::VpcEndpoint;
 use meridian_model::nodes::Joining;
-use meridian_model::{Region, ServiceError};
+use meridian_model::{KeyId, Region, ServiceError};
+use meridian_state::records::ownership::Record;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::failover::{IdentityHome, PromotedPage, Removal};
@@ -35,6 +36,8 @@ pub enum Response {
     Simulated(Simulated),
     /// The result of a check of the stored policies.
     PolicyCheck(PolicyCheck),
+    /// One page of ownership records.
+    KeyRecords(Vec<(KeyId, Record)>),
     /// One page of a promotion.
     Promoted(PromotedPage),
     /// The number of signatures that were stored.
@@ -73,6 +76,7 @@ impl Response {
             Self::Leader(leader) => serde_json::to_vec(&leader),
             Self::Simulated(simulated) => serde_json::to_vec(&simulated),
             Self::PolicyCheck(check) => serde_json::to_vec(&check),
+            Self::KeyRecords(page) => serde_json::to_vec(&page),
             Self::Promoted(page) => serde_json::to_vec(&page),
             Self::StoredSignatures(count) => serde_json::to_vec(&count),
             Self::IdentityHome(home) => serde_json::to_vec(&home),

@@ -9,6 +9,7 @@ use meridian_api_types::admin::{
     Removal, Response,
 };
 use meridian_model::{ErrorCode, KeyId, KeyState, Region, ServiceError, Timestamp};
+use meridian_state::operator::promotion::Inquiry;
 use meridian_state::quotas::PROMOTIONS_PER_COMMAND;
 use meridian_state::records::command::Promote;
 use meridian_state::records::lost_changes::{LostChange, LostIdentityChange};
@@ -78,7 +79,7 @@ impl Admin {
     }
 
     /// Fetches the newest copies that any reachable Region has. Returns the Regions that may still
-    /// have newer ones. That always includes a primary, which may be making changes.
+    /// have newer ones.
     async fn fetch_newest_sets(
         &self,
         keys: &[KeyId],
@@ -88,40 +89,26 @@ impl Admin {
         if !before.has_set_records() || keys.is_empty() {
             return Ok(None);
         }
-        let sets = keys.iter().filter_map(|key_id| before.key(*key_id)?.multi_region.as_ref());
-        let primaries: BTreeSet<&Region> = sets.map(|set| &set.primary).collect();
+        let inquiry = Inquiry { before: &before };
         let links = self.links()?;
+        let mut asked = inquiry.regions_to_ask(keys);
         // A Region that is down delays only the first page.
-        let is_worth_asking = |region: &&Region| {
-            primaries.iter().any(|primary| primary != region)
-                && links
-                    .watch_outgoing(region)
-                    .is_some_and(|link| is_first_page || link.borrow().connected)
-        };
-        let asked: Vec<&Region> = before.other_regions().filter(is_worth_asking).collect();
+        asked.retain(|region| {
+            links
+                .watch_outgoing(region)
+                .is_some_and(|link| is_first_page || link.borrow().connected)
+        });
         if !asked.is_empty() {
             self.node.commit(Op::AskForKeySets(keys.to_vec())).await?;
         }
         for region in &asked {
             links.wake(region);
         }
-        let has_answered = |state: &RegionState, region: &Region| {
-            asked.contains(&region)
-                && state.has_report_after(region, before.cursor(region).last_sent)
-        };
-        let waits_for = |state: &RegionState, region: &Region| {
-            let sends_material = |key_id: &KeyId| {
-                state.expects_newer_set(*key_id)
-                    && state.newer_sets_in(*key_id).any(|ahead| ahead == region)
-            };
-            !has_answered(state, region) || keys.iter().any(sends_material)
-        };
-        let state = self.await_regions(&asked, waits_for).await?;
-        let unknown = state
-            .other_regions()
-            .filter(|region| primaries.contains(region) || !has_answered(&state, region));
-        let ahead = keys.iter().flat_map(|key_id| state.newer_sets_in(*key_id));
-        Ok(Some(unknown.chain(ahead).cloned().collect()))
+        let state = self
+            .await_regions(&asked, |state, region| inquiry.awaits_sets(state, keys, region))
+            .await?;
+        let may_have_newer = inquiry.conclude_sets(&state, keys, &asked);
+        Ok(Some(may_have_newer.map_err(|obstacle| invalid(obstacle.to_string()))?))
     }
 
     /// Waits for Regions as long as their links make progress. Only a silent one is given up on.

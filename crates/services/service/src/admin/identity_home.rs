@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use meridian_api_types::admin::{IdentityHome, IdentityStatus, Response, SignedRoles};
 use meridian_model::{ErrorCode, Region, ServiceError, Timestamp};
+use meridian_state::operator::promotion::Inquiry;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::plans::Move;
 use meridian_state::records::recovery::SAFEGUARD_FORMAT;
@@ -25,58 +26,42 @@ impl Admin {
     /// Makes this Region the identity home by force.
     pub(super) async fn promote_identities(&self) -> Result<Response, Rejected> {
         self.require_newest_data(Role::IdentityHome).await?;
-        let may_have_newer = self.fetch_newest_identities().await?;
-        let state = self.node.state();
+        let before = self.node.state();
+        let inquiry = Inquiry { before: &before };
+        let state = self.fetch_newest_identities(inquiry).await?;
+        let may_have_newer = inquiry
+            .conclude_identities(&state)
+            .map_err(|obstacle| invalid(obstacle.to_string()))?;
         require_identities(&state)?;
         let home = state.region().clone();
-        let is_configured_home = state.identities().is_home(&home) && state.forced_home().is_none();
-        if is_configured_home && !state.all_read_records() && !may_have_newer.is_empty() {
-            return Err(invalid(format!(
-                "{home} is configured as the identity home, and a promotion would change nothing. \
-                 Check its links to the other Regions with `meridian status`."
-            ))
-            .into());
-        }
         self.node.commit(Op::MoveIdentityHome { to: home.clone() }).await?;
         Ok(Response::IdentityHome(IdentityHome { home, may_have_newer }))
     }
 
-    /// Fetches the newest copy that any reachable Region has. Returns the Regions that may still
-    /// have a newer one, because they didn't answer or aren't trusted.
-    async fn fetch_newest_identities(&self) -> Result<Vec<Region>, Rejected> {
-        let before = self.node.state();
+    /// Waits for the newest copy that any reachable Region has.
+    async fn fetch_newest_identities(
+        &self,
+        inquiry: Inquiry<'_>,
+    ) -> Result<Arc<RegionState>, Rejected> {
+        let before = inquiry.before;
         if before.format() < OWNERSHIP_FORMAT || before.other_regions().next().is_none() {
-            return Ok(before.other_regions().cloned().collect());
+            return Ok(self.node.state());
         }
         let links = self.links()?;
         self.node.commit(Op::AskForIdentityReports).await?;
         before.other_regions().for_each(|region| links.wake(region));
 
-        let has_answered = |state: &RegionState, region: &Region| {
-            state.has_report_after(region, before.cursor(region).last_sent)
-        };
         let is_lost_home = |region: &Region| {
             let is_connected = links.watch_outgoing(region).is_some_and(|to| to.borrow().connected);
             before.identities().is_home(region) && !is_connected
         };
         let all_have_answered = |state: &RegionState| {
-            state.other_regions().all(|region| has_answered(state, region) || is_lost_home(region))
+            state
+                .other_regions()
+                .all(|region| inquiry.has_answered(state, region) || is_lost_home(region))
         };
         self.await_state(all_have_answered).await;
-
-        let sender = |state: &RegionState| {
-            let mut reachable = state.other_regions().filter(|region| has_answered(state, region));
-            reachable.find(|region| state.expects_identities_from(region)).cloned()
-        };
-        let state = self.await_state(|state| sender(state).is_none()).await;
-        if let Some(region) = sender(&state) {
-            let message = format!("Newer identities are still arriving from {region}. Try again.");
-            return Err(invalid(message).into());
-        }
-        let may_have_newer = |region: &&Region| {
-            !has_answered(&state, region) || state.newer_identities_in(region).is_some()
-        };
-        Ok(state.other_regions().filter(may_have_newer).cloned().collect())
+        Ok(self.await_state(|state| inquiry.identity_sender(state).is_none()).await)
     }
 
     /// Returns the first state that `is_done` accepts, or the current one after [`FETCH_TIME`].

@@ -37,6 +37,7 @@ use meridian_audit::{JsonText, UserIdentity};
 use meridian_consensus::{Effects, TransferError};
 use meridian_model::{ErrorCode, NodeId, NodeName, Region, ServiceError};
 use meridian_state::Op;
+use meridian_state::operator::key_records;
 use meridian_state::records::quorum::QuorumChange;
 pub use monitor::Monitor;
 pub use operator_event::OperatorEvent;
@@ -266,6 +267,7 @@ impl Admin {
             | Administration::SearchAudit(_)
             | Administration::Simulate(_)
             | Administration::CheckPolicies
+            | Administration::ListKeyRecords { .. }
             | Administration::Relay { .. } => {
                 self.read_status(request).await.map_err(Rejected::from)
             }
@@ -300,6 +302,9 @@ impl Admin {
         match request {
             Administration::Status { key_set: Some(key_id) } => {
                 Ok(Response::KeySet(Box::new(self.key_set_status(key_id)?)))
+            }
+            Administration::ListKeyRecords { after } => {
+                Ok(Response::KeyRecords(key_records::page(&self.node.state(), *after)))
             }
             _ => Err(no_leader()),
         }

@@ -107,6 +107,7 @@ impl Admin {
         match request {
             // The last two have no effect without a valid signature, where one is required.
             Administration::Status { .. }
+            | Administration::ListKeyRecords { .. }
             | Administration::Promote { dry_run: true, .. }
             | Administration::Promote { keys: PromotedKeys::Orphans, .. }
             | Administration::StoreSignedPromotion(_)

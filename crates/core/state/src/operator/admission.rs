@@ -1,0 +1,150 @@
+//! Which Regions admit a restored Region, in which order, and what has to be promoted.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use meridian_model::Region;
+
+use crate::records::ownership::Record;
+
+/// What an admission needs to know about a Region.
+pub trait RegionFacts {
+    /// Returns whether the Region has ever been restored.
+    fn was_restored(&self) -> bool;
+    /// Returns the Regions whose shared data it has been waiting for since then.
+    fn awaited(&self) -> BTreeSet<&Region>;
+    /// Returns the Regions that refuse its link until an operator admits it.
+    fn refused_by(&self) -> BTreeSet<&Region>;
+    /// Returns whether promotions need an operator's signature.
+    fn requires_signatures(&self) -> bool;
+    /// Returns whether its key sets follow ownership records.
+    fn has_set_records(&self) -> bool;
+    /// Returns the number of its replicas whose primary is in that Region.
+    fn replicas_of(&self, primary: &Region) -> usize;
+    /// Returns the identity home that it follows.
+    fn identity_home(&self) -> Option<&Region>;
+    /// Returns the record of its identities.
+    fn identity_record(&self) -> Option<&Record>;
+    /// Returns whether it has ever received the cluster's identities.
+    fn has_identities(&self) -> bool;
+    /// Returns whether it accepts changes to identities now.
+    fn owns_identities(&self) -> bool;
+}
+
+/// The Regions that have answered an operator.
+#[derive(Debug)]
+pub struct Survey<'a, R> {
+    /// The Region that the operator is connected to. It wins ties.
+    pub entry: &'a Region,
+    /// Their answers.
+    pub regions: &'a BTreeMap<Region, R>,
+    /// False if a Region hasn't answered. It may have the newest data.
+    pub is_complete: bool,
+}
+
+/// One admission.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Step<'a> {
+    /// The Region that admits.
+    pub region: &'a Region,
+    /// The restored Region.
+    pub restored: &'a Region,
+}
+
+/// What a Region promotes before it admits a restored one. Copies without records can't be
+/// compared, so those in a Region that wasn't restored are taken to be newer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LegacyPromotion {
+    /// The number of keys.
+    pub keys: usize,
+    /// True for the identities.
+    pub identities: bool,
+}
+
+impl<'a, R: RegionFacts> Survey<'a, R> {
+    /// Returns the missing admissions. Regions with current data go first.
+    #[must_use]
+    pub fn steps(&self) -> Vec<Step<'a>> {
+        let mut steps = Vec::new();
+        for (restored, facts) in self.regions.iter().filter(|(_, facts)| facts.was_restored()) {
+            // A Region that is waiting for this one's data accepts it without an operator.
+            let is_waiting = |peer: &Region| {
+                self.regions.get(peer).is_none_or(|theirs| theirs.awaited().contains(restored))
+            };
+            let mut admitting = facts.awaited();
+            admitting.extend(facts.refused_by().into_iter().filter(|peer| !is_waiting(peer)));
+            steps.extend(admitting.into_iter().map(|region| Step { region, restored }));
+        }
+        steps.sort_by_key(|step| (!self.is_admitted(step.region), step.region != self.entry));
+        steps
+    }
+
+    /// Returns whether `region` has answered, and has the shared data of all others.
+    #[must_use]
+    pub fn is_admitted(&self, region: &Region) -> bool {
+        self.regions.get(region).is_some_and(|facts| facts.awaited().is_empty())
+    }
+
+    /// Returns whether key sets follow ownership records, so that the newest copies win.
+    #[must_use]
+    pub fn ranks_key_sets(&self) -> bool {
+        self.regions.values().any(R::has_set_records)
+    }
+
+    /// Returns what `admitting` has to promote before it admits `restored`.
+    #[must_use]
+    pub fn legacy_promotion(&self, admitting: &R, restored: &Region) -> LegacyPromotion {
+        let is_outdated = admitting.awaited().contains(restored);
+        let compares_keys = admitting.has_set_records() || (is_outdated && self.ranks_key_sets());
+        LegacyPromotion {
+            keys: if compares_keys { 0 } else { admitting.replicas_of(restored) },
+            identities: admitting.identity_home() == Some(restored)
+                && admitting.identity_record().is_none()
+                && admitting.has_identities()
+                && !is_outdated,
+        }
+    }
+
+    /// Returns each Region's identity record.
+    pub fn identity_records(&self) -> impl Iterator<Item = (&'a Region, &'a Record)> + use<'a, R> {
+        self.regions.iter().filter_map(|(region, facts)| Some((region, facts.identity_record()?)))
+    }
+
+    /// Returns the newest identity record and a Region that has it, preferably its owner.
+    #[must_use]
+    pub fn newest_identities(&self) -> Option<(&'a Region, &'a Record)> {
+        self.identity_records().max_by_key(|(region, record)| {
+            (&record.rank, record.owner().region == **region, self.entry == *region)
+        })
+    }
+
+    /// Returns the Region whose identities an admission has to promote. Normally there is none,
+    /// because Regions fetch the newest copy themselves. But a Region that requires signatures
+    /// accepts no copy that an operator hasn't vouched for.
+    #[must_use]
+    pub fn successor_of_identity_home(&self) -> Option<&'a Region> {
+        let (holder, newest) = self.newest_identities()?;
+        let (home, facts) = self.regions.get_key_value(&newest.owner().region)?;
+        let is_stuck = facts.requires_signatures()
+            && facts.was_restored()
+            && !facts.owns_identities()
+            && home != holder
+            && !facts.identity_record().is_some_and(|own| own.trusts(holder, newest, false));
+        // Its backup is from before the identities returned to a former home.
+        let distrusts_home = |other: &R| {
+            other.requires_signatures()
+                && other.identity_record().is_some_and(|own| !own.trusts(home, newest, true))
+        };
+        let is_needed = is_stuck || self.regions.values().any(distrusts_home);
+        (is_needed && self.is_complete).then_some(holder)
+    }
+
+    /// After all steps, returns the Region whose identities are promoted. The operator must have
+    /// seen that Region in the plan.
+    #[must_use]
+    pub fn confirmed_successor(&self, planned: &Survey<'_, R>) -> Option<&'a Region> {
+        let (_, newest) = self.newest_identities()?;
+        let successor = self.successor_of_identity_home()?;
+        let is_planned = planned.successor_of_identity_home() == Some(successor);
+        (is_planned && self.is_admitted(&newest.owner().region)).then_some(successor)
+    }
+}

@@ -1,0 +1,51 @@
+//! Reads what an admission needs from a Region's status.
+
+use std::collections::BTreeSet;
+
+use meridian_model::Region;
+use meridian_state::operator::admission::RegionFacts;
+use meridian_state::records::ownership::Record;
+
+use crate::admin::RegionStatus;
+
+impl RegionFacts for RegionStatus {
+    fn was_restored(&self) -> bool {
+        self.recovery.ticket.is_some()
+    }
+
+    fn awaited(&self) -> BTreeSet<&Region> {
+        self.recovery.awaited.iter().collect()
+    }
+
+    fn refused_by(&self) -> BTreeSet<&Region> {
+        self.links.iter().filter(|link| link.needs_admission).map(|link| &link.peer).collect()
+    }
+
+    fn requires_signatures(&self) -> bool {
+        self.quorum.requires_signatures
+    }
+
+    fn has_set_records(&self) -> bool {
+        self.key_sets.has_records
+    }
+
+    fn replicas_of(&self, primary: &Region) -> usize {
+        self.replicas_of.get(primary).copied().unwrap_or_default()
+    }
+
+    fn identity_home(&self) -> Option<&Region> {
+        self.identity_home.as_ref()
+    }
+
+    fn identity_record(&self) -> Option<&Record> {
+        self.identities.record.as_ref()
+    }
+
+    fn has_identities(&self) -> bool {
+        !self.identities.is_missing
+    }
+
+    fn owns_identities(&self) -> bool {
+        self.identities.accepts_changes
+    }
+}
