@@ -12,7 +12,7 @@
 //! | layer | contents |
 //! |---|---|
 //! | `group` | the Raft group: start, proposals, reads, forwarding, membership |
-//! | `clock`, `transport` | the time of the Region and [`freshness`]; listeners and calls of peers |
+//! | `clock`, `transport` | uptime and [`freshness`]; listeners and calls of peers |
 //! | `proto`, `timing` | generated messages, time limits |
 //!
 //! Using a [`Group`] requires no types of openraft, rustls or tonic's generated code.
@@ -33,7 +33,6 @@ mod proto {
 }
 
 pub use clock::freshness;
-pub use clock::region_clock::RegionClock;
 pub use group::barrier::Unavailable;
 pub use group::discovery::{PeerData, probe};
 pub use group::forward::{Effects, ForwardError, ForwardHandler};

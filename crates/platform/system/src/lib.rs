@@ -1,6 +1,7 @@
 //! The machine on which a process runs.
 //!
-//! `clock` reads its time, and `time_text` has dates and durations as people write them.
+//! `clock` reads its time, and `region_clock` corrects that by the other nodes of its Region.
+//! `time_text` has dates and durations as people write them.
 //! `private_files` has files and folders that only their owner can read, and `temporary_folder`
 //! such a folder that is removed again. `text_file` reads the files that people write, and
 //! `error_text` formats errors for them. `dns` resolves host names and connects to them.
@@ -14,10 +15,12 @@ pub mod fault_gate;
 pub mod metrics;
 pub mod private_files;
 mod rate_limit;
+mod region_clock;
 mod temporary_folder;
 pub mod text_file;
 pub mod time_text;
 
 pub use clock::SystemClock;
 pub use rate_limit::RateLimit;
+pub use region_clock::RegionClock;
 pub use temporary_folder::{TemporaryFolder, TemporaryFolderError};

@@ -1,8 +1,7 @@
 //! `cargo simulate`: the simulations, with any number of seeds.
 //!
-//! The simulation of the protocol between Regions is a test of `testkit`, that of a careless
-//! operator a test of `state`, and that of one Raft group a test of `consensus`. `cargo verify`
-//! runs all three.
+//! The crate `simulation` simulates the protocol between Regions, and a test in `consensus`
+//! simulates one Raft group. `cargo verify` runs both.
 //!
 //! This task chooses the seeds and builds the tests with optimizations. Overflow checks, and the
 //! debug assertions of our own crates, stay enabled.
@@ -51,16 +50,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     }
     let mut cargo = command::cargo();
     cargo
-        .args([
-            "test",
-            "--quiet",
-            "--package",
-            "meridian-testkit",
-            "--no-default-features",
-            "--test",
-            "simulation",
-        ])
-        .args(["--package", "meridian-state", "--test", "careless"])
+        .args(["test", "--quiet", "--package", "meridian-simulation", "--test", "regions"])
         .args(["--package", "meridian-consensus", "--test", "group_simulation"])
         // This package has no such test, so nothing of it is built. But Cargo then selects the same
         // features of shared dependencies as in other builds.
@@ -99,7 +89,7 @@ const OPTIMIZED: [&str; 11] = [
     "meridian-model",
     "meridian-crypto",
     "meridian-state",
-    "meridian-testkit",
+    "meridian-simulation",
     "imbl",
     "postcard",
     "serde_core",

@@ -9,12 +9,12 @@ use meridian_model::{NodeId, NodeName, Timestamp};
 use meridian_state::RegionState;
 use meridian_storage::raft_types::TypeConfig;
 use meridian_storage::{SpaceLevel, StateMachine, StorageHandle};
+use meridian_system::RegionClock;
 use openraft::async_runtime::WatchReceiver;
 use openraft::{Instant as _, Raft};
 use tokio::time::Instant;
 
 use crate::clock::freshness::Freshness;
-use crate::clock::region_clock::RegionClock;
 use crate::clock::uptime::Suspensions;
 use crate::group::acknowledgements::AcknowledgedEntries;
 use crate::group::discovery::Discovery;

@@ -24,7 +24,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 impl Group {
     /// Returns the clock of the Region.
     #[must_use]
-    pub fn clock(&self) -> crate::RegionClock {
+    pub fn clock(&self) -> meridian_system::RegionClock {
         self.core().clock.clone()
     }
 

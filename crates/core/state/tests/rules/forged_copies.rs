@@ -39,12 +39,14 @@ fn forged(known: &SetCopy, record: Record) -> Message {
 }
 
 fn reference(world: &World, number: u8) -> MaterialReference {
-    let (account, key_id) = (world.key(US).account, world.key_id);
+    let account = world.key(US).account;
+    let key_id = world.key_id;
     MaterialReference { account, key_id, material_id: material(number).id, epoch: 1 }
 }
 
 fn attempts(world: &World) -> Vec<Message> {
-    let (known, key_id) = (copy(world, US), world.key_id);
+    let known = copy(world, US);
+    let key_id = world.key_id;
     let record = &known.record;
     let claims = [
         record.clone(),
@@ -67,7 +69,8 @@ fn attempts(world: &World) -> Vec<Message> {
 /// Sends every pair of attempts to each honest Region. Returns whether `is_harmed` ever holds.
 fn succeeds(world: &mut World, is_harmed: fn(&World, &str) -> bool) -> bool {
     world.cut(ATTACKER);
-    let (start, attempts) = (world.regions.clone(), attempts(world));
+    let start = world.regions.clone();
+    let attempts = attempts(world);
     let mut pairs =
         attempts.iter().flat_map(|first| attempts.iter().map(move |second| [first, second]));
     pairs.any(|pair| {
@@ -140,7 +143,8 @@ fn a_member_cannot_use_up_the_generations() {
 #[test]
 fn a_replica_cannot_slip_in_other_bytes_for_the_next_version() {
     let mut world = World::with_set(&[US, EU, ATTACKER]);
-    let (reference, from) = (reference(&world, 2), region(ATTACKER));
+    let reference = reference(&world, 2);
+    let from = region(ATTACKER);
     for to in [US, EU] {
         let sequence = world.state(to).cursor(&from).last_applied + 1;
         let message = Delivered::Material { reference, sealed: material(99).sealed };

@@ -18,11 +18,11 @@ use crate::{command, image, simulate, tools, workspace};
 // Filters of nextest.
 const PROCESSES: &str = "(package(=meridian) + package(=meridian-chaos)) & kind(test)";
 const UPGRADE: &str = "test(=a_region_of_two_versions)";
-const SIMULATION: &str =
-    "(binary_id(=meridian-testkit::simulation) + binary_id(=meridian-state::careless))";
+const SIMULATION: &str = "package(=meridian-simulation)";
 const RAFT_SIMULATION: &str = "binary_id(=meridian-consensus::group_simulation)";
 const SEARCHES: &str = "package(=meridian-protocol-model)";
-const LARGEST_SEARCHES: &str = "package(=meridian-protocol-model) & test(/largest::/)";
+const LARGEST_SEARCHES: &str =
+    "(package(=meridian-protocol-model) + package(=meridian-simulation)) & test(/largest::/)";
 
 // Profiles in .config/nextest.toml.
 const WITH_DEADLINES: &str = "default";
@@ -52,7 +52,7 @@ pub(super) fn simulation(tier: Tier, findings: &mut Findings) -> Result<Ending> 
         Tier::Standard | Tier::Extended => "300",
         Tier::Long => "2000",
     };
-    run_seeds(SIMULATION, seeds, findings)
+    run_seeds(&format!("{SIMULATION} - ({LARGEST_SEARCHES})"), seeds, findings)
 }
 
 /// A seed of this simulation takes much longer, so CI runs fewer of them.

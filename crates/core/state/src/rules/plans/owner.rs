@@ -99,7 +99,9 @@ fn disable(
 
 /// Sends the offer behind all changes to the roles. (model: `offer`)
 fn offer(draft: &mut Draft<'_>, own: &OwnPlan, pairing: u64) -> Result<(), ServiceError> {
-    let (state, standby, serial) = (draft.state, &own.plan.terms.standby, own.plan.serial);
+    let state = draft.state;
+    let standby = &own.plan.terms.standby;
+    let serial = own.plan.serial;
     let has_unsent_sets = state.has_set_records() && state.resync(standby).is_some();
     if pairing != own.next_offer() || has_unsent_sets || state.is_handing_over() {
         return Err(overtaken());

@@ -22,7 +22,9 @@ use crate::tables::region_state::RegionState;
 use crate::tables::sums;
 
 /// Keys that one command promotes. Requests of clients wait for it.
-const PAGE_KEYS: usize = 100;
+const PAGE_KEYS: usize = 500;
+/// The same under the legacy rules, whose logs must replay unchanged.
+const LEGACY_PAGE_KEYS: usize = 100;
 /// Keys that one command reads.
 const PAGE_READS: usize = 5_000;
 /// Stands for the operator in the audit records of promotions.
@@ -136,7 +138,6 @@ pub(super) fn unsettle(draft: &mut Draft<'_>, owner: &Region, role: Role) {
 }
 
 /// Excludes the roles that the command has moved, because their state arrives in later messages.
-/// (model: `note_moves`)
 pub(crate) fn note_moves(draft: &mut Draft<'_>) {
     let state = draft.state;
     if state.watches().next().is_none() {
@@ -203,12 +204,13 @@ fn take_over_page(draft: &mut Draft<'_>, owner: &Region) {
     else {
         return;
     };
+    let page_keys = if state.has_set_records() { PAGE_KEYS } else { LEGACY_PAGE_KEYS };
     let mut promoted = 0;
     for (key, reads) in state.keys_after(*after).zip(1..) {
         if key.multi_region.as_ref().is_some_and(|set| set.primary == *owner) {
             promoted += usize::from(take_over_key(draft, key.key_id));
         }
-        if promoted == PAGE_KEYS || reads == PAGE_READS {
+        if promoted == page_keys || reads == PAGE_READS {
             let phase = WatchPhase::TakingOver(Some(key.key_id));
             return put(draft, Watch { phase, ..watch.clone() });
         }

@@ -1,18 +1,19 @@
 //! The rows of a key in one Region, and what a single command may do to its material and state.
 //!
-//! - Material disappears only with its key, at the end of a countdown.
+//! - Material disappears only with its key, at the end of a countdown. Imported material also
+//!   disappears when it is deleted or expires, or is withdrawn before it has encrypted here.
 //! - Only a user enables a key, schedules its deletion or cancels that. The exception is a primary
 //!   that waits for its replicas: after any restore, it may be disabled and list the deletion.
 //!   So may a replica when the Region of its primary says that it has no key.
 //! - Such a primary must do so if it gives up a replica in a Region where no user ever deleted one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use meridian_model::time::days;
-use meridian_model::{KeyId, KeyMaterialId, KeyState, Region, Timestamp};
+use meridian_model::{KeyId, KeyMaterialId, KeyState, OriginType, Region, Timestamp};
 use meridian_state::records::key_sets::SetMessage;
-use meridian_state::records::keys::KeyRecord;
+use meridian_state::records::keys::{KeyRecord, ReplicaStatus, Rotated};
 use meridian_state::records::lost_changes::LostChangeKind;
 use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::{Command, MultiRegion, Op, RegionState};
@@ -25,16 +26,27 @@ pub(crate) struct Rows {
     pub(crate) period: Option<u32>,
     pub(crate) pending: Option<KeyMaterialId>,
     pub(crate) materials: Vec<KeyMaterialId>,
+    pub(crate) on_demand: u32,
+    pub(crate) rotations: Vec<(KeyMaterialId, Rotated)>,
+    expiries: Vec<(KeyMaterialId, Timestamp)>,
     pub(crate) has_switched: bool,
 }
 
 impl Rows {
     pub(crate) fn of(state: &RegionState, key_id: KeyId) -> Option<Self> {
+        let versions = || state.versions_of(key_id);
         Some(Self {
             key: Arc::clone(state.key(key_id)?),
             period: state.rotation(key_id).and_then(|row| Some(row.automatic?.period_days)),
             pending: state.pending_version(key_id),
             materials: state.materials_of(key_id).map(|row| row.material_id).collect(),
+            on_demand: state.rotation(key_id).map_or(0, |row| row.on_demand),
+            rotations: versions()
+                .filter_map(|row| Some((row.material_id, row.rotation?)))
+                .collect(),
+            expiries: versions()
+                .filter_map(|row| Some((row.material_id, row.import.as_ref()?.valid_to?)))
+                .collect(),
             has_switched: state.has_set_records(),
         })
     }
@@ -44,7 +56,16 @@ impl Rows {
     }
 
     pub(crate) fn is_complete(&self) -> bool {
-        self.key.state != KeyState::Creating
+        self.key.state != KeyState::Creating && self.set().missing_materials.is_empty()
+    }
+
+    pub(crate) fn is_imported(&self) -> bool {
+        self.key.origin == OriginType::External
+    }
+
+    /// Returns the version with which this key can encrypt now.
+    pub(crate) fn encrypting(&self) -> Option<KeyMaterialId> {
+        self.key.current_material.filter(|id| self.is_usable() && self.materials.contains(id))
     }
 
     fn is_usable(&self) -> bool {
@@ -60,6 +81,8 @@ impl Rows {
 pub(crate) struct Transition<'a> {
     pub(crate) region: &'a Region,
     pub(crate) command: &'a Command,
+    /// The Region's time.
+    pub(crate) now: Timestamp,
     pub(crate) before: &'a Rows,
     pub(crate) after: Option<&'a Rows>,
     pub(crate) listed: Vec<LostChangeKind>,
@@ -83,14 +106,35 @@ impl Transition<'_> {
         self.after.is_some_and(|after| after.set().primary == *self.region)
     }
 
-    pub(crate) fn check_material(&self, is_strict: bool) -> Result<(), String> {
+    fn may_remove_import(&self, id: KeyMaterialId, used: &BTreeSet<KeyMaterialId>) -> bool {
+        let has_expired =
+            self.before.expiries.iter().any(|(version, end)| *version == id && *end <= self.now);
+        match self.command.op {
+            Op::DeleteImportedMaterial { material_id, .. } => material_id == Some(id),
+            Op::Tick => has_expired,
+            _ => {
+                self.before.is_imported() && self.before.pending == Some(id) && !used.contains(&id)
+            }
+        }
+    }
+
+    /// `used` has the versions that have encrypted in this Region.
+    pub(crate) fn check_material(
+        &self,
+        is_strict: bool,
+        used: &BTreeSet<KeyMaterialId>,
+    ) -> Result<(), String> {
         let before = self.before;
-        if self.after.is_none() && before.due().is_some_and(|due| due <= self.command.at) {
+        if self.after.is_none() && before.due().is_some_and(|due| due <= self.now) {
             return Ok(());
         }
         let is_kept = |id| self.after.is_some_and(|after| after.materials.contains(id));
         let is_protected = |id| is_strict || (before.is_complete() && before.pending != Some(id));
-        match before.materials.iter().find(|id| !is_kept(id) && is_protected(**id)) {
+        match before
+            .materials
+            .iter()
+            .find(|id| !is_kept(id) && is_protected(**id) && !self.may_remove_import(**id, used))
+        {
             Some(id) => Err(format!("destroys the material {id}")),
             None => Ok(()),
         }
@@ -99,20 +143,29 @@ impl Transition<'_> {
     pub(crate) fn check_state(
         &self,
         was_deleted: &BTreeMap<Region, bool>,
+        has_key: impl Fn(&Region) -> bool,
         has_seen_restore: bool,
     ) -> Result<(), String> {
-        let (before, Some(after)) = (self.before, self.after) else { return Ok(()) };
-        if let Op::EnableKey(_) | Op::ScheduleKeyDeletion { .. } | Op::CancelKeyDeletion(_) =
-            self.command.op
+        let before = self.before;
+        let Some(after) = self.after else { return Ok(()) };
+        if let Op::EnableKey(_)
+        | Op::ImportMaterial(_)
+        | Op::ScheduleKeyDeletion { .. }
+        | Op::CancelKeyDeletion(_) = self.command.op
         {
             return Ok(());
         }
-        let (from, to) = (before.key.state, after.key.state);
+        let from = before.key.state;
+        let to = after.key.state;
         let was_waiting = from == KeyState::PendingReplicaDeletion && self.ends_as_primary();
         let is_cancelled = before.key.deletion.is_some() && after.key.deletion.is_none();
         let is_listed = self.listed.iter().any(|loss| matches!(loss, LostChangeKind::Deletion(_)));
         let is_given_up = |region: &Region| {
+            // A replica may be created just after its Region has said that it has none.
+            let is_new =
+                before.set().replicas[region] == ReplicaStatus::Reserved && has_key(region);
             was_deleted.get(region) == Some(&false)
+                && !is_new
                 && (after.due().is_some() || !after.set().replicas.contains_key(region))
         };
         let earliest = before.due().unwrap_or_else(|| self.command.at.plus(days(WINDOW_DAYS)));

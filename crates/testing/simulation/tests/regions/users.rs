@@ -14,7 +14,7 @@ use meridian_state::records::identity_changes::NewAccessKey;
 use meridian_state::records::recovery::Repetition;
 use meridian_state::{IdentityChange, Op};
 
-use crate::world::{World, choose};
+use crate::world::{Feature, World, choose};
 
 const DOMAIN_KEY: DomainKeyId = DomainKeyId([1; 16]);
 
@@ -24,6 +24,15 @@ pub(crate) fn account() -> AccountId {
 
 pub(crate) fn secret() -> SealedSecret {
     SealedSecret { domain_key_id: DOMAIN_KEY, nonce: [2; 12], ciphertext: vec![3] }
+}
+
+/// The state machine never opens key material, so its bytes only have to be recognizable.
+pub(crate) fn material(id: KeyMaterialId) -> NewMaterial {
+    let ciphertext = id.as_bytes().to_vec();
+    NewMaterial {
+        id,
+        sealed: SealedMaterial { domain_key_id: DOMAIN_KEY, nonce: [2; 12], ciphertext },
+    }
 }
 
 impl World {
@@ -44,7 +53,7 @@ impl World {
                     Op::TrimOutbox { to, through: u64::MAX },
                 );
             }
-            _ if self.keys.len() < 3 => self.create_key(at),
+            _ if self.keys.len() < 3 => self.create_any_key(at, seed),
             _ => {}
         }
     }
@@ -59,16 +68,20 @@ impl World {
     }
 
     pub(crate) fn rotate(&mut self, at: usize, key_id: KeyId) {
-        let material = Some(self.new_material());
-        let rotate = RotateKey { key_id, kind: RotationType::OnDemand, material };
-        self.request(at, &format!("rotates {key_id}"), Op::RotateKey(rotate));
+        let op = self.rotation(key_id, RotationType::OnDemand);
+        self.propose(at, format!("rotates {key_id}"), op);
+    }
+
+    pub(crate) fn rotation(&mut self, key_id: KeyId, kind: RotationType) -> Op {
+        let material = (!self.imported.contains(&key_id)).then(|| self.new_material());
+        Op::RotateKey(RotateKey { key_id, kind, material })
     }
 
     pub(crate) fn hand_over(&mut self, at: usize, key_id: KeyId, to: usize) {
         let region = self.region(to);
         let what = format!("hands {key_id} to {region}");
         let update = UpdatePrimaryRegion { key_id, region, request: Vec::new() };
-        self.request(at, &what, Op::UpdatePrimaryRegion(update));
+        self.propose(at, what, Op::UpdatePrimaryRegion(update));
     }
 
     pub(crate) fn replicate(&mut self, at: usize, key_id: KeyId, to: usize) {
@@ -82,37 +95,56 @@ impl World {
             key_id,
             region: self.region(to),
             created_at: self.now,
-            description: String::new(),
-            policy: None,
-            tags: BTreeMap::new(),
+            description: self.region(to).to_string(),
+            policy: Some(self.region(to).to_string()),
+            tags: BTreeMap::from([(self.region(to).to_string(), String::new())]),
         };
         let what = format!("replicates {key_id} to {}", reserve.region);
-        self.request(at, &what, Op::ReserveReplica(reserve));
+        self.propose(at, what, Op::ReserveReplica(reserve));
     }
 
-    fn new_material(&mut self) -> NewMaterial {
-        let number = self.new_id();
-        let sealed =
-            SealedMaterial { domain_key_id: DOMAIN_KEY, nonce: [2; 12], ciphertext: vec![number] };
-        NewMaterial { id: KeyMaterialId::from_bytes([number; 32]), sealed }
+    fn new_bytes<const N: usize>(&mut self) -> [u8; N] {
+        let mut bytes = [0; N];
+        bytes[N - 2..].copy_from_slice(&self.new_id().to_be_bytes());
+        bytes
+    }
+
+    pub(crate) fn new_material(&mut self) -> NewMaterial {
+        material(KeyMaterialId::from_bytes(self.new_bytes()))
+    }
+
+    pub(crate) fn create_any_key(&mut self, at: usize, seed: &mut Seed) {
+        if self.has(Feature::Imports) && seed.below(4) > 0 {
+            return self.create_imported_key(at);
+        }
+        let Some(key_id) = self.create_key_from(at, OriginType::AwsKms) else { return };
+        // The legacy rules send a new replica its period in a later message.
+        let has_records = self.groups[at].has_set_records() && !self.has(Feature::Upgrade);
+        if has_records && seed.below(2) == 0 && self.set_period(at, key_id) {
+            self.always_rotating.insert(key_id);
+        }
     }
 
     pub(crate) fn create_key(&mut self, at: usize) {
-        let key_id = KeyId::multi_region([self.new_id(); 16]);
+        self.create_key_from(at, OriginType::AwsKms);
+    }
+
+    pub(crate) fn create_key_from(&mut self, at: usize, origin: OriginType) -> Option<KeyId> {
+        let key_id = KeyId::multi_region(self.new_bytes());
         let create = CreateKey {
             key_id,
             account: account(),
             spec: KeySpec::SymmetricDefault,
             usage: KeyUsageType::EncryptDecrypt,
-            origin: OriginType::AwsKms,
-            description: String::new(),
-            policy: None,
-            tags: BTreeMap::new(),
-            material: Some(self.new_material()),
+            origin,
+            description: self.region(at).to_string(),
+            policy: Some(self.region(at).to_string()),
+            tags: BTreeMap::from([(self.region(at).to_string(), String::new())]),
+            material: (origin == OriginType::AwsKms).then(|| self.new_material()),
         };
-        if self.request(at, &format!("creates {key_id}"), Op::CreateKey(create)) {
-            self.keys.push(key_id);
-        }
+        let is_created = self.request(at, &format!("creates {key_id}"), Op::CreateKey(create));
+        self.keys.extend(is_created.then_some(key_id));
+        is_created.then_some(key_id)
     }
 
     pub(crate) fn create_access_key(&mut self, at: usize) {

@@ -81,7 +81,8 @@ impl RegionClock {
     }
 
     /// Returns the time of this machine's clock.
-    pub(crate) fn own_time(&self) -> Timestamp {
+    #[must_use]
+    pub fn own_time(&self) -> Timestamp {
         self.0.own.now()
     }
 
@@ -142,14 +143,16 @@ impl RegionClock {
 
     /// Returns the difference between the clock of `node` and the time of the Region, in
     /// milliseconds. Negative if the clock is behind.
-    pub(crate) fn ahead_ms(&self, node: NodeId) -> Option<i64> {
+    #[must_use]
+    pub fn ahead_ms(&self, node: NodeId) -> Option<i64> {
         let reading = *self.0.readings.lock().get(&node)?;
         Some(reading.offsets.earliest.saturating_sub(self.offset_of(self.now())))
     }
 
     /// Returns the difference between the clock of this machine and the time of the Region, in
     /// milliseconds. Negative if the clock is behind.
-    pub(crate) fn own_ahead_ms(&self) -> i64 {
+    #[must_use]
+    pub fn own_ahead_ms(&self) -> i64 {
         self.offset_of(self.own_time()).saturating_sub(self.offset_of(self.now()))
     }
 

@@ -2,17 +2,19 @@
 //! Regions. Single changes are judged by the [ledger](crate::key_ledger).
 
 use meridian_fuzz_support::Seed;
-use meridian_model::time::days;
-use meridian_model::{KeyId, KeyState};
-use meridian_state::records::command::Promote;
+use meridian_model::{KeyId, KeyMaterialId, KeyState};
+use meridian_state::operator::promotion::Inquiry;
+use meridian_state::records::command::{ImportKind, ImportMaterial, Promote};
 use meridian_state::records::keys::ReplicaStatus;
 use meridian_state::records::promotion::DisputeKind;
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::tables::plans::Acknowledgement;
-use meridian_state::{Command, Op, RegionState, apply};
+use meridian_state::{Command, Op, RegionState};
 
+use crate::imports::import_of;
 use crate::key_rows::Rows;
-use crate::world::{Kind, World, choose};
+use crate::users::material;
+use crate::world::{World, choose, try_command};
 
 /// The waiting period of every deletion.
 pub(crate) const WINDOW_DAYS: u32 = 7;
@@ -28,17 +30,24 @@ impl World {
             (0..8, _) => drop(self.set_period(primary, key_id)),
             (8..11, _) => self.rotate(primary, key_id),
             (11..16, _) => self.replicate(primary, key_id, other),
-            (16, _) => {
-                self.request(at, &format!("disables {key_id}"), Op::DisableKey(key_id));
-            }
+            (16, _) => self.propose(at, format!("disables {key_id}"), Op::DisableKey(key_id)),
             (17..19, _) => self.schedule_deletion(at, key_id),
             (19..27, _) => self.cancel_deletion(at, key_id),
             (27..35, KeyState::PendingDeletion) => self.let_days_pass(*seed.pick(&[4, 8, 8, 31])),
             (27..35, KeyState::PendingReplicaDeletion) => self.schedule_deletion(other, key_id),
+            (35, _) => self.let_days_pass(*seed.pick(&[3, 200])),
+            (36, _) if self.always_rotating.remove(&key_id) => {
+                self.reached.insert("rotation is turned off");
+                self.propose(
+                    primary,
+                    format!("stops rotating {key_id}"),
+                    Op::DisableKeyRotation(key_id),
+                );
+            }
             (27.., KeyState::Disabled) => self.enable_key(at, key_id),
             _ => {}
         }
-        if self.kind == Kind::Careless || seed.below(2) == 0 {
+        if !self.kind.has_plans() || seed.below(2) == 0 {
             self.answer_key_requests();
         }
     }
@@ -49,7 +58,7 @@ impl World {
 
     pub(crate) fn schedule_deletion(&mut self, at: usize, key_id: KeyId) {
         let op = Op::ScheduleKeyDeletion { key_id, window_days: WINDOW_DAYS };
-        self.request(at, &format!("schedules the deletion of {key_id}"), op);
+        self.propose(at, format!("schedules the deletion of {key_id}"), op);
     }
 
     fn cancel_deletion(&mut self, at: usize, key_id: KeyId) {
@@ -60,20 +69,10 @@ impl World {
         );
     }
 
-    pub(crate) fn let_days_pass(&mut self, count: u32) {
-        self.note(format!("{count} days pass"));
-        self.now = self.now.plus(days(count));
-        for at in self.all() {
-            if self.groups[at].is_tick_due(self.now) && self.request(at, "deletes keys", Op::Tick) {
-                self.reached.insert("a key is deleted");
-            }
-        }
-    }
-
     /// Promotes keys by force, after the `reachable` Regions have answered.
     pub(crate) fn promote_keys(&mut self, at: usize, keys: &[KeyId], reachable: &[usize]) {
         for key_id in self.ask_and_promote_keys(at, keys, reachable) {
-            self.key_ledger.set(key_id).promote(at, self.now, true);
+            self.key_ledger.set(key_id).promote(at, self.groups[at].clock(), true);
         }
     }
 
@@ -88,24 +87,25 @@ impl World {
             return Vec::new();
         }
         if self.groups[at].has_set_records() {
-            self.request(
-                at,
-                &format!("asks {reachable:?} for key sets"),
-                Op::AskForKeySets(keys.to_vec()),
-            );
-            let links: Vec<_> =
-                reachable.iter().flat_map(|peer| [(at, *peer), (*peer, at)]).collect();
-            let result = self.settle_links(&links);
-            self.key_ledger.violations.extend(result.err());
+            let inquiry = Inquiry { before: &self.groups[at].clone() };
+            let asked = inquiry.regions_to_ask(keys);
+            if !asked.is_empty() {
+                let what = format!("asks {reachable:?} for key sets");
+                self.request(at, &what, Op::AskForKeySets(keys.to_vec()));
+                self.await_answers(at, reachable);
+            }
+            if inquiry.conclude_sets(&self.groups[at], keys, &asked).is_err() {
+                return Vec::new();
+            }
         }
         keys.iter().copied().filter(|key_id| self.promote_key(at, *key_id)).collect()
     }
 
-    fn promote_key(&mut self, at: usize, key_id: KeyId) -> bool {
+    pub(crate) fn promote_key(&mut self, at: usize, key_id: KeyId) -> bool {
         if self.groups[at].can_promote(key_id).is_err() {
             return false;
         }
-        let generation = self.groups[at].set_generation_to_promote(key_id, self.now);
+        let generation = self.groups[at].set_generation_to_promote(key_id, self.time(at));
         self.sign(at, Role::Primary(key_id), generation, at);
         let promote = Promote { keys: vec![key_id], request: Vec::new() };
         self.request(at, &format!("promotes {key_id}"), Op::Promote(promote))
@@ -115,18 +115,36 @@ impl World {
     /// Does the last step of `region admit`. The ledger excuses no loss for it.
     pub(crate) fn promote_orphans(&mut self) -> Result<(), String> {
         for at in self.all() {
-            let orphans = self.disputed_keys(at, DisputeKind::MissingPrimary);
-            if orphans.is_empty() || !self.is_idle() {
-                continue;
+            let orphans: Vec<KeyId> = self.groups[at].orphans().collect();
+            if !orphans.is_empty() && self.is_idle() {
+                let promoted =
+                    orphans.into_iter().filter(|key_id| self.promote_key(at, *key_id)).collect();
+                self.note_lossless_promotions(at, promoted)?;
             }
-            self.note(format!("{}: shows a missing primary", self.region(at)));
-            for key_id in self.ask_and_promote_keys(at, &orphans, &self.all().collect::<Vec<_>>()) {
-                self.reached.insert("a key without a primary is promoted");
-                self.key_ledger.set(key_id).promote(at, self.now, false);
-            }
-            self.settle()?;
         }
         Ok(())
+    }
+
+    /// Applies the remedy for other keys that have no primary.
+    pub(crate) fn replace_missing_primaries(&mut self) -> Result<(), String> {
+        for at in self.all() {
+            let keys = self.disputed_keys(at, DisputeKind::MissingPrimary);
+            if !keys.is_empty() && self.is_idle() {
+                self.note(format!("{}: shows a missing primary", self.region(at)));
+                let promoted =
+                    self.ask_and_promote_keys(at, &keys, &self.all().collect::<Vec<_>>());
+                self.note_lossless_promotions(at, promoted)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn note_lossless_promotions(&mut self, at: usize, keys: Vec<KeyId>) -> Result<(), String> {
+        for key_id in keys {
+            self.reached.insert("a key without a primary is promoted");
+            self.key_ledger.set(key_id).promote(at, self.groups[at].clock(), false);
+        }
+        self.settle()
     }
 
     /// Applies the remedy for replicas that their primary doesn't know.
@@ -135,6 +153,7 @@ impl World {
             for key_id in self.disputed_keys(at, DisputeKind::UnknownReplica) {
                 for primary in self.primaries(key_id) {
                     self.cancel_deletion(primary, key_id);
+                    self.import_missing(primary, key_id);
                     self.enable_key(primary, key_id);
                     self.reserve_replica(primary, key_id, at);
                 }
@@ -142,6 +161,31 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether even a careful operator may have to act on what the status shows. A deleted
+    /// key can't name its successor, and a hand-over from before the switch has no history.
+    pub(crate) fn may_need_operator(&self, key_id: KeyId) -> bool {
+        let set = &self.key_ledger.sets[&key_id];
+        match self.shown_dispute(key_id) {
+            Some(DisputeKind::MissingPrimary) => set.has_deleted_key(),
+            Some(DisputeKind::SecondPrimary) => self.requires_signatures && set.is_legacy(),
+            Some(DisputeKind::UnknownReplica) | None => false,
+        }
+    }
+
+    /// Applies the remedy for replicas that need a promotion, but are refused one.
+    pub(crate) fn unblock_replicas(&mut self) {
+        for at in self.all() {
+            for key_id in self.disputed_keys(at, DisputeKind::MissingPrimary) {
+                if Rows::of(&self.groups[at], key_id).is_some_and(|rows| !rows.is_complete()) {
+                    self.schedule_deletion(at, key_id);
+                    self.let_days_pass(31);
+                } else {
+                    self.cancel_deletion(at, key_id);
+                }
+            }
+        }
     }
 
     fn disputed_keys(&self, at: usize, kind: DisputeKind) -> Vec<KeyId> {
@@ -154,17 +198,30 @@ impl World {
         disputes.find(|dispute| dispute.key_id == key_id).map(|dispute| dispute.kind)
     }
 
-    fn holders(&self, key_id: KeyId) -> impl Iterator<Item = usize> {
+    pub(crate) fn holders(&self, key_id: KeyId) -> impl Iterator<Item = usize> {
         self.all().filter(move |at| self.groups[*at].key(key_id).is_some())
     }
 
     /// Tries a shared change on a clone, after enabling the key as its user could.
     fn accepts_change(&self, at: usize, key_id: KeyId) -> bool {
         let mut state = self.groups[at].clone();
-        let mut accepts = |op| apply(&mut state, &Command { at: self.now, op }).outcome.is_ok();
+        let mut accepts = |op| try_command(&mut state, &Command { at: self.now, op });
         accepts(Op::CancelKeyDeletion(key_id));
         accepts(Op::EnableKey(key_id));
-        self.serves(at) && accepts(Op::EnableKeyRotation { key_id, period_days: 2_560 })
+        let change = if self.imported.contains(&key_id) {
+            let known = &self.groups[at];
+            for row in known.permanent_versions(key_id) {
+                accepts(Op::ImportMaterial(import_of(key_id, material(row.material_id))));
+            }
+            if let Some(id) = known.pending_version(key_id) {
+                accepts(Op::DeleteImportedMaterial { key_id, material_id: Some(id) });
+            }
+            let import = import_of(key_id, material(KeyMaterialId::from_bytes([0xff; 32])));
+            Op::ImportMaterial(ImportMaterial { kind: Some(ImportKind::New), ..import })
+        } else {
+            Op::EnableKeyRotation { key_id, period_days: 2_560 }
+        };
+        self.serves(at) && accepts(change)
     }
 
     fn would_acknowledge(&self, at: usize, key_id: KeyId) -> bool {
@@ -215,7 +272,7 @@ impl World {
     pub(crate) fn check_set(&self, key_id: KeyId) -> Result<(), String> {
         let rows = |at: usize| Rows::of(&self.groups[at], key_id).unwrap();
         let is_stuck =
-            |at| matches!(rows(at).key.state, KeyState::Creating | KeyState::PendingDeletion);
+            |at| !rows(at).is_complete() || rows(at).key.state == KeyState::PendingDeletion;
         let primaries = self.primaries(key_id);
         let fault = match (self.shown_dispute(key_id), self.disagreement(key_id)) {
             (Some(DisputeKind::MissingPrimary), _)
@@ -242,11 +299,12 @@ impl World {
         let primary = Rows::of(&self.groups[at], key_id)?;
         let others = self.holders(key_id).filter(|holder| *holder != at);
         let replicas = others.map(|other| (self.region(other), ReplicaStatus::Created)).collect();
-        let rotation = |rows: &Rows| (rows.period, rows.key.current_material, rows.pending);
+        let rotation =
+            |rows: &Rows| (rows.period, rows.key.current_material, rows.pending, rows.on_demand);
         let has_fitting_state = match primary.key.state {
             KeyState::PendingDeletion => copies.len() == 1,
             KeyState::PendingReplicaDeletion => copies.len() > 1,
-            KeyState::Enabled => primary.pending.is_none(),
+            KeyState::Enabled => primary.pending.is_none() || primary.is_imported(),
             _ => true,
         };
         copies.iter().find_map(|rows| {
@@ -254,9 +312,9 @@ impl World {
                 rows.key.current_material.is_some_and(|id| rows.materials.contains(&id));
             if rows.set().primary != primary.set().primary || rows.set().replicas != replicas {
                 Some("the members aren't the Regions that have the key")
-            } else if rotation(rows) != rotation(&primary) {
+            } else if rotation(rows) != rotation(&primary) || rows.rotations != primary.rotations {
                 Some("the rotations differ")
-            } else if rows.materials != primary.materials || !has_current {
+            } else if !rows.is_imported() && (rows.materials != primary.materials || !has_current) {
                 Some("a Region lacks material")
             } else if matches!(rows.key.state, KeyState::Creating | KeyState::Updating) {
                 Some("a key stays in a transient state")

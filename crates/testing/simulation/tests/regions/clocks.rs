@@ -12,28 +12,28 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use meridian_consensus::RegionClock;
 use meridian_model::{Clock, NodeId, Timestamp};
 use meridian_state::rules::clock::correction;
 use meridian_state::{Op, RegionState};
+use meridian_system::RegionClock;
 use parking_lot::Mutex;
 
-use super::group::NODES;
+pub(crate) const NODES: usize = 3;
 
 /// The true time of a simulation, which no node knows. Clones share it.
 #[derive(Clone, Debug)]
-pub(crate) struct TrueTime(Arc<AtomicU64>);
+struct TrueTime(Arc<AtomicU64>);
 
 impl TrueTime {
-    pub(crate) fn starting_at(start: Timestamp) -> Self {
+    fn starting_at(start: Timestamp) -> Self {
         Self(Arc::new(AtomicU64::new(start.as_millis())))
     }
 
-    pub(crate) fn now(&self) -> Timestamp {
+    fn now(&self) -> Timestamp {
         Timestamp::from_millis(self.0.load(Ordering::Relaxed))
     }
 
-    pub(crate) fn advance_to(&self, time: Timestamp) {
+    fn advance_to(&self, time: Timestamp) {
         self.0.store(time.as_millis(), Ordering::Relaxed);
     }
 }
@@ -75,10 +75,6 @@ impl Setting {
         }
     }
 
-    fn is_right(self) -> bool {
-        self.permille == 1_000 && self.shown == self.set_at
-    }
-
     fn time_at_true_time(self, now: Timestamp) -> Timestamp {
         let passed = now.as_millis() - self.set_at.as_millis();
         Timestamp::from_millis(self.shown.as_millis() + passed * self.permille / 1_000)
@@ -103,8 +99,10 @@ impl Clock for NodeClock {
     }
 }
 
-/// The clocks of one Region.
+/// The clocks of one Region. Clones share them.
+#[derive(Clone)]
 pub(crate) struct Clocks {
+    leader: usize,
     time: TrueTime,
     /// The clocks of the machines, by node. A restart does not change them.
     settings: [Arc<Mutex<Setting>>; NODES],
@@ -116,44 +114,60 @@ pub(crate) struct Clocks {
 }
 
 impl Clocks {
-    pub(crate) fn new(time: TrueTime) -> Self {
-        let settings = from_fn(|_| Arc::new(Mutex::new(Setting::right(time.now()))));
+    pub(crate) fn new(now: Timestamp) -> Self {
+        let time = TrueTime::starting_at(now);
+        let settings = from_fn(|_| Arc::new(Mutex::new(Setting::right(now))));
         let agreed = from_fn(|node| region_clock(&time, &settings[node]));
-        Self { time, settings, agreed, wrong_since: None, was_majority_wrong: false }
+        let clocks = Self {
+            leader: 0,
+            time,
+            settings,
+            agreed,
+            wrong_since: None,
+            was_majority_wrong: false,
+        };
+        clocks.heartbeat(now);
+        clocks
     }
 
-    /// The agreed time of the Region, as `node` knows it.
-    pub(crate) fn time_at(&self, node: usize) -> Timestamp {
-        self.agreed[node].now()
-    }
-
-    pub(crate) const fn true_time(&self) -> &TrueTime {
-        &self.time
-    }
-
-    /// Restarts `node`, which then has no observations of other clocks.
-    pub(crate) fn restart(&mut self, node: usize) {
-        self.agreed[node] = region_clock(&self.time, &self.settings[node]);
-    }
-
-    pub(crate) fn apply_fault(&mut self, nodes: impl Iterator<Item = usize>, fault: Fault) {
-        let now = self.time.now();
-        for node in nodes {
-            let wrong = read(&self.settings[node]).wrong(now, fault);
-            write(&self.settings[node], wrong);
+    /// Returns the Region's time, as its leader knows it.
+    pub(crate) fn agreed_time(&self, now: Timestamp) -> Timestamp {
+        if self.time.now() != now {
+            self.heartbeat(now);
         }
-        let wrong = self.settings.iter().filter(|setting| !read(setting).is_right()).count();
-        if wrong * 2 > NODES {
+        self.agreed[self.leader].now()
+    }
+
+    /// The former leader restarts, and forgets the other clocks.
+    pub(crate) fn replace_leader(&mut self, now: Timestamp) {
+        self.time.advance_to(now);
+        self.agreed[self.leader] = region_clock(&self.time, &self.settings[self.leader]);
+        self.leader = (self.leader + 1) % NODES;
+        self.heartbeat(now);
+    }
+
+    pub(crate) fn restart_all(&mut self, now: Timestamp) {
+        self.time.advance_to(now);
+        self.agreed = from_fn(|node| region_clock(&self.time, &self.settings[node]));
+        self.heartbeat(now);
+    }
+
+    pub(crate) fn apply_fault(&mut self, now: Timestamp, count: usize, fault: Fault) {
+        for setting in &self.settings[..count] {
+            write(setting, read(setting).wrong(now, fault));
+        }
+        if count * 2 > NODES {
             self.wrong_since.get_or_insert(now);
             self.was_majority_wrong = true;
         }
+        self.heartbeat(now);
     }
 
     /// Sets all clocks to the true time, as an operator would.
-    pub(crate) fn correct(&mut self) {
-        let right = Setting::right(self.time.now());
-        self.settings.iter().for_each(|setting| write(setting, right));
+    pub(crate) fn correct(&mut self, now: Timestamp) {
+        self.settings.iter().for_each(|setting| write(setting, Setting::right(now)));
         self.wrong_since = None;
+        self.heartbeat(now);
     }
 
     pub(crate) const fn is_majority_wrong(&self) -> bool {
@@ -161,8 +175,9 @@ impl Clocks {
     }
 
     /// Returns whether a majority of the clocks has been wrong for [`WRONG_MAX`].
-    pub(crate) fn must_be_corrected(&self) -> bool {
-        self.wrong_since.is_some_and(|since| self.time.now().since(since) >= WRONG_MAX)
+    pub(crate) fn must_be_corrected(&self, now: Timestamp) -> bool {
+        self.heartbeat(now);
+        self.wrong_since.is_some_and(|since| now.since(since) >= WRONG_MAX)
     }
 
     /// Returns how much too early this Region may destroy something. Nodes do not notice that a
@@ -171,30 +186,25 @@ impl Clocks {
         if self.was_majority_wrong { Duration::from_hours(2) } else { Duration::from_secs(1) }
     }
 
-    /// Exchanges clock readings between `leader` and the nodes in `reached`, as each heartbeat
-    /// does.
-    pub(crate) fn exchange(&self, leader: usize, reached: &[usize]) {
-        let clock = &self.agreed[leader];
-        let others: Vec<NodeId> = (0..NODES).filter(|node| *node != leader).map(id).collect();
-        for node in reached {
-            clock.add_reading(
-                id(*node),
-                clock.uptime(),
-                read(&self.settings[*node]).time_at_true_time(self.time.now()),
-            );
-            clock.follow_majority(&others);
+    /// Exchanges clock readings between the leader and its followers.
+    fn heartbeat(&self, now: Timestamp) {
+        self.time.advance_to(now);
+        let clock = &self.agreed[self.leader];
+        let followers = [1, 2].map(|offset| (self.leader + offset) % NODES);
+        for node in followers {
+            let reading = read(&self.settings[node]).time_at_true_time(now);
+            clock.add_reading(id(node), clock.uptime(), reading);
+            clock.follow_majority(&followers.map(id));
         }
-        for node in reached {
-            let follower = &self.agreed[*node];
+        for follower in followers.map(|node| &self.agreed[node]) {
             follower.follow_leader(clock.now(), follower.uptime());
         }
     }
 
-    /// Returns the correction of the clock that `leader` must commit before other commands, if it
-    /// needs one.
-    pub(crate) fn correction(&self, leader: usize, state: &RegionState) -> Option<Op> {
-        let clock = &self.agreed[leader];
-        correction(state, clock.now(), clock.observed_since(), GRACE)
+    /// Returns the clock correction that the leader must commit before other commands, if any.
+    pub(crate) fn correction(&self, now: Timestamp, state: &RegionState) -> Option<Op> {
+        let time = self.agreed_time(now);
+        correction(state, time, self.agreed[self.leader].observed_since(), GRACE)
     }
 }
 

@@ -32,30 +32,35 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use meridian_model::{KeyId, KeyMaterialId, Region, Timestamp};
+use meridian_model::{KeyId, KeyMaterialId, KeyState, Region, Timestamp};
 use meridian_state::records::lost_changes::LostChangeKind;
 use meridian_state::records::plans::PlanChange;
 use meridian_state::{Command, Op, RegionState};
 
 use crate::key_rows::{Rows, Transition};
+use crate::ledger::Answer;
 
 /// A promotion is sure to win if each earlier promotion or takeover has had this much time.
 const PROMOTION_GAP: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Change {
-    Period(u32),
+    Period(Option<u32>),
     Rotation(KeyMaterialId),
 }
 
 impl Change {
-    pub(crate) fn of(op: &Op) -> Option<(KeyId, Self)> {
+    /// Returns what `op` would change in `state`.
+    pub(crate) fn of(op: &Op, state: &RegionState) -> Option<(KeyId, Self)> {
         match op {
             Op::EnableKeyRotation { key_id, period_days } => {
-                Some((*key_id, Self::Period(*period_days)))
+                Some((*key_id, Self::Period(Some(*period_days))))
             }
+            Op::DisableKeyRotation(key_id) => Some((*key_id, Self::Period(None))),
             Op::RotateKey(rotate) => {
-                Some((rotate.key_id, Self::Rotation(rotate.material.as_ref()?.id)))
+                let generated = rotate.material.as_ref().map(|material| material.id);
+                let id = generated.or_else(|| state.pending_version(rotate.key_id))?;
+                Some((rotate.key_id, Self::Rotation(id)))
             }
             _ => None,
         }
@@ -63,7 +68,7 @@ impl Change {
 
     fn listed_as(loss: &LostChangeKind) -> Option<Self> {
         match loss {
-            LostChangeKind::AutomaticRotation(period) => period.map(Self::Period),
+            LostChangeKind::AutomaticRotation(period) => Some(Self::Period(*period)),
             LostChangeKind::Rotation(id) | LostChangeKind::PendingRotation(id) => {
                 Some(Self::Rotation(*id))
             }
@@ -71,23 +76,16 @@ impl Change {
         }
     }
 
-    fn last_period(rows: &Rows) -> Option<Self> {
-        rows.period.map(Self::Period)
-    }
-
     fn last_rotation(rows: &Rows) -> Option<Self> {
-        rows.pending.or(rows.key.current_material).map(Self::Rotation)
+        // Imported key material is pending before anyone has asked for the rotation.
+        rows.pending
+            .filter(|_| !rows.is_imported())
+            .or(rows.key.current_material)
+            .map(Self::Rotation)
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Answer {
-    Open,
-    /// The change was dropped before its answer, so it must never be acknowledged.
-    Dropped,
-    Acknowledged,
-}
-
+#[derive(Clone)]
 struct Entry {
     overwrote: Option<Change>,
     answer: Answer,
@@ -115,6 +113,8 @@ enum Divergence {
 pub(crate) struct Notes {
     rows: Option<Rows>,
     history: BTreeSet<Change>,
+    /// The versions that have encrypted here, and are still here.
+    used: BTreeSet<KeyMaterialId>,
     /// The backups from which this copy descends.
     backups: BTreeSet<usize>,
     /// The set's number of reconciliations when this copy last agreed with the others.
@@ -128,7 +128,7 @@ impl Notes {
 }
 
 /// The ledger of one key set.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Set {
     copies: Vec<Notes>,
     entries: BTreeMap<Change, Entry>,
@@ -139,6 +139,8 @@ pub(crate) struct Set {
     close_race_until: Timestamp,
     /// Every Region that has had the key, and whether a user has ever deleted it there.
     was_deleted: BTreeMap<Region, bool>,
+    /// Each version, with every Region that has ever had it.
+    has_had: BTreeSet<(KeyMaterialId, Region)>,
 }
 
 impl Set {
@@ -150,19 +152,28 @@ impl Set {
         self.divergence == Divergence::Legacy
     }
 
+    pub(crate) fn has_deleted_key(&self) -> bool {
+        self.was_deleted.values().any(|was_deleted| *was_deleted)
+    }
+
     fn escalate(&mut self, divergence: Divergence) {
         self.divergence = self.divergence.max(divergence);
     }
 
-    fn enter(&mut self, at: usize, change: Change) {
+    pub(crate) fn enter(&mut self, at: usize, change: Change) {
         if !self.copies[at].has_record() {
             self.escalate(Divergence::Legacy);
         }
-        let overwrote = self.copies[at].rows.as_ref().and_then(match change {
-            Change::Period(_) => Change::last_period,
-            Change::Rotation(_) => Change::last_rotation,
+        let overwrote = self.copies[at].rows.as_ref().and_then(|rows| match change {
+            Change::Period(_) => rows.period.map(|days| Change::Period(Some(days))).or_else(|| {
+                Some(Change::Period(None)).filter(|off| self.entries.contains_key(off))
+            }),
+            Change::Rotation(_) => Change::last_rotation(rows),
         });
-        let is_at_risk = self.is_forced() && self.divergence != Divergence::Promotion(at);
+        // Two histories can rotate to the same import, and the loser may drop its own rotation.
+        let is_repeated = self.entries.contains_key(&change);
+        let is_at_risk =
+            is_repeated || (self.is_forced() && self.divergence != Divergence::Promotion(at));
         let needs_listing = !self.is_legacy();
         let entry = Entry { overwrote, answer: Answer::Open, needs_listing, is_at_risk };
         self.entries.insert(change, entry);
@@ -177,19 +188,26 @@ impl Set {
             return Vec::new();
         };
         let earlier = |change: &Change| self.entries.get(change)?.overwrote;
-        let history = [Change::last_period(&rows), Change::last_rotation(&rows)]
+        let history = [Some(Change::Period(rows.period)), Change::last_rotation(&rows)]
             .into_iter()
             .flat_map(|last| std::iter::successors(last, earlier));
         let notes = &mut self.copies[at];
         let history = history.filter(|_| rows.is_complete()).collect();
         let before = std::mem::replace(&mut notes.history, history);
+        notes.used.retain(|id| rows.materials.contains(id));
+        notes.used.extend(rows.encrypting());
+        self.has_had.extend(rows.materials.iter().map(|id| (*id, region.clone())));
         notes.rows = Some(rows);
         before.difference(&notes.history).copied().collect()
     }
 
     fn judge(&mut self, dropped: &[Change], step: &Transition<'_>) -> Result<(), String> {
         let is_shared = |loss: &LostChangeKind| !matches!(loss, LostChangeKind::Deletion(_));
-        if self.divergence == Divergence::None && step.listed.iter().any(is_shared) {
+        // A replica without its key material cannot pass on the changes that it has heard of.
+        if self.divergence == Divergence::None
+            && step.before.is_complete()
+            && step.listed.iter().any(is_shared)
+        {
             return Err(format!("lists {:?}, but nothing has diverged", step.listed));
         }
         for change in dropped {
@@ -200,7 +218,7 @@ impl Set {
                 Answer::Open | Answer::Dropped => entry.answer = Answer::Dropped,
             }
             let is_rotation = matches!(change, Change::Rotation(_));
-            let is_visible = is_rotation || Change::last_period(step.before) == Some(*change);
+            let is_visible = is_rotation || Change::Period(step.before.period) == *change;
             let is_listed = step.listed.iter().any(|loss| Change::listed_as(loss) == Some(*change));
             if entry.needs_listing && is_visible && !is_listed {
                 return Err(format!("drops {change:?} without listing it"));
@@ -208,6 +226,39 @@ impl Set {
             entry.needs_listing &= !is_rotation;
         }
         Ok(())
+    }
+
+    /// A version must be in every member before it encrypts, and an enabled key must have all
+    /// versions in its history.
+    fn check_ciphertexts(&self, at: usize, step: &Transition<'_>) -> Result<(), String> {
+        let Some(after) = step.after else { return Ok(()) };
+        let is_missing = |change: &Change| matches!(change, Change::Rotation(id) if !after.materials.contains(id) && after.pending != Some(*id));
+        if after.key.state == KeyState::Enabled
+            && (!after.is_complete() || self.copies[at].history.iter().any(is_missing))
+        {
+            return Err("is enabled without all versions that have encrypted".to_owned());
+        }
+        let current = after.key.current_material;
+        let is_first_to_use = self
+            .copies
+            .iter()
+            .flat_map(|notes| &notes.rows)
+            .filter(|rows| rows.key.current_material == current)
+            .count()
+            == 1;
+        let is_rotated = is_first_to_use
+            && after.set().primary == *step.region
+            && step.before.pending == current;
+        let Some(id) = current.filter(|_| is_rotated) else { return Ok(()) };
+        match after
+            .set()
+            .replicas
+            .keys()
+            .find(|region| !self.has_had.contains(&(id, (*region).clone())))
+        {
+            Some(region) => Err(format!("encrypts with {id} before {region} has it")),
+            None => Ok(()),
+        }
     }
 
     fn give_up_unheld(&mut self) {
@@ -291,7 +342,7 @@ impl Set {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct KeyLedger {
     pub(crate) sets: BTreeMap<KeyId, Set>,
     /// An operator has wiped the witness or ended a plan by force.
@@ -320,10 +371,9 @@ impl KeyLedger {
             if !groups.iter().all(RegionState::has_set_records) {
                 set.escalate(Divergence::Legacy);
             }
-        } else if let Some((key_id, change)) = Change::of(&command.op) {
-            self.set(key_id).enter(at, change);
         }
-        let (state, region) = (&groups[at], groups[at].region());
+        let state = &groups[at];
+        let region = groups[at].region();
         for (key_id, set) in &mut self.sets {
             let new = state.lost_changes().rev().take_while(|loss| loss.number > known);
             let listed: Vec<_> =
@@ -333,17 +383,31 @@ impl KeyLedger {
                 continue;
             }
             let before = set.copies[at].rows.take();
+            let used = set.copies[at].used.clone();
             let dropped = set.read(at, region, after.clone());
             let Some(before) = &before else { continue };
-            let step = Transition { region, command, before, after: after.as_ref(), listed };
+            let step = Transition {
+                region,
+                command,
+                now: state.clock(),
+                before,
+                after: after.as_ref(),
+                listed,
+            };
             if is_by_standby(&command.op) && step.gains_role() {
                 set.take_over(at, self.is_undermined);
             }
+            let has_key = |region: &Region| {
+                groups.iter().any(|state| state.region() == region && state.key(*key_id).is_some())
+            };
             let is_strict = before.has_switched && !set.is_legacy();
-            let mut verdict = step.check_material(is_strict);
+            let mut verdict = step.check_material(is_strict, &used);
             if is_strict {
                 verdict = verdict
-                    .and_then(|()| step.check_state(&set.was_deleted, self.has_seen_restore))
+                    .and_then(|()| {
+                        step.check_state(&set.was_deleted, has_key, self.has_seen_restore)
+                    })
+                    .and_then(|()| set.check_ciphertexts(at, &step))
                     .and_then(|()| set.judge(&dropped, &step));
             }
             self.violations.extend(verdict.err().map(|what| format!("{region} {what} ({key_id})")));

@@ -12,6 +12,7 @@ use meridian_state::{Command, RegionState, apply};
 
 use crate::world::{Kind, World, choose};
 
+#[derive(Clone)]
 pub(crate) struct Plans {
     witness: RegionState,
     /// All decisions so far.
@@ -43,7 +44,7 @@ impl World {
     }
 
     pub(crate) fn begin_plans(&mut self, seed: &mut Seed) {
-        self.create_key(0);
+        self.create_any_key(0, seed);
         for at in self.all() {
             let standby = choose(seed, self.all().filter(|it| *it != at)).unwrap();
             self.enable(at, standby, seed.below(8) == 0);
@@ -82,7 +83,7 @@ impl World {
     }
 
     pub(crate) fn enable(&mut self, at: usize, standby: usize, requires_standby: bool) {
-        if self.plan_of(at).is_some() {
+        if self.plan_of(at).is_some() || !self.connect(at, standby) {
             return;
         }
         let terms = Terms {
@@ -93,8 +94,10 @@ impl World {
             requires_standby,
         };
         let signature = OperatorSignature { at: self.now, signature: vec![], certificate: vec![] };
-        let serial =
-            self.now.as_millis().max(self.groups[at].own_plan().map_or(0, |it| it.pairing + 2));
+        let serial = self
+            .time(at)
+            .as_millis()
+            .max(self.groups[at].own_plan().map_or(0, |it| it.pairing + 2));
         let plan = Plan { terms, serial, signed: self.requires_signatures.then_some(signature) };
         let what = format!("is the standby of {}", plan.terms.owner);
         if self.request(standby, &what, StandbyChange::Watch(plan.clone()).into()) {
@@ -104,13 +107,16 @@ impl World {
     }
 
     fn disable(&mut self, at: usize, seed: &mut Seed) {
-        let Some(own) = self.plan_of(at) else { return };
+        let Some(own) = self.plan_of(at).filter(|_| self.serves(at)) else { return };
         let standby = self.position(&own.plan.terms.standby);
         let dismissal = StandbyChange::Dismiss(own.plan.id(), own.pairing);
         let consent = if self.kind == Kind::CarelessWithPlans && seed.below(2) == 0 {
             self.undermine_plan(at);
             Consent::Forced
-        } else if own.phase == Phase::Paired && self.request(standby, "dismisses", dismissal.into())
+        } else if own.phase == Phase::Paired
+            && !self.groups[standby].may_have_forgotten_plan(&own.plan.terms.owner)
+            && self.connect(at, standby)
+            && self.request(standby, "dismisses", dismissal.into())
         {
             Consent::OfStandby
         } else {
@@ -132,7 +138,7 @@ impl World {
     }
 
     fn offer(&mut self, at: usize) {
-        let Some(own) = self.plan_of(at) else { return };
+        let Some(own) = self.plan_of(at).filter(|_| self.serves(at)) else { return };
         self.tell_witness(WitnessChange::Open(own.plan.id(), own.next_offer()));
         self.request(at, "offers a pairing", OwnerChange::Offer(own.next_offer()).into());
     }
@@ -254,9 +260,20 @@ impl World {
             self.compare_digests()?;
         }
         self.plans.decisions.clone().into_iter().for_each(|decision| self.learn(decision));
+        // A Region whose messages were dropped may have missed a hand-over that it has to verify.
+        let has_dropped = |(from, to): (usize, usize)| {
+            self.groups[from].link_health(self.groups[to].region()).trims > 0
+        };
+        if self.requires_signatures && self.pairs().into_iter().any(has_dropped) {
+            self.settle()?;
+            self.promote_newest_copy()?;
+        }
         let survivors = self.groups.clone();
         self.check_identities(&survivors)?;
-        self.keys.iter().try_for_each(|key_id| self.check_set(*key_id))?;
+        self.keys
+            .iter()
+            .filter(|key_id| !self.may_need_operator(**key_id))
+            .try_for_each(|key_id| self.check_set(*key_id))?;
         for at in self.all() {
             self.settle()?;
             self.pair(at)?;

@@ -115,13 +115,14 @@ impl Notes {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Answer {
+pub(crate) enum Answer {
     Open,
     /// The change was dropped before its answer, so it must never be acknowledged.
     Dropped,
     Acknowledged,
 }
 
+#[derive(Clone)]
 struct Entry {
     /// The number of the change.
     change: usize,
@@ -141,7 +142,7 @@ enum Divergence {
     Any,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Ledger {
     copies: Vec<Notes>,
     entries: BTreeMap<Fact, Entry>,
@@ -166,7 +167,9 @@ impl Ledger {
         let is_under_record = state.identity_record().is_some();
         let is_contested = self.is_forced() && self.divergence != Divergence::Promotion(at);
         for fact in self.copies[at].read_change(state) {
-            let is_at_risk = is_contested || !is_under_record || self.is_in_doubt(&fact);
+            // If two histories make the same change, the loser may drop its own.
+            let is_repeated = self.entries.contains_key(&fact);
+            let is_at_risk = is_contested || !is_under_record || is_repeated;
             let entry =
                 Entry { change: self.changes, answer: Answer::Open, is_under_record, is_at_risk };
             if fact.event == Event::Deleted && !is_under_record {
@@ -177,11 +180,6 @@ impl Ledger {
         if !is_under_record {
             self.allow_listing();
         }
-    }
-
-    /// If both sides make the same change, the loser may drop its own before it gets the other.
-    fn is_in_doubt(&self, fact: &Fact) -> bool {
-        self.copies.iter().filter(|notes| notes.has(fact)).count() > 1
     }
 
     pub(crate) fn acknowledge(&mut self, change: usize) {

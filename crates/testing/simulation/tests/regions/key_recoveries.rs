@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use meridian_model::KeyState;
+use meridian_state::Op;
 use meridian_state::records::lost_changes::LostChangeKind;
+use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::plans::Phase;
 
+use crate::clocks::{Fault, NODES};
 use crate::key_rows::Rows;
 use crate::key_sets::WINDOW_DAYS;
 use crate::world::{Kind, World};
@@ -154,5 +157,96 @@ fn a_takeover_keeps_a_scheduled_deletion() {
         assert_eq!(world.primaries(world.keys[0]), [EU]);
         assert_eq!(first_key(&world, US).key.state, KeyState::PendingDeletion);
         assert_eq!(losses(&world, US), []);
+    }
+}
+
+#[test]
+fn a_restore_does_not_revive_a_deletion_that_a_lost_replica_has_cancelled() {
+    for mut world in clusters(3) {
+        world.schedule_deletion(US, world.keys[0]);
+        world.back_up(US);
+        for backup in [EU, world.backups.len() - 1] {
+            world.restore(backup, false, 0);
+            world.admit_and_settle(AP).unwrap();
+            assert_eq!(first_key(&world, US).key.state, KeyState::Disabled);
+        }
+    }
+}
+
+/// Returns Regions without records that share one key. Backup 3 is from us-east-1, and has the key.
+fn old_cluster(create: fn(&mut World, usize)) -> World {
+    let mut world = World::unconfigured(Kind::Careless, 3, false);
+    world.formats.fill(OWNERSHIP_FORMAT - 1);
+    world.start();
+    create(&mut world, US);
+    world.replicate(US, world.keys[0], AP);
+    world.settle().unwrap();
+    world.back_up(US);
+    world
+}
+
+fn upgrade_and_restore(world: &mut World) {
+    world.settle().unwrap();
+    world.all().for_each(|at| world.upgrade(at));
+    world.settle().unwrap();
+    world.restore(3, false, 0);
+}
+
+#[test]
+fn an_old_backup_waits_for_the_key_material_of_a_copy_with_the_same_rank() {
+    let mut world = old_cluster(World::create_key);
+    let period = change_period(&mut world, US);
+    world.rotate(US, world.keys[0]);
+    upgrade_and_restore(&mut world);
+    world.admit_everywhere();
+    for from in [EU, AP] {
+        world.exchange(from, US, u64::MAX).unwrap();
+    }
+    world.finish().unwrap();
+    assert_eq!(first_key(&world, AP).period, period);
+}
+
+#[test]
+fn an_old_backup_accepts_no_import_before_its_admission() {
+    let mut world = old_cluster(World::create_imported_key);
+    upgrade_and_restore(&mut world);
+    world.import_new(US, world.keys[0]);
+    assert_eq!(first_key(&world, US).pending, None);
+}
+
+#[test]
+fn undoing_a_rotation_does_not_enable_a_disabled_replica() {
+    let mut world = World::of(Kind::Careless, 3, false);
+    world.create_imported_key(US);
+    let key_id = world.keys[0];
+    world.import_new(US, key_id);
+    for at in [EU, AP] {
+        world.replicate(US, key_id, at);
+        world.settle().unwrap();
+        world.import_missing(at, key_id);
+    }
+    world.settle().unwrap();
+    let material_id = first_key(&world, AP).pending;
+    assert!(world.commit(AP, Op::DisableKey(key_id)));
+    assert!(world.commit(AP, Op::DeleteImportedMaterial { key_id, material_id }));
+    world.rotate(US, key_id);
+    world.exchange(US, AP, u64::MAX).unwrap();
+    assert_eq!(first_key(&world, AP).key.state, KeyState::PendingImport);
+    world.promote_keys(EU, &[key_id], &[]);
+    world.finish().unwrap();
+    assert_eq!(first_key(&world, AP).key.state, KeyState::Disabled);
+}
+
+#[test]
+fn a_region_whose_clock_is_far_ahead_is_not_promoted() {
+    for mut world in clusters(3) {
+        let key_id = world.keys[0];
+        world.set_clocks(EU, NODES, Fault::Ahead(Duration::from_hours(1)));
+        for is_right in [false, true] {
+            world.promote_keys(EU, &[key_id], &[AP]);
+            assert_eq!(world.primaries(key_id).contains(&EU), is_right);
+            assert_eq!(world.promote_home(EU, &[AP]), is_right);
+            world.correct_clocks(EU);
+        }
     }
 }

@@ -6,16 +6,21 @@ use meridian_state::RegionState;
 use meridian_state::records::groups::Standing;
 use meridian_state::records::promotion::DisputeKind;
 
-use crate::users::account;
-use crate::world::{Saved, World};
+use crate::nodes::Nodes;
+use crate::users::{account, material};
+use crate::world::{Feature, Saved, World};
 
 /// Rounds after which a dispute that the Regions have not settled is one for the operator.
 const DISPUTE_ROUNDS_MAX: u32 = 3;
 
 impl World {
     pub(crate) fn check_step(&self) -> Result<(), String> {
-        if let Some(violation) =
-            self.ledger.violations.iter().chain(&self.key_ledger.violations).next()
+        if let Some(violation) = self
+            .violations
+            .iter()
+            .chain(&self.ledger.violations)
+            .chain(&self.key_ledger.violations)
+            .next()
         {
             return Err(violation.clone());
         }
@@ -31,13 +36,22 @@ impl World {
 
     pub(crate) fn finish(&mut self) -> Result<(), String> {
         self.note("the operator follows the status".to_owned());
+        self.repair_faults()?;
         let survivors = self.groups.clone();
         self.all().for_each(|at| self.upgrade(at));
         self.finish_plans()?;
         for round in 0..8 {
             self.follow_status(round)?;
             self.check_step()?;
+            if self.is_idle() && self.check_health(&survivors).is_ok() {
+                return self.check_other_groups();
+            }
         }
+        self.check_health(&survivors)?;
+        self.check_other_groups()
+    }
+
+    fn check_health(&mut self, survivors: &[RegionState]) -> Result<(), String> {
         for (from, to) in self.pairs() {
             let sender = self.region(from);
             let receiver = self.region(to);
@@ -49,14 +63,24 @@ impl World {
                 ));
             }
         }
-        self.check_identities(&survivors)?;
-        self.keys.iter().try_for_each(|key_id| self.check_set(*key_id))?;
-        self.check_other_groups()
+        self.check_identities(survivors)?;
+        self.groups.iter().try_for_each(check_own_properties)?;
+        self.keys.iter().try_for_each(|key_id| self.check_set(*key_id))
     }
 
     /// Returns whether the status names `node recover` as the remedy.
     fn needs_recovery(&self, at: usize, round: u32) -> bool {
-        let is_refused = |by| by != at && self.standing(by, at) == Standing::Superseded;
+        let is_refused = |by| {
+            by != at
+                && match self.standing(by, at) {
+                    Standing::Superseded => true,
+                    Standing::NotAdmitted => {
+                        self.groups[at].last_restore().is_none()
+                            && !self.groups[by].awaits(self.groups[at].region())
+                    }
+                    Standing::Accepted | Standing::Newer => false,
+                }
+        };
         let is_disputed =
             self.groups[at].disputes().any(|it| it.kind == DisputeKind::SecondPrimary);
         !self.serves(at)
@@ -66,25 +90,29 @@ impl World {
 
     fn follow_status(&mut self, round: u32) -> Result<(), String> {
         self.now = self.now.plus(Duration::from_mins(1));
+        if round == DISPUTE_ROUNDS_MAX && self.has(Feature::WrongClocks) && !self.is_idle() {
+            self.let_days_pass(32); // a restore with a date in the future outranks later ones
+        }
         self.all().for_each(|at| self.configure(at));
         self.settle()?;
         for at in self.all().filter(|at| self.needs_recovery(*at, round)).collect::<Vec<_>>() {
             self.recover(at, 0);
         }
-        self.admit_everywhere();
-        self.settle()?;
+        self.admit_and_settle(0)?;
         self.compare_digests()?;
         self.promote_newest_copy()?;
-        self.promote_orphans()?;
+        self.replace_missing_primaries()?;
         if round > DISPUTE_ROUNDS_MAX {
             self.replicate_unknown_replicas()?;
+            self.unblock_replicas();
         }
         Ok(())
     }
 
     pub(crate) fn check_identities(&self, survivors: &[RegionState]) -> Result<(), String> {
         self.check_agreement()?;
-        let (writers, shows_risk) = (self.writers(), self.shows_risk());
+        let writers = self.writers();
+        let shows_risk = self.shows_risk();
         if writers.len() != 1 || shows_risk {
             return Err(format!("{writers:?} accept identity changes; risk shown: {shows_risk}"));
         }
@@ -99,6 +127,7 @@ impl World {
     /// Each other group stops at its first contact. Only one with a higher rank cannot be stopped,
     /// because no Region has proof against it; its status shows the blocked links.
     fn check_other_groups(&mut self) -> Result<(), String> {
+        self.nodes.fill(Nodes::default());
         for Saved { at, state: other, .. } in std::mem::take(&mut self.stopped) {
             let current = self.groups.clone();
             self.groups[at] = other;
@@ -116,4 +145,21 @@ impl World {
         }
         Ok(())
     }
+}
+
+/// A key's description, policy and tags name its Region, and its key material names its version.
+fn check_own_properties(state: &RegionState) -> Result<(), String> {
+    let here = state.region().as_str();
+    for key in state.keys() {
+        let is_own = key.description == here
+            && state.policy(key.key_id) == Some(here)
+            && state.tags(key.key_id).is_some_and(|tags| tags.keys().eq([here]))
+            && state
+                .materials_of(key.key_id)
+                .all(|row| row.sealed == material(row.material_id).sealed);
+        if !is_own {
+            return Err(format!("{here} has foreign properties or key material in {}", key.key_id));
+        }
+    }
+    Ok(())
 }

@@ -10,6 +10,7 @@ use meridian_state::records::ownership::{Groups, OWNERSHIP_FORMAT, Owner};
 use meridian_state::records::recovery::Repetition;
 use meridian_state::{IdentityChange, Op};
 
+use crate::clocks::{Fault, NODES};
 use crate::ledger::facts_of;
 use crate::users::account;
 use crate::world::{Kind, World};
@@ -370,4 +371,33 @@ fn revocations_also_precede_a_copy_without_a_record() {
         world.restore(0, false, 0);
         assert_eq!(finish_with_rows_of(&mut world, EU), [0, 0]);
     }
+}
+
+#[test]
+fn a_repeated_renewal_also_ends_sessions_where_the_clock_is_behind() {
+    let mut world = cluster(2, false);
+    world.replace_session_keys(US);
+    world.settle().unwrap();
+    wait(&mut world);
+    world.replace_session_keys(US);
+    world.set_clocks(EU, NODES, Fault::Behind(Duration::from_hours(1)));
+    world.restore(0, true, 0);
+    world.admit_and_settle(US).unwrap();
+    assert_eq!(world.groups[EU].identities().session_keys().count(), 0);
+}
+
+#[test]
+fn an_admission_promotes_nothing_while_a_region_does_not_answer() {
+    let mut world = cluster(3, true);
+    work(&mut world, US);
+    world.settle().unwrap();
+    assert!(world.create_user(US));
+    world.exchange(US, AP, u64::MAX).unwrap();
+    world.restore(0, false, 0);
+    world.admit(AP, US);
+    world.settle_links(&[(US, AP), (AP, US)]).unwrap();
+    world.cuts.insert((EU, AP));
+    world.admit_and_settle(EU).unwrap();
+    assert!(world.writers().is_empty());
+    assert_eq!(finish_with_rows_of(&mut world, AP), [0, 0, 0]);
 }

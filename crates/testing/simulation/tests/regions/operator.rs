@@ -1,33 +1,53 @@
-//! Commands of an operator, with the checks that `service` makes before it proposes them.
+//! Operator commands, given at any time and in any order.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use meridian_fuzz_support::Seed;
 use meridian_model::{KeyId, Partition};
-use meridian_state::records::groups::{GroupChange, Standing};
 use meridian_state::records::recovery::{Repetition, RestorePlan};
 use meridian_state::records::signed_promotions::{OperatorSignature, Role, SignedPromotion};
 use meridian_state::{Op, RegionState};
 
+use crate::clocks::GRACE;
 use crate::ledger::Notes;
+use crate::nodes::Nodes;
 use crate::world::{Saved, World, choose};
 
 impl World {
-    pub(crate) fn operate(&mut self, at: usize, other: usize, seed: &mut Seed) {
+    pub(crate) fn operate(
+        &mut self,
+        at: usize,
+        other: usize,
+        seed: &mut Seed,
+    ) -> Result<(), String> {
         match seed.below(24) {
             0..6 => self.back_up(at),
             6..9 => self.restore_any_backup(at, seed),
             9 => self.recover(at, seed.below(3)),
             10 => self.start_empty(at),
             11 => self.start_old_nodes(at, seed),
-            12 => self.promote_keys(at, &self.replicas_of(at, other), &self.reachable(seed)),
-            13 => drop(self.promote_home(at, &self.reachable(seed))),
+            12..14 => self.promote_anything(at, other, seed),
             14 => self.admit(at, other),
-            15..17 => self.promote_and_admit(at, other),
-            17..19 => self.fail_back(at, other),
-            _ => self.admit_everywhere(),
+            15..17 => self.fail_back(at, other),
+            17..21 => self.begin_admission(at, *seed.pick(&[1, 2, usize::MAX])),
+            _ => self.admit_and_settle(at)?,
         }
+        Ok(())
+    }
+
+    pub(crate) fn promote_anything(&mut self, at: usize, from: usize, seed: &mut Seed) {
+        if seed.below(2) == 0 {
+            self.promote_keys(at, &self.replicas_of(at, from), &self.reachable(seed));
+        } else {
+            self.promote_home(at, &self.reachable(seed));
+        }
+    }
+
+    /// Lets `at` exchange messages with these Regions, as a promotion does.
+    pub(crate) fn await_answers(&mut self, at: usize, reachable: &[usize]) {
+        let links: Vec<_> = reachable.iter().flat_map(|peer| [(at, *peer), (*peer, at)]).collect();
+        let result = self.settle_links(&links);
+        self.violations.extend(result.err());
     }
 
     fn reachable(&self, seed: &mut Seed) -> Vec<usize> {
@@ -47,7 +67,8 @@ impl World {
 
     pub(crate) fn save(&self, at: usize) -> Saved {
         let state = self.groups[at].clone();
-        let (notes, key_notes) = (self.ledger.notes(at), self.key_ledger.notes(at));
+        let notes = self.ledger.notes(at);
+        let key_notes = self.key_ledger.notes(at);
         Saved { at, state, notes, key_notes, trail_len: self.trails.len() }
     }
 
@@ -77,7 +98,7 @@ impl World {
     fn repeat_trail(&mut self, backup: &mut Saved) {
         let later = self.trails[backup.trail_len..].iter();
         for (_, change) in later.filter(|(region, _)| *region == backup.at) {
-            if meridian_state::repeat(&mut backup.state, change, self.now).unwrap() {
+            if meridian_state::repeat(&mut backup.state, change, self.time(backup.at)).unwrap() {
                 self.reached.insert("a restore repeats a change");
             }
             backup.notes.repeat(change, &backup.state);
@@ -93,32 +114,35 @@ impl World {
 
     fn begin_group(&mut self, mut saved: Saved, what: &str, node: u64) {
         let at = saved.at;
-        // One node cannot be restored twice in a second. Several nodes can.
-        let is_taken = |group: &RegionState| {
-            let group = group.group().unwrap();
-            group.founder == node + 1
-                && u64::from(group.incarnation.0) >= self.now.as_millis() / 1_000
-        };
-        if self.stopped.iter().map(|saved| &saved.state).chain(&self.groups).any(is_taken) {
-            self.now = self.now.plus(Duration::from_secs(5));
-        }
-        let plan = RestorePlan {
-            now: self.now,
-            complete_until: self.now,
-            peers: self.all().filter(|it| *it != at).map(|it| self.region(it)).collect(),
-            deletions_held_until: self.now,
+        let plan = |world: &Self, node| RestorePlan {
+            now: world.time(at),
+            complete_until: world.time(at),
+            peers: world.all().filter(|peer| *peer != at).map(|peer| world.region(peer)).collect(),
+            deletions_held_until: world.time(at).plus(GRACE),
             domain_keys: Vec::new(),
-            node: node + 1,
+            node,
             expected_nodes: BTreeMap::new(),
             missing_changes: Vec::new(),
         };
-        meridian_state::restore(&mut saved.state, plan);
+        // A group is named by its node and the second of its restore. No node is restored twice at
+        // the same time on its clock, but several nodes can be.
+        let restored = |node| {
+            let mut state = saved.state.clone();
+            meridian_state::restore(&mut state, plan(self, node));
+            state
+        };
+        let is_new = |new: &RegionState| {
+            let mut others = self.stopped.iter().map(|saved| &saved.state).chain(&self.groups);
+            others.all(|other| other.group() != new.group())
+        };
+        saved.state = (node + 1..u64::MAX).map(restored).find(is_new).unwrap();
         self.replace_group(saved, what);
     }
 
     fn start_empty(&mut self, at: usize) {
         let state = RegionState::new(self.region(at), Partition::Aws);
-        let (notes, key_notes) = (Notes::default(), BTreeMap::new());
+        let notes = Notes::default();
+        let key_notes = BTreeMap::new();
         self.replace_group(Saved { at, state, notes, key_notes, trail_len: 0 }, "starts empty");
     }
 
@@ -138,6 +162,10 @@ impl World {
         self.stopped.push(self.save(at));
         self.key_ledger.replace(at, key_notes, &state);
         self.groups[at] = state;
+        self.nodes[at] = Nodes { clocks: self.nodes[at].clocks.take(), ..Nodes::default() };
+        if let Some(clocks) = &mut self.nodes[at].clocks {
+            clocks.restart_all(self.now);
+        }
         self.ledger.replace(at, notes, &self.groups);
         self.configure(at);
     }
@@ -162,56 +190,8 @@ impl World {
         self.commit(at, Op::KeepSignedPromotions(vec![promotion]));
     }
 
-    fn replicas_of(&self, at: usize, from: usize) -> Vec<KeyId> {
+    pub(crate) fn replicas_of(&self, at: usize, from: usize) -> Vec<KeyId> {
         self.groups[at].promotable(Some(&self.region(from)), None).map(|key| key.key_id).collect()
-    }
-
-    fn admit(&mut self, at: usize, restored: usize) {
-        if at == restored
-            || !self.serves(restored)
-            || self.standing(at, restored) != Standing::NotAdmitted
-        {
-            return;
-        }
-        // The greeting shows each group what the other one knows.
-        self.connect(at, restored);
-        let (signed, theirs) = self.introduce(restored, at);
-        let what = format!("admits {}", signed.region);
-        if self.serves(restored)
-            && self.request(at, &what, GroupChange::Admit(signed, theirs).into())
-        {
-            self.reached.insert("a Region is admitted");
-        }
-    }
-
-    fn promote_and_admit(&mut self, at: usize, restored: usize) {
-        let region = self.region(restored);
-        if at == restored || self.standing(at, restored) != Standing::NotAdmitted {
-            return;
-        }
-        let is_legacy =
-            !self.groups[at].has_set_records() && self.groups[at].last_restore().is_none();
-        if is_legacy || !self.groups.iter().any(RegionState::has_set_records) {
-            self.promote_keys(at, &self.replicas_of(at, restored), &[]);
-        }
-        let state = &self.groups[at];
-        if state.identities().is_home(&region) && state.outdates_identities_of(&region) {
-            self.promote_home(at, &self.all().collect::<Vec<_>>());
-        }
-        self.admit(at, restored);
-    }
-
-    /// Does what `meridian region admit` does.
-    pub(crate) fn admit_everywhere(&mut self) {
-        let mut pairs = self.pairs();
-        let is_restored = |at: usize| self.all().any(|it| self.groups[at].awaits(&self.region(it)));
-        pairs.sort_by_key(|(at, _)| is_restored(*at));
-        for (at, restored) in pairs {
-            let awaits = |one: usize, other: usize| self.groups[one].awaits(&self.region(other));
-            if awaits(restored, at) || !awaits(at, restored) {
-                self.promote_and_admit(at, restored);
-            }
-        }
     }
 
     pub(crate) fn fail_back(&mut self, at: usize, to: usize) {

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use meridian_crypto::SessionKeyId;
 use meridian_fuzz_support::Seed;
 use meridian_model::{AccessKeyId, EntityKind, EntityName};
+use meridian_state::operator::promotion::Inquiry;
 use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_state::records::groups::Standing;
 use meridian_state::records::identities::AccessKeyStatus;
@@ -14,11 +15,11 @@ use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::recovery::Repetition;
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::tables::plans::Acknowledgement;
-use meridian_state::{Command, IdentityChange, Op, RegionState, apply};
+use meridian_state::{Command, IdentityChange, Op, RegionState};
 
 use crate::ledger::facts_of;
 use crate::users::{account, secret};
-use crate::world::{Kind, World, choose};
+use crate::world::{Kind, World, choose, try_command};
 
 fn new_session_key(number: usize) -> IdentityChange {
     let id = SessionKeyId((number as u128).to_be_bytes());
@@ -26,7 +27,8 @@ fn new_session_key(number: usize) -> IdentityChange {
 }
 
 fn have_same_rows(one: &RegionState, other: &RegionState) -> bool {
-    let (one, other) = (one.identities(), other.identities());
+    let one = one.identities();
+    let other = other.identities();
     one.users(account(), None).eq(other.users(account(), None))
         && one.access_keys_of(account(), None).eq(other.access_keys_of(account(), None))
         && one.session_keys().eq(other.session_keys())
@@ -49,16 +51,23 @@ impl World {
             (6..9, _, Some(id)) => self.deactivate(at, id),
             (9..11, ..) => self.replace_session_keys(at),
             (11..15, ..) => drop(self.hand_over_home(at, other)),
-            (15, ..) if self.formats[other] >= OWNERSHIP_FORMAT => {
+            (15, ..) if self.may_change_configuration(other) => {
                 let home = self.random_region(seed);
                 self.configure_home(other, home);
             }
             (16..22, ..) => self.upgrade(other),
             _ => {}
         }
-        if self.kind == Kind::Careless || seed.below(2) == 0 {
+        if !self.kind.has_plans() || seed.below(2) == 0 {
             self.answer_identity_requests();
         }
+    }
+
+    /// Before the first record, another home in the configuration can take an operator to repair.
+    fn may_change_configuration(&self, at: usize) -> bool {
+        let is_careless = self.kind != Kind::CarefulWithPlans;
+        self.groups[at].identity_record().is_some()
+            || (is_careless && self.formats[at] >= OWNERSHIP_FORMAT)
     }
 
     fn change_identities(&mut self, at: usize, what: &str, change: IdentityChange) -> bool {
@@ -114,8 +123,15 @@ impl World {
 
     pub(crate) fn configure_home(&mut self, at: usize, home: usize) {
         self.note(format!("{}: is configured with home {}", self.region(at), self.region(home)));
+        let has_no_data =
+            |state: &RegionState| state.identity_record().is_none() && facts_of(state).is_empty();
+        let is_new_cluster = self.groups.iter().any(has_no_data)
+            && self.groups.iter().all(|state| facts_of(state).is_empty());
         self.configured_homes[at] = home;
         self.configure(at);
+        if is_new_cluster && at == home {
+            self.ledger.diverge(at); // a second first home
+        }
     }
 
     pub(crate) fn upgrade(&mut self, at: usize) {
@@ -144,18 +160,24 @@ impl World {
         is_done
     }
 
-    fn ask_and_promote(&mut self, at: usize, reachable: &[usize]) -> bool {
-        if !self.may_promote(at, Role::IdentityHome) {
+    pub(crate) fn ask_and_promote(&mut self, at: usize, reachable: &[usize]) -> bool {
+        if !self.serves(at) || !self.may_promote(at, Role::IdentityHome) {
             return false;
         }
+        let inquiry = Inquiry { before: &self.groups[at].clone() };
         if self.groups[at].format() >= OWNERSHIP_FORMAT {
             self.commit(at, Op::AskForIdentityReports);
-            let links: Vec<_> =
-                reachable.iter().flat_map(|peer| [(at, *peer), (*peer, at)]).collect();
-            let result = self.settle_links(&links);
-            self.ledger.violations.extend(result.err());
+            self.await_answers(at, reachable);
         }
-        self.sign(at, Role::IdentityHome, self.groups[at].home_generation_to_promote(self.now), at);
+        if inquiry.conclude_identities(&self.groups[at]).is_err() {
+            return false;
+        }
+        self.sign(
+            at,
+            Role::IdentityHome,
+            self.groups[at].home_generation_to_promote(self.time(at)),
+            at,
+        );
         let what = format!("promotes identities after asking {reachable:?}");
         self.request(at, &what, Op::MoveIdentityHome { to: self.region(at) })
     }
@@ -199,18 +221,19 @@ impl World {
     pub(crate) fn writers(&self) -> Vec<usize> {
         let op = Op::Identity(Box::new(new_session_key(usize::MAX)));
         let command = Command { at: self.now, op };
-        let accepts = |at: usize| apply(&mut self.groups[at].clone(), &command).outcome.is_ok();
+        let accepts = |at: usize| try_command(&mut self.groups[at].clone(), &command);
         self.all().filter(|at| self.serves(*at) && accepts(*at)).collect()
     }
 
     /// Returns whether all Regions are upgraded and linked, and no message is waiting.
     pub(crate) fn is_idle(&self) -> bool {
         self.pairs().into_iter().all(|(at, peer)| {
-            let (state, region) = (&self.groups[at], self.groups[peer].region());
+            let state = &self.groups[at];
+            let region = self.groups[peer].region();
             state.format() >= OWNERSHIP_FORMAT
                 && !state.awaits(region)
                 && state.outbox_for(region).next().is_none()
-                && self.serves(at)
+                && self.reaches(at, peer)
                 && self.standing(at, peer) == Standing::Accepted
         })
     }

@@ -1,7 +1,7 @@
 //! Links between the groups that run, with the handshake of `replication`.
 
 use meridian_state::records::groups::{
-    GroupChange, Introduction, PeerGroup, SignedGroup, Standing,
+    GroupChange, GroupId, Introduction, PeerGroup, SignedGroup, Standing,
 };
 use meridian_state::records::identity_messages::IdentityMessage;
 use meridian_state::records::messages::{Delivered, Message};
@@ -9,7 +9,26 @@ use meridian_state::{Op, OutboxRow};
 
 use crate::world::World;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct MessageId {
+    sequence: u64,
+    from: usize,
+    group: GroupId,
+    to: usize,
+}
+
+/// A message that has left its sender.
+#[derive(Clone)]
+pub(crate) struct Envelope {
+    id: MessageId,
+    op: Op,
+}
+
 impl World {
+    pub(crate) fn reaches(&self, from: usize, to: usize) -> bool {
+        from != to && self.serves(from) && self.serves(to) && !self.cuts.contains(&(from, to))
+    }
+
     /// Returns what the group of `from` shows to `to`.
     pub(crate) fn introduce(&self, from: usize, to: usize) -> (PeerGroup, Introduction) {
         let theirs = self.groups[from].introduction_for(&self.region(to)).unwrap();
@@ -43,8 +62,15 @@ impl World {
 
     /// Returns whether a session begins.
     pub(crate) fn connect(&mut self, from: usize, to: usize) -> bool {
-        if from == to || !(self.serves(from) && self.serves(to)) {
+        if !self.reaches(from, to) {
             return false;
+        }
+        let knows = |at: usize, peer: usize| {
+            let known = self.groups[at].peer_group(self.groups[peer].region());
+            known.is_some_and(|signed| signed.group == self.group(peer))
+        };
+        if knows(from, to) && knows(to, from) {
+            return true;
         }
         if [self.meet(to, from), self.meet(from, to)].contains(&false) {
             return false;
@@ -63,33 +89,47 @@ impl World {
         if !self.connect(from, to) {
             return Ok(false);
         }
+        self.deliver(from, to, count);
         let sender = self.region(from);
         let receiver = self.region(to);
-        let group = format!("{sender} {:?}", self.group(from));
-        for _ in 0..count {
-            let applied = self.groups[to].cursor(&sender).last_applied;
-            let Some(row) = self.groups[from].outbox_after(&receiver, applied).next() else {
-                break;
-            };
-            let sequence = row.sequence;
-            let committed_at = row.committed_at;
-            let message = self.delivered(from, to, &row.clone());
-            self.commit(
-                to,
-                Op::ApplyMessage { from: sender.clone(), sequence, committed_at, message },
-            );
-            if self.groups[to].cursor(&sender).last_applied == sequence {
-                self.applied.insert((group.clone(), to, sequence));
-            }
-        }
         let through = self.groups[to].cursor(&sender).last_applied;
         let outbox = self.groups[from].outbox_for(&receiver).map(|row| row.sequence);
         let acknowledged: Vec<u64> = outbox.take_while(|sequence| *sequence <= through).collect();
-        if acknowledged.iter().any(|it| !self.applied.contains(&(group.clone(), to, *it))) {
-            return Err(format!("{receiver} acknowledges a message of {sender} that it dropped"));
+        for &sequence in &acknowledged {
+            let id = MessageId { sequence, from, group: self.group(from), to };
+            let Some(position) = self.applied.iter().position(|applied| *applied == id) else {
+                return Err(format!(
+                    "{receiver} acknowledges a message of {sender} that it dropped"
+                ));
+            };
+            self.applied.swap_remove(position);
         }
-        self.commit(from, Op::AcknowledgeOutbox { to: receiver, through });
-        Ok(!acknowledged.is_empty())
+        Ok(!acknowledged.is_empty()
+            && self.commit(from, Op::AcknowledgeOutbox { to: receiver, through }))
+    }
+
+    pub(crate) fn deliver(&mut self, from: usize, to: usize, count: u64) {
+        for _ in 0..count {
+            let Some(envelope) = self.next_envelope(from, to) else { return };
+            self.apply_envelope(to, envelope);
+        }
+    }
+
+    pub(crate) fn next_envelope(&mut self, from: usize, to: usize) -> Option<Envelope> {
+        let sender = self.region(from);
+        let applied = self.groups[to].cursor(&sender).last_applied;
+        let row = self.groups[from].outbox_after(self.groups[to].region(), applied).next()?.clone();
+        let OutboxRow { sequence, committed_at, .. } = *row;
+        let message = self.delivered(from, to, &row);
+        let op = Op::ApplyMessage { from: sender, sequence, committed_at, message };
+        Some(Envelope { id: MessageId { sequence, from, group: self.group(from), to }, op })
+    }
+
+    pub(crate) fn apply_envelope(&mut self, to: usize, Envelope { id, op }: Envelope) {
+        self.commit(to, op);
+        if self.groups[to].cursor(self.groups[id.from].region()).last_applied == id.sequence {
+            self.applied.push(id);
+        }
     }
 
     fn delivered(&mut self, from: usize, to: usize, row: &OutboxRow) -> Delivered {
@@ -128,7 +168,7 @@ impl World {
     }
 
     pub(crate) fn settle_links(&mut self, links: &[(usize, usize)]) -> Result<(), String> {
-        for _ in 0..200 {
+        for _ in 0..1_000 {
             let mut is_busy = false;
             for &(from, to) in links {
                 is_busy |= self.exchange(from, to, 16)?;

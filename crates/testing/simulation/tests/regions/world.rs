@@ -5,37 +5,73 @@ use std::time::Duration;
 
 use meridian_fuzz_support::Seed;
 use meridian_model::{KeyId, Partition, Region, Timestamp};
+use meridian_state::apply::apply_observed;
 use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_state::records::groups::GroupId;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::recovery::Repetition;
-use meridian_state::{Command, IdentityChange, Op, RegionState, apply};
+use meridian_state::records::rows::{self, Row, RowId};
+use meridian_state::{Command, IdentityChange, Op, RegionState};
 
 use crate::acknowledgements::Requests;
-use crate::key_ledger::{self, KeyLedger};
+use crate::clocks::Clocks;
+use crate::key_ledger::{self, Change, KeyLedger};
 use crate::ledger::{Ledger, Notes};
+use crate::links::MessageId;
+use crate::nodes::Nodes;
 use crate::plans::Plans;
 
-const REGIONS: [&str; 3] = ["us-east-1", "eu-west-1", "ap-southeast-1"];
+const REGIONS: [&str; 5] =
+    ["us-east-1", "eu-west-1", "ap-southeast-1", "sa-east-1", "ca-central-1"];
+/// Runs with more Regions take much longer, so they are rarer.
+const REGION_COUNTS: [usize; 20] = [2, 2, 2, 2, 2, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5];
 
-/// The events of a run.
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// What the operator does in a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Careless,
     CarelessWithPlans,
     /// No restores and no forced promotions.
     CarefulWithPlans,
+    /// Forced promotions, but no restores.
+    Impatient,
 }
 
 impl Kind {
     pub(crate) const fn of(seed: u64) -> Self {
-        match seed % 3 {
+        match seed % 4 {
             0 => Self::Careless,
             1 => Self::CarelessWithPlans,
-            _ => Self::CarefulWithPlans,
+            2 => Self::CarefulWithPlans,
+            _ => Self::Impatient,
         }
     }
+
+    pub(crate) const fn has_plans(self) -> bool {
+        matches!(self, Self::CarelessWithPlans | Self::CarefulWithPlans)
+    }
 }
+
+/// Each run leaves some of these out, so that the others meet more often (Groce and others, "Swarm
+/// Testing", 2012).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Feature {
+    Crashes,
+    Cuts,
+    WrongClocks,
+    Imports,
+    /// The Regions begin without ownership records, and are upgraded one by one.
+    Upgrade,
+}
+
+/// Each feature occurs in one of so many runs.
+const FEATURES: [(Feature, u64); 5] = [
+    (Feature::Crashes, 2),
+    (Feature::Cuts, 2),
+    (Feature::WrongClocks, 4),
+    (Feature::Imports, 4),
+    (Feature::Upgrade, 4),
+];
 
 /// The data in a backup, or on the disks of stopped nodes.
 #[derive(Clone)]
@@ -48,8 +84,13 @@ pub(crate) struct Saved {
     pub(crate) trail_len: usize,
 }
 
+#[derive(Clone)]
 pub(crate) struct World {
     pub(crate) kind: Kind,
+    features: Vec<Feature>,
+    pub(crate) nodes: Vec<Nodes>,
+    /// The links that are down, by sender and receiver.
+    pub(crate) cuts: BTreeSet<(usize, usize)>,
     pub(crate) plans: Plans,
     pub(crate) requests: Requests,
     /// The group of each Region that runs.
@@ -57,8 +98,13 @@ pub(crate) struct World {
     /// Groups whose nodes still have their disks.
     pub(crate) stopped: Vec<Saved>,
     pub(crate) backups: Vec<Saved>,
+    /// The true time.
     pub(crate) now: Timestamp,
     pub(crate) keys: Vec<KeyId>,
+    pub(crate) imported: BTreeSet<KeyId>,
+    /// The keys that have had a rotation period from the start, and whose rotation no user has
+    /// turned off yet. Only for these can the ledger tell that change from the initial state.
+    pub(crate) always_rotating: BTreeSet<KeyId>,
     /// The changes that a restore can repeat, each with the Region whose audit trail has it.
     pub(crate) trails: Vec<(usize, Repetition)>,
     pub(crate) ledger: Ledger,
@@ -67,23 +113,38 @@ pub(crate) struct World {
     pub(crate) formats: Vec<u8>,
     /// The identity home in each Region's configuration.
     pub(crate) configured_homes: Vec<usize>,
-    /// Sender, receiver and number of each message that was applied.
-    pub(crate) applied: BTreeSet<(String, usize, u64)>,
+    /// The messages that were applied, until they are acknowledged.
+    pub(crate) applied: Vec<MessageId>,
+    pub(crate) violations: Vec<String>,
     pub(crate) reached: BTreeSet<&'static str>,
     pub(crate) trace: Vec<String>,
     pub(crate) requires_signatures: bool,
-    ids: u8,
+    ids: u16,
 }
 
 impl World {
     pub(crate) fn new(seed: &mut Seed, kind: Kind) -> Self {
-        let regions = *seed.pick(&[2, 3]);
-        let is_old = seed.derive("format").below(4) == 0;
-        let format = if is_old { OWNERSHIP_FORMAT - 1 } else { COMMAND_FORMAT };
-        let mut world = Self::unconfigured(kind, regions, seed.below(2) == 0);
-        world.formats.fill(format);
+        let regions = *seed.pick(&REGION_COUNTS);
+        let is_signed = seed.below(2) == 0;
+        let mut world = Self::unconfigured(kind, regions, is_signed);
+        let drawn = FEATURES.into_iter().filter(|(_, runs)| seed.below(*runs) == 0);
+        world.features = drawn.map(|(feature, _)| feature).collect();
+        world.note(format!(
+            "{regions} Regions, {kind:?}, {:?}, signed: {is_signed}",
+            world.features
+        ));
+        if world.has(Feature::Upgrade) {
+            world.formats.fill(OWNERSHIP_FORMAT - 1);
+        }
+        if world.has(Feature::WrongClocks) {
+            world.nodes.iter_mut().for_each(|nodes| nodes.clocks = Some(Clocks::new(world.now)));
+        }
         world.start();
-        if kind != Kind::Careless {
+        if world.has(Feature::WrongClocks) {
+            // Before the cluster's first day, its certificates aren't valid.
+            world.let_days_pass(32);
+        }
+        if kind.has_plans() {
             world.begin_plans(seed);
         }
         world
@@ -100,6 +161,9 @@ impl World {
         let empty = |name: &&str| RegionState::new(name.parse().unwrap(), Partition::Aws);
         Self {
             kind,
+            features: Vec::new(),
+            nodes: vec![Nodes::default(); regions],
+            cuts: BTreeSet::new(),
             plans: Plans::new(),
             requests: Requests::default(),
             groups: names.iter().map(empty).collect(),
@@ -107,12 +171,15 @@ impl World {
             backups: Vec::new(),
             now: Timestamp::from_millis(1_700_000_000_000),
             keys: Vec::new(),
+            imported: BTreeSet::new(),
+            always_rotating: BTreeSet::new(),
             trails: Vec::new(),
             ledger: Ledger::new(regions),
             key_ledger: KeyLedger::default(),
             formats: vec![COMMAND_FORMAT; regions],
             configured_homes: vec![0; regions],
-            applied: BTreeSet::new(),
+            applied: Vec::new(),
+            violations: Vec::new(),
             reached: BTreeSet::new(),
             trace: Vec::new(),
             requires_signatures,
@@ -130,11 +197,13 @@ impl World {
 
     pub(crate) fn step(&mut self, seed: &mut Seed) -> Result<(), String> {
         self.now = self.now.plus(Duration::from_millis(1 + seed.below(1_500)));
+        self.step_of_faults(&mut seed.derive("faults"));
+        self.step_of_imports(&mut seed.derive("imports"));
         self.step_of_identities(&mut seed.derive("identities"));
         self.step_of_key_sets(&mut seed.derive("key sets"));
         let at = self.random_region(seed);
         let other = self.random_region(seed);
-        if self.kind != Kind::Careless && seed.below(3) == 0 {
+        if self.kind.has_plans() && seed.below(3) == 0 {
             self.step_of_plan(at, other, seed)?;
             return self.check_step();
         }
@@ -144,16 +213,15 @@ impl World {
             60..72 => {
                 self.note("all messages arrive".to_owned());
                 self.settle()?;
-                if self.groups.iter().any(RegionState::identities_lack_owner) {
-                    self.promote_newest_copy()?; // the last step of `region admit`
-                }
                 if seed.below(3) == 0 {
                     self.compare_digests()?;
                 }
-                self.promote_orphans()?;
             }
-            _ if self.kind == Kind::CarefulWithPlans => self.work_carefully(at, other, seed),
-            _ => self.operate(at, other, seed),
+            _ => match self.kind {
+                Kind::Careless | Kind::CarelessWithPlans => self.operate(at, other, seed)?,
+                Kind::Impatient if seed.below(6) == 0 => self.promote_anything(at, other, seed),
+                Kind::Impatient | Kind::CarefulWithPlans => self.work_carefully(at, other, seed),
+            },
         }
         self.check_step()
     }
@@ -169,31 +237,70 @@ impl World {
 
     /// Returns whether the command was accepted.
     pub(crate) fn commit(&mut self, at: usize, op: Op) -> bool {
-        let is_by_user = changes_identities(&op);
+        if self.nodes[at].is_down {
+            return false;
+        }
+        let clocks = self.nodes[at].clocks.as_ref();
+        if let Some(correction) =
+            clocks.and_then(|clocks| clocks.correction(self.now, &self.groups[at]))
+        {
+            self.reached.insert("deletions are held");
+            self.apply_and_judge(at, correction);
+        }
+        self.apply_and_judge(at, op)
+    }
+
+    fn apply_and_judge(&mut self, at: usize, op: Op) -> bool {
+        let command = Command { at: self.time(at), op };
         let state = &mut self.groups[at];
-        let last_loss =
-            |state: &RegionState| state.lost_identities().next_back().map(|loss| loss.number);
-        let (changes, loss) = (state.identities().changes(), last_loss(state));
+        let identity_changes = state.identities().changes();
+        let identity_loss = last_identity_loss(state);
         let key_loss = last_key_loss(state);
-        let command = Command { at: self.now, op };
-        let applied = apply(state, &command);
-        let is_done = applied.outcome.is_ok();
-        let has_listed = loss != last_loss(state);
-        if is_by_user && is_done {
+        let key_change = Change::of(&command.op, state);
+
+        let mut concerns_keys = false;
+        let outcome = apply_observed(state, &command, &mut |_, change| {
+            concerns_keys |= may_concern_keys(change)
+        });
+        self.violations.extend(self.nodes[at].replicate(&command, &outcome).err());
+
+        let is_done = outcome.is_ok();
+        let has_listed = identity_loss != last_identity_loss(state);
+        if is_done && changes_identities(&command.op) {
             self.ledger.change(at, state);
-        } else if has_listed || changes != state.identities().changes() {
+        } else if has_listed || identity_changes != state.identities().changes() {
             self.ledger.observe(at, state);
         }
-        if has_listed {
-            self.reached.insert("a lost identity change is listed");
+        self.reached.extend(has_listed.then_some("a lost identity change is listed"));
+        self.reached
+            .extend((key_loss != last_key_loss(state)).then_some("a lost key change is listed"));
+        if let Some((key_id, change)) = key_change.filter(|_| is_done) {
+            self.reached.extend(
+                self.imported.get(&key_id).map(|_| "a key is rotated to imported material"),
+            );
+            self.key_ledger.set(key_id).enter(at, change);
         }
-        if key_loss != last_key_loss(state) {
-            self.reached.insert("a lost key change is listed");
-        }
-        if is_done && !applied.changes.is_empty() {
+        if is_done && concerns_keys {
             self.key_ledger.observe(&self.groups, at, &command, key_loss);
         }
         is_done
+    }
+
+    /// Sends a request whose result the caller doesn't need, so that it can be committed later.
+    pub(crate) fn propose(&mut self, at: usize, what: String, op: Op) {
+        match &mut self.nodes[at].stalled {
+            Some(waiting) => waiting.push((what, op)),
+            None => drop(self.request(at, &what, op)),
+        }
+    }
+
+    pub(crate) fn has(&self, feature: Feature) -> bool {
+        self.features.contains(&feature)
+    }
+
+    /// Returns the time on which the Region's nodes agree.
+    pub(crate) fn time(&self, at: usize) -> Timestamp {
+        self.nodes[at].time(self.now)
     }
 
     /// Commits the command of a user or an operator, if the Region serves.
@@ -206,7 +313,7 @@ impl World {
     }
 
     pub(crate) fn serves(&self, at: usize) -> bool {
-        self.groups[at].successor(None).is_none()
+        !self.nodes[at].is_down && self.groups[at].successor(None).is_none()
     }
 
     pub(crate) fn group(&self, at: usize) -> GroupId {
@@ -226,7 +333,7 @@ impl World {
         pairs.filter(|(one, other)| one != other).collect()
     }
 
-    pub(crate) fn new_id(&mut self) -> u8 {
+    pub(crate) fn new_id(&mut self) -> u16 {
         self.ids += 1;
         self.ids
     }
@@ -238,6 +345,30 @@ impl World {
     pub(crate) fn random_region(&self, seed: &mut Seed) -> usize {
         *seed.pick(&self.all().collect::<Vec<_>>())
     }
+}
+
+/// Most commands change nothing but link positions, outboxes and identity reports.
+const fn may_concern_keys(change: &rows::Change) -> bool {
+    !matches!(
+        change,
+        rows::Change::Put(
+            Row::Meta(_)
+                | Row::Cursor(_)
+                | Row::Outbox(_)
+                | Row::LinkHealth(_)
+                | Row::IdentityReport(_)
+                | Row::StagedIdentity(_)
+        ) | rows::Change::Delete(RowId::Outbox(..))
+    )
+}
+
+/// Applies a command to a clone that no ledger follows. Returns whether it was accepted.
+pub(crate) fn try_command(state: &mut RegionState, command: &Command) -> bool {
+    apply_observed(state, command, &mut |_, _| ()).is_ok()
+}
+
+fn last_identity_loss(state: &RegionState) -> u64 {
+    state.lost_identities().next_back().map_or(0, |loss| loss.number)
 }
 
 fn last_key_loss(state: &RegionState) -> u64 {

@@ -34,7 +34,7 @@ impl Waiting {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Requests {
     waiting: Vec<Waiting>,
     released: Vec<(usize, Op)>,
@@ -63,7 +63,9 @@ impl World {
             None if changes_identities(&op) => {
                 (Some(Effect::Identities(self.ledger.changes + 1)), op)
             }
-            None => (Change::of(&op).map(|(key_id, change)| Effect::KeySet(key_id, change)), op),
+            None => {
+                (Change::of(&op, state).map(|(key_id, change)| Effect::KeySet(key_id, change)), op)
+            }
         };
         let is_done = self.commit(at, op);
         let sent = |to| self.groups[at].cursor(&self.region(to)).last_sent;
@@ -83,7 +85,7 @@ impl World {
                 let at = choose(seed, self.primaries(key_id).into_iter()).unwrap_or(at);
                 self.set_period(at, key_id);
             }
-            (_, None) => self.create_key(at),
+            (_, None) => self.create_any_key(at, seed),
         }
         if seed.below(2) == 0 {
             self.answer_requests();
