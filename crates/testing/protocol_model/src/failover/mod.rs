@@ -37,22 +37,16 @@ pub enum Rule {
     NoReplacementMeanwhile,
     /// A replaced owner acknowledges nothing before the standby has joined it again.
     JoinBeforeReturn,
-    /// The standby joins only if it has the same roles and state as the owner.
-    MatchingSums,
-    /// That comparison includes sets whose replica in the standby is only reserved.
-    ReservedReplicasInSum,
+    /// The standby joins only if the owner had applied its last takeover.
+    OwnerKnowsTakeover,
+    /// An owner makes no offer before it has sent all its copies.
+    CopiesBeforeOffer,
     /// The standby confirms the release of a role before it is handed to a third Region.
     Release,
     /// A release is void after the next offer, which makes the standby forget it.
     OfferEndsRelease,
-    /// The standby skips a role that has moved since the last matching offer.
-    MovedRolesAreUnsettled,
-    /// An owner makes no offer during a hand-over.
-    NoOfferDuringHandOver,
-    /// A hand-over from an earlier generation is answered with the current owner, not refused.
-    LateHandOverIsAnswered,
-    /// During a resynchronization, a hand-over follows the state of the role.
-    StateBeforeHandOver,
+    /// The standby skips a role whose hand-over is unanswered.
+    UnansweredIsSkipped,
     /// The standby leaves its pairing if messages were discarded.
     GapEndsPairing,
     /// A plan ends only while its owner is alone, or with the consent of the standby.
@@ -110,7 +104,7 @@ impl Bounds {
 /// The state of all Regions and witnesses.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Cluster {
-    views: [View; REGIONS_MAX],
+    views: [Option<View>; REGIONS_MAX],
     /// By the owner of the plan.
     pairings: [Pairing; REGIONS_MAX],
     links: [[VecDeque<Message>; REGIONS_MAX]; REGIONS_MAX],

@@ -1,6 +1,6 @@
 //! Plans: the pairing of an owner with its standby, confirmations, decisions and takeovers.
 
-use super::roles::{Message, Replica, Sum};
+use super::roles::{Message, Offer, Replica};
 use super::{Bounds, Cluster, Region, Rule};
 use crate::set::Set;
 
@@ -35,6 +35,7 @@ pub(super) enum WatchPhase {
 
 /// One plan at its three parties.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts of three parties")]
 pub(super) struct Pairing {
     // At the owner.
     pub(super) number: u8,
@@ -44,6 +45,7 @@ pub(super) struct Pairing {
     pub(super) watched: u8,
     pub(super) watch: WatchPhase,
     pub(super) is_unsettled: bool,
+    pub(super) was_taken_over: bool,
     // At the witness, whose open pairing is `number`.
     pub(super) is_attended: bool,
     pub(super) is_decided: bool,
@@ -82,6 +84,7 @@ impl Pairing {
             watched: 1,
             watch: if has_plan { WatchPhase::Joined } else { WatchPhase::NoPlan },
             is_unsettled: false,
+            was_taken_over: false,
             is_attended: has_plan,
             is_decided: false,
             joined: Set::default().with(1),
@@ -191,7 +194,8 @@ impl Cluster {
     }
 
     pub(super) fn may_offer(&self, bounds: &Bounds, owner: Region) -> bool {
-        let is_held = self.views[owner].is_handing_over && bounds.has(Rule::NoOfferDuringHandOver);
+        let is_sending = bounds.standbys[owner].is_some_and(|standby| self.resyncs[owner][standby]);
+        let is_held = is_sending && bounds.has(Rule::CopiesBeforeOffer);
         !is_held && !matches!(self.pairings[owner].phase, Phase::NoPlan | Phase::Restored)
     }
 
@@ -203,13 +207,13 @@ impl Cluster {
             pairing.phase =
                 if pairing.phase == Phase::Alone { Phase::Paired } else { Phase::Returning };
         }
-        let is_counted = match self.replica {
-            Replica::Missing => false,
-            Replica::Reserved => bounds.has(Rule::ReservedReplicasInSum),
-            Replica::Created => true,
+        let is_unread = |message: &Message| matches!(message, Message::TakeoverSent | Message::Gap);
+        let offer = Offer {
+            pairing: self.pairings[owner].number,
+            knows_takeover: !self.links[standby][owner].iter().any(is_unread),
+            identities: self.copy_naming(owner, owner).filter(|_| bounds.is_home),
         };
-        let sum = self.sum(owner, owner).filter(|_| is_counted);
-        self.send(owner, standby, Message::Pair(self.pairings[owner].number, sum));
+        self.send(owner, standby, Message::Offer(offer));
         let is_release = |request: &mut Request| {
             request.owner == owner && !matches!(request.kind, RequestKind::Change(_))
         };
@@ -218,19 +222,24 @@ impl Cluster {
         }
     }
 
-    fn sum(&self, here: Region, owner: Region) -> Sum {
-        let view = self.views[here];
-        (!view.is_missing && view.owner == owner).then_some((view.epoch, view.changes))
+    /// Moves the link position that an offer must have reached.
+    pub(super) fn mark_takeover(&mut self, owner: Region, standby: Region) {
+        self.pairings[owner].was_taken_over = true;
+        self.send(standby, owner, Message::TakeoverSent);
+        for message in &mut self.links[owner][standby] {
+            if let Message::Offer(offer) = message {
+                offer.knows_takeover = false;
+            }
+        }
     }
 
-    pub(super) fn join(
-        &mut self,
-        bounds: &Bounds,
-        (owner, here): (Region, Region),
-        number: u8,
-        sum: Sum,
-    ) {
-        let matches = sum == self.sum(here, owner) || !bounds.has(Rule::MatchingSums);
+    pub(super) fn join(&mut self, bounds: &Bounds, (owner, here): (Region, Region), offer: Offer) {
+        let is_informed = (offer.knows_takeover && !self.resyncs[here][owner])
+            || !self.pairings[owner].was_taken_over
+            || !bounds.has(Rule::OwnerKnowsTakeover);
+        let matches = is_informed
+            && offer.identities == self.copy_naming(here, owner).filter(|_| bounds.is_home);
+        let number = offer.pairing;
         let pairing = &mut self.pairings[owner];
         let is_open = match pairing.watch {
             WatchPhase::Waiting | WatchPhase::Joined => number >= pairing.watched,
@@ -255,21 +264,12 @@ impl Cluster {
 
     pub(super) fn finish_takeover(&mut self, bounds: &Bounds, owner: Region, standby: Region) {
         self.pairings[owner].watch = WatchPhase::TookOver;
-        if self.sum(standby, owner).is_some() && !self.pairings[owner].is_unsettled {
+        let is_guarded = self
+            .copy_naming(standby, owner)
+            .is_some_and(|view| !view.is_unanswered() || !bounds.has(Rule::UnansweredIsSkipped));
+        if is_guarded && !self.pairings[owner].is_unsettled {
             self.promote(bounds, standby);
         }
-    }
-
-    /// Marks the role at each standby that has just learned of its move.
-    pub(super) fn note_moves(&mut self, bounds: &Bounds, before: &Self) {
-        for here in bounds.regions().filter(|_| bounds.has(Rule::MovedRolesAreUnsettled)) {
-            let view = self.views[here];
-            let former = before.views[here];
-            if (view.epoch, view.owner) != (former.epoch, former.owner)
-                && bounds.standbys[view.owner] == Some(here)
-            {
-                self.pairings[view.owner].is_unsettled = true;
-            }
-        }
+        self.mark_takeover(owner, standby);
     }
 }

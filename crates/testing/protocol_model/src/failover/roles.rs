@@ -1,36 +1,80 @@
-//! The role: its changes, hand-overs and promotions, and the messages about them.
+//! The role: its changes, hand-overs and takeovers, and the copies that Regions send each other.
 
-use super::{Bounds, Cluster, Region, Rule};
+use meridian_model::Timestamp;
+use meridian_state::records::groups::GroupId;
+use meridian_state::records::ownership::{Owner, Rank, Record, Term};
 
-/// The number of forced moves, and of planned ones since then.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct Epoch {
-    pub(super) generation: u8,
-    number: u8,
-}
+use super::{Bounds, Cluster, Region};
+use crate::names::{name, number_of};
 
-impl Epoch {
-    const fn next(self) -> Self {
-        Self { number: self.number + 1, ..self }
-    }
-
-    const fn forced(self) -> Self {
-        Self { generation: self.generation + 1, number: 0 }
-    }
-}
-
-/// The knowledge of one Region about the role.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+/// One Region's copy. It stores a [`Record`] in a few bytes, and leaves all decisions to that type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct View {
-    pub(super) is_missing: bool,
-    pub(super) epoch: Epoch,
-    pub(super) owner: Region,
+    generation: u8,
+    number: u8,
+    owner: u8,
+    position: u8,
+    /// The owner before a hand-over that can still be refused.
+    offered_by: Option<u8>,
     /// One bit for each change.
     pub(super) changes: u8,
-    /// True from the offer of the role until its answer.
-    pub(super) is_handing_over: bool,
-    /// The newest epoch that this Region has refused.
-    refused: Epoch,
+}
+
+fn small(number: impl TryInto<u8>) -> u8 {
+    number.try_into().ok().expect("a search has few events")
+}
+
+fn owner(region: Region) -> Owner {
+    Owner { region: name(small(region)).clone(), group: GroupId::default() }
+}
+
+impl View {
+    pub(super) const FIRST: Self =
+        Self { generation: 0, number: 0, owner: 0, position: 1, offered_by: None, changes: 0 };
+
+    pub(super) fn record(self) -> Record {
+        let term = Term {
+            generation: self.generation.into(),
+            number: self.number.into(),
+            owner: owner(self.owner()),
+        };
+        let rank = Rank { term, position: self.position.into(), changed_at: Timestamp::default() };
+        Record { rank, history: Vec::new() }
+    }
+
+    fn with(self, record: &Record) -> Self {
+        Self {
+            generation: small(record.generation()),
+            number: small(record.rank.term.number),
+            owner: number_of(&record.owner().region),
+            position: small(record.rank.position),
+            offered_by: None,
+            changes: self.changes,
+        }
+    }
+
+    pub(super) fn changed(self, bit: u8) -> Self {
+        Self {
+            changes: self.changes | bit,
+            ..self.with(&self.record().changed(Timestamp::default()))
+        }
+    }
+
+    fn handed_over(self, to: Region) -> Self {
+        self.with(&self.record().handed_over(owner(to)))
+    }
+
+    pub(super) fn owner(self) -> Region {
+        self.owner.into()
+    }
+
+    pub(super) const fn is_unanswered(self) -> bool {
+        self.position == 0
+    }
+
+    pub(super) const fn has_moved(self) -> bool {
+        self.generation > 0 || self.number > 0
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -40,78 +84,75 @@ pub(super) enum Replica {
     Created,
 }
 
-/// Epoch and changes of the role, if the owner of a plan has it.
-pub(super) type Sum = Option<(Epoch, u8)>;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Message {
-    Owner(Epoch, Region),
-    State(Epoch, u8),
-    HandOver(Epoch),
-    Refused(Epoch),
-    CreateReplica(u8),
+    Copy(View),
     ReplicaCreated,
     /// Earlier messages were discarded.
     Gap,
-    Pair(u8, Sum),
+    /// Marks the position on the link at which a takeover has been sent completely.
+    TakeoverSent,
+    Offer(Offer),
     Releasing,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Offer {
+    pub(super) pairing: u8,
+    /// True if the owner had applied the standby's last takeover.
+    pub(super) knows_takeover: bool,
+    /// The identities, if the owner is their home.
+    pub(super) identities: Option<View>,
+}
+
+impl Message {
+    pub(super) fn can_be_refused_by(self, here: Region) -> bool {
+        matches!(self, Self::Copy(copy) if copy.offered_by.is_some() && copy.owner() == here)
+    }
+}
+
 impl Cluster {
+    /// Returns the copy in `here`, if it names `owner`.
+    pub(super) fn copy_naming(&self, here: Region, owner: Region) -> Option<View> {
+        self.views[here].filter(|view| view.owner() == owner)
+    }
+
     pub(super) fn owns(&self, here: Region) -> bool {
-        !self.views[here].is_missing && self.views[here].owner == here
+        self.copy_naming(here, here).is_some()
     }
 
     pub(super) fn send(&mut self, from: Region, to: Region, message: Message) {
         self.links[from][to].push_back(message);
     }
 
-    pub(super) fn broadcast(&mut self, bounds: &Bounds, from: Region, message: Message) {
-        for to in bounds.regions().filter(|to| *to != from) {
-            if self.replica != Replica::Missing || bounds.standbys[0] != Some(to) {
-                self.send(from, to, message);
-            }
+    pub(super) fn send_copy(&mut self, bounds: &Bounds, from: Region, to: Region) {
+        let is_member = self.replica != Replica::Missing || bounds.standbys[0] != Some(to);
+        if let Some(view) = self.views[from].filter(|_| is_member && from != to) {
+            self.send(from, to, Message::Copy(view));
         }
     }
 
-    fn assume(&mut self, bounds: &Bounds, here: Region, epoch: Epoch) {
-        let view = View { epoch, owner: here, is_handing_over: false, ..self.views[here] };
-        self.views[here] = view;
-        self.broadcast(bounds, here, Message::Owner(epoch, here));
-        self.broadcast(bounds, here, Message::State(epoch, view.changes));
+    pub(super) fn publish(&mut self, bounds: &Bounds, here: Region, change: impl Fn(View) -> View) {
+        self.views[here] = self.views[here].map(change);
+        bounds.regions().for_each(|to| self.send_copy(bounds, here, to));
     }
 
     pub(super) fn promote(&mut self, bounds: &Bounds, here: Region) {
-        self.assume(bounds, here, self.views[here].epoch.forced());
+        self.publish(bounds, here, |view| {
+            view.with(&view.record().taken_over(owner(here))).changed(0)
+        });
     }
 
     pub(super) fn hand_over(&mut self, bounds: &Bounds, here: Region, to: Region) {
-        let view = self.views[here];
-        if bounds.is_home {
-            self.views[here] = View { epoch: view.epoch.forced(), owner: to, ..view };
-            return self.broadcast(bounds, here, Message::Owner(view.epoch.forced(), to));
-        }
-        if self.resyncs[here][to] && bounds.has(Rule::StateBeforeHandOver) {
-            self.send_state(here, to, view.epoch);
-        }
-        let epoch = view.epoch.next();
-        self.views[here] = View { epoch, owner: to, is_handing_over: true, ..view };
-        self.send(here, to, Message::HandOver(epoch));
+        let offered_by = (!bounds.is_home).then(|| small(here));
+        self.publish(bounds, here, |view| View { offered_by, ..view.handed_over(to) });
     }
 
-    fn send_state(&mut self, from: Region, to: Region, epoch: Epoch) {
-        self.send(from, to, Message::Owner(epoch, from));
-        self.send(from, to, Message::State(epoch, self.views[from].changes));
-    }
-
-    pub(super) fn resynchronize(&mut self, from: Region, to: Region) {
+    pub(super) fn resynchronize(&mut self, bounds: &Bounds, from: Region, to: Region) {
         self.resyncs[from][to] = false;
-        let View { epoch, owner, is_handing_over, .. } = self.views[from];
-        if self.owns(from) {
-            self.send_state(from, to, epoch);
-        } else if is_handing_over && owner == to {
-            self.send_state(from, to, Epoch { number: epoch.number - 1, ..epoch });
-            self.send(from, to, Message::HandOver(epoch));
+        self.send_copy(bounds, from, to);
+        if bounds.standbys[to] == Some(from) && self.pairings[to].was_taken_over {
+            self.mark_takeover(to, from);
         }
     }
 
@@ -123,62 +164,45 @@ impl Cluster {
         message: Message,
         refuses: bool,
     ) {
-        let view = self.views[here];
-        let is_from_owner = |epoch| (epoch, from) == (view.epoch, view.owner);
         match message {
-            Message::Owner(epoch, owner) => self.follow(bounds, here, epoch, owner),
-            Message::State(epoch, changes) if is_from_owner(epoch) => {
-                self.views[here].changes = changes;
-            }
-            Message::HandOver(epoch) => self.answer(bounds, (from, here), epoch, refuses),
-            Message::Refused(epoch) if view.is_handing_over && is_from_owner(epoch) => {
-                self.assume(bounds, here, epoch.next());
-            }
-            Message::State(..) | Message::Refused(_) => {}
-            Message::CreateReplica(changes) => {
-                self.views[here] = View { changes, ..View::default() };
-                self.send(here, from, Message::ReplicaCreated);
-            }
+            Message::Copy(copy) => self.compare(bounds, (from, here), copy, refuses),
             Message::ReplicaCreated => self.replica = Replica::Created,
             Message::Gap => {
                 self.resyncs[here][from] = true;
                 self.leave(bounds, from, here);
             }
-            Message::Pair(number, sum) => self.join(bounds, (from, here), number, sum),
+            Message::TakeoverSent => {}
+            Message::Offer(offer) => self.join(bounds, (from, here), offer),
             Message::Releasing => self.pairings[from].is_unsettled = true,
         }
     }
 
-    fn follow(&mut self, bounds: &Bounds, here: Region, epoch: Epoch, owner: Region) {
-        let view = self.views[here];
-        if (epoch, owner) < (view.epoch, view.owner) || (epoch, here) == (view.epoch, owner) {
-            return;
-        }
-        if owner == here {
-            return self.assume(bounds, here, epoch);
-        }
-        self.views[here] = View { epoch, owner, is_handing_over: false, ..view };
-    }
-
-    fn answer(
+    /// A real Region also replies to an older copy. That only repeats what is on its way already.
+    fn compare(
         &mut self,
         bounds: &Bounds,
         (from, here): (Region, Region),
-        offered: Epoch,
+        copy: View,
         refuses: bool,
     ) {
-        let view = self.views[here];
-        let is_answered = view.epoch.generation == offered.generation && view.epoch >= offered;
-        let is_late = view.epoch.generation > offered.generation;
-        if is_answered || (is_late && bounds.has(Rule::LateHandOverIsAnswered)) {
-            if !view.is_handing_over {
-                self.send(here, from, Message::Owner(view.epoch, view.owner));
-            }
-        } else if refuses || is_late || view.owner != from || view.refused >= offered {
-            self.views[here].refused = view.refused.max(offered);
-            self.send(here, from, Message::Refused(offered));
-        } else {
-            self.assume(bounds, here, offered);
+        let Some(own) = self.views[here] else {
+            self.views[here] = Some(copy);
+            return self.send(here, from, Message::ReplicaCreated);
+        };
+        if !copy.record().replaces(&own.record()) {
+            return;
+        }
+        self.views[here] = Some(copy);
+        if copy.owner() == here && copy.is_unanswered() {
+            let back_to = copy.offered_by.filter(|_| refuses);
+            self.publish(bounds, here, |view| {
+                back_to.map_or_else(|| view.changed(0), |former| view.handed_over(former.into()))
+            });
+        } else if own.owner() == here {
+            bounds
+                .regions()
+                .filter(|to| *to != from)
+                .for_each(|to| self.send_copy(bounds, here, to));
         }
     }
 }

@@ -84,11 +84,10 @@ impl Bounds {
         events.extend((pairing.watch == WatchPhase::TakingOver).then_some(Event::Promote(owner)));
     }
 
-    fn steps_of_link(&self, cluster: &Cluster, from: Region, to: Region, events: &mut Vec<Event>) {
+    fn steps_of_link(cluster: &Cluster, from: Region, to: Region, events: &mut Vec<Event>) {
         if let Some(message) = cluster.links[from][to].front() {
             events.push(Event::Deliver(from, to));
-            let is_refusable = matches!(message, Message::HandOver(_)) && !self.is_home;
-            events.extend(is_refusable.then_some(Event::Refuse(from, to)));
+            events.extend(message.can_be_refused_by(to).then_some(Event::Refuse(from, to)));
             events.extend((cluster.left.trims > 0).then_some(Event::Trim(from, to)));
         }
         events.extend(cluster.resyncs[from][to].then_some(Event::Resynchronize(from, to)));
@@ -101,8 +100,8 @@ impl Bounds {
         events.extend([Event::RestoreOwner, Event::RestoreWitness]);
         events.extend((!cluster.pairings[0].refuses_changes()).then_some(Event::End));
         // The restore of a Region that has had the role loses changes, with or without a plan.
-        let is_first_epoch = |view: &View| view.epoch == View::default().epoch;
-        events.extend(cluster.views.iter().all(is_first_epoch).then_some(Event::RestoreStandby));
+        let has_moved = cluster.views.iter().flatten().any(|view| view.has_moved());
+        events.extend((!has_moved).then_some(Event::RestoreStandby));
     }
 
     fn standby(&self, owner: Region) -> Region {
@@ -117,7 +116,7 @@ impl Cluster {
             Event::Confirm => self.confirm(),
             Event::Replicate => {
                 self.replica = Replica::Reserved;
-                self.send(0, bounds.standby(0), Message::CreateReplica(self.views[0].changes));
+                self.send_copy(bounds, 0, bounds.standby(0));
             }
             Event::HandOver(here, to) => self.begin_hand_over(bounds, here, to),
             Event::HandOverReleased(here, to) => {
@@ -142,7 +141,7 @@ impl Cluster {
                 self.left.trims -= 1;
                 self.trim(bounds, from, to);
             }
-            Event::Resynchronize(from, to) => self.resynchronize(from, to),
+            Event::Resynchronize(from, to) => self.resynchronize(bounds, from, to),
             Event::End => self.intervene().end(bounds),
             Event::RestoreOwner if bounds.has(Rule::RestoredOwnerWaits) => {
                 self.intervene().phase = Phase::Restored;
@@ -160,9 +159,7 @@ impl Cluster {
     fn change(&mut self, bounds: &Bounds, here: Region) {
         self.left.changes -= 1;
         let bit = 1 << self.left.changes;
-        self.views[here].changes |= bit;
-        let View { epoch, changes, .. } = self.views[here];
-        self.broadcast(bounds, here, Message::State(epoch, changes));
+        self.publish(bounds, here, |view| view.changed(bit));
         self.begin_request(bounds, here, RequestKind::Change(bit));
     }
 
@@ -219,16 +216,14 @@ impl Cluster {
         if bounds.has(Rule::RestoredStandbyForgets) {
             pairing.watch = WatchPhase::NoPlan;
         }
-        self.views[bounds.standby(0)] = View::default();
+        self.views[bounds.standby(0)] = Some(View::FIRST);
         self.trim(bounds, 0, bounds.standby(0));
     }
 
     fn has_every_change(&self, bounds: &Bounds) -> bool {
-        let newest = bounds.regions().map(|here| self.views[here].epoch).max();
-        let owners = bounds.regions().filter(|here| self.owns(*here)).map(|here| self.views[here]);
-        owners
-            .filter(|view| Some(view.epoch) == newest)
-            .all(|view| self.acknowledged & !view.changes == 0)
+        let views = bounds.regions().filter_map(|here| self.views[here]);
+        let newest = views.max_by_key(|view| view.record().rank);
+        newest.is_some_and(|view| self.acknowledged & !view.changes == 0)
     }
 
     fn is_quiet(&self) -> bool {
@@ -237,17 +232,15 @@ impl Cluster {
     }
 
     fn agrees(&self, bounds: &Bounds) -> bool {
-        let views = bounds.regions().map(|here| self.views[here]).filter(|view| !view.is_missing);
-        let first = self.views[0];
-        let shared = |view: View| (view.epoch, view.owner, view.changes);
-        views.into_iter().all(|view| shared(view) == shared(first) && !view.is_handing_over)
+        let mut views = bounds.regions().filter_map(|here| self.views[here]);
+        views.all(|view| Some(view) == self.views[0] && !view.is_unanswered())
     }
 
     fn has_acknowledged_after_takeover(&self, bounds: &Bounds) -> bool {
         let standby = bounds.standby(0);
         self.pairings[0].watch == WatchPhase::TookOver
             && self.owns(standby)
-            && self.acknowledged & !self.views[0].changes != 0
+            && self.views[0].is_some_and(|view| self.acknowledged & !view.changes != 0)
     }
 }
 
@@ -257,8 +250,8 @@ impl Model for Bounds {
 
     fn init_states(&self) -> Vec<Cluster> {
         let has_plan = |owner: Region| self.standbys.get(owner).is_some_and(Option::is_some);
-        let mut views = [View::default(); super::REGIONS_MAX];
-        views[self.standby(0)].is_missing = self.lacks_replica;
+        let mut views = [Some(View::FIRST); super::REGIONS_MAX];
+        views[self.standby(0)].take_if(|_| self.lacks_replica);
         vec![Cluster {
             views,
             pairings: std::array::from_fn(|owner| Pairing::new(has_plan(owner))),
@@ -275,7 +268,7 @@ impl Model for Bounds {
         for here in self.regions() {
             self.requests(cluster, here, events);
             self.steps_of_plan(cluster, here, events);
-            self.regions().for_each(|to| self.steps_of_link(cluster, here, to, events));
+            self.regions().for_each(|to| Self::steps_of_link(cluster, here, to, events));
         }
         let waits = |request: &Request| !matches!(request.kind, RequestKind::Released(_));
         if cluster.request.filter(waits).is_some_and(|it| cluster.is_confirmed(self, it)) {
@@ -287,7 +280,6 @@ impl Model for Bounds {
     fn next_state(&self, before: &Cluster, event: Event) -> Option<Cluster> {
         let mut cluster = before.clone();
         cluster.apply(self, event);
-        cluster.note_moves(self, before);
         Some(cluster)
     }
 

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use super::snapshot::{Snapshot, name};
+use super::snapshot::Snapshot;
 use super::{Bounds, Cluster, Invariant, REGIONS, others};
+use crate::names::name;
 use crate::set::Region;
 
 /// Puts a forged number or position above all honest ones.

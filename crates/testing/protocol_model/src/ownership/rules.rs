@@ -3,8 +3,9 @@
 use meridian_state::records::ownership::{Groups, Owner, Record, promotion_generation};
 
 use super::cluster::{Cluster, Report};
-use super::snapshot::{groups, name, time};
+use super::snapshot::{groups, time};
 use super::{Bounds, Rule, others};
+use crate::names::name;
 use crate::set::Region;
 
 impl Bounds {

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash, Hasher};
 use std::ops::Deref;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use meridian_model::Timestamp;
 use meridian_state::records::groups::GroupId;
@@ -12,17 +12,11 @@ use meridian_state::records::ownership::{Groups, Owner, Rank, Record};
 use meridian_state::records::recovery::Incarnation;
 
 use super::REGIONS;
+use crate::names::name;
 use crate::set::{Region, Set};
 
 /// A Raft group, named by the second in which it was restored. A Region's first group is 0.
 pub(super) type Group = u8;
-
-pub(super) fn name(region: Region) -> &'static meridian_model::Region {
-    static NAMES: LazyLock<[meridian_model::Region; 3]> = LazyLock::new(|| {
-        REGIONS.map(|region| format!("us-east-{region}").parse().expect("the name is valid"))
-    });
-    &NAMES[usize::from(region)]
-}
 
 pub(super) fn time(seconds: u8) -> Timestamp {
     Timestamp::from_millis(u64::from(seconds) * 1_000)
