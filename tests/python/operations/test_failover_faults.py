@@ -12,11 +12,11 @@ import time
 
 import pytest
 
-from own_deployment import run
+from own_deployment import meridian, run
 from own_regions import EU, US, WEST
 from planned_regions import AFTER_SECONDS, enable, failover, planned
 from processes import wait_until
-from role_history import IDENTITIES, Attempt, Workload, moves, possible_values
+from role_history import IDENTITIES, Attempt, Workload, checked, moves, possible_values
 
 OWNER, STANDBY, WITNESS = US, EU, WEST
 DIRECTIONS = list(itertools.permutations((OWNER, STANDBY, WITNESS), 2))
@@ -38,20 +38,6 @@ def test_the_checker_finds_two_owners_and_lost_settings():
     assert moves([first, other, acknowledged(US, 2.5, 5)]) == 1
     assert moves([first, other, late]) == 2
     assert possible_values([first, other, late]) == {92}
-
-
-@contextlib.contextmanager
-def checked(cluster, workload, *, protected=()):
-    """Runs the workload during the block, and until the cluster has recovered."""
-    before = cluster.takeovers()
-    with workload:
-        workload.await_changes()
-        yield
-        cluster.faults.clear()
-        cluster.await_protection(*protected)
-        workload.await_changes()
-    cluster.await_rest(*protected)
-    workload.check(cluster.takeovers() - before)
 
 
 def fail_back(cluster, *protected):
@@ -204,11 +190,39 @@ def random_round(cluster, workload, chance):
             wait_until(lambda first=faults[0]: has_ended(cluster, first), "the end of a fault")
         if chance.random() < 0.3:
             to = chance.choice(cluster.regions)
-            print("fail-back", to.region, flush=True)
+            command = chance.choice(["fail-back", "move-identities"])
+            print(command, to.region, flush=True)
             # It may be refused, or move only some roles.
-            run("failover", "fail-back", f"--to={to.region}", to.socket())
+            run("region", command, f"--to={to.region}", to.socket())
             workload.planned_moves += 1
     cluster.await_end_of_faults()
+
+
+def random_recovery(cluster, workload, chance):
+    """Replaces a Region's Raft group. The other Regions have every acknowledged change."""
+    region, other = chance.sample(cluster.regions, 2)
+    kind = chance.choice(["recover", "restore", "promote and restore"])
+    print(kind, region.region, "from", other.region, flush=True)
+    backup = region.backup(f"backup-{time.monotonic_ns()}")
+    workload.await_changes()
+    was_home = region.status()["identityHome"] == region.region
+    region.kill(1)
+    if kind == "promote and restore":
+        selection = [f"--region={other.region}", f"--from={region.region}", "--yes"]
+        other.command("region", "promote", *selection, *["--identities"] * was_home)
+    if kind == "recover":
+        meridian("node", "recover", region.config(), "--yes")
+    else:
+        region.restore(backup, "--replace-data")
+    region.start(1)
+    other.command("region", "admit", "--yes")
+
+
+def renew_plans(cluster):
+    """A restored Region has forgotten the plans in which it took part."""
+    for shift, owner in enumerate(cluster.regions):
+        _, standby, witness = cluster.regions[shift:] + cluster.regions[:shift]
+        enable(owner, standby.region, witness.region)
 
 
 @pytest.mark.slow
@@ -232,3 +246,10 @@ def test_random_faults(tmp_path):
             with checked(cluster, workload):
                 random_round(cluster, workload, chance)
             print(len(workload.attempts), "requests;", cluster.takeovers(), "takeovers", flush=True)
+            if chance.random() < 0.5:
+                with workload:
+                    random_recovery(cluster, workload, chance)
+                    workload.await_changes()
+                renew_plans(cluster)
+                cluster.await_rest()
+                workload.check(takeovers=1)

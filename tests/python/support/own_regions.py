@@ -17,6 +17,7 @@ from own_deployment import Json, OwnDeployment, eventually, meridian, run
 from processes import wait_until
 
 US, EU, WEST = "us-east-1", "eu-west-1", "us-west-2"
+OWNERSHIP_FORMAT = 15
 
 
 class OwnRegion(OwnDeployment):
@@ -153,7 +154,7 @@ def started(regions: list[OwnRegion]) -> Iterator[list[OwnRegion]]:
             region.await_format(12)
         for region in regions:
             region.await_links()
-        if len(regions) > 1:
+        if len(regions) > 1 and regions[0].status()["format"] >= OWNERSHIP_FORMAT:
             for region in regions:
                 region.await_identity_record()
         yield regions

@@ -204,13 +204,14 @@ def back_up_and_restore(regions: TwoRegions, backup: pathlib.Path) -> None:
     wait_until(lambda: "outdated" not in meridian(*status), "the state of the other Region")
 
 
-def pack(regions: TwoRegions, file: pathlib.Path) -> None:
-    def is_kept(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
-        name = pathlib.Path(entry.name).name
-        return None if name == "RESERVE" or name.startswith("reset-") else entry
+def without_scratch_files(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
+    name = pathlib.Path(entry.name).name
+    return None if name == "RESERVE" or name.startswith("reset-") else entry
 
+
+def pack(regions: TwoRegions, file: pathlib.Path) -> None:
     with tarfile.open(file, "w:xz") as archive:
-        archive.add(regions.folder / "data", "data", filter=is_kept)
+        archive.add(regions.folder / "data", "data", filter=without_scratch_files)
         for region in REGIONS:
             archive.add(regions.file(region, "root.key"), f"{region}/node-1/root.key")
 

@@ -1,12 +1,13 @@
 """Clients in all Regions that change shared state without pause, and the check of their history."""
 
+import contextlib
 import dataclasses
 import functools
 import itertools
 import threading
 import time
 import uuid
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Self
 
 from botocore.client import BaseClient
@@ -15,6 +16,7 @@ from aws_clients import client
 from gateway_process import ERRORS
 from own_deployment import eventually
 from own_regions import OwnRegion
+from planned_regions import Planned
 from processes import wait_until
 
 IDENTITIES = "identities"
@@ -158,6 +160,22 @@ class Workload:
         existing = users(self.iam[region])
         created = (it for it in self.attempts if it.role == IDENTITIES and it.is_acknowledged)
         assert [it for it in created if it.value not in existing] == [], f"lost in {region}"
+
+
+@contextlib.contextmanager
+def checked(
+    cluster: Planned, workload: Workload, *, protected: Sequence[OwnRegion] = ()
+) -> Iterator[None]:
+    """Runs the workload during the block, and until the cluster has recovered."""
+    before = cluster.takeovers()
+    with workload:
+        workload.await_changes()
+        yield
+        cluster.faults.clear()
+        cluster.await_protection(*protected)
+        workload.await_changes()
+    cluster.await_rest(*protected)
+    workload.check(cluster.takeovers() - before)
 
 
 def connect(region: OwnRegion, service: str) -> BaseClient:

@@ -8,6 +8,7 @@ use anyhow::Result;
 use super::binaries::Binaries;
 use super::outcome::{Ending, Findings};
 use super::plan::Tier;
+use crate::chaos::released;
 use crate::counts::Runner;
 use crate::image::{self, Profile};
 use crate::{clients, command, packages, python, tools, workspace};
@@ -25,7 +26,7 @@ const KUBERNETES: [&str; 3] = [
 
 pub(super) fn python_clients(tier: Tier, findings: &mut Findings) -> Result<Ending> {
     tools::provide(&[&tools::SOFTHSM, &tools::OPENSC, &tools::STRACE]);
-    run(marked("not browser and not slow and not timed", tier)?, findings)
+    run(marked("not browser and not slow and not timed and not released", tier)?, findings)
 }
 
 pub(super) fn browser(tier: Tier, findings: &mut Findings) -> Result<Ending> {
@@ -50,6 +51,15 @@ pub(super) fn slow_clients(tier: Tier, findings: &mut Findings) -> Result<Ending
 pub(super) fn timed(tier: Tier, findings: &mut Findings) -> Result<Ending> {
     let mut pytest = marked("timed", tier)?;
     pytest.arg("--numprocesses=1"); // two clusters would delay each other
+    run(pytest, findings)
+}
+
+pub(super) fn upgrade_under_plan(tier: Tier, findings: &mut Findings) -> Result<Ending> {
+    let Some(binary) = released::built(released::V0_3)? else {
+        return Ok(Ending::Skipped("this clone lacks the commit of 0.3.0".to_owned()));
+    };
+    let mut pytest = marked("released", tier)?;
+    pytest.env(released::VARIABLE, binary).arg("--numprocesses=1");
     run(pytest, findings)
 }
 

@@ -335,6 +335,15 @@ pub(super) static ALL: &[Step] = &[
         run: |_, findings| rust_tests::upgrade(released::V0_3, findings),
     },
     Step {
+        name: "upgrade-under-plan",
+        tier: Long,
+        lane: Last,
+        needs: Some("build"),
+        about: "two Regions of version 0.3.0 are upgraded while they have failover plans",
+        advice: AFTER_PYTHON,
+        run: client_tests::upgrade_under_plan,
+    },
+    Step {
         name: "long-chaos",
         tier: Long,
         lane: Last,
