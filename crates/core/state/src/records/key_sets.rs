@@ -224,6 +224,8 @@ pub struct NewerCopy {
     pub rank: Rank,
     /// True if it will be taken as soon as its key material is here.
     pub is_trusted: bool,
+    /// The doubt in which this Region first heard of it.
+    pub doubt: Option<Doubt>,
 }
 
 /// Present once a Region's key sets follow ownership records.

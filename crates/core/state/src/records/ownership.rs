@@ -108,6 +108,16 @@ impl Record {
         self.rank.term.generation
     }
 
+    /// Returns the Region from which the owner's Region has taken the data by force, if it did.
+    #[must_use]
+    pub fn taken_from(&self) -> Option<&Region> {
+        let last =
+            self.history.iter().rposition(|end| end.term.owner.region != self.owner().region)?;
+        let former = &self.history[last].term;
+        let next = &self.history.get(last + 1).unwrap_or(&self.rank).term;
+        (next.generation > former.generation).then_some(&former.owner.region)
+    }
+
     /// The rule: returns whether this copy replaces `other`.
     #[must_use]
     pub fn replaces(&self, other: &Self) -> bool {

@@ -8,7 +8,9 @@ use crate::records::epoch::Epoch;
 use crate::records::groups::GroupId;
 use crate::records::key_sets::{Doubt, OpenQuestions, SetCopy, SetExchange, SetNotes, SetSurvey};
 use crate::records::keys::KeyRecord;
-use crate::records::ownership::{Owner, Rank, Record, Term, groups_agree, promotion_generation};
+use crate::records::ownership::{
+    Groups, Owner, Rank, Record, Term, groups_agree, promotion_generation,
+};
 use crate::records::recovery::Incarnation;
 use crate::records::signed_promotions::Role;
 use crate::tables::region_state::RegionState;
@@ -99,9 +101,12 @@ impl RegionState {
         if may_be_replaced && let Some(region) = self.awaits_sets_from().pop() {
             return Some(SetBlocker::PossiblyReplaced(region));
         }
-        let replaced = self.own_plan().filter(|own| own.replaced_in > 0);
         let (ahead, _) = open.newer.iter().find(|(region, newer)| {
-            let has_taken_over = replaced.is_some_and(|own| own.plan.terms.standby == **region);
+            let has_taken_over = self.own_plan().is_some_and(|own| {
+                let standby = &own.plan.terms.standby;
+                (own.replaced_in > 0 && standby == *region)
+                    || (own.is_in_doubt && *standby == newer.rank.term.owner.region)
+            });
             self.is_region(region) && (newer.is_trusted || has_taken_over)
         })?;
         Some(SetBlocker::Behind(ahead.clone()))
@@ -123,13 +128,16 @@ impl RegionState {
     /// Returns the Regions whose key sets have to arrive before this one can change its primaries.
     #[must_use]
     pub fn awaits_sets_from(&self) -> Vec<Region> {
-        if self.set_doubt().is_none() {
-            return Vec::new();
-        }
+        let Some(doubt) = self.set_doubt() else { return Vec::new() };
         let groups = self.accepted_groups();
+        // A Region's first round can be older than its first contact with the standby.
+        let is_recent = |theirs: &Groups| match doubt {
+            Doubt::Standby(standby) => theirs.contains_key(standby) || !self.is_region(standby),
+            Doubt::Restored | Doubt::OldBackup | Doubt::RemovedStandby(_) => true,
+        };
         let has_sent = |region: &Region| {
             let theirs = self.set_exchange(region).received_under;
-            theirs.is_some_and(|theirs| groups_agree(&groups, &theirs))
+            theirs.is_some_and(|theirs| groups_agree(&groups, &theirs) && is_recent(&theirs))
         };
         self.other_regions().filter(|region| !has_sent(region)).cloned().collect()
     }

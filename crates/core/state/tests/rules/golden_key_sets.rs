@@ -57,7 +57,8 @@ fn rows_are_read_and_written() {
     let group = GroupId { founder: 2, ..GroupId::default() };
     let rank =
         Record::first(3, Owner { region: region(US), group }, Timestamp::from_millis(9)).rank;
-    let newer = [(region(EU), NewerCopy { rank: rank.clone(), is_trusted: false })].into();
+    let newer =
+        [(region(EU), NewerCopy { rank: rank.clone(), is_trusted: false, doubt: None })].into();
     let notes = SetNotes {
         group,
         departed: [region(EU)].into(),

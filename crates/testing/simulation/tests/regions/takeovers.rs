@@ -187,3 +187,28 @@ fn a_change_that_a_takeover_has_undone_is_not_acknowledged_when_the_plan_ends() 
     assert!(world.commit(OWNER, OwnerChange::Disable(serial, Consent::OfStandby).into()));
     assert_eq!(world.answer_requests(), 0);
 }
+
+#[test]
+fn a_takeover_survives_the_restore_of_its_standby() {
+    for requires_signatures in [false, true] {
+        let mut world = paired(1, requires_signatures);
+        let key_id = world.keys[0];
+        world.back_up(STANDBY);
+        world.replace(OWNER);
+        world.exchange(STANDBY, THIRD, u64::MAX).unwrap();
+        world.restore(world.backups.len() - 1, false, 0);
+        world.admit(OWNER, STANDBY);
+        world.await_answers(OWNER, &[STANDBY]);
+        assert!(!world.set_period(OWNER, key_id), "the third Region hasn't reported");
+        world.admit(THIRD, STANDBY);
+        world.await_answers(THIRD, &[OWNER]);
+        assert!(!world.set_period(OWNER, key_id), "the third Region has reported the takeover");
+
+        world.settle().unwrap();
+        assert_eq!(world.primaries(key_id), [STANDBY]);
+        world.fail_back(STANDBY, OWNER);
+        world.settle().unwrap();
+        assert_eq!(world.primaries(key_id), [OWNER]);
+        assert!(requires_signatures || world.writers() == [OWNER]);
+    }
+}

@@ -191,6 +191,8 @@ impl World {
         self.all().for_each(|at| self.configure(at));
         self.replace_session_keys(0);
         self.answer_requests();
+        // Real Regions often hear from the home before they meet each other.
+        self.await_answers(0, &self.all().collect::<Vec<_>>());
         self.settle().unwrap();
         self.all().for_each(|at| self.back_up(at));
     }

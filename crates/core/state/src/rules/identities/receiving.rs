@@ -14,6 +14,7 @@ use crate::records::identity_messages::{IdentityMessage, SecretReference};
 use crate::records::identity_transfers::{PeerReport, Purpose, Report, StagedRow, Transfer};
 use crate::records::ownership::Record;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
+use crate::records::signed_promotions::Role;
 use crate::rules::identities::journal::{self, NewRows};
 use crate::rules::identities::{home, legacy, revocations, sending};
 use crate::rules::key_sets::{digests, resync};
@@ -209,6 +210,7 @@ pub(crate) fn complete(draft: &mut Draft<'_>, from: &Region) {
         draft.write_identity(id, row);
     }
     home::store(draft, record);
+    draft.recall_former_owner(Role::IdentityHome, record);
     store_report(draft, from, announced, None);
 }
 

@@ -6,7 +6,7 @@ use meridian_model::{KeyMaterialId, KeyState};
 
 use crate::draft::Draft;
 use crate::quotas::LOST_CHANGES;
-use crate::records::key_sets::{Doubt, SetCopy};
+use crate::records::key_sets::SetCopy;
 use crate::records::keys::KeyRecord;
 use crate::records::lost_changes::{LostChange, LostChangeKind, PrimacyNote};
 use crate::records::messages::Message;
@@ -61,7 +61,7 @@ impl KeySet<'_> {
             let was_primary = self.is_primary() || self.key.state == KeyState::Updating;
             let is_replaced = was_primary && own.record.generation() < new.record.generation();
             return new.period_set.is_none()
-                && self.state.set_doubt() != Some(&Doubt::OldBackup)
+                && !self.is_from_old_backup()
                 && (is_replaced || self.state.primacy_note(self.key.key_id).fenced.is_some());
         };
         let is_covered = new.record.covers(&own.record.rank) || new.record.covers(set_in);

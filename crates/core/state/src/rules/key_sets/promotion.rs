@@ -9,6 +9,7 @@ use crate::quotas::PROMOTIONS_PER_COMMAND;
 use crate::records::command::Promote;
 use crate::records::key_sets::Intent;
 use crate::records::messages::{ForcedPrimary, Message};
+use crate::records::ownership::Record;
 use crate::records::promotion::{PromoteRefusal, Promotion};
 use crate::records::rows::{Change, Row, RowId};
 use crate::records::signed_promotions::Role;
@@ -73,6 +74,14 @@ impl Draft<'_> {
     pub(crate) fn record_former_owner(&mut self, role: Role, former: &Region) {
         if self.state.has_safeguards() {
             self.put(Row::FormerOwner((role, former.clone())));
+        }
+    }
+
+    /// A restored Region can learn of its own takeover from another Region's copy.
+    pub(crate) fn recall_former_owner(&mut self, role: Role, record: &Record) {
+        let is_own = record.owner().region == *self.state.region();
+        if let Some(former) = record.taken_from().filter(|_| is_own) {
+            self.record_former_owner(role, former);
         }
     }
 

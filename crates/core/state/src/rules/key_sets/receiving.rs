@@ -11,7 +11,8 @@ use meridian_model::{KeyState, OriginType, Region};
 use crate::draft::Draft;
 use crate::records::command::NewMaterial;
 use crate::records::key_sets::{
-    Absence, Intent, NewerCopy, OpenQuestions, ReplicaRequest, SetCopy, SetMessage, SetReport,
+    Absence, Doubt, Intent, NewerCopy, OpenQuestions, ReplicaRequest, SetCopy, SetMessage,
+    SetReport,
 };
 use crate::records::keys::{KeyRecord, PolicyRecord, ReplicaStatus};
 use crate::records::messages::{MaterialReference, Message};
@@ -171,7 +172,8 @@ impl KeySet<'_> {
         let is_trusted = self.trusts(from, &theirs.record);
         if !is_trusted || self.lacks_material_of(theirs) {
             let rank = theirs.record.rank.clone();
-            self.open.newer.insert(from.clone(), NewerCopy { rank, is_trusted });
+            let doubt = self.doubt().cloned();
+            self.open.newer.insert(from.clone(), NewerCopy { rank, is_trusted, doubt });
             return false;
         }
         let rank = self.copy.record.rank.clone();
@@ -204,7 +206,7 @@ impl KeySet<'_> {
             return true;
         }
         // Equal ranks differ only in damaged rows, and in changes from before the first record.
-        let wins_tie = from == own.primary() || (self.is_primary() && self.loses_ties());
+        let wins_tie = from == own.primary() || (self.is_primary() && self.is_from_old_backup());
         let is_tie = theirs.record.rank == own.record.rank && !own.has_same_data(theirs);
         theirs.record.replaces(&own.record) || (is_tie && wins_tie && !report.is_from_old_backup)
     }
@@ -216,6 +218,7 @@ impl KeySet<'_> {
 
     fn replace(&mut self, draft: &mut Draft<'_>, new: &SetCopy) {
         self.list_losses(draft, new);
+        let is_restored = matches!(self.doubt(), Some(Doubt::Restored | Doubt::OldBackup));
         let mut old = std::mem::replace(&mut self.copy, new.clone());
         self.note_strays(&old);
         self.open.newer.retain(|_, newer| newer.rank > new.record.rank);
@@ -231,6 +234,7 @@ impl KeySet<'_> {
             self.follow_imports(draft);
         }
         if self.is_primary() {
+            draft.recall_former_owner(Role::Primary(self.key.key_id), &new.record);
             self.await_confirmations();
             let may_be_lost =
                 |region: &Region| !new.lists(region) && self.state.was_restored(region);
@@ -247,9 +251,7 @@ impl KeySet<'_> {
         }
         draft.forget_former_owner(Role::Primary(self.key.key_id));
         // The user may have cancelled the deletion after the backup.
-        if self.believes_everyone()
-            && let Some(deletion) = &mut self.key.deletion
-        {
+        if is_restored && let Some(deletion) = &mut self.key.deletion {
             deletion.window_days = WINDOW_DAYS;
         }
     }

@@ -35,7 +35,7 @@ impl KeySet<'_> {
             copy: self.copy.clone(),
             intent: if is_stray { Intent::Inquire } else { intent },
             replies_left,
-            is_from_old_backup: self.loses_ties(),
+            is_from_old_backup: self.is_from_old_backup(),
         };
         draft.send(to, SetMessage::Report(Box::new(report)).into());
     }

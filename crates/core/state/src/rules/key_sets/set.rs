@@ -6,7 +6,7 @@ use meridian_model::{KeyId, KeyState, OriginType, Region};
 
 use crate::draft::{CommandResult, Draft};
 use crate::records::epoch::Epoch;
-use crate::records::key_sets::{Doubt, NewerCopy, OpenQuestions, SetCopy, SetNotes};
+use crate::records::key_sets::{Doubt, OpenQuestions, SetCopy, SetNotes};
 use crate::records::keys::{Deletion, KeyRecord, MultiRegion, VersionRecord};
 use crate::records::promotion::{Dispute, DisputeKind};
 use crate::records::rows::{Change, Row, RowId};
@@ -45,11 +45,16 @@ impl<'a> KeySet<'a> {
         self.is_primary() && self.state.blocker_of(&self.copy, &self.open).is_none()
     }
 
-    /// A backup without records may lack changes that have the same rank. That still holds while
-    /// the key material of such a copy is on its way.
-    pub(super) fn loses_ties(&self) -> bool {
-        let is_tie = |newer: &NewerCopy| newer.is_trusted && newer.rank == self.copy.record.rank;
-        self.state.set_doubt() == Some(&Doubt::OldBackup) || self.open.newer.values().any(is_tie)
+    /// Returns why this copy may be outdated. That can outlast the Region's doubt, because a newer
+    /// copy has to wait for its key material.
+    pub(super) fn doubt(&self) -> Option<&Doubt> {
+        let mut expected = self.open.newer.values().filter(|newer| newer.is_trusted);
+        expected.find_map(|newer| newer.doubt.as_ref()).or(self.state.set_doubt())
+    }
+
+    /// A backup without records may lack changes that have the same rank.
+    pub(super) fn is_from_old_backup(&self) -> bool {
+        self.doubt() == Some(&Doubt::OldBackup)
     }
 
     /// Imported key material never leaves its Region.

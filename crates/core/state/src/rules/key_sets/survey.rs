@@ -16,6 +16,7 @@ use crate::records::ownership::{Groups, OWNERSHIP_FORMAT};
 use crate::records::plans::Phase;
 use crate::records::rows::{Change, Row, RowId};
 use crate::rules::key_sets::resync;
+use crate::rules::plans::mandates;
 use crate::tables::region_state::RegionState;
 
 /// Switches before a message that shows that another Region has.
@@ -89,7 +90,10 @@ pub(crate) fn begin_round(draft: &mut Draft<'_>) {
     let sent_after = Some(state.restored_groups());
     if sent_after != survey.sent_after {
         draft.put(Row::SetSurvey(Arc::new(SetSurvey { sent_after, ..survey.clone() })));
-        state.other_regions().for_each(|to| resync::begin_keys(draft, to));
+        for to in state.other_regions() {
+            mandates::send_known(draft, to);
+            resync::begin_keys(draft, to);
+        }
     }
 }
 
