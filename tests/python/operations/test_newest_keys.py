@@ -28,9 +28,9 @@ def lost(region):
     return [change["what"] for change in region.status()["lostChanges"]["first"]]
 
 
-def promote(region, *options):
+def promote(region, *options, **settings):
     return region.command(
-        "region", "promote", f"--region={region.region}", f"--from={US}", *options
+        "region", "promote", f"--region={region.region}", f"--from={US}", *options, **settings
     )
 
 
@@ -44,6 +44,8 @@ def test_a_recovered_primary_keeps_the_setting_that_no_other_region_has(tmp_path
         us.start(1)
         assert error_of(lambda: us.kms().disable_key_rotation(KeyId=key_id))
         eu.start(1)
+        eu.await_output("the other Region was restored")
+        promote(eu, "--yes", fails="waiting for its admission")
         eu.command("region", "admit", "--yes")
         for region in (us, eu):
             assert (region.primary(key_id), period(region, key_id), lost(region)) == (US, 100, [])
@@ -68,6 +70,7 @@ def test_a_lagging_region_overwrites_nothing_in_an_admission(tmp_path, admin, he
         plan = eu.command("region", "admit", "--dry-run")
         assert f"{WEST} has a newer copy of 2 keys" in plan
         assert f"{US} lacks the primary of 1 key" in plan
+        assert f"{US} lacks these keys until you call ReplicateKey for them:\n  {new}\n" in plan
         assert "may lose" not in plan
         eu.command("region", "admit", "--yes", f"--operator={eu.files}/admin")
         for region in (eu, west):

@@ -15,6 +15,10 @@ use crate::connection::RegionConnection;
 use crate::output::{Confirmation, Console, Output};
 use crate::status::names;
 
+const LEGACY_WARNING: &str = "Warning: the upgrade to 0.4.0 isn't finished, so changes that only \
+                              the restored Region has will be undone. Check `meridian status` \
+                              there afterwards.\n";
+
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// The restored Region; if left out, every Region that waits for its admission.
@@ -70,6 +74,8 @@ impl Arguments {
         let mut text: String = plan.iter().map(|step| line(step, true)).collect();
         text.extend(cluster.compare_identities(None).as_ref().map(super::identities::describe));
         text.extend(keys.as_ref().map(describe_keys));
+        let is_legacy = plan.iter().any(|step| step.keys > 0 || step.identities);
+        text.extend(is_legacy.then_some(LEGACY_WARNING));
         let successor = cluster.facts().successor_of_identity_home();
         text.extend(
             successor.map(|region| format!("{region} will be promoted to identity home.\n")),
@@ -78,8 +84,7 @@ impl Arguments {
             return Output::new(&plan, text + "Nothing was changed.\n");
         }
         let key = self.place.node.operator_key()?;
-        let promotes =
-            successor.is_some() || plan.iter().any(|step| step.keys > 0 || step.identities);
+        let promotes = successor.is_some() || is_legacy;
         ensure!(
             key.is_some() || !promotes || !cluster.requires_signatures(),
             super::NEEDS_OPERATOR
@@ -97,7 +102,10 @@ impl Arguments {
             return Ok(Output::new(&done, "")?.with_error(&error));
         }
         match settle(&cluster, &mut done, signer).await {
-            Ok(text) => Output::new(&done, text),
+            Ok(mut text) => {
+                text.extend(keys.as_ref().map(describe_missing_keys));
+                Output::new(&done, text)
+            }
             Err(error) => {
                 let error = format!("the Regions are linked again, but {error}");
                 Ok(Output::new(&done, "")?.with_error(&error))
@@ -116,7 +124,7 @@ async fn settle(
     let demoted = done.iter().filter(|step| step.keys > 0 || step.identities);
     let demoted: BTreeSet<Region> = demoted.map(|step| step.restored.clone()).collect();
     let promoted = cluster.settle_key_sets(done, signer).await?;
-    let mut text = "The restored Regions have the shared data of all others.\n".to_owned();
+    let mut text = "The restored Regions have caught up with all others.\n".to_owned();
     text.extend(home.map(|home| format!("The identity home is {home}.\n")));
     for (region, count) in promoted {
         let _ = writeln!(text, "{region} has promoted the keys that the backup lacks ({count}).");
@@ -134,7 +142,7 @@ async fn settle(
 }
 
 fn describe_keys(comparison: &KeyComparison) -> String {
-    let KeyComparison { newest_in, may_lose, missing_primaries, unknown } = comparison;
+    let KeyComparison { newest_in, may_lose, missing_primaries, unknown, .. } = comparison;
     let keys = |count: usize| if count == 1 { "1 key".to_owned() } else { format!("{count} keys") };
     let mut text = "Each multi-Region key keeps its newest copy.\n".to_owned();
     for (region, &count) in newest_in {
@@ -156,6 +164,17 @@ fn describe_keys(comparison: &KeyComparison) -> String {
     }
     if !unknown.is_empty() {
         let _ = writeln!(text, "The keys in {} could not be compared.", names(unknown));
+    }
+    text + &describe_missing_keys(comparison)
+}
+
+fn describe_missing_keys(comparison: &KeyComparison) -> String {
+    let mut text = String::new();
+    for (region, keys) in &comparison.missing_keys {
+        let _ = writeln!(text, "{region} lacks these keys until you call ReplicateKey for them:");
+        for key_id in keys {
+            let _ = writeln!(text, "  {key_id}");
+        }
     }
     text
 }

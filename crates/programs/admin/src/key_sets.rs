@@ -1,12 +1,11 @@
 //! Key sets in an admission: comparing them first, and making sure that each ends with a primary.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_api_types::admin::calls::{GetStatus, ListKeyRecords};
 use meridian_api_types::admin::{PromotedKeys, RegionStatus};
 use meridian_model::{KeyId, Region};
-use meridian_state::operator::key_records::KeyComparison;
-use meridian_state::records::ownership::Record;
+use meridian_state::operator::key_records::{KeyComparison, KeyEntry};
 
 use crate::admission::{Admission, DELIVERY_TIME};
 use crate::client::ClientError;
@@ -41,35 +40,30 @@ impl ClusterSurvey {
         }
         let unknown = self.unavailable.keys().cloned().collect();
         let mut comparison = KeyComparison { unknown, ..KeyComparison::default() };
-        let mut sets: BTreeMap<KeyId, Vec<(Region, Record)>> = BTreeMap::new();
+        let mut lists = BTreeMap::new();
         for (region, status) in &self.statuses {
-            let Some(records) = self.key_records(status).await else {
+            let entries = self.key_entries(region).await.ok();
+            if entries.is_none() || !status.key_sets.has_records {
                 comparison.unknown.push(region.clone());
-                continue;
-            };
-            for (key_id, record) in records {
-                sets.entry(key_id).or_default().push((region.clone(), record));
             }
+            lists.extend(entries.map(|entries| (region, entries)));
         }
-        for copies in sets.values() {
-            comparison.add(copies);
+        let keys: BTreeSet<&KeyId> = lists.values().flat_map(BTreeMap::keys).collect();
+        for key_id in keys {
+            comparison
+                .add(&lists.iter().map(|(region, list)| (*region, list.get(key_id))).collect());
         }
         Some(comparison)
     }
 
-    /// Returns `None` if the Region has no records, or stops answering.
-    async fn key_records(&self, status: &RegionStatus) -> Option<BTreeMap<KeyId, Record>> {
-        if !status.key_sets.has_records {
-            return None;
-        }
-        let mut records = BTreeMap::new();
+    async fn key_entries(&self, region: &Region) -> Result<BTreeMap<KeyId, KeyEntry>, ClientError> {
+        let mut entries = BTreeMap::new();
         loop {
-            let after = records.keys().next_back().copied();
-            records.extend(
-                self.client.call(Some(&status.region), ListKeyRecords { after }).await.ok()?,
-            );
-            if records.keys().next_back().copied() == after {
-                return Some(records);
+            let after = entries.keys().next_back().copied();
+            let page = self.client.call(Some(region), ListKeyRecords { after }).await?;
+            entries.extend(page.into_iter().map(|entry| (entry.key_id, entry)));
+            if entries.keys().next_back().copied() == after {
+                return Ok(entries);
             }
         }
     }

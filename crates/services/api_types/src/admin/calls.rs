@@ -6,7 +6,7 @@ use meridian_identity::VpcEndpoint;
 use meridian_model::nodes::Joining;
 use meridian_model::{KeyId, Region};
 use meridian_pki::SignedAction;
-use meridian_state::records::ownership::Record;
+use meridian_state::operator::key_records::KeyEntry;
 use meridian_state::records::plans::Terms;
 use meridian_state::records::signed_promotions::OperatorSignature;
 use serde::de::DeserializeOwned;
@@ -133,7 +133,7 @@ pub struct ListKeyRecords {
     /// Continues after this key ID.
     pub after: Option<KeyId>,
 }
-admin_call!(ListKeyRecords => Vec<(KeyId, Record)>, |ListKeyRecords { after }| {
+admin_call!(ListKeyRecords => Vec<KeyEntry>, |ListKeyRecords { after }| {
     Request::Region(Administration::ListKeyRecords { after })
 });
 

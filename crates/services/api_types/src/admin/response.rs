@@ -2,8 +2,8 @@
 
 use meridian_identity::VpcEndpoint;
 use meridian_model::nodes::Joining;
-use meridian_model::{KeyId, Region, ServiceError};
-use meridian_state::records::ownership::Record;
+use meridian_model::{Region, ServiceError};
+use meridian_state::operator::key_records::KeyEntry;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::failover::{IdentityHome, PromotedPage, Removal};
@@ -37,7 +37,7 @@ pub enum Response {
     /// The result of a check of the stored policies.
     PolicyCheck(PolicyCheck),
     /// One page of ownership records.
-    KeyRecords(Vec<(KeyId, Record)>),
+    KeyRecords(Vec<KeyEntry>),
     /// One page of a promotion.
     Promoted(PromotedPage),
     /// The number of signatures that were stored.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_api_types::admin::{IdentityHome, IdentityStatus, Response, SignedRoles};
+use meridian_api_types::admin::{IdentityHome, IdentityStatus, Operator, Response, SignedRoles};
 use meridian_model::{ErrorCode, Region, ServiceError, Timestamp};
 use meridian_state::operator::promotion::Inquiry;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
@@ -24,7 +24,10 @@ const SIGNATURE_AGE_MAX: Duration = Duration::from_mins(10);
 
 impl Admin {
     /// Makes this Region the identity home by force.
-    pub(super) async fn promote_identities(&self) -> Result<Response, Rejected> {
+    pub(super) async fn promote_identities(
+        &self,
+        operator: &Operator,
+    ) -> Result<Response, Rejected> {
         self.require_newest_data(Role::IdentityHome).await?;
         let before = self.node.state();
         let inquiry = Inquiry { before: &before };
@@ -33,6 +36,7 @@ impl Admin {
             .conclude_identities(&state)
             .map_err(|obstacle| invalid(obstacle.to_string()))?;
         require_identities(&state)?;
+        Box::pin(self.require_no_unadmitted_identities(operator)).await?;
         let home = state.region().clone();
         self.node.commit(Op::MoveIdentityHome { to: home.clone() }).await?;
         Ok(Response::IdentityHome(IdentityHome { home, may_have_newer }))

@@ -27,6 +27,7 @@ mod signed_promotions;
 mod state_log;
 mod status;
 mod supersession;
+mod unadmitted;
 
 use futures::future::BoxFuture;
 use std::collections::BTreeMap;
@@ -216,7 +217,7 @@ impl Admin {
             Administration::StoreSignedPromotion(signed) => {
                 self.store_signed_promotion(&self.node.group().name().region, signed).await
             }
-            Administration::MoveIdentityHome => self.promote_identities().await,
+            Administration::MoveIdentityHome => self.promote_identities(operator).await,
             Administration::RemoveRegion { lost } => self.remove_region(lost).await,
             Administration::RenewSessionKeys => self.renew_session_keys().await,
             Administration::AddNode { node, address } => self.add_node(*node, address).await,

@@ -80,8 +80,8 @@ impl Findings {
 
     pub(super) fn missing_changes(&self) -> Option<String> {
         (self.missing_changes > 0).then(|| {
-            "a restore has lost the listed changes; repeat those that you need, and run `meridian \
-             region acknowledge`"
+            "a restore has lost the listed changes; redo those that are still missing, and run \
+             `meridian region acknowledge`"
                 .to_owned()
         })
     }
