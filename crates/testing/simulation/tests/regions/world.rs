@@ -262,7 +262,7 @@ impl World {
 
         let mut concerns_keys = false;
         let outcome = apply_observed(state, &command, &mut |_, change| {
-            concerns_keys |= may_concern_keys(change)
+            concerns_keys |= may_concern_keys(change);
         });
         self.violations.extend(self.nodes[at].replicate(&command, &outcome).err());
 
