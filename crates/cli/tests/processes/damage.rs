@@ -22,8 +22,6 @@ fn a_full_disk_loses_nothing_that_was_acknowledged() {
     let ciphertext = client.encrypt(&kept[0], "before the disk was full");
     // the audit trail leaves a tenth of the disk to the Raft log
     let ballast = disk.fill_but(40 << 20);
-    // a node that has seen the disk full refuses requests until it looks again
-    client.call_until_done("CreateKey", &json!({}));
 
     let mut refusals = 0;
     for number in 0..2_000 {

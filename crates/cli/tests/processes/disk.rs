@@ -44,8 +44,8 @@ impl SmallDisk {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 
-    /// Fills the disk up to the last `left` bytes, or a little less; returns the file that fills
-    /// it.
+    /// Fills the disk up to the last `left` bytes, and returns the file that fills it. The disk is
+    /// never fuller in between, because a node that saw that would refuse requests for a while.
     pub fn fill_but(&self, left: u64) -> PathBuf {
         let path = self.path().join("ballast");
         let mut file = OpenOptions::new()
@@ -54,12 +54,11 @@ impl SmallDisk {
             .mode(0o600)
             .open(&path)
             .expect("can be opened");
-        for size in [65_536, 4_096] {
-            let block = vec![0_u8; size];
-            while file.write_all(&block).is_ok() {}
-        }
-        let taken = file.metadata().expect("readable").len();
-        file.set_len(taken.saturating_sub(left)).expect("writable");
+        let free = || {
+            let space = rustix::fs::statvfs(self.path()).expect("mounted");
+            space.f_bavail * space.f_frsize
+        };
+        while free() > left && file.write_all(&[0; 4_096]).is_ok() {}
         path
     }
 }
