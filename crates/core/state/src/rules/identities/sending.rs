@@ -25,12 +25,19 @@ pub(crate) struct News {
     home: Region,
     regions: BTreeSet<Region>,
     groups: Groups,
+    /// A late signature or mandate makes one of their copies acceptable, and they reply to the
+    /// report by offering it again.
+    refused: Vec<Region>,
 }
 
 impl News {
     pub(crate) fn of(state: &RegionState) -> Option<Self> {
         let known = state.identities().regions().filter(|_| state.format() >= OWNERSHIP_FORMAT)?;
+        let is_refused = |region: &&Region| {
+            state.newer_identities_in(region).is_some_and(|theirs| !state.trusts(region, theirs))
+        };
         Some(Self {
+            refused: state.other_regions().filter(is_refused).cloned().collect(),
             term: state.identity_record().map(|record| record.rank.term.clone()),
             legacy_home: state.forced_home().cloned(),
             home: known.home.clone(),
@@ -48,7 +55,10 @@ impl News {
                     | Row::Identity(IdentityRow::Regions(_))
                     | Row::PeerGroup(_)
                     | Row::Format(_)
-            ) | Change::Delete(RowId::PeerGroup(_))
+                    | Row::Mandates(_)
+                    | Row::OwnPlan(_)
+                    | Row::SignedPromotions(_)
+            ) | Change::Delete(RowId::PeerGroup(_) | RowId::SignedPromotionsRequired)
         )
     }
 }
