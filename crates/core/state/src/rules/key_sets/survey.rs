@@ -15,7 +15,7 @@ use crate::records::messages::{Delivered, Message};
 use crate::records::ownership::{Groups, OWNERSHIP_FORMAT};
 use crate::records::plans::Phase;
 use crate::records::rows::{Change, Row, RowId};
-use crate::rules::key_sets::resync;
+use crate::rules::key_sets::{imported, resync};
 use crate::rules::plans::mandates;
 use crate::tables::region_state::RegionState;
 
@@ -41,6 +41,7 @@ fn switch(draft: &mut Draft<'_>) {
     }
     let doubt = (!is_admitted(state)).then_some(Doubt::OldBackup);
     draft.put(Row::SetSurvey(Arc::new(SetSurvey { doubt, sent_after: None })));
+    imported::protect_pending_imports(draft);
     // The round that follows finds those that still hold.
     state.stored_disputes().for_each(|dispute| draft.forget_dispute(dispute.key_id));
 }
