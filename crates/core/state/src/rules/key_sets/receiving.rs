@@ -236,8 +236,9 @@ impl KeySet<'_> {
         if self.is_primary() {
             draft.recall_former_owner(Role::Primary(self.key.key_id), &new.record);
             self.await_confirmations();
-            let may_be_lost =
-                |region: &Region| !new.lists(region) && self.state.was_restored(region);
+            let may_be_lost = |region: &Region| {
+                !new.lists(region) && (self.state.was_restored(region) || self.state.awaits(region))
+            };
             if old.record.owner().region == *self.here() && old.replicas.keys().any(may_be_lost) {
                 self.cancel_deletion(draft);
             }
