@@ -91,6 +91,9 @@ struct Entry {
     answer: Answer,
     needs_listing: bool,
     is_at_risk: bool,
+    /// The Region that rotated to an import to which another history had rotated before. Until the
+    /// next agreement, the other Regions may be dropping that earlier rotation.
+    repeated_in: Option<usize>,
 }
 
 /// What has happened since the copies last agreed, in order of severity.
@@ -170,12 +173,13 @@ impl Set {
             }),
             Change::Rotation(_) => Change::last_rotation(rows),
         });
-        // Two histories can rotate to the same import, and the loser may drop its own rotation.
-        let is_repeated = self.entries.contains_key(&change);
-        let is_at_risk =
-            is_repeated || (self.is_forced() && self.divergence != Divergence::Promotion(at));
-        let needs_listing = !self.is_legacy();
-        let entry = Entry { overwrote, answer: Answer::Open, needs_listing, is_at_risk };
+        let entry = Entry {
+            overwrote,
+            answer: Answer::Open,
+            needs_listing: !self.is_legacy(),
+            is_at_risk: self.is_forced() && self.divergence != Divergence::Promotion(at),
+            repeated_in: self.entries.contains_key(&change).then_some(at),
+        };
         self.entries.insert(change, entry);
     }
 
@@ -201,7 +205,12 @@ impl Set {
         before.difference(&notes.history).copied().collect()
     }
 
-    fn judge(&mut self, dropped: &[Change], step: &Transition<'_>) -> Result<(), String> {
+    fn judge(
+        &mut self,
+        at: usize,
+        dropped: &[Change],
+        step: &Transition<'_>,
+    ) -> Result<(), String> {
         let is_shared = |loss: &LostChangeKind| !matches!(loss, LostChangeKind::Deletion(_));
         // A replica without its key material cannot pass on the changes that it has heard of.
         if self.divergence == Divergence::None
@@ -213,7 +222,7 @@ impl Set {
         for change in dropped {
             let Some(entry) = self.entries.get_mut(change) else { continue };
             match entry.answer {
-                _ if entry.is_at_risk => {}
+                _ if entry.is_at_risk || entry.repeated_in.is_some_and(|author| author != at) => {}
                 Answer::Acknowledged => return Err(format!("drops the acknowledged {change:?}")),
                 Answer::Open | Answer::Dropped => entry.answer = Answer::Dropped,
             }
@@ -232,7 +241,10 @@ impl Set {
     /// versions in its history.
     fn check_ciphertexts(&self, at: usize, step: &Transition<'_>) -> Result<(), String> {
         let Some(after) = step.after else { return Ok(()) };
-        let is_missing = |change: &Change| matches!(change, Change::Rotation(id) if !after.materials.contains(id) && after.pending != Some(*id));
+        let is_missing = |change: &Change| match change {
+            Change::Rotation(id) => !after.materials.contains(id) && after.pending != Some(*id),
+            Change::Period(_) => false,
+        };
         if after.key.state == KeyState::Enabled
             && (!after.is_complete() || self.copies[at].history.iter().any(is_missing))
         {
@@ -277,7 +289,7 @@ impl Set {
         let notes = &self.copies[at];
         if notes.rows.is_some() {
             for (change, entry) in &mut self.entries {
-                entry.is_at_risk |= !notes.history.contains(change);
+                entry.is_at_risk |= !notes.history.contains(change) || entry.repeated_in.is_some();
             }
             self.escalate(Divergence::Contested);
         }
@@ -320,7 +332,10 @@ impl Set {
                 notes.backups.clone_from(&backups);
             }
         }
-        self.entries.values_mut().for_each(|entry| entry.is_at_risk = false);
+        for entry in self.entries.values_mut() {
+            entry.is_at_risk = false;
+            entry.repeated_in = None;
+        }
         self.give_up_unheld();
     }
 
@@ -335,6 +350,9 @@ impl Set {
             !self.copies.iter().any(|running| running.backups.contains(backup))
         });
         self.copies[at] = notes;
+        for entry in self.entries.values_mut() {
+            entry.is_at_risk |= entry.repeated_in == Some(at);
+        }
         self.give_up_unheld();
         if is_abandoned {
             self.diverge(at);
@@ -408,7 +426,7 @@ impl KeyLedger {
                         step.check_state(&set.was_deleted, has_key, self.has_seen_restore)
                     })
                     .and_then(|()| set.check_ciphertexts(at, &step))
-                    .and_then(|()| set.judge(&dropped, &step));
+                    .and_then(|()| set.judge(at, &dropped, &step));
             }
             self.violations.extend(verdict.err().map(|what| format!("{region} {what} ({key_id})")));
         }

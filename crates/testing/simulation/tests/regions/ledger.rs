@@ -129,6 +129,9 @@ struct Entry {
     answer: Answer,
     is_under_record: bool,
     is_at_risk: bool,
+    /// The Region that made this change, if another history had made it before. Until the next
+    /// agreement, the other Regions may be dropping that earlier change.
+    repeated_in: Option<usize>,
 }
 
 /// What has happened since the Regions last agreed, in order of severity.
@@ -167,11 +170,13 @@ impl Ledger {
         let is_under_record = state.identity_record().is_some();
         let is_contested = self.is_forced() && self.divergence != Divergence::Promotion(at);
         for fact in self.copies[at].read_change(state) {
-            // If two histories make the same change, the loser may drop its own.
-            let is_repeated = self.entries.contains_key(&fact);
-            let is_at_risk = is_contested || !is_under_record || is_repeated;
-            let entry =
-                Entry { change: self.changes, answer: Answer::Open, is_under_record, is_at_risk };
+            let entry = Entry {
+                change: self.changes,
+                answer: Answer::Open,
+                is_under_record,
+                is_at_risk: is_contested || !is_under_record,
+                repeated_in: self.entries.contains_key(&fact).then_some(at),
+            };
             if fact.event == Event::Deleted && !is_under_record {
                 self.copies[at].deleted_without_record.insert(fact.row.clone());
             }
@@ -218,7 +223,7 @@ impl Ledger {
                 self.violations.push(format!("{region} drops {fact:?} without listing it"));
             }
             match entry.answer {
-                _ if entry.is_at_risk => {}
+                _ if entry.is_at_risk || entry.repeated_in.is_some_and(|author| author != at) => {}
                 _ if !entry.is_under_record && state.identity_record().is_none() => {}
                 Answer::Acknowledged => {
                     self.violations.push(format!("{region} drops the acknowledged {fact:?}"));
@@ -271,7 +276,7 @@ impl Ledger {
     pub(crate) fn diverge(&mut self, at: usize) {
         self.divergence = Divergence::Any;
         for (fact, entry) in &mut self.entries {
-            entry.is_at_risk |= !self.copies[at].has(fact);
+            entry.is_at_risk |= !self.copies[at].has(fact) || entry.repeated_in.is_some();
         }
     }
 
@@ -281,6 +286,7 @@ impl Ledger {
         self.copies.iter_mut().for_each(|notes| notes.repeated.clear());
         for (fact, entry) in &mut self.entries {
             entry.is_at_risk = !self.copies.iter().any(|notes| notes.has(fact));
+            entry.repeated_in = None;
         }
     }
 
@@ -307,6 +313,7 @@ impl Ledger {
         }
         let mut revives_a_loss = false;
         for (fact, entry) in &mut self.entries {
+            entry.is_at_risk |= entry.repeated_in == Some(at);
             let may_be_lost = entry.is_at_risk || entry.answer == Answer::Dropped;
             revives_a_loss |= may_be_lost && self.copies[at].has(fact);
             let mut copies = self.copies.iter().zip(groups);
