@@ -39,10 +39,13 @@ impl KeySet<'_> {
 
     /// Returns whether `sender` may bring this record.
     pub(super) fn trusts(&self, sender: &Region, offered: &Record) -> bool {
+        // A sender that was believed may move on while its key material is being fetched.
         let announced = self.open.newer.get(sender).filter(|newer| newer.is_trusted);
-        if self.believes_everyone()
-            || announced.is_some_and(|newer| newer.rank.term == offered.rank.term)
-        {
+        let continues = announced.is_some_and(|newer| {
+            newer.rank.term.generation == offered.generation()
+                || matches!(newer.doubt, Some(Doubt::Restored | Doubt::OldBackup))
+        });
+        if self.believes_everyone() || continues {
             return true;
         }
         let state = self.state;
