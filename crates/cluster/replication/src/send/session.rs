@@ -292,8 +292,12 @@ impl<'a> SenderSession<'a> {
             }
             // Sequence numbers must have no gaps.
             let is_withheld = row.message.is_withheld_from(self.peer_reads);
-            let placeholder = is_withheld
-                .then(|| OutboxRow { message: Message::NOTHING, ..OutboxRow::clone(row) });
+            let substitute = is_withheld.then_some(Message::NOTHING).or_else(|| {
+                let revocation = state.revocation_instead_of(&row.message);
+                revocation.filter(|message| message.format() <= self.peer_reads)
+            });
+            let placeholder =
+                substitute.map(|message| OutboxRow { message, ..OutboxRow::clone(row) });
             let row = placeholder.as_ref().unwrap_or(row);
             let proven = self.with_proof(&state, row);
             let row = proven.as_ref().unwrap_or(row);

@@ -6,6 +6,8 @@ use imbl::{OrdMap, OrdSet};
 use meridian_model::{AccessKeyId, Region, Timestamp, UniqueId};
 
 use crate::records::identities::AccessKeyStatus;
+use crate::records::identity_messages::{IdentityMessage, SecretReference};
+use crate::records::messages::Message;
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::revocations::{
     Revocation, StatusMark, name_of_session_cutoff, name_of_session_key,
@@ -124,6 +126,20 @@ impl RegionState {
     #[must_use]
     pub fn is_revoked(&self, id: &AccessKeyId) -> bool {
         self.tables.revocations.rows.contains_key(id)
+    }
+
+    /// Returns what a link sends in place of a secret that has been revoked meanwhile. Otherwise
+    /// the receiver would lack the row without knowing why, and couldn't tell the other Regions.
+    #[must_use]
+    pub fn revocation_instead_of(&self, message: &Message) -> Option<Message> {
+        let Message::Identity(message) = message else { return None };
+        let IdentityMessage::Secret(reference) = &**message else { return None };
+        let name = match reference {
+            SecretReference::AccessKey { id, .. } => id.clone(),
+            SecretReference::SessionKey { id, .. } => name_of_session_key(*id),
+        };
+        let revocation = self.tables.revocations.get(&name)?;
+        self.identity_record().map(|_| Message::Revoked(vec![revocation]))
     }
 
     /// Returns what may be stored of a row, under the revocations that this storage format knows.

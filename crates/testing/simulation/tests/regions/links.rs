@@ -137,6 +137,9 @@ impl World {
             return Delivered::Plain(Message::NOTHING);
         }
         let sender = &self.groups[from];
+        if let Some(revocation) = sender.revocation_instead_of(&row.message) {
+            return Delivered::Plain(revocation);
+        }
         let sealed = match &row.message {
             Message::TransferMaterial(reference) => sender
                 .material(reference.key_id, reference.material_id)
