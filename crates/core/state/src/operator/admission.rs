@@ -124,11 +124,14 @@ impl<'a, R: RegionFacts> Survey<'a, R> {
     pub fn successor_of_identity_home(&self) -> Option<&'a Region> {
         let (holder, newest) = self.newest_identities()?;
         let (home, facts) = self.regions.get_key_value(&newest.owner().region)?;
+        let accepts_copy = |own: &Record| own.trusts(holder, newest, false);
+        if home != holder && facts.identity_record().is_some_and(accepts_copy) {
+            return None; // a hand-over is on its way
+        }
         let is_stuck = facts.requires_signatures()
             && facts.was_restored()
             && !facts.owns_identities()
-            && home != holder
-            && !facts.identity_record().is_some_and(|own| own.trusts(holder, newest, false));
+            && home != holder;
         // Its backup is from before the identities returned to a former home.
         let distrusts_home = |other: &R| {
             other.requires_signatures()
