@@ -5,6 +5,7 @@ use std::sync::Arc;
 use meridian_model::{ErrorCode, Region, ServiceError};
 
 use crate::draft::{CommandResult, Draft, Outcome};
+use crate::records::key_sets::Doubt;
 use crate::records::plans::{
     Consent, Decision, Move, Offer, OwnPlan, OwnerChange, Phase, Plan, PlanMessage, PlanStep,
     Verdict,
@@ -14,6 +15,7 @@ use crate::records::signed_promotions::Role;
 use crate::rules::identities::home;
 use crate::rules::key_sets::primary;
 use crate::rules::plans::{invalid, mandates, overtaken, record};
+use crate::tables::identity_home::HomeBlocker;
 use crate::tables::region_state::RegionState;
 use crate::tables::sums;
 
@@ -49,11 +51,29 @@ pub fn check_party(state: &RegionState, plan: &Plan) -> Result<(), ServiceError>
     if state.other_regions().any(|region| state.awaits(region)) {
         return Err(invalid(format!("{here} was restored; run `meridian region admit` first.")));
     }
+    // The former plan is the only note of who may have taken over.
+    if let Some(former) = doubted_standby(state)
+        && plan.terms.owner == *here
+        && plan.terms.standby != *former
+    {
+        return Err(invalid(format!(
+            "{former} may have taken over before it was restored. Finish `meridian region admit` \
+             in all Regions before you choose another standby."
+        )));
+    }
     if state.requires_signed_promotions() && plan.signed.is_none() {
         let message = format!("{here} requires an operator's signature: give --operator.");
         return Err(ServiceError::new(ErrorCode::AccessDenied, message));
     }
     Ok(())
+}
+
+fn doubted_standby(state: &RegionState) -> Option<&Region> {
+    let standby = &state.own_plan()?.plan.terms.standby;
+    let doubts_home = state.identities().is_home(state.region())
+        && matches!(state.home_blocker(), Some(HomeBlocker::PossiblyReplaced(_)));
+    let doubts_keys = matches!(state.set_doubt(), Some(Doubt::Standby(_)));
+    (state.is_region(standby) && (doubts_home || doubts_keys)).then_some(standby)
 }
 
 fn enable(draft: &mut Draft<'_>, plan: &Plan) -> Result<(), ServiceError> {
