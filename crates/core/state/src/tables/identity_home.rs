@@ -132,7 +132,10 @@ impl RegionState {
     #[must_use]
     pub fn home_dispute(&self) -> Option<&Region> {
         self.other_regions().find(|region| {
-            let claim = self.reported_record(region).filter(|its| its.owner().region == **region);
+            // Other Regions can wait for the owner's own report, but the home must not ignore any.
+            let claim = self
+                .reported_record(region)
+                .filter(|its| its.owner().region == **region || self.owns_identities());
             let is_refused = claim.is_some_and(|claim| {
                 self.identity_record().is_none_or(|own| claim.replaces(own))
                     && !self.expects_identities_from(region)
