@@ -131,6 +131,12 @@ impl Record {
         self.position_in(&rank.term).is_some_and(|reached| reached >= rank.position)
     }
 
+    /// Returns whether the two copies are known to descend from the same first record.
+    #[must_use]
+    pub fn is_related_to(&self, other: &Self) -> bool {
+        self.ranks().any(|end| other.position_in(&end.term).is_some())
+    }
+
     /// Returns the number of changes in this copy that `other` lacks.
     #[must_use]
     pub fn changes_missing_from(&self, other: &Self) -> u64 {

@@ -73,7 +73,11 @@ fn discarded_rows(
     differing: &NewRows,
 ) -> BTreeSet<IdentityRowId> {
     let state = draft.state;
-    let Some(own) = state.identity_record() else { return discarded_without_record(state, new) };
+    let Some(own) = state.identity_record() else {
+        let erased = differing.iter().filter(|(id, row)| row.is_none() && lost::is_revocable(id));
+        let erased = erased.map(|(id, _)| id.clone());
+        return erased.chain(discarded_without_record(state, new)).collect();
+    };
     let ranks = || state.identity_journal().map(|entry| &entry.rank);
     let fork = ranks().find(|rank| recent.iter().any(|theirs| theirs.contradicts(rank)));
     if fork.is_none() && new.covers(&own.rank) {
@@ -86,6 +90,10 @@ fn discarded_rows(
     for entry in state.identity_journal().filter(|entry| is_discarded(entry)) {
         set_rank(draft, entry, &new.rank);
         ids.insert(entry.id.clone());
+    }
+    if !new.is_related_to(own) {
+        // The rows from before the first record aren't in the journal.
+        ids.extend(state.identities().shared_rows().map(|row| row.id()));
     }
     let oldest = state.identity_journal().next();
     if oldest.is_some_and(|oldest| oldest.number > 1 && is_discarded(oldest)) {

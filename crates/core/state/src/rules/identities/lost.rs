@@ -8,7 +8,8 @@ use crate::draft::Draft;
 use crate::quotas::LOST_CHANGES;
 use crate::records::lost_changes::{IdentityLoss, LostIdentity, LostIdentityChange};
 use crate::records::messages::Message;
-use crate::records::rows::{Change, IdentityRow, Row, RowId};
+use crate::records::ownership::OWNERSHIP_FORMAT;
+use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::tables::region_state::RegionState;
 
 /// Describes the change that is lost when `own` gives way to `new`. A policy version is left out,
@@ -46,6 +47,25 @@ pub(super) fn named(
         }
     };
     Some(LostIdentity { account, name, what })
+}
+
+/// Returns whether deleting the row leaves a revocation even without a record. If another copy
+/// lacks such a row that is still here, the row was lost rather than deleted.
+pub(super) const fn is_revocable(id: &IdentityRowId) -> bool {
+    matches!(id, IdentityRowId::AccessKey(_))
+}
+
+/// Lists the access keys that this command erases because a copy without a record lacks them.
+pub(super) fn record_erased_access_keys(draft: &mut Draft<'_>) {
+    let state = draft.state;
+    let erased = draft.changes.iter().filter_map(|change| {
+        let Change::Delete(RowId::Identity(id)) = change else {
+            return None;
+        };
+        describe(state, state.identities().row(id).as_ref(), None).filter(|_| is_revocable(id))
+    });
+    let losses: Vec<LostIdentity> = erased.filter(|_| state.format() >= OWNERSHIP_FORMAT).collect();
+    record(draft, losses);
 }
 
 /// Lists lost changes, and drops the oldest ones above the limit. Call it once per command.

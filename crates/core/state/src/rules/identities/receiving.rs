@@ -16,7 +16,7 @@ use crate::records::ownership::Record;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::records::signed_promotions::Role;
 use crate::rules::identities::journal::{self, NewRows};
-use crate::rules::identities::{home, legacy, revocations, sending};
+use crate::rules::identities::{home, legacy, lost, revocations, sending};
 use crate::rules::key_sets::{digests, resync};
 use crate::tables::region_state::RegionState;
 
@@ -127,7 +127,11 @@ fn uses_legacy_rules(state: &RegionState, from: &Region) -> bool {
 pub(crate) fn message(draft: &mut Draft<'_>, from: &Region, message: &IdentityMessage) {
     let state = draft.state;
     if uses_legacy_rules(state, from) {
-        return legacy::messages::receive(draft, from, message);
+        legacy::messages::receive(draft, from, message);
+        if matches!(message, IdentityMessage::Retain { .. }) {
+            lost::record_erased_access_keys(draft);
+        }
+        return;
     }
     match message {
         IdentityMessage::Ask => {
@@ -153,7 +157,7 @@ pub(crate) fn message(draft: &mut Draft<'_>, from: &Region, message: &IdentityMe
                 stage(draft, from, row.id(), Some(row));
             }
         }
-        // The sender deleted the secret before the link could send it. A revocation follows.
+        // The sender's copy was replaced before the link could send the secret.
         IdentityMessage::Secret(reference) => {
             if let Some(sealed) = state.identities().sealed_secret(reference) {
                 secret(draft, from, reference, sealed);
