@@ -51,14 +51,23 @@ impl KeySet<'_> {
                 draft.put(Row::Version(Arc::new(unrotated)));
             }
         }
+        // The key may have been disabled before its key material went missing.
+        if self.key.state == KeyState::PendingImport && !self.lacks_imports() {
+            self.key.state = KeyState::Disabled;
+        }
+        self.require_imports();
+    }
+
+    /// Makes the key wait for the versions in its copy that haven't been imported here.
+    pub(super) fn require_imports(&mut self) {
+        if self.lacks_imports() {
+            self.key.state = state_without_material(self.key.state);
+        }
+    }
+
+    fn lacks_imports(&self) -> bool {
         let mut needed = self.copy.versions.keys().chain(&self.copy.first_import);
-        let is_complete =
-            self.copy.current.is_some() && needed.all(|id| self.copy.held.contains(id));
-        self.key.state = match self.key.state {
-            // The key may have been disabled before its key material went missing.
-            KeyState::PendingImport if is_complete => KeyState::Disabled,
-            other if is_complete => other,
-            other => state_without_material(other),
-        };
+        !self.shares_material()
+            && (self.copy.current.is_none() || needed.any(|id| !self.copy.held.contains(id)))
     }
 }

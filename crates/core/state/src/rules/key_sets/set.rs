@@ -6,7 +6,7 @@ use meridian_model::{KeyId, KeyState, OriginType, Region};
 
 use crate::draft::{CommandResult, Draft};
 use crate::records::epoch::Epoch;
-use crate::records::key_sets::{Doubt, OpenQuestions, SetCopy, SetNotes};
+use crate::records::key_sets::{Doubt, Intent, OpenQuestions, SetCopy, SetNotes};
 use crate::records::keys::{Deletion, KeyRecord, MultiRegion, VersionRecord};
 use crate::records::promotion::{Dispute, DisputeKind};
 use crate::records::rows::{Change, Row, RowId};
@@ -91,9 +91,15 @@ impl<'a> KeySet<'a> {
     }
 
     /// Writes the rows that have changed, and returns the key.
-    pub(super) fn store(self, draft: &mut Draft<'_>) -> CommandResult {
+    pub(super) fn store(mut self, draft: &mut Draft<'_>) -> CommandResult {
+        self.require_imports();
         let state = self.state;
         let key_id = self.key.key_id;
+        // A primary ignores its members' answers while it expects a newer copy.
+        let expected = state.newer_sets_in(key_id).count();
+        if self.open.newer.len() < expected && self.is_owned() {
+            self.peers().for_each(|to| self.send(draft, to, Intent::Inform));
+        }
         match self.dispute() {
             Some(dispute) => draft.put(Row::Dispute(dispute)),
             None => draft.forget_dispute(key_id),
