@@ -198,15 +198,16 @@ impl KeySet<'_> {
     fn is_outranked_by(&self, from: &Region, report: &SetReport) -> bool {
         let own = &self.copy;
         let theirs = &report.copy;
-        // A replica that is still waiting for key material has no rank to speak of.
-        if !theirs.missing.is_empty() {
+        // A replica that is still waiting for key material has nothing to offer but its period.
+        let adds_period = theirs.period_set > own.period_set && theirs.missing.is_subset(&own.held);
+        if !theirs.missing.is_empty() && !adds_period {
             return false;
         }
         if !own.missing.is_empty() && (from == own.primary() || self.open.lacks_primary) {
             return true;
         }
         // Equal ranks differ only in damaged rows, and in changes from before the first record.
-        let wins_tie = from == own.primary() || (self.is_primary() && self.is_from_old_backup());
+        let wins_tie = from == own.primary() || self.is_from_old_backup();
         let is_tie = theirs.record.rank == own.record.rank && !own.has_same_data(theirs);
         theirs.record.replaces(&own.record) || (is_tie && wins_tie && !report.is_from_old_backup)
     }
@@ -224,6 +225,7 @@ impl KeySet<'_> {
         self.open.newer.retain(|_, newer| newer.rank > new.record.rank);
         self.open.lacks_primary &= old.record.rank.term == new.record.rank.term;
         self.copy.held = old.held;
+        self.copy.missing.clear();
         if self.key.state == KeyState::Updating && old.record.rank != new.record.rank {
             self.key.state = state_after_updating(self.state, &self.key);
         }
@@ -323,7 +325,9 @@ impl KeySet<'_> {
         } else if from != self.copy.primary() {
             self.open.strays.remove(from);
             if self.is_owned() && self.copy.lists(from) {
-                self.remove_member(draft, from, cause == Absence::PossiblyLost);
+                // A backup doesn't show what became of a reservation.
+                let is_unknown = !is_created && self.state.was_restored(self.here());
+                self.remove_member(draft, from, cause == Absence::PossiblyLost || is_unknown);
             }
         } else if cause == Absence::BeforeHandOver && self.key.state == KeyState::Updating {
             self.take_back(draft);
