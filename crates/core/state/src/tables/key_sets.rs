@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use meridian_model::{KeyId, KeyState, Region, Timestamp};
+use meridian_model::{KeyId, KeyState, OriginType, Region, Timestamp};
 
 use crate::records::epoch::Epoch;
 use crate::records::groups::GroupId;
@@ -59,6 +59,12 @@ impl RegionState {
         let first_import = self
             .permanent_versions(key_id)
             .find(|row| row.rotation.is_none() && !notes.open.undone.contains(&row.material_id));
+        // The legacy rules could stop waiting for a replica's only version.
+        let given_up = key.current_material.filter(|id| {
+            key.origin != OriginType::External
+                && set.primary != *self.region()
+                && self.material(key_id, *id).is_none()
+        });
         Some(SetCopy {
             departed: notes.departed,
             first_import: first_import.map(|row| row.material_id),
@@ -69,7 +75,7 @@ impl RegionState {
             period_set: notes.period_set,
             versions: versions.filter_map(|row| Some((row.material_id, row.rotation?))).collect(),
             held: self.materials_of(key_id).map(|row| row.material_id).collect(),
-            missing: set.missing_materials.clone(),
+            missing: set.missing_materials.iter().copied().chain(given_up).collect(),
             requester: notes.requester,
         })
     }

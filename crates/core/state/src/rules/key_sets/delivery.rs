@@ -7,6 +7,7 @@
 use meridian_model::{Region, Timestamp};
 
 use crate::draft::{CommandResult, Draft};
+use crate::records::key_sets::SetMessage;
 use crate::records::links::LinkCursor;
 use crate::records::messages::{Delivered, Message};
 use crate::records::rows::{Change, RowId};
@@ -77,6 +78,9 @@ fn receive(draft: &mut Draft<'_>, from: &Region, message: &Message) {
         }
         Message::Rejoin { reference, .. } if draft.state.has_set_records() => {
             receiving::proof(draft, from, reference);
+        }
+        Message::MemberUnknown { key_id, region, .. } if draft.state.has_set_records() => {
+            receiving::message(draft, from, &SetMessage::Introduce(*key_id, region.clone()));
         }
         Message::CreateReplica(_)
         | Message::CreateImportedReplica { .. }

@@ -188,18 +188,24 @@ impl KeySet<'_> {
         if self.key.state == KeyState::Updating {
             self.key.state = state_after_updating(self.state, &self.key);
         }
-        let SetCopy { rotation, held, .. } = &mut self.copy;
-        // Only the legacy rules let a pending version arrive without its key material.
-        let lost = rotation
-            .pending
-            .take_if(|pending| pending.started.is_some() && !held.contains(&pending.material_id));
-        if let Some(lost) = lost {
-            record_lost_change(draft, &self.key, LostChangeKind::PendingRotation(lost.material_id));
-        }
+        self.drop_lost_rotation(draft);
         self.await_confirmations();
         self.renew();
         self.copy.record = self.copy.record.changed(Timestamp::default());
         self.announce(draft);
+    }
+
+    /// The legacy rules let a pending version arrive without its key material. Returns whether
+    /// there was such a version.
+    fn drop_lost_rotation(&mut self, draft: &mut Draft<'_>) -> bool {
+        let SetCopy { rotation, held, .. } = &mut self.copy;
+        let lost = rotation
+            .pending
+            .take_if(|pending| pending.started.is_some() && !held.contains(&pending.material_id));
+        if let Some(lost) = &lost {
+            record_lost_change(draft, &self.key, LostChangeKind::PendingRotation(lost.material_id));
+        }
+        lost.is_some()
     }
 
     /// Only a primary tracks who has the pending version, so a new one has to ask everyone.
@@ -252,8 +258,9 @@ impl KeySet<'_> {
         }
         let has_found = self.collect_versions(from, theirs);
         let has_pending = self.copy.pending().is_some_and(|id| theirs.held.contains(&id));
+        let has_dropped = !has_pending && self.drop_lost_rotation(draft);
         let is_last = has_pending && self.stop_waiting_for(from);
-        let is_changed = has_joined || has_found || is_last;
+        let is_changed = has_joined || has_found || has_dropped || is_last;
         if is_changed {
             self.advance();
             self.announce(draft);

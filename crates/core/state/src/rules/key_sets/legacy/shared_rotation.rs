@@ -20,6 +20,7 @@ use crate::records::keys::{
     KeyRecord, MultiRegion, PendingRotation, Rotated, RotationRecord, VersionRecord,
 };
 use crate::records::messages::{Holdings, MaterialReference, Message, SharedRotation};
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::rows::Row;
 use crate::rules::import::{forget, state_without_material};
 use crate::rules::key_sets::legacy::fencing::{compare_rotation, is_rotatable};
@@ -304,7 +305,7 @@ pub(crate) fn is_complete(state: &RegionState, key_id: KeyId) -> bool {
 /// key, which may lack one of them.
 ///
 /// A version that this Region had rotated to while it was the primary, but that the new primary
-/// does not have, becomes pending again or is deleted. Its owner can import it again.
+/// does not have, can become pending again. Otherwise it is deleted, but only before format 15.
 fn follow_primary(
     draft: &mut Draft<'_>,
     key: &KeyRecord,
@@ -324,6 +325,8 @@ fn follow_primary(
                 rotation: None,
                 ..VersionRecord::clone(version)
             })));
+        } else if version.rotation.is_some() && state.format() >= OWNERSHIP_FORMAT {
+            is_complete &= state.material(key_id, material_id).is_some();
         } else if version.rotation.is_some() || waited == Some(material_id) {
             forget(draft, key_id, material_id);
         } else {
