@@ -25,7 +25,7 @@
 //! Under the rules of 0.3.0, only material that has encrypted is protected. They apply in a Region
 //! that hasn't switched. They also apply to a whole set, until its next agreement, if it is created
 //! before all Regions have switched, is changed or promoted in a Region that hasn't, or is left
-//! only in such Regions.
+//! only in such Regions. Nodes that still run 0.3.0 also delete an import whose rotation is undone.
 //!
 //! Rows can't tell a dropped hand-over from a refused one, so the ledger never demands its listing.
 
@@ -34,6 +34,7 @@ use std::time::Duration;
 
 use meridian_model::{KeyId, KeyMaterialId, KeyState, Region, Timestamp};
 use meridian_state::records::lost_changes::LostChangeKind;
+use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::plans::PlanChange;
 use meridian_state::{Command, Op, RegionState};
 
@@ -232,7 +233,10 @@ impl Set {
             if entry.needs_listing && is_visible && !is_listed {
                 return Err(format!("drops {change:?} without listing it"));
             }
-            entry.needs_listing &= !is_rotation;
+        }
+        let listed = step.listed.iter().filter_map(Change::listed_as);
+        for change in listed.filter(|change| matches!(change, Change::Rotation(_))) {
+            self.entries.entry(change).and_modify(|entry| entry.needs_listing = false);
         }
         Ok(())
     }
@@ -259,6 +263,7 @@ impl Set {
             .count()
             == 1;
         let is_rotated = is_first_to_use
+            && step.reported_current() != current
             && after.set().primary == *step.region
             && step.before.pending == current;
         let Some(id) = current.filter(|_| is_rotated) else { return Ok(()) };
@@ -419,7 +424,9 @@ impl KeyLedger {
                 groups.iter().any(|state| state.region() == region && state.key(*key_id).is_some())
             };
             let is_strict = before.has_switched && !set.is_legacy();
-            let mut verdict = step.check_material(is_strict, &used);
+            let may_lose_import = state.format() < OWNERSHIP_FORMAT && step.undoes_import();
+            let mut verdict =
+                if may_lose_import { Ok(()) } else { step.check_material(is_strict, &used) };
             if is_strict {
                 verdict = verdict
                     .and_then(|()| {
@@ -444,7 +451,9 @@ impl KeyLedger {
         self.is_undermined = true;
         for set in self.sets.values_mut().filter(|set| set.divergence != Divergence::None) {
             let follows = |at: &usize| {
-                set.copies[*at].rows.as_ref().is_some_and(|rows| rows.set().primary == *owner)
+                set.copies[*at].rows.as_ref().is_some_and(|rows| {
+                    rows.set().primary == *owner && rows.key.state != KeyState::Updating
+                })
             };
             let (followers, others): (Vec<_>, Vec<_>) = (0..set.copies.len()).partition(follows);
             others.into_iter().filter(|_| !followers.is_empty()).for_each(|at| set.diverge(at));

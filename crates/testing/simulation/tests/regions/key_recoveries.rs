@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use meridian_model::KeyState;
+use meridian_model::{KeyMaterialId, KeyState};
 use meridian_state::Op;
 use meridian_state::records::lost_changes::LostChangeKind;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
@@ -249,4 +249,161 @@ fn a_region_whose_clock_is_far_ahead_is_not_promoted() {
             world.correct_clocks(EU);
         }
     }
+}
+
+#[test]
+fn a_restored_primary_takes_the_period_from_a_replica_that_is_being_created() {
+    let mut world = World::of(Kind::Careless, 2, false);
+    world.create_key(US);
+    world.back_up(US);
+    let period = change_period(&mut world, US);
+    world.replicate(US, world.keys[0], EU);
+    world.exchange(US, EU, 1).unwrap();
+    assert_eq!(first_key(&world, EU).key.state, KeyState::Creating);
+    world.restore(2, false, 0);
+    world.finish().unwrap();
+    assert_eq!(first_key(&world, US).period, period);
+}
+
+/// Returns old Regions in which us-east-1 has rotated to a second import, and that version.
+/// ap-southeast-1 has the version too, but hasn't heard of the rotation.
+fn old_rotation_to_import() -> (World, KeyMaterialId) {
+    let mut world = old_cluster(World::create_imported_key);
+    let key_id = world.keys[0];
+    world.import_new(US, key_id);
+    world.settle().unwrap();
+    world.import_missing(AP, key_id);
+    world.settle().unwrap();
+    let version = first_key(&world, US).pending.unwrap();
+    world.rotate(US, key_id);
+    assert_eq!(first_key(&world, US).encrypting(), Some(version));
+    (world, version)
+}
+
+#[test]
+fn an_import_that_has_encrypted_survives_a_promotion_during_the_upgrade() {
+    for withdraws_before_switch in [false, true] {
+        let (mut world, version) = old_rotation_to_import();
+        let key_id = world.keys[0];
+        world.upgrade(US);
+        world.promote_keys(AP, &[key_id], &[]);
+        if !withdraws_before_switch {
+            world.settle().unwrap();
+            world.all().for_each(|at| world.upgrade(at));
+            world.settle().unwrap();
+        }
+        assert!(
+            world.commit(AP, Op::DeleteImportedMaterial { key_id, material_id: Some(version) })
+        );
+        if withdraws_before_switch {
+            world.commit(AP, Op::TrimOutbox { to: world.region(US), through: u64::MAX });
+            world.settle().unwrap();
+        }
+        world.finish().unwrap();
+        assert!(first_key(&world, US).materials.contains(&version));
+    }
+}
+
+#[test]
+fn a_restored_primary_follows_a_successor_that_moves_on_while_key_material_is_fetched() {
+    for mut world in clusters(2) {
+        let key_id = world.keys[0];
+        world.back_up(US);
+        world.rotate(US, key_id);
+        world.answer_requests();
+        world.settle().unwrap();
+        world.hand_over(US, key_id, EU);
+        world.settle().unwrap();
+        let period = change_period(&mut world, EU);
+        world.restore(2, false, 0);
+        world.admit_everywhere();
+        world.hand_over(EU, key_id, US);
+        world.exchange(EU, US, u64::MAX).unwrap();
+        assert!(!world.set_period(US, key_id));
+        world.finish().unwrap();
+        assert_eq!(first_key(&world, US).period, period);
+    }
+}
+
+#[test]
+fn an_old_backup_of_a_replica_loses_the_tie_with_another_replica() {
+    let mut world = old_cluster(World::create_key);
+    world.replicate(US, world.keys[0], EU);
+    world.settle().unwrap();
+    world.back_up(EU);
+    let period = change_period(&mut world, US);
+    upgrade_and_restore(&mut world);
+    for backup in [US, 4] {
+        world.restore(backup, false, 0);
+    }
+    world.finish().unwrap();
+    assert_eq!(first_key(&world, EU).period, period);
+}
+
+#[test]
+fn a_primary_asks_again_for_the_answers_that_it_ignored_while_it_was_behind() {
+    let mut world = World::of(Kind::Careless, 3, false);
+    world.create_key(US);
+    let key_id = world.keys[0];
+    world.replicate(US, key_id, EU);
+    world.back_up(US);
+    world.replicate(US, key_id, AP);
+    world.rotate(US, key_id);
+    world.exchange(US, AP, u64::MAX).unwrap();
+    world.restore(3, false, 0);
+    world.admit_everywhere();
+    world.exchange(AP, US, u64::MAX).unwrap();
+    world.await_answers(US, &[EU]);
+    assert!(world.groups[US].expects_newer_set(key_id));
+
+    world.schedule_deletion(AP, key_id);
+    world.let_days_pass(8);
+    world.finish().unwrap();
+    assert!(first_key(&world, US).set().replicas.is_empty());
+}
+
+#[test]
+fn a_key_whose_deletion_is_cancelled_waits_for_the_imports_of_its_new_copy() {
+    let mut world = World::of(Kind::Careless, 3, false);
+    world.create_imported_key(US);
+    let key_id = world.keys[0];
+    world.all().for_each(|to| world.replicate(US, key_id, to));
+    world.settle().unwrap();
+    world.back_up(US);
+    world.restore(EU, false, 0);
+    world.import_new(US, key_id);
+    world.admit_and_settle(US).unwrap();
+    world.import_missing(AP, key_id);
+    world.settle().unwrap();
+    world.rotate(US, key_id);
+    world.settle().unwrap();
+    world.restore(3, false, 0);
+    world.schedule_deletion(US, key_id);
+    world.finish().unwrap();
+    assert_eq!(first_key(&world, US).key.state, KeyState::PendingImport);
+}
+
+#[test]
+fn a_restored_primary_doubts_a_missing_replica_before_that_region_has_reported() {
+    for mut world in clusters(3) {
+        world.schedule_deletion(US, world.keys[0]);
+        world.back_up(US);
+        world.restore(EU, false, 0);
+        world.admit_and_settle(AP).unwrap();
+        world.restore(3, false, 0);
+        world.admit(AP, US);
+        world.exchange(AP, US, u64::MAX).unwrap();
+        assert_eq!(first_key(&world, US).key.state, KeyState::Disabled);
+    }
+}
+
+#[test]
+fn a_restored_primary_does_not_take_a_missing_reservation_for_a_deleted_replica() {
+    let mut world = World::of(Kind::Careless, 2, false);
+    world.create_key(US);
+    world.replicate(US, world.keys[0], EU);
+    world.schedule_deletion(US, world.keys[0]);
+    world.recover(US, 0);
+    world.finish().unwrap();
+    assert_eq!(first_key(&world, US).key.state, KeyState::Disabled);
 }

@@ -93,13 +93,32 @@ impl Transition<'_> {
         self.before.set().primary != *self.region && self.ends_as_primary()
     }
 
-    fn loses_primary(&self) -> bool {
+    fn message(&self) -> Option<(&Region, &SetMessage)> {
         let Op::ApplyMessage { from, message: Delivered::Plain(Message::KeySet(message)), .. } =
             &self.command.op
         else {
-            return false;
+            return None;
         };
-        *from == self.before.set().primary && matches!(**message, SetMessage::Absent { .. })
+        Some((from, message))
+    }
+
+    fn loses_primary(&self) -> bool {
+        self.message().is_some_and(|(from, message)| {
+            *from == self.before.set().primary && matches!(message, SetMessage::Absent { .. })
+        })
+    }
+
+    /// Returns the version that already encrypts in the copy that the command delivers.
+    pub(crate) fn reported_current(&self) -> Option<KeyMaterialId> {
+        let (_, SetMessage::Report(report)) = self.message()? else { return None };
+        report.copy.current
+    }
+
+    pub(crate) fn undoes_import(&self) -> bool {
+        let is_undone = |after: &Rows| {
+            self.before.rotations.iter().any(|rotation| !after.rotations.contains(rotation))
+        };
+        self.before.is_imported() && self.after.is_some_and(is_undone)
     }
 
     fn ends_as_primary(&self) -> bool {

@@ -164,13 +164,20 @@ impl World {
     }
 
     /// Returns whether even a careful operator may have to act on what the status shows. A deleted
-    /// key can't name its successor, and a hand-over from before the switch has no history.
+    /// key can neither name its successor nor introduce a replica, and a hand-over from before the
+    /// switch has no history.
     pub(crate) fn may_need_operator(&self, key_id: KeyId) -> bool {
         let set = &self.key_ledger.sets[&key_id];
         match self.shown_dispute(key_id) {
             Some(DisputeKind::MissingPrimary) => set.has_deleted_key(),
-            Some(DisputeKind::SecondPrimary) => self.requires_signatures && set.is_legacy(),
-            Some(DisputeKind::UnknownReplica) | None => false,
+            Some(DisputeKind::SecondPrimary) => {
+                self.requires_signatures && (set.is_legacy() || set.has_deleted_key())
+            }
+            Some(DisputeKind::UnknownReplica) => {
+                let has_no_proof = |at: usize| self.groups[at].materials_of(key_id).count() == 0;
+                set.has_deleted_key() && self.holders(key_id).any(has_no_proof)
+            }
+            None => false,
         }
     }
 

@@ -88,6 +88,8 @@ pub(crate) struct Notes {
     /// What a restore has repeated from the audit trail, until the Regions agree.
     repeated: BTreeSet<Fact>,
     listed: u64,
+    /// The ledger's number of reconciliations when this copy last agreed with the others.
+    reconciliations: usize,
 }
 
 impl Notes {
@@ -132,6 +134,8 @@ struct Entry {
     /// The Region that made this change, if another history had made it before. Until the next
     /// agreement, the other Regions may be dropping that earlier change.
     repeated_in: Option<usize>,
+    /// Another history had made the same change without a record.
+    follows_legacy_change: bool,
 }
 
 /// What has happened since the Regions last agreed, in order of severity.
@@ -150,6 +154,8 @@ pub(crate) struct Ledger {
     copies: Vec<Notes>,
     entries: BTreeMap<Fact, Entry>,
     divergence: Divergence,
+    /// The number of agreements that have ended a forced divergence.
+    reconciliations: usize,
     /// The number of the latest change.
     pub(crate) changes: usize,
     pub(crate) violations: Vec<String>,
@@ -176,6 +182,9 @@ impl Ledger {
                 is_under_record,
                 is_at_risk: is_contested || !is_under_record,
                 repeated_in: self.entries.contains_key(&fact).then_some(at),
+                follows_legacy_change: self.entries.get(&fact).is_some_and(|earlier| {
+                    !earlier.is_under_record || earlier.follows_legacy_change
+                }),
             };
             if fact.event == Event::Deleted && !is_under_record {
                 self.copies[at].deleted_without_record.insert(fact.row.clone());
@@ -214,6 +223,9 @@ impl Ledger {
             let Some(entry) = self.entries.get_mut(&fact) else { continue };
             let is_earlier_change = fact.event == Event::Deleted
                 && self.copies[at].deleted_without_record.remove(&fact.row);
+            if entry.follows_legacy_change && !is_final && state.identity_record().is_none() {
+                continue; // only the earlier change can have reached this Region
+            }
             if is_earlier_change && entry.is_under_record {
                 continue; // an owner has had the row since, so that change was lost already
             }
@@ -234,14 +246,17 @@ impl Ledger {
     }
 
     fn read_drops(&mut self, at: usize, state: &RegionState, listed: &[&String]) -> Vec<Fact> {
-        let notes = &mut self.copies[at];
+        let mut notes = std::mem::take(&mut self.copies[at]);
         let before = std::mem::replace(&mut notes.visible, facts_of(state));
         let mut dropped = Vec::new();
         for fact in before.difference(&notes.visible) {
             let is_gone = !notes.visible.contains(&fact.with(Event::Created));
             if is_gone && let Some(deletion) = self.entries.get(&fact.with(Event::Deleted)) {
                 // A listed row may be gone because the new copy never had it.
-                if !listed.contains(&&fact.row) {
+                // So may a row whose deletion no running Region has, under the legacy rules.
+                let is_deleted = state.identity_record().is_some()
+                    || self.copies.iter().any(|other| other.deleted.contains(&fact.row));
+                if is_deleted && !listed.contains(&&fact.row) {
                     notes.deleted.insert(fact.row.clone());
                     if !deletion.is_under_record {
                         notes.deleted_without_record.insert(fact.row.clone());
@@ -257,6 +272,7 @@ impl Ledger {
         );
         let back = notes.visible.difference(&before).filter(|fact| notes.deleted.remove(&fact.row));
         dropped.extend(back.map(|fact| fact.with(Event::Deleted)));
+        self.copies[at] = notes;
         dropped
     }
 
@@ -282,10 +298,18 @@ impl Ledger {
 
     /// Notes that all Regions have a record, the same rows and one home.
     pub(crate) fn agree(&mut self) {
+        self.reconciliations += usize::from(self.is_forced());
         self.divergence = Divergence::None;
-        self.copies.iter_mut().for_each(|notes| notes.repeated.clear());
+        for notes in &mut self.copies {
+            notes.repeated.clear();
+            notes.reconciliations = self.reconciliations;
+        }
         for (fact, entry) in &mut self.entries {
-            entry.is_at_risk = !self.copies.iter().any(|notes| notes.has(fact));
+            // Deleting a row doesn't bring back a change to it that was lost before.
+            let stays_lost = entry.is_at_risk
+                && fact.event != Event::Deleted
+                && !self.copies[0].visible.contains(fact);
+            entry.is_at_risk = stays_lost || !self.copies.iter().any(|notes| notes.has(fact));
             entry.repeated_in = None;
         }
     }
@@ -295,6 +319,11 @@ impl Ledger {
         for (region, notes) in self.copies.iter_mut().enumerate() {
             notes.backups.extend((is_shared || region == at).then_some(number));
         }
+    }
+
+    /// Notes that a legacy admission has overruled the promotion of `at`.
+    pub(crate) fn abandon_history(&mut self, at: usize) {
+        self.copies[at].backups.clear();
     }
 
     pub(crate) fn is_abandoned(&self, backup: usize) -> bool {
@@ -307,18 +336,24 @@ impl Ledger {
 
     /// Notes that `at` continues from other data.
     pub(crate) fn replace(&mut self, at: usize, notes: Notes, groups: &[RegionState]) {
-        self.copies[at] = notes;
+        let former = std::mem::replace(&mut self.copies[at], notes);
         if self.is_forced() {
             self.divergence = Divergence::Any;
         }
-        let mut revives_a_loss = false;
+        // A copy that has listed a loss may be on the losing side of a later promotion.
+        let mut revives_a_loss =
+            self.copies[at].listed > 0 && self.copies[at].reconciliations < self.reconciliations;
         for (fact, entry) in &mut self.entries {
             entry.is_at_risk |= entry.repeated_in == Some(at);
-            let may_be_lost = entry.is_at_risk || entry.answer == Answer::Dropped;
+            // The deletion of a row hides whether an unanswered change to it was dropped.
+            let is_hidden = entry.answer == Answer::Open && former.deleted.contains(&fact.row);
+            let may_be_lost = entry.is_at_risk || entry.answer == Answer::Dropped || is_hidden;
             revives_a_loss |= may_be_lost && self.copies[at].has(fact);
             let mut copies = self.copies.iter().zip(groups);
-            entry.is_at_risk |=
-                !copies.any(|(notes, state)| notes.has(fact) && state.identity_record().is_some());
+            if !copies.any(|(notes, state)| notes.has(fact) && state.identity_record().is_some()) {
+                entry.is_at_risk = true;
+                revives_a_loss |= self.copies.iter().any(|notes| notes.visible.contains(fact));
+            }
         }
         if revives_a_loss {
             self.allow_listing();

@@ -13,7 +13,7 @@
 //! | `operator`, `admission`, `plans`, `acknowledgements` | operator commands and failover plans |
 //! | `ledger`, `key_ledger`, `key_rows`, `checks` | the checker |
 //! | `every_order` | short scripts, with every order of their messages |
-//! | `recoveries`, `key_recoveries`, `takeovers` | single sequences with exact expectations |
+//! | `recoveries`, `key_recoveries`, `members`, `takeovers` | sequences with exact expectations |
 
 mod acknowledgements;
 mod admission;
@@ -29,6 +29,7 @@ mod key_rows;
 mod key_sets;
 mod ledger;
 mod links;
+mod members;
 mod nodes;
 mod operator;
 mod plans;

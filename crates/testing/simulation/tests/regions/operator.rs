@@ -140,6 +140,14 @@ impl World {
     }
 
     fn start_empty(&mut self, at: usize) {
+        if let Some(clocks) = &mut self.nodes[at].clocks {
+            clocks.restart_all(self.now);
+        }
+        // An empty group is named by the millisecond in which it begins.
+        let mut earlier = self.stopped.iter().map(|saved| &saved.state).chain(&self.groups);
+        if earlier.any(|state| state.began_at() == Some(self.time(at))) {
+            self.correct_clocks(at);
+        }
         let state = RegionState::new(self.region(at), Partition::Aws);
         let notes = Notes::default();
         let key_notes = BTreeMap::new();

@@ -114,6 +114,19 @@ fn all_invariants_hold_after_every_step_of_every_seed() {
     }
 }
 
+/// These seeds reach rare states that the legacy rules leave behind. A change to the workload gives
+/// them another meaning.
+#[test]
+fn the_switch_to_records_repairs_rare_states() {
+    for (seed, state) in [
+        (135_122, "a report about an unknown member arrives after the switch"),
+        (196_276, "a replica has stopped waiting for its only version"),
+        (686_536, "no Region has the key material of a pending rotation"),
+    ] {
+        assert_eq!(run(seed, |_| true).1, Ok(()), "{state}");
+    }
+}
+
 #[test]
 fn a_seed_does_the_same_each_time() {
     for seed in 1..5 {

@@ -401,3 +401,53 @@ fn an_admission_promotes_nothing_while_a_region_does_not_answer() {
     assert!(world.writers().is_empty());
     assert_eq!(finish_with_rows_of(&mut world, AP), [0, 0, 0]);
 }
+
+#[test]
+fn an_access_key_that_only_the_newer_of_two_old_backups_has_is_listed() {
+    let mut world = old_cluster(false);
+    world.create_access_key(US);
+    world.settle().unwrap();
+    world.back_up(EU);
+    upgrade(&mut world);
+    world.restore(0, false, 0);
+    world.restore(2, false, 0);
+    assert_eq!(finish_with_rows_of(&mut world, US), [0, 1]);
+}
+
+#[test]
+fn promoting_an_old_backup_lists_the_users_from_before_the_first_record() {
+    let mut world = old_cluster(false);
+    assert!(world.create_user(US));
+    upgrade(&mut world);
+    world.restore(EU, false, 0);
+    world.recover(US, 0);
+    assert!(world.promote_home(EU, &[]));
+    assert_eq!(finish_with_rows_of(&mut world, EU), [1, 0]);
+}
+
+#[test]
+fn an_admission_does_not_promote_the_sender_of_a_hand_over() {
+    let mut world = cluster(2, true);
+    assert!(world.hand_over_home(US, EU));
+    world.settle().unwrap();
+    assert!(world.hand_over_home(EU, US));
+    world.cuts.insert((EU, US));
+    world.admit_and_settle(US).unwrap();
+    assert!(world.writers().is_empty());
+    world.finish().unwrap();
+    assert_eq!(world.writers(), [US]);
+}
+
+#[test]
+fn a_secret_that_is_revoked_before_it_is_sent_arrives_as_a_revocation() {
+    let mut world = cluster(3, false);
+    world.replace_session_keys(US);
+    world.exchange(US, EU, u64::MAX).unwrap();
+    world.replace_session_keys(US);
+    while world.groups[AP].identity_record() != world.groups[EU].identity_record() {
+        assert!(world.exchange(US, AP, 1).unwrap());
+    }
+    world.restore(US, false, 0);
+    world.finish().unwrap();
+    assert_eq!(world.groups[EU].identities().session_keys().count(), 0);
+}

@@ -212,3 +212,42 @@ fn a_takeover_survives_the_restore_of_its_standby() {
         assert!(requires_signatures || world.writers() == [OWNER]);
     }
 }
+
+#[test]
+fn a_late_mandate_lets_a_region_fetch_the_identities_that_it_has_refused() {
+    let mut world = paired(0, true);
+    world.enable(STANDBY, THIRD, false);
+    world.replace(OWNER);
+    world.await_answers(THIRD, &[STANDBY]);
+    world.pair(STANDBY).unwrap();
+    world.replace(STANDBY);
+    assert!(world.create_user(THIRD));
+    world.await_answers(OWNER, &[THIRD]);
+    assert!(world.shows_risk());
+    while world.shows_risk() {
+        assert!(world.exchange(STANDBY, OWNER, 1).unwrap());
+    }
+    world.await_answers(OWNER, &[THIRD]);
+    assert_eq!(world.groups[OWNER].identity_record(), world.groups[THIRD].identity_record());
+}
+
+#[test]
+fn a_new_plan_does_not_end_the_doubt_about_a_restored_standby() {
+    let mut world = paired(1, false);
+    world.replace(OWNER);
+    world.recover(STANDBY, 0);
+    world.admit(OWNER, STANDBY);
+    world.enable(OWNER, THIRD, false);
+    assert!(!world.create_user(OWNER));
+    world.admit_and_settle(OWNER).unwrap();
+    world.enable(OWNER, THIRD, false);
+    assert!(world.groups[OWNER].active_plan().is_some());
+}
+
+#[test]
+fn a_home_shows_a_risk_when_a_third_region_reports_a_copy_that_it_cannot_verify() {
+    let mut world = paired(0, true);
+    assert!(world.promote_home(STANDBY, &[THIRD]));
+    world.await_answers(THIRD, &[STANDBY, OWNER]);
+    assert_eq!(world.groups[OWNER].home_dispute(), Some(&world.region(THIRD)));
+}

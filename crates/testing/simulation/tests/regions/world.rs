@@ -259,6 +259,7 @@ impl World {
         let identity_loss = last_identity_loss(state);
         let key_loss = last_key_loss(state);
         let key_change = Change::of(&command.op, state);
+        let had_forced_home = state.forced_home().is_some();
 
         let mut concerns_keys = false;
         let outcome = apply_observed(state, &command, &mut |_, change| {
@@ -266,6 +267,9 @@ impl World {
         });
         self.violations.extend(self.nodes[at].replicate(&command, &outcome).err());
 
+        if had_forced_home && state.forced_home().is_none() && state.identity_record().is_none() {
+            self.ledger.abandon_history(at);
+        }
         let is_done = outcome.is_ok();
         let has_listed = identity_loss != last_identity_loss(state);
         if is_done && changes_identities(&command.op) {

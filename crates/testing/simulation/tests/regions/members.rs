@@ -1,0 +1,85 @@
+//! Single sequences in which the members of a key set must find each other without an operator.
+
+use meridian_model::{KeyId, KeyState};
+
+use crate::key_rows::Rows;
+use crate::world::{Kind, World};
+
+const US: usize = 0;
+const EU: usize = 1;
+const AP: usize = 2;
+
+/// Returns three Regions, and a key that us-east-1 shares with eu-west-1.
+fn cluster(create: fn(&mut World, usize)) -> (World, KeyId) {
+    let mut world = World::of(Kind::Impatient, 3, false);
+    create(&mut world, US);
+    let key_id = world.keys[0];
+    world.replicate(US, key_id, EU);
+    world.settle().unwrap();
+    (world, key_id)
+}
+
+/// Promotes eu-west-1 before it has heard of a replica in ap-southeast-1.
+fn miss_replica(world: &mut World, key_id: KeyId) {
+    world.replicate(US, key_id, AP);
+    world.await_answers(US, &[AP]);
+    world.promote_keys(EU, &[key_id], &[]);
+}
+
+fn rows(world: &World, at: usize) -> Rows {
+    Rows::of(&world.groups[at], world.keys[0]).unwrap()
+}
+
+#[test]
+fn a_former_primary_introduces_a_replica_that_has_no_key_material() {
+    let (mut world, key_id) = cluster(World::create_imported_key);
+    miss_replica(&mut world, key_id);
+    world.settle().unwrap();
+    assert_eq!(world.check_set(key_id), Ok(()));
+}
+
+#[test]
+fn a_replica_that_only_the_lost_primary_knew_proves_that_it_has_the_key() {
+    let (mut world, key_id) = cluster(World::create_key);
+    miss_replica(&mut world, key_id);
+    world.await_answers(EU, &[AP]);
+    assert!(rows(&world, EU).set().replicas.contains_key(&world.region(AP)));
+}
+
+#[test]
+fn a_primary_takes_a_hand_over_back_from_a_deleted_replica() {
+    let (mut world, key_id) = cluster(World::create_key);
+    world.schedule_deletion(EU, key_id);
+    world.let_days_pass(8);
+    world.hand_over(US, key_id, EU);
+    assert_eq!(rows(&world, US).key.state, KeyState::Updating);
+    world.settle().unwrap();
+    assert_eq!(world.check_set(key_id), Ok(()));
+}
+
+#[test]
+fn a_new_primary_collects_the_rotations_of_the_former_one() {
+    let (mut world, key_id) = cluster(World::create_key);
+    world.back_up(EU);
+    world.rotate(US, key_id);
+    world.settle().unwrap();
+    world.restore(3, false, 0);
+    world.recover(US, 0);
+    world.recover(AP, 0);
+    world.promote_keys(EU, &[key_id], &[]);
+    world.finish().unwrap();
+    assert_eq!((world.primaries(key_id), rows(&world, EU).rotations.len()), (vec![EU], 1));
+}
+
+#[test]
+fn a_replica_that_lacks_key_material_does_not_hold_up_a_restored_primary() {
+    let (mut world, key_id) = cluster(World::create_key);
+    world.back_up(US);
+    world.rotate(US, key_id);
+    world.replicate(US, key_id, AP);
+    world.exchange(US, AP, 1).unwrap();
+    world.restore(3, false, 0);
+    world.finish().unwrap();
+    assert_eq!(rows(&world, US).on_demand, 0);
+    assert_eq!(rows(&world, AP).key.state, KeyState::Enabled);
+}
