@@ -81,6 +81,8 @@ def test_a_second_restore_corrects_the_first(tmp_path):
         eu.command(*ADMIT)
         eu.await_output(f"missing in {US} until ReplicateKey here: {key_id}")
         assert f"lacks {key_id}" in us.command("region", "fail-back", "--to", US)
+        [returned] = json.loads(us.command("region", "fail-back", "--to", US, "--json"))
+        assert (returned["keys"], returned["missing"]) == (0, [key_id])
         restore(us, right)
         eu.command(*ADMIT)
         wait_until(lambda: us.primary(key_id) == EU, "one primary")

@@ -43,11 +43,6 @@ impl Arguments {
                 "The identity home remains {home}; `meridian region move-identities` moves it."
             );
         }
-        for (region, status) in &cluster.statuses {
-            for key_id in status.recovery.missing_replicas.get(&to).into_iter().flatten() {
-                let _ = writeln!(text, "{to} lacks {key_id}: call ReplicateKey in {region}.");
-            }
-        }
         for (region, reason) in &cluster.unavailable {
             let _ = writeln!(text, "{region} was not asked: {reason}");
         }
@@ -59,12 +54,15 @@ impl Arguments {
 }
 
 fn describe(returned: &Returned, to: &Region, dry_run: bool) -> String {
-    let Returned { region, keys, identities, refused, problem } = returned;
+    let Returned { region, keys, identities, refused, problem, missing } = returned;
     let verb = if dry_run { "would return" } else { "has returned" };
     let home = if *identities { " and the identities" } else { "" };
     let mut text = format!("{region} {verb} {keys} primary keys{home} to {to}.\n");
     for (key_id, reason) in refused {
         let _ = writeln!(text, "  {key_id}: refused, {reason}");
+    }
+    for key_id in missing {
+        let _ = writeln!(text, "  {to} lacks {key_id}: call ReplicateKey in {region}.");
     }
     if let Some(problem) = problem {
         let _ = writeln!(text, "  {problem}");

@@ -40,6 +40,9 @@ pub struct Returned {
     pub refused: BTreeMap<String, String>,
     /// The reason why other roles stay.
     pub problem: Option<String>,
+    /// The first keys that stay because the other Region has no replica.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing: Vec<String>,
 }
 
 /// One fail-back.
@@ -60,15 +63,22 @@ impl FailingBack<'_> {
     pub async fn run(self) -> Vec<Returned> {
         let mut results = Vec::new();
         for (region, status) in &self.cluster.statuses {
-            let Some(taken) = status.recovery.taken_over.get(self.to) else { continue };
+            let taken = status.recovery.taken_over.get(self.to);
+            let missing = status.recovery.missing_replicas.get(self.to);
+            if taken.is_none() && missing.is_none() {
+                continue;
+            }
             let mut returned = Returned {
                 region: region.clone(),
                 keys: 0,
                 identities: false,
                 refused: BTreeMap::new(),
                 problem: None,
+                missing: missing.cloned().unwrap_or_default(),
             };
-            if let Err(error) = self.return_roles(*taken, &mut returned).await {
+            if let Some(taken) = taken
+                && let Err(error) = self.return_roles(*taken, &mut returned).await
+            {
                 returned.problem = Some(error.to_string());
             }
             results.push(returned);
@@ -101,6 +111,14 @@ impl FailingBack<'_> {
         let not_accepted = left.saturating_sub(returned.refused.len()).min(returned.keys);
         returned.keys -= not_accepted;
         returned.problem = unaccepted(self.to, not_accepted);
+        if not_accepted > 0 {
+            let mut left = BTreeSet::new();
+            Self { dry_run: true, ..self }.offer_keys(&mut returned.clone(), &mut left).await?;
+            for key_id in left {
+                let reason = format!("{} has not accepted it", self.to);
+                returned.refused.entry(key_id).or_insert(reason);
+            }
+        }
         Ok(())
     }
 

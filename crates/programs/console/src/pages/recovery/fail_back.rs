@@ -81,6 +81,9 @@ fn result(to: &Region, results: &[Returned], not_asked: &str) -> (Tone, String) 
     };
     let remarks = [
         refusals(results),
+        results.iter().find(|returned| !returned.missing.is_empty()).map(|returned| {
+            format!("{to} lacks some keys; replicate them from {}.", returned.region)
+        }),
         results.iter().find_map(|it| it.problem.as_deref()).map(sentence),
         (!not_asked.is_empty()).then(|| format!("Roles may remain in {not_asked}.")),
     ];
@@ -107,10 +110,17 @@ mod tests {
     #[test]
     fn roles_that_stay_are_named() {
         let refused = [("mrk-1".to_owned(), "the key is disabled".to_owned())].into();
-        let returned =
-            Returned { region: region(1), keys: 2, identities: true, refused, problem: None };
+        let returned = Returned {
+            region: region(1),
+            keys: 2,
+            identities: true,
+            refused,
+            problem: None,
+            missing: vec!["mrk-2".to_owned()],
+        };
         let text = "eu-west-1 has got back 2 primary keys and the identities. 1 key stayed. \
-                    `mrk-1`: The key is disabled. Roles may remain in x.";
+                    `mrk-1`: The key is disabled. eu-west-1 lacks some keys; replicate them from \
+                    eu-west-2. Roles may remain in x.";
         assert_eq!(result(&region(0), &[returned], "x"), (Tone::Warn, text.to_owned()));
     }
 }
