@@ -1,11 +1,12 @@
 """The newest copy of a multi-Region key survives recoveries and promotions."""
 
+import json
 import time
 
 import pytest
 
 from kms_checks import key_state
-from own_deployment import eventually, meridian
+from own_deployment import eventually, meridian, run
 from own_regions import EU, US, WEST, error_of, linked
 from planned_regions import enable, planned
 from processes import wait_until
@@ -41,11 +42,10 @@ def test_a_recovered_primary_keeps_the_setting_that_no_other_region_has(tmp_path
         set_period(us, key_id, 100)
         us.kill(1)
         meridian("node", "recover", us.config(), "--yes")
-        us.start(1)
-        assert error_of(lambda: us.kms().disable_key_rotation(KeyId=key_id))
         eu.start(1)
-        eu.await_output("the other Region was restored")
+        us.start(1)
         promote(eu, "--yes", fails="waiting for its admission")
+        assert error_of(lambda: us.kms().disable_key_rotation(KeyId=key_id))
         eu.command("region", "admit", "--yes")
         for region in (us, eu):
             assert (region.primary(key_id), period(region, key_id), lost(region)) == (US, 100, [])
@@ -145,3 +145,15 @@ def test_a_restored_standby_does_not_agree_to_end_the_plan(tmp_path):
         west.start(1)
         us.command("region", "admit", "--yes")
         assert (us.primary(key_id), period(us, key_id)) == (EU, 100)
+
+
+def test_a_fail_back_names_the_key_that_its_target_refuses(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        disabled, enabled = us.share_key(eu), us.share_key(eu)
+        promote(eu, "--yes")
+        wait_until(lambda: us.primary(disabled) == EU, "the promotion")
+        us.kms().disable_key(KeyId=disabled)
+        done = run("region", "fail-back", f"--to={US}", "--json", eu.socket())
+        [returned] = json.loads(done.stdout)
+        assert (done.returncode, returned["keys"], list(returned["refused"])) == (1, 1, [disabled])
+        assert (us.primary(enabled), eu.primary(disabled)) == (US, EU)

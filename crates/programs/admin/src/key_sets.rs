@@ -1,11 +1,13 @@
 //! Key sets in an admission: comparing them first, and making sure that each ends with a primary.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use meridian_api_types::admin::calls::{GetStatus, ListKeyRecords};
 use meridian_api_types::admin::{PromotedKeys, RegionStatus};
 use meridian_model::{KeyId, Region};
 use meridian_state::operator::key_records::{KeyComparison, KeyEntry};
+use tokio::time::timeout;
 
 use crate::admission::{Admission, DELIVERY_TIME};
 use crate::client::ClientError;
@@ -14,6 +16,8 @@ use crate::promotion::{Promotion, PromotionError, Signer, promote};
 
 /// A copy, its answer, a question to all Regions, and their answers.
 const DELIVERY_ROUNDS: usize = 4;
+/// A Region that takes longer to list its keys is reported as not compared.
+const LISTING_TIME: Duration = Duration::from_mins(2);
 
 /// Reasons why not every key set is known to have a working primary.
 #[derive(Debug, thiserror::Error)]
@@ -42,7 +46,8 @@ impl ClusterSurvey {
         let mut comparison = KeyComparison { unknown, ..KeyComparison::default() };
         let mut lists = BTreeMap::new();
         for (region, status) in &self.statuses {
-            let entries = self.key_entries(region).await.ok();
+            let entries =
+                timeout(LISTING_TIME, self.key_entries(region)).await.ok().and_then(Result::ok);
             if entries.is_none() || !status.key_sets.has_records {
                 comparison.unknown.push(region.clone());
             }

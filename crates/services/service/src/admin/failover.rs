@@ -43,7 +43,10 @@ impl Admin {
         } else {
             self.fetch_newest_sets(&page, after.is_none()).await?
         };
-        Box::pin(self.require_no_unadmitted_keys(operator, &page, after)).await?;
+        if after.is_none() && !dry_run {
+            Box::pin(self.discover_unadmitted_regions()).await;
+        }
+        Box::pin(self.require_no_unadmitted_keys(operator, &page)).await?;
         // A fetched copy may show that another Region has become the primary.
         let state = self.node.state();
         let still_selected =

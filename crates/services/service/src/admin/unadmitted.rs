@@ -1,13 +1,21 @@
 //! Refuses a promotion that would discard the data of a Region that is waiting for its admission.
 //! No link can fetch that data yet, and the `region admit` of 0.3.0 always promotes first.
 
+use std::time::Duration;
+
+use futures::future::join_all;
 use meridian_api_types::admin::{Administration, Operator, RegionStatus};
 use meridian_model::{KeyId, Region, ServiceError};
-use meridian_replication::{LinkProblem, Replicator};
+use meridian_replication::{LinkProblem, OutgoingStatus, Replicator};
 use meridian_state::operator::key_records::KeyEntry;
 use serde::de::DeserializeOwned;
+use tokio::time::timeout;
 
 use crate::admin::{Admin, invalid};
+
+/// A Region that hangs delays a promotion by this much.
+const GREETING_TIME: Duration = Duration::from_millis(500);
+const HANDSHAKE_TIME: Duration = Duration::from_secs(2);
 
 impl Admin {
     pub(super) async fn require_no_unadmitted_identities(
@@ -16,6 +24,7 @@ impl Admin {
     ) -> Result<(), ServiceError> {
         let state = self.node.state();
         let Some(own) = state.identity_record() else { return Ok(()) };
+        self.discover_unadmitted_regions().await;
         for region in self.unadmitted_regions() {
             let request = Administration::Status { key_set: None };
             let status: Option<RegionStatus> = self.read_from(operator, &region, &request).await;
@@ -29,12 +38,11 @@ impl Admin {
         Ok(())
     }
 
-    /// `keys` are sorted, and come after `after`.
+    /// `keys` are sorted.
     pub(super) async fn require_no_unadmitted_keys(
         &self,
         operator: &Operator,
         keys: &[KeyId],
-        after: Option<KeyId>,
     ) -> Result<(), ServiceError> {
         let state = self.node.state();
         let is_newer = |entry: &KeyEntry| {
@@ -42,30 +50,39 @@ impl Admin {
             keys.binary_search(&entry.key_id).is_ok()
                 && copies.is_some_and(|(theirs, own)| theirs.replaces(&own.record))
         };
-        let Some(last) = keys.last().copied().filter(|_| state.has_set_records()) else {
-            return Ok(());
-        };
-        for region in self.unadmitted_regions() {
-            let mut after = after;
-            while after < Some(last) {
-                let request = Administration::ListKeyRecords { after };
+        for region in self.unadmitted_regions().into_iter().filter(|_| state.has_set_records()) {
+            let mut unchecked = keys;
+            while let Some((first, later)) = unchecked.split_first() {
+                let request = Administration::ListKeyRecords { after: preceding(*first) };
                 let page: Vec<KeyEntry> =
                     self.read_from(operator, &region, &request).await.unwrap_or_default();
                 if page.iter().any(is_newer) {
                     return Err(admit_first(&region));
                 }
-                let reached = page.last().map(|entry| entry.key_id);
-                after = if reached > after { reached } else { Some(last) };
+                let Some(last) = page.last() else { break };
+                unchecked = &later[later.partition_point(|key_id| *key_id <= last.key_id)..];
             }
         }
         Ok(())
     }
 
+    /// Lets the links notice a restored Region that has started since they last tried to connect.
+    pub(super) async fn discover_unadmitted_regions(&self) {
+        let regions: Vec<Region> = self.node.state().other_regions().cloned().collect();
+        join_all(regions.iter().map(|region| self.discover(region))).await;
+    }
+
+    async fn discover(&self, region: &Region) -> Option<()> {
+        let links = self.node.replicator()?;
+        let mut link = links.watch_outgoing(region).filter(|link| !link.borrow().connected)?;
+        timeout(GREETING_TIME, self.require_waiting(region)).await.ok()?.ok()?;
+        links.wake(region);
+        timeout(HANDSHAKE_TIME, link.wait_for(is_unadmitted)).await.ok().map(drop)
+    }
+
     fn unadmitted_regions(&self) -> Vec<Region> {
         let links = self.node.replicator().into_iter().flat_map(Replicator::status);
-        let waiting =
-            links.filter(|link| link.outgoing.problem == Some(LinkProblem::PeerNotAdmitted));
-        waiting.map(|link| link.peer).collect()
+        links.filter(|link| is_unadmitted(&link.outgoing)).map(|link| link.peer).collect()
     }
 
     /// Returns `None` for a Region that doesn't answer, which a promotion treats as lost.
@@ -78,6 +95,17 @@ impl Admin {
         let json = self.relay(operator, region, request).await.ok()?.into_json().ok()?;
         serde_json::from_slice(&json).ok()
     }
+}
+
+fn is_unadmitted(link: &OutgoingStatus) -> bool {
+    link.problem == Some(LinkProblem::PeerNotAdmitted)
+}
+
+/// Returns the ID after which a list of multi-Region keys begins with `key_id`.
+fn preceding(key_id: KeyId) -> Option<KeyId> {
+    let [_kind, value @ ..] = key_id.to_bytes();
+    let lower = u128::from_be_bytes(value).checked_sub(1).filter(|_| key_id.is_multi_region())?;
+    Some(KeyId::multi_region(lower.to_be_bytes()))
 }
 
 fn admit_first(region: &Region) -> ServiceError {
