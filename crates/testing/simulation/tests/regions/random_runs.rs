@@ -122,6 +122,7 @@ fn the_switch_to_records_repairs_rare_states() {
         (135_122, "a report about an unknown member arrives after the switch"),
         (196_276, "a replica has stopped waiting for its only version"),
         (686_536, "no Region has the key material of a pending rotation"),
+        (1_311_888, "a restored home has missed its own announcement"),
     ] {
         assert_eq!(run(seed, |_| true).1, Ok(()), "{state}");
     }

@@ -40,9 +40,9 @@ pub(crate) fn report(draft: &mut Draft<'_>, from: &Region, report: &Report, purp
     if incoming.is_some() {
         return;
     }
-    // The legacy rules drop an announcement that overtakes its mandate.
+    // The legacy rules drop an announcement that overtakes its mandate, and a restore can lose one.
     if let Some(forced) = legacy::home::announced(state, from)
-        && forced.home == *state.region()
+        && (forced.home == *state.region() || (forced.home == *from && state.was_restored(from)))
         && theirs.is_none()
         && report.view.generation() < forced.generation
     {
