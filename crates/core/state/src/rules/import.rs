@@ -204,6 +204,13 @@ fn remove(
         }
         return crate::draft::CommandResult::Key(Arc::clone(key));
     }
+    // A version whose rotation was undone is kept only for decryption. The key works without it.
+    let is_rotated =
+        draft.state.version(key_id, material_id).is_some_and(|row| row.rotation.is_some());
+    if !is_rotated && draft.state.open_questions(key_id).undone.contains(&material_id) {
+        forget(draft, key_id, material_id);
+        return crate::draft::CommandResult::Key(Arc::clone(key));
+    }
     draft.changes.push(Change::Delete(RowId::Material(key_id, material_id)));
     draft.put_key(KeyRecord { state: state_without_material(key.state), ..KeyRecord::clone(key) })
 }

@@ -301,6 +301,10 @@ fn an_import_that_has_encrypted_survives_a_promotion_during_the_upgrade() {
         }
         world.finish().unwrap();
         assert!(first_key(&world, US).materials.contains(&version));
+        assert!(
+            world.commit(US, Op::DeleteImportedMaterial { key_id, material_id: Some(version) })
+        );
+        assert_eq!(first_key(&world, US).key.state, KeyState::Enabled);
     }
 }
 
