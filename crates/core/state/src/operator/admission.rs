@@ -124,20 +124,20 @@ impl<'a, R: RegionFacts> Survey<'a, R> {
     pub fn successor_of_identity_home(&self) -> Option<&'a Region> {
         let (holder, newest) = self.newest_identities()?;
         let (home, facts) = self.regions.get_key_value(&newest.owner().region)?;
+        // A home that is about to receive the newest copy counts as having it.
         let accepts_copy = |own: &Record| own.trusts(holder, newest, false);
-        if home != holder && facts.identity_record().is_some_and(accepts_copy) {
-            return None; // a hand-over is on its way
-        }
+        let holder = if facts.identity_record().is_some_and(accepts_copy) { home } else { holder };
         let is_stuck = facts.requires_signatures()
             && facts.was_restored()
             && !facts.owns_identities()
             && home != holder;
         // Its backup is from before the identities returned to a former home.
-        let distrusts_home = |other: &R| {
-            other.requires_signatures()
+        let distrusts_home = |(region, other): (&Region, &R)| {
+            region != holder
+                && other.requires_signatures()
                 && other.identity_record().is_some_and(|own| !own.trusts(home, newest, true))
         };
-        let is_needed = is_stuck || self.regions.values().any(distrusts_home);
+        let is_needed = is_stuck || self.regions.iter().any(distrusts_home);
         (is_needed && self.is_complete).then_some(holder)
     }
 
@@ -148,6 +148,7 @@ impl<'a, R: RegionFacts> Survey<'a, R> {
         let (_, newest) = self.newest_identities()?;
         let successor = self.successor_of_identity_home()?;
         let is_planned = planned.successor_of_identity_home() == Some(successor);
-        (is_planned && self.is_admitted(&newest.owner().region)).then_some(successor)
+        let has_newest = self.regions.get(successor)?.identity_record() == Some(newest);
+        (is_planned && has_newest && self.is_admitted(&newest.owner().region)).then_some(successor)
     }
 }
