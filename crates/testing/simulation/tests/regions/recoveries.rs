@@ -451,3 +451,35 @@ fn a_secret_that_is_revoked_before_it_is_sent_arrives_as_a_revocation() {
     world.finish().unwrap();
     assert_eq!(world.groups[EU].identities().session_keys().count(), 0);
 }
+
+#[test]
+fn a_promotion_without_changes_leaves_nothing_to_list() {
+    let mut world = cluster(3, false);
+    world.restore(AP, false, 0);
+    assert!(world.promote_home(EU, &[]));
+    world.admit(EU, AP);
+    world.await_answers(EU, &[AP]);
+    wait(&mut world);
+    assert!(world.promote_home(US, &[]));
+    work(&mut world, US);
+    assert_eq!(finish_with_rows_of(&mut world, US), [0, 0, 0]);
+}
+
+#[test]
+fn one_admission_settles_two_backups_from_different_homes() {
+    let mut world = cluster(3, true);
+    for (from, to, saved) in
+        [(US, EU, None), (EU, AP, Some(AP)), (AP, EU, Some(US)), (EU, US, None)]
+    {
+        assert!(world.hand_over_home(from, to));
+        world.settle().unwrap();
+        saved.into_iter().for_each(|at| world.back_up(at));
+    }
+    work(&mut world, US);
+    world.settle().unwrap();
+    world.restore(3, false, 0);
+    world.restore(4, false, 0);
+    world.admit_and_settle(EU).unwrap();
+    assert_eq!(access_key(&world, AP).1, AccessKeyStatus::Inactive);
+    assert!(!world.shows_risk());
+}

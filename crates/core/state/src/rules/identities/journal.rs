@@ -91,12 +91,12 @@ fn discarded_rows(
         set_rank(draft, entry, &new.rank);
         ids.insert(entry.id.clone());
     }
-    if !new.is_related_to(own) {
-        // The rows from before the first record aren't in the journal.
-        ids.extend(state.identities().shared_rows().map(|row| row.id()));
+    let is_related = new.is_related_to(own);
+    if is_related && fork.is_none() && own.changes_missing_from(new) == 0 {
+        return BTreeSet::new(); // the rows came with a term in which nothing was changed
     }
     let oldest = state.identity_journal().next();
-    if oldest.is_some_and(|oldest| oldest.number > 1 && is_discarded(oldest)) {
+    if !is_related || oldest.is_some_and(|oldest| oldest.number > 1 && is_discarded(oldest)) {
         ids.extend(differing.keys().cloned()); // the journal doesn't reach back far enough
     }
     ids
