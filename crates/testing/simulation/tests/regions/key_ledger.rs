@@ -263,7 +263,7 @@ impl Set {
             .count()
             == 1;
         let is_rotated = is_first_to_use
-            && step.reported_current() != current
+            && step.reported().is_none_or(|copy| copy.current != current)
             && after.set().primary == *step.region
             && step.before.pending == current;
         let Some(id) = current.filter(|_| is_rotated) else { return Ok(()) };
@@ -294,7 +294,8 @@ impl Set {
         let notes = &self.copies[at];
         if notes.rows.is_some() {
             for (change, entry) in &mut self.entries {
-                entry.is_at_risk |= !notes.history.contains(change) || entry.repeated_in.is_some();
+                entry.is_at_risk |= !notes.history.contains(change)
+                    || entry.repeated_in.is_some_and(|author| author != at);
             }
             self.escalate(Divergence::Contested);
         }
@@ -413,6 +414,7 @@ impl KeyLedger {
                 region,
                 command,
                 now: state.clock(),
+                is_upgraded: state.format() >= OWNERSHIP_FORMAT,
                 before,
                 after: after.as_ref(),
                 listed,
@@ -424,9 +426,7 @@ impl KeyLedger {
                 groups.iter().any(|state| state.region() == region && state.key(*key_id).is_some())
             };
             let is_strict = before.has_switched && !set.is_legacy();
-            let may_lose_import = state.format() < OWNERSHIP_FORMAT && step.undoes_import();
-            let mut verdict =
-                if may_lose_import { Ok(()) } else { step.check_material(is_strict, &used) };
+            let mut verdict = step.check_material(is_strict, &used);
             if is_strict {
                 verdict = verdict
                     .and_then(|()| {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use meridian_model::time::days;
 use meridian_model::{KeyId, KeyMaterialId, KeyState, OriginType, Region, Timestamp};
-use meridian_state::records::key_sets::SetMessage;
+use meridian_state::records::key_sets::{SetCopy, SetMessage};
 use meridian_state::records::keys::{KeyRecord, ReplicaStatus, Rotated};
 use meridian_state::records::lost_changes::LostChangeKind;
 use meridian_state::records::messages::{Delivered, Message};
@@ -83,6 +83,7 @@ pub(crate) struct Transition<'a> {
     pub(crate) command: &'a Command,
     /// The Region's time.
     pub(crate) now: Timestamp,
+    pub(crate) is_upgraded: bool,
     pub(crate) before: &'a Rows,
     pub(crate) after: Option<&'a Rows>,
     pub(crate) listed: Vec<LostChangeKind>,
@@ -108,17 +109,15 @@ impl Transition<'_> {
         })
     }
 
-    /// Returns the version that already encrypts in the copy that the command delivers.
-    pub(crate) fn reported_current(&self) -> Option<KeyMaterialId> {
+    /// Returns the copy that the command delivers.
+    pub(crate) fn reported(&self) -> Option<&SetCopy> {
         let (_, SetMessage::Report(report)) = self.message()? else { return None };
-        report.copy.current
+        Some(&report.copy)
     }
 
-    pub(crate) fn undoes_import(&self) -> bool {
-        let is_undone = |after: &Rows| {
-            self.before.rotations.iter().any(|rotation| !after.rotations.contains(rotation))
-        };
-        self.before.is_imported() && self.after.is_some_and(is_undone)
+    fn undoes_rotation(&self, id: KeyMaterialId) -> bool {
+        let has_it = |rows: &Rows| rows.rotations.iter().any(|(version, _)| *version == id);
+        has_it(self.before) && self.after.is_some_and(|after| !has_it(after))
     }
 
     fn ends_as_primary(&self) -> bool {
@@ -131,6 +130,7 @@ impl Transition<'_> {
         match self.command.op {
             Op::DeleteImportedMaterial { material_id, .. } => material_id == Some(id),
             Op::Tick => has_expired,
+            _ if !self.is_upgraded && self.undoes_rotation(id) => self.before.is_imported(),
             _ => {
                 self.before.is_imported() && self.before.pending == Some(id) && !used.contains(&id)
             }
@@ -177,6 +177,11 @@ impl Transition<'_> {
         let from = before.key.state;
         let to = after.key.state;
         let was_waiting = from == KeyState::PendingReplicaDeletion && self.ends_as_primary();
+        let hands_back = from == KeyState::PendingReplicaDeletion
+            && self.reported().is_some_and(|copy| {
+                copy.record.owner().region == *self.region && copy.record.rank.position == 0
+            });
+        let may_cancel = has_seen_restore && (was_waiting || hands_back || self.loses_primary());
         let is_cancelled = before.key.deletion.is_some() && after.key.deletion.is_none();
         let is_listed = self.listed.iter().any(|loss| matches!(loss, LostChangeKind::Deletion(_)));
         let is_given_up = |region: &Region| {
@@ -194,7 +199,7 @@ impl Transition<'_> {
             "schedules a deletion unasked"
         } else if after.due().is_some_and(|due| due < earliest) {
             "shortens the countdown"
-        } else if is_cancelled && !((was_waiting || self.loses_primary()) && has_seen_restore) {
+        } else if is_cancelled && !may_cancel {
             "cancels an acknowledged deletion"
         } else if is_cancelled != is_listed {
             "must list a deletion exactly when it cancels one"

@@ -175,7 +175,10 @@ impl World {
             }
             Some(DisputeKind::UnknownReplica) => {
                 let has_no_proof = |at: usize| self.groups[at].materials_of(key_id).count() == 0;
-                set.has_deleted_key() && self.holders(key_id).any(has_no_proof)
+                let is_unknown = |at: &usize| {
+                    self.disputed_keys(*at, DisputeKind::UnknownReplica).contains(&key_id)
+                };
+                set.has_deleted_key() && self.all().filter(is_unknown).all(has_no_proof)
             }
             None => false,
         }

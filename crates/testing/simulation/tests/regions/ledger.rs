@@ -292,7 +292,8 @@ impl Ledger {
     pub(crate) fn diverge(&mut self, at: usize) {
         self.divergence = Divergence::Any;
         for (fact, entry) in &mut self.entries {
-            entry.is_at_risk |= !self.copies[at].has(fact) || entry.repeated_in.is_some();
+            entry.is_at_risk |=
+                !self.copies[at].has(fact) || entry.repeated_in.is_some_and(|author| author != at);
         }
     }
 
