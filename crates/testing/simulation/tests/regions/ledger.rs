@@ -3,7 +3,8 @@
 //! The workload never reuses a name, so each change leaves a [`Fact`] that can be read from the
 //! rows. After every command, the ledger looks for facts that the Region has dropped:
 //!
-//! - The same command must list the row, if the change was made under an ownership record.
+//! - The same command must list the row, if the change was made under an ownership record. An
+//!   upgraded Region must list a reactivated access key in any case.
 //! - An acknowledged change may be dropped only if it is *at risk*.
 //! - Nothing may be listed unless the Regions have diverged since they last agreed.
 //!
@@ -28,6 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_state::RegionState;
 use meridian_state::records::identities::AccessKeyStatus;
+use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::recovery::Repetition;
 
 use crate::users::account;
@@ -217,9 +219,14 @@ impl Ledger {
         }
         for fact in self.read_drops(at, state, &listed) {
             // A promotion may still discard the whole access key.
-            let is_reactivated = self.copies[at].repeated.contains(&fact)
+            let is_reactivated = fact.event == Event::Deactivated
                 && self.copies[at].visible.contains(&fact.with(Event::Created));
-            let is_final = fact.event == Event::Deleted || is_reactivated;
+            let is_listed = listed.contains(&&fact.row);
+            if is_reactivated && !is_listed && state.format() >= OWNERSHIP_FORMAT {
+                self.violations.push(format!("{region} reactivates {} silently", fact.row));
+            }
+            let is_final = fact.event == Event::Deleted
+                || (is_reactivated && self.copies[at].repeated.contains(&fact));
             let Some(entry) = self.entries.get_mut(&fact) else { continue };
             let is_earlier_change = fact.event == Event::Deleted
                 && self.copies[at].deleted_without_record.remove(&fact.row);
@@ -231,7 +238,7 @@ impl Ledger {
             }
             if entry.is_under_record && is_final {
                 self.violations.push(format!("{region} drops the final {fact:?}"));
-            } else if entry.is_under_record && !listed.contains(&&fact.row) {
+            } else if entry.is_under_record && !is_listed {
                 self.violations.push(format!("{region} drops {fact:?} without listing it"));
             }
             match entry.answer {

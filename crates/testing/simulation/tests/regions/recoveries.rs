@@ -483,3 +483,17 @@ fn one_admission_settles_two_backups_from_different_homes() {
     assert_eq!(access_key(&world, AP).1, AccessKeyStatus::Inactive);
     assert!(!world.shows_risk());
 }
+
+#[test]
+fn an_access_key_that_the_older_of_two_old_backups_reactivates_is_listed() {
+    let mut world = old_cluster(false);
+    world.create_access_key(US);
+    world.back_up(US);
+    world.deactivate(US, access_key(&world, US).0);
+    world.settle().unwrap();
+    world.back_up(EU);
+    upgrade(&mut world);
+    world.restore(2, false, 0);
+    world.restore(3, false, 0);
+    assert_eq!(finish_with_rows_of(&mut world, US), [0, 1]);
+}

@@ -74,9 +74,11 @@ fn discarded_rows(
 ) -> BTreeSet<IdentityRowId> {
     let state = draft.state;
     let Some(own) = state.identity_record() else {
-        let erased = differing.iter().filter(|(id, row)| row.is_none() && lost::is_revocable(id));
-        let erased = erased.map(|(id, _)| id.clone());
-        return erased.chain(discarded_without_record(state, new)).collect();
+        let undone = differing.iter().filter(|(id, row)| {
+            lost::undoes_access_key(state.identities().row(id).as_ref(), row.as_ref())
+        });
+        let undone = undone.map(|(id, _)| id.clone());
+        return undone.chain(discarded_without_record(state, new)).collect();
     };
     let ranks = || state.identity_journal().map(|entry| &entry.rank);
     let fork = ranks().find(|rank| recent.iter().any(|theirs| theirs.contradicts(rank)));

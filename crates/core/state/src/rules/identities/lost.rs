@@ -6,10 +6,11 @@ use meridian_model::Partition;
 
 use crate::draft::Draft;
 use crate::quotas::LOST_CHANGES;
+use crate::records::identities::AccessKeyStatus;
 use crate::records::lost_changes::{IdentityLoss, LostIdentity, LostIdentityChange};
 use crate::records::messages::Message;
 use crate::records::ownership::OWNERSHIP_FORMAT;
-use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
+use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::tables::region_state::RegionState;
 
 /// Describes the change that is lost when `own` gives way to `new`. A policy version is left out,
@@ -49,22 +50,27 @@ pub(super) fn named(
     Some(LostIdentity { account, name, what })
 }
 
-/// Returns whether deleting the row leaves a revocation even without a record. If another copy
-/// lacks such a row that is still here, the row was lost rather than deleted.
-pub(super) const fn is_revocable(id: &IdentityRowId) -> bool {
-    matches!(id, IdentityRowId::AccessKey(_))
+/// Returns whether `new` erases or reactivates an access key. These losses are listed even without
+/// a record: a deletion would have come as a revocation, and a reactivation grants access.
+pub(super) fn undoes_access_key(own: Option<&IdentityRow>, new: Option<&IdentityRow>) -> bool {
+    let Some(IdentityRow::AccessKey(own)) = own else { return false };
+    let Some(IdentityRow::AccessKey(new)) = new else { return true };
+    own.status == AccessKeyStatus::Inactive && new.status == AccessKeyStatus::Active
 }
 
-/// Lists the access keys that this command erases because a copy without a record lacks them.
-pub(super) fn record_erased_access_keys(draft: &mut Draft<'_>) {
+/// Lists the access keys that this command undoes while it takes a copy without a record.
+pub(super) fn record_undone_access_keys(draft: &mut Draft<'_>) {
     let state = draft.state;
-    let erased = draft.changes.iter().filter_map(|change| {
-        let Change::Delete(RowId::Identity(id)) = change else {
-            return None;
+    let undone = draft.changes.iter().filter_map(|change| {
+        let (id, new) = match change {
+            Change::Delete(RowId::Identity(id)) => (id.clone(), None),
+            Change::Put(Row::Identity(row)) => (row.id(), Some(row)),
+            Change::Delete(_) | Change::Put(_) => return None,
         };
-        describe(state, state.identities().row(id).as_ref(), None).filter(|_| is_revocable(id))
+        let own = state.identities().row(&id);
+        describe(state, own.as_ref(), new).filter(|_| undoes_access_key(own.as_ref(), new))
     });
-    let losses: Vec<LostIdentity> = erased.filter(|_| state.format() >= OWNERSHIP_FORMAT).collect();
+    let losses: Vec<LostIdentity> = undone.filter(|_| state.format() >= OWNERSHIP_FORMAT).collect();
     record(draft, losses);
 }
 

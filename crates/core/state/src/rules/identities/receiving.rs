@@ -129,7 +129,7 @@ pub(crate) fn message(draft: &mut Draft<'_>, from: &Region, message: &IdentityMe
     if uses_legacy_rules(state, from) {
         legacy::messages::receive(draft, from, message);
         if matches!(message, IdentityMessage::Retain { .. }) {
-            lost::record_erased_access_keys(draft);
+            lost::record_undone_access_keys(draft);
         }
         return;
     }
@@ -174,7 +174,8 @@ pub(crate) fn secret(
     sealed: &SealedSecret,
 ) {
     if uses_legacy_rules(draft.state, from) {
-        return legacy::messages::receive_secret(draft, from, reference, sealed);
+        legacy::messages::receive_secret(draft, from, reference, sealed);
+        return lost::record_undone_access_keys(draft);
     }
     let row = reference.row(sealed);
     stage(draft, from, row.id(), Some(row));
