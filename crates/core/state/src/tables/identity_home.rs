@@ -226,32 +226,27 @@ impl RegionState {
             Some(own) => own.trusts(
                 sender,
                 offered,
-                is_signed || self.has_crossed_hand_over(own, sender, offered),
+                is_signed || self.is_takeover_by_owner(own, sender, offered),
             ),
             None => is_signed || self.identities().is_home(sender),
         }
     }
 
-    /// A hand-over to the standby needs no release, so the standby may take over before it arrives.
-    /// Its mandate then names the previous owner. The mandate may be closed already,
-    /// because the sender is the owner either way.
-    pub(crate) fn has_crossed_hand_over(
+    /// The known owner may have taken over from a Region that, as far as this one knows, no longer
+    /// had the data or didn't have it yet. Its mandate may be closed already, because the sender is
+    /// the owner either way.
+    pub(crate) fn is_takeover_by_owner(
         &self,
         own: &Record,
         sender: &Region,
         offered: &Record,
     ) -> bool {
-        let previous = own.history.last().filter(|end| end.term.generation == own.generation());
-        let has_replaced = |owner: &Region| {
-            let plan = self.own_plan().filter(|own| own.replaced_in > 0).map(|own| &own.plan.terms);
-            let mandate = self.mandates_of(owner).newest;
-            let mut takeovers =
-                mandate.iter().map(|mandate| &mandate.signed.decision.terms).chain(plan);
-            takeovers.any(|terms| terms.owner == *owner && terms.standby == *sender)
-        };
+        let has_replaced_this = self
+            .own_plan()
+            .is_some_and(|own| own.replaced_in > 0 && own.plan.terms.standby == *sender);
         own.owner().region == *sender
             && offered.generation() == own.generation().saturating_add(1)
-            && previous.is_some_and(|end| has_replaced(&end.term.owner.region))
+            && (has_replaced_this || self.had_mandate(sender))
     }
 
     /// Returns whether a signature or a mandate allows the home that `sender` announces. A restored

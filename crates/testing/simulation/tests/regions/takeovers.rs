@@ -251,3 +251,18 @@ fn a_home_shows_a_risk_when_a_third_region_reports_a_copy_that_it_cannot_verify(
     world.await_answers(THIRD, &[STANDBY, OWNER]);
     assert_eq!(world.groups[OWNER].home_dispute(), Some(&world.region(THIRD)));
 }
+
+#[test]
+fn a_region_that_has_missed_a_hand_over_accepts_the_takeover_that_reverses_it() {
+    let mut world = paired(1, true);
+    let key_id = world.keys[0];
+    world.enable(STANDBY, OWNER, false);
+    world.hand_over(OWNER, key_id, STANDBY);
+    world.await_answers(OWNER, &[STANDBY]);
+    world.pair(STANDBY).unwrap();
+    world.replace(STANDBY);
+    world.commit(OWNER, Op::TrimOutbox { to: world.region(THIRD), through: u64::MAX });
+    world.settle().unwrap();
+    assert_eq!(world.primaries(key_id), [OWNER]);
+    assert_eq!(set(&world, THIRD, key_id), set(&world, OWNER, key_id));
+}

@@ -56,7 +56,7 @@ impl KeySet<'_> {
             return self.knows(sender) || is_signed;
         }
         if offered.generation() > own.generation() {
-            return is_signed || state.has_crossed_hand_over(own, sender, offered);
+            return is_signed || state.is_takeover_by_owner(own, sender, offered);
         }
         // Hand-overs under the legacy rules have left no history that would use up a signature.
         let is_contested = promoted().count() > 1;
