@@ -84,7 +84,7 @@ impl RegionState {
     #[must_use]
     pub fn set_blocker(&self, key_id: KeyId) -> Option<SetBlocker> {
         let is_primary = self.key(key_id)?.multi_region.as_ref()?.primary == *self.region();
-        if self.last_restore().is_some_and(|restore| !restore.awaited.is_empty()) {
+        if self.awaits_admission() {
             return Some(SetBlocker::Restored);
         }
         if !is_primary || !self.has_set_records() {

@@ -96,6 +96,11 @@ impl RegionState {
         self.last_restore().is_some_and(|restore| restore.awaited.contains(region))
     }
 
+    /// Returns whether this Region was restored, and still lacks the state of any other.
+    pub(crate) fn awaits_admission(&self) -> bool {
+        self.last_restore().is_some_and(|restore| !restore.awaited.is_empty())
+    }
+
     /// Returns the other Regions with which messages were exchanged.
     pub(crate) fn linked_regions(&self) -> impl Iterator<Item = &Region> {
         self.tables.cursors.keys().filter(|region| *region != self.region())

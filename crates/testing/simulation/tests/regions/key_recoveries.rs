@@ -411,3 +411,23 @@ fn a_restored_primary_does_not_take_a_missing_reservation_for_a_deleted_replica(
     world.finish().unwrap();
     assert_eq!(first_key(&world, US).key.state, KeyState::Disabled);
 }
+
+#[test]
+fn two_old_backups_that_meet_first_do_not_outrank_a_running_region() {
+    let mut world = World::unconfigured(Kind::Careless, 3, false);
+    world.formats.fill(OWNERSHIP_FORMAT - 1);
+    world.start();
+    world.create_key(US);
+    world.all().for_each(|to| world.replicate(US, world.keys[0], to));
+    world.settle().unwrap();
+    world.back_up(US);
+    let period = change_period(&mut world, US);
+    world.all().for_each(|at| world.upgrade(at));
+    world.settle().unwrap();
+    world.restore(3, false, 0);
+    world.restore(EU, false, 0);
+    world.admit_everywhere();
+    world.await_answers(US, &[EU]);
+    world.finish().unwrap();
+    assert_eq!(first_key(&world, US).period, period);
+}

@@ -108,9 +108,8 @@ pub(crate) fn hand_over(draft: &mut Draft<'_>, to: &Region) -> Outcome {
 /// every command.
 pub(crate) fn settle(draft: &mut Draft<'_>) {
     let state = draft.state;
-    let is_admitted = state.last_restore().is_none_or(|restore| restore.awaited.is_empty());
     let is_home = state.identities().is_home(state.region());
-    if state.format() < OWNERSHIP_FORMAT || !is_home || !is_admitted {
+    if state.format() < OWNERSHIP_FORMAT || !is_home || state.awaits_admission() {
         return;
     }
     match state.identity_record() {

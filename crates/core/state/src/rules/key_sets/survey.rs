@@ -17,7 +17,6 @@ use crate::records::plans::Phase;
 use crate::records::rows::{Change, Row, RowId};
 use crate::rules::key_sets::{imported, resync};
 use crate::rules::plans::mandates;
-use crate::tables::region_state::RegionState;
 
 /// Switches before a message that shows that another Region has.
 pub(crate) fn switch_for(draft: &mut Draft<'_>, op: &Op) {
@@ -39,15 +38,11 @@ fn switch(draft: &mut Draft<'_>) {
     if state.has_set_records() || state.format() < OWNERSHIP_FORMAT {
         return;
     }
-    let doubt = (!is_admitted(state)).then_some(Doubt::OldBackup);
+    let doubt = state.awaits_admission().then_some(Doubt::OldBackup);
     draft.put(Row::SetSurvey(Arc::new(SetSurvey { doubt, sent_after: None })));
     imported::protect_pending_imports(draft);
     // The round that follows finds those that still hold.
     state.stored_disputes().for_each(|dispute| draft.forget_dispute(dispute.key_id));
-}
-
-fn is_admitted(state: &RegionState) -> bool {
-    state.last_restore().is_none_or(|restore| restore.awaited.is_empty())
 }
 
 /// Stops changes to primaries until all Regions have been heard.
@@ -79,7 +74,10 @@ pub(crate) fn remove_standby(draft: &mut Draft<'_>, removed: &Region) {
 /// have ignored their replicas' answers until now.
 pub(crate) fn end_doubt(draft: &mut Draft<'_>) {
     let state = draft.state;
-    if state.set_doubt().is_some() && is_admitted(state) && state.awaits_sets_from().is_empty() {
+    if state.set_doubt().is_some()
+        && !state.awaits_admission()
+        && state.awaits_sets_from().is_empty()
+    {
         draft.put(Row::SetSurvey(Arc::default()));
     }
 }

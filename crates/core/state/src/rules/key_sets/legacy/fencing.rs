@@ -267,7 +267,7 @@ pub(crate) fn add_member(
 ) {
     let mut extended = set.clone();
     extended.replicas.insert(region.clone(), ReplicaStatus::Reserved);
-    extended.version += 1;
+    super::count_change(draft.state, &mut extended);
     let mut changed = KeyRecord { multi_region: Some(extended), ..key.clone() };
     // A primary is deleted only after its replicas.
     if let (KeyState::PendingDeletion, Some(deletion)) = (key.state, key.deletion) {

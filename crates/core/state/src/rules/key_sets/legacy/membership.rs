@@ -529,7 +529,7 @@ fn change_membership(
     if !change(&mut set) {
         return;
     }
-    set.version += 1;
+    super::count_change(draft.state, &mut set);
     for region in set.replicas.keys() {
         draft.send(region, Message::SetMembership(membership(key.key_id, &set)));
     }

@@ -14,9 +14,20 @@ mod signed_promotions;
 use meridian_model::Region;
 
 use crate::draft::Draft;
+use crate::records::keys::MultiRegion;
 use crate::records::messages::Message;
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::rules::key_sets::FIRST_EPOCH;
 use crate::rules::plans;
+use crate::tables::region_state::RegionState;
+
+/// The version becomes the position in the first record. An upgraded Region leaves it alone until
+/// its admission is complete, so that an old backup never outranks the Regions that have switched.
+fn count_change(state: &RegionState, set: &mut MultiRegion) {
+    if state.format() < OWNERSHIP_FORMAT || !state.awaits_admission() {
+        set.version += 1;
+    }
+}
 
 /// Processes a message that only these rules send.
 ///
