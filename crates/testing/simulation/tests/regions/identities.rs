@@ -153,8 +153,10 @@ impl World {
 
     /// Promotes `at` by force, after the `reachable` Regions have answered.
     pub(crate) fn promote_home(&mut self, at: usize, reachable: &[usize]) -> bool {
+        let had_record = self.groups[at].identity_record().is_some();
         let is_done = self.ask_and_promote(at, reachable);
         if is_done {
+            self.ledger.has_unrelated_histories |= !had_record;
             self.ledger.force(at);
         }
         is_done
@@ -194,6 +196,9 @@ impl World {
         {
             // There is nothing to promote, so the operator corrects the configuration.
             self.all().for_each(|at| self.configure_home(at, 0));
+            self.settle()?;
+            // A real home creates a session key as soon as it has none.
+            self.writers().into_iter().for_each(|at| self.replace_session_keys(at));
             return self.settle();
         }
         let rank = |at: &usize| {

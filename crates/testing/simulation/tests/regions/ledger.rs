@@ -158,6 +158,9 @@ pub(crate) struct Ledger {
     divergence: Divergence,
     /// The number of agreements that have ended a forced divergence.
     reconciliations: usize,
+    /// A Region without a record was promoted. Earlier backups share no term with its history, so
+    /// they can only list every row that differs.
+    pub(crate) has_unrelated_histories: bool,
     /// The number of the latest change.
     pub(crate) changes: usize,
     pub(crate) violations: Vec<String>,
@@ -349,8 +352,8 @@ impl Ledger {
             self.divergence = Divergence::Any;
         }
         // A copy that has listed a loss may be on the losing side of a later promotion.
-        let mut revives_a_loss =
-            self.copies[at].listed > 0 && self.copies[at].reconciliations < self.reconciliations;
+        let mut revives_a_loss = (self.copies[at].listed > 0 || self.has_unrelated_histories)
+            && self.copies[at].reconciliations < self.reconciliations;
         for (fact, entry) in &mut self.entries {
             entry.is_at_risk |= entry.repeated_in == Some(at);
             // The deletion of a row hides whether an unanswered change to it was dropped.
