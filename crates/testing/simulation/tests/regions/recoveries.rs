@@ -497,3 +497,16 @@ fn an_access_key_that_the_older_of_two_old_backups_reactivates_is_listed() {
     world.restore(3, false, 0);
     assert_eq!(finish_with_rows_of(&mut world, US), [0, 1]);
 }
+
+#[test]
+fn a_region_takes_no_rank_whose_secret_its_sender_has_lost() {
+    let mut world = cluster(3, false);
+    world.create_access_key(US);
+    let rank = world.groups[US].identity_record().unwrap().rank.clone();
+    assert!(world.promote_home(EU, &[]));
+    world.await_answers(US, &[EU]);
+    while world.exchange(US, AP, 1).unwrap() {
+        assert_ne!(world.groups[AP].identity_record().unwrap().rank, rank);
+    }
+    assert_eq!(finish_with_rows_of(&mut world, EU), [1, 0, 0]);
+}

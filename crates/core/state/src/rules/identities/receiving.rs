@@ -158,11 +158,18 @@ pub(crate) fn message(draft: &mut Draft<'_>, from: &Region, message: &IdentityMe
             }
         }
         // The sender's copy was replaced before the link could send the secret.
-        IdentityMessage::Secret(reference) => {
-            if let Some(sealed) = state.identities().sealed_secret(reference) {
-                secret(draft, from, reference, sealed);
-            }
-        }
+        IdentityMessage::Secret(reference) => match state.identities().sealed_secret(reference) {
+            Some(sealed) => secret(draft, from, reference, sealed),
+            None => abandon(draft, from),
+        },
+    }
+}
+
+/// Drops a transfer, and fetches the sender's copy again if it is still needed. A rank must never
+/// be stored without all of its rows.
+fn abandon(draft: &mut Draft<'_>, from: &Region) {
+    if let Some(peer) = draft.state.peer_report(from).filter(|peer| peer.incoming.is_some()) {
+        report(draft, from, &peer.report, &Purpose::Inform);
     }
 }
 
@@ -196,7 +203,7 @@ pub(crate) fn complete(draft: &mut Draft<'_>, from: &Region) {
         return;
     };
     let accepted = announced.view.record().filter(|record| accepts(state, from, record, transfer));
-    let Some(record) = accepted else { return report(draft, from, announced, &Purpose::Inform) };
+    let Some(record) = accepted else { return abandon(draft, from) };
 
     revocations::name_retired(
         draft,
