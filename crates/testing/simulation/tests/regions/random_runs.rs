@@ -123,6 +123,7 @@ fn the_switch_to_records_repairs_rare_states() {
         (196_276, "a replica has stopped waiting for its only version"),
         (686_536, "no Region has the key material of a pending rotation"),
         (1_311_888, "a restored home has missed its own announcement"),
+        (7_402_860, "a home without data writes a first record of its own"),
     ] {
         assert_eq!(run(seed, |_| true).1, Ok(()), "{state}");
     }

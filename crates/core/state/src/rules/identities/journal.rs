@@ -57,12 +57,26 @@ pub(super) fn replace_copy(
     let state = draft.state;
     rows.retain(|id, row| !is_same(state.identities().row(id).as_ref(), row.as_ref()));
     let discarded = discarded_rows(draft, new, recent, &rows);
-    let losses = rows.iter().filter(|(id, _)| discarded.contains(id)).filter_map(|(id, row)| {
-        lost::describe(state, state.identities().row(id).as_ref(), row.as_ref())
+    let mut lost_rows: BTreeSet<IdentityRowId> =
+        discarded.into_iter().filter(|id| rows.contains_key(id)).collect();
+    lost_rows.extend(policies_of_versions(state, &lost_rows));
+    let losses = lost_rows.iter().filter_map(|id| {
+        let new = rows.get(id).and_then(Option::as_ref);
+        lost::describe(state, state.identities().row(id).as_ref(), new)
     });
     lost::record(draft, losses);
     append(draft, rows.keys().cloned(), &new.rank);
     rows
+}
+
+/// A policy version has no name of its own, so its policy is listed instead.
+fn policies_of_versions(state: &RegionState, ids: &BTreeSet<IdentityRowId>) -> Vec<IdentityRowId> {
+    let has_version = |row: &IdentityRow| {
+        let IdentityRow::Policy(policy) = row else { return false };
+        let version = |number| IdentityRowId::PolicyVersion(policy.id.clone(), number);
+        ids.range(version(0)..=version(u32::MAX)).next().is_some()
+    };
+    state.identities().shared_rows().filter(has_version).map(|row| row.id()).collect()
 }
 
 /// Returns the rows with changes that `new` lacks. Their entries then stand for the new content.
@@ -93,12 +107,13 @@ fn discarded_rows(
         set_rank(draft, entry, &new.rank);
         ids.insert(entry.id.clone());
     }
-    let is_related = new.is_related_to(own);
-    if is_related && fork.is_none() && own.changes_missing_from(new) == 0 {
+    // Rows from before the first record are in no journal.
+    let has_foreign_rows = !new.is_related_to(own) && state.identities().size() > 0;
+    if !has_foreign_rows && fork.is_none() && own.changes_missing_from(new) == 0 {
         return BTreeSet::new(); // the rows came with a term in which nothing was changed
     }
     let oldest = state.identity_journal().next();
-    if !is_related || oldest.is_some_and(|oldest| oldest.number > 1 && is_discarded(oldest)) {
+    if has_foreign_rows || oldest.is_some_and(|oldest| oldest.number > 1 && is_discarded(oldest)) {
         ids.extend(differing.keys().cloned()); // the journal doesn't reach back far enough
     }
     ids
