@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use imbl::OrdMap;
 use meridian_model::{KeyId, KeyState, OriginType, Region, Timestamp};
 
 use crate::records::epoch::Epoch;
@@ -127,8 +128,18 @@ impl RegionState {
     /// Returns a Region that has left the cluster, but is still the primary of a key here.
     #[must_use]
     pub fn removed_primary(&self) -> Option<&Region> {
-        let primaries = self.sums().replicas.iter().filter(|(_, sum)| **sum != 0);
-        primaries.map(|((region, _), _)| region).find(|region| !self.is_region(region))
+        self.outsider_in(&self.sums().replicas)
+    }
+
+    /// Returns a Region outside the cluster in which a primary here still lists a replica.
+    #[must_use]
+    pub fn removed_replica(&self) -> Option<&Region> {
+        self.outsider_in(&self.sums().primaries)
+    }
+
+    fn outsider_in<'a>(&self, sums: &'a OrdMap<(Region, u8), u64>) -> Option<&'a Region> {
+        let shared = sums.iter().filter(|(_, sum)| **sum != 0);
+        shared.map(|((region, _), _)| region).find(|region| !self.is_region(region))
     }
 
     /// Returns the Regions whose key sets have to arrive before this one can change its primaries.

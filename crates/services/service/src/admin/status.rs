@@ -139,6 +139,7 @@ impl Admin {
             missing_changes: state.missing_changes().len(),
             disputes: state.disputes().cloned().collect(),
             removed_primary: state.removed_primary().cloned(),
+            removed_replica: state.removed_replica().cloned(),
             awaits_sets_from: state.awaits_sets_from(),
             home_dispute: state.home_dispute().cloned(),
             identities_lack_owner: state.identities_lack_owner(),

@@ -1,6 +1,7 @@
 //! Single sequences in which the members of a key set must find each other without an operator.
 
 use meridian_model::{KeyId, KeyState};
+use meridian_state::{IdentityChange, Op};
 
 use crate::key_rows::Rows;
 use crate::world::{Kind, World};
@@ -82,4 +83,22 @@ fn a_replica_that_lacks_key_material_does_not_hold_up_a_restored_primary() {
     world.finish().unwrap();
     assert_eq!(rows(&world, US).on_demand, 0);
     assert_eq!(rows(&world, AP).key.state, KeyState::Enabled);
+}
+
+#[test]
+fn a_promotion_keeps_the_replica_in_a_region_that_is_not_configured_yet() {
+    let mut world = World::of(Kind::Careless, 3, false);
+    world.create_key(US);
+    let key_id = world.keys[0];
+    world.all().for_each(|to| world.replicate(US, key_id, to));
+    world.settle().unwrap();
+    let regions = [world.region(US), world.region(EU)].into();
+    let change = IdentityChange::SetRegions { home: world.region(US), regions };
+    world.commit(EU, Op::Identity(Box::new(change)));
+    world.promote_keys(EU, &[key_id], &[]);
+    world.rotate(EU, key_id);
+    world.await_answers(EU, &[US]);
+    assert!(world.groups[EU].pending_version(key_id).is_some());
+    assert_eq!(world.groups[EU].removed_replica(), Some(&world.region(AP)));
+    world.finish().unwrap();
 }

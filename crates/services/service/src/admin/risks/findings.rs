@@ -20,6 +20,8 @@ pub(in crate::admin) struct Findings {
     pub(in crate::admin) disputes: Vec<Dispute>,
     /// A Region outside the cluster that is still the primary of a key.
     pub(in crate::admin) removed_primary: Option<Region>,
+    /// A Region outside the cluster that a primary here still waits for.
+    pub(in crate::admin) removed_replica: Option<Region>,
     /// The Regions whose key sets must arrive before the primaries here accept changes.
     pub(in crate::admin) awaits_sets_from: Vec<Region>,
     /// A Region that disagrees about the identity home.
@@ -176,6 +178,13 @@ impl Findings {
     }
 
     pub(super) fn unknown_replicas(&self) -> Option<String> {
+        if let Some(region) = &self.removed_replica {
+            return Some(format!(
+                "some keys have a replica in {region}, which is not in the cluster, so their \
+                 rotations and deletions wait; add it to [[peer_regions]], or run `meridian region \
+                 remove {region}` if it is gone"
+            ));
+        }
         let (keys, region) = self.keys_with(DisputeKind::UnknownReplica)?;
         Some(format!(
             "{keys}: this replica gets no new key material from {region}; if this lasts, call \
