@@ -326,3 +326,40 @@ def test_a_signed_plan_outlives_its_ca(tmp_path):
         us.start(1)
         wait_until(lambda: not us.accepts(key) and not west.accepts(key), "the deactivation")
         assert us.primary(key_id) == EU
+
+
+def test_a_lost_deletion_of_a_policy_version_is_listed(tmp_path):
+    statement = {"Effect": "Allow", "Action": "*", "Resource": "*"}
+    document = json.dumps({"Version": "2012-10-17", "Statement": [statement]})
+    with linked(tmp_path) as (us, eu):
+        iam = us.client("iam")
+        arn = iam.create_policy(PolicyName="all", PolicyDocument=document)["Policy"]["Arn"]
+        iam.create_policy_version(PolicyArn=arn, PolicyDocument=document)
+        us.await_links()
+        eu.kill(1)
+        iam.delete_policy_version(PolicyArn=arn, VersionId="v2")
+        us.kill(1)
+        eu.start(1)
+        promote(eu)
+        us.start(1)
+        assert [name for name, _ in wait_until(lambda: lost(us), "a lost change")] == ["all"]
+
+
+def test_a_backup_from_before_a_removal_does_not_delete_the_last_copy(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        replica = eu.share_key(us)
+        primary = us.share_key(eu)
+        us.kms().schedule_key_deletion(KeyId=replica)
+        backup = us.backup("backup")
+        eu.lose(1)
+        us.lose(1)
+        remove_section(us, "peer_regions")
+        us.restore(backup)
+        us.start(1)
+        assert eventually(lambda: key_state(us.kms(), replica)) == "Disabled"
+        assert replica in us.command("region", "lost-changes")
+        remedy = f"meridian region remove {EU}"
+        wait_until(lambda: remedy in json.dumps(us.status()), "the risk")
+        us.command("region", "remove", EU, f"--region={US}", "--yes")
+        assert remedy not in json.dumps(us.status())
+        us.rotate(primary)

@@ -1,13 +1,13 @@
 //! A Region that continues from an older state, and its admission by the other Regions.
 //!
 //! The restored Region numbers its messages above all earlier ones, so no other Region accepts
-//! them. An operator admits it in each other Region, after all roles of the lost Region were taken
-//! over. These Regions then send their state, and the restored Region follows them.
+//! them. An operator admits it in each other Region. The Regions then exchange their copies of the
+//! shared data, and keep the newest.
 //!
 //! Always true: a restored Region changes no shared property of a key before it has the state of
 //! all other Regions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use meridian_model::{ErrorCode, KeyId, KeyState, Region, ServiceError};
@@ -27,6 +27,7 @@ use crate::records::recovery::{
 use crate::records::rows::{Change, Meta, Row, RowId};
 use crate::records::signed_promotions::Role;
 use crate::rules::identities::receiving;
+use crate::rules::key_sets::losses::give_up_deletion;
 use crate::rules::key_sets::{resync, survey};
 use crate::rules::{clock, deletion, groups, plans};
 use crate::tables::region_state::RegionState;
@@ -56,10 +57,7 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
             groups::forget(draft, region);
         }
     }
-    // The owner may have cancelled the deletion after the backup.
-    for key in state.keys().filter(|key| key.state == KeyState::PendingDeletion) {
-        draft.put_key(deletion::start_window(draft, key, WINDOW_DAYS));
-    }
+    postpone_deletions(draft, &plan.peers);
     for request in state.action_requests() {
         draft.changes.push(Change::Delete(RowId::ActionRequest(request.action.clone())));
     }
@@ -84,6 +82,21 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
     list_missing(draft, plan.missing_changes);
     let complete_until = plan.complete_until;
     draft.put(Row::Restore(Restore { incarnation, complete_until, awaited: plan.peers }));
+}
+
+/// A user may have cancelled a deletion after the backup. So has the removal of a primary's Region,
+/// because the replica here may be the last copy.
+fn postpone_deletions(draft: &mut Draft<'_>, peers: &BTreeSet<Region>) {
+    let state = draft.state;
+    let has_left = |region: &Region| region != state.region() && !peers.contains(region);
+    for key in state.keys().filter(|key| key.state == KeyState::PendingDeletion) {
+        let kept = if key.multi_region.as_ref().is_some_and(|set| has_left(&set.primary)) {
+            give_up_deletion(draft, key)
+        } else {
+            deletion::start_window(draft, key, WINDOW_DAYS)
+        };
+        draft.put_key(kept);
+    }
 }
 
 fn expect_nodes(draft: &mut Draft<'_>, nodes: BTreeMap<u64, String>) {

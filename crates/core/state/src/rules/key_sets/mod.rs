@@ -17,7 +17,7 @@ pub(crate) mod delivery;
 pub(crate) mod digests;
 mod imported;
 mod legacy;
-mod losses;
+pub(crate) mod losses;
 pub mod primary;
 pub(crate) mod promotion;
 mod receiving;

@@ -16,9 +16,9 @@ use crate::records::keys::{KeyRecord, MultiRegion, ReplicaStatus, Rotated};
 use crate::records::lost_changes::LostChangeKind;
 use crate::records::messages::{Message, NewPrimary};
 use crate::records::ownership::{Rank, Record};
-use crate::rules::import::{state_after_updating, state_without_deletion};
+use crate::rules::import::state_after_updating;
 use crate::rules::key_sets::legacy;
-use crate::rules::key_sets::losses::record_lost_change;
+use crate::rules::key_sets::losses::{give_up_deletion, record_lost_change};
 use crate::rules::key_sets::set::KeySet;
 use crate::rules::key_states::Requirement;
 use crate::rules::{recovery, rotation};
@@ -293,13 +293,8 @@ impl KeySet<'_> {
         }
     }
 
-    /// Called when another key of the set was lost rather than deleted. Its ciphertexts may now
-    /// depend on this one, so the user has to decide again.
     pub(super) fn cancel_deletion(&mut self, draft: &mut Draft<'_>) {
-        if let Some(deletion) = self.key.deletion.take() {
-            record_lost_change(draft, &self.key, LostChangeKind::Deletion(deletion.window_days));
-            self.key.state = state_without_deletion(self.state, &self.key);
-        }
+        self.key = give_up_deletion(draft, &self.key);
     }
 
     pub(super) fn remove_member(&mut self, draft: &mut Draft<'_>, region: &Region, is_lost: bool) {

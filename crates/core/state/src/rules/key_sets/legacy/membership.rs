@@ -24,13 +24,13 @@ use crate::records::messages::{
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::rows::Row;
 use crate::rules::deletion::start_window;
-use crate::rules::import::{state_after_updating, state_without_deletion};
+use crate::rules::import::state_after_updating;
 use crate::rules::key_sets::FIRST_EPOCH;
 use crate::rules::key_sets::legacy::fencing::follow;
 use crate::rules::key_sets::legacy::resync::send_key;
 use crate::rules::key_sets::legacy::signed_promotions::{is_accepted, request_current_primary};
 use crate::rules::key_sets::legacy::{fencing, primary, rejoining, shared_rotation};
-use crate::rules::key_sets::losses::record_lost_change;
+use crate::rules::key_sets::losses::give_up_deletion;
 use crate::rules::key_states::Requirement;
 use crate::tables::region_state::RegionState;
 
@@ -480,7 +480,7 @@ pub(crate) fn replica_lost(draft: &mut Draft<'_>, region: &Region, key_id: KeyId
     let Some(key) = draft.state.key(key_id) else { return };
     let is_member = key.multi_region.iter().any(|set| set.replicas.contains_key(region));
     if is_member && key.state == KeyState::PendingReplicaDeletion {
-        let kept = without_deletion(draft, key);
+        let kept = give_up_deletion(draft, key);
         draft.put_key(kept);
     }
 }
@@ -489,18 +489,11 @@ pub(crate) fn replica_lost(draft: &mut Draft<'_>, region: &Region, key_id: KeyId
 pub(crate) fn remove_lost_replica(draft: &mut Draft<'_>, region: &Region, key_id: KeyId) {
     let Some(key) = draft.state.key(key_id) else { return };
     if key.state == KeyState::PendingReplicaDeletion && draft.state.format() >= OWNERSHIP_FORMAT {
-        let kept = without_deletion(draft, key);
+        let kept = give_up_deletion(draft, key);
         remove_member(draft, &kept, region);
     } else {
         remove_member(draft, key, region);
     }
-}
-
-fn without_deletion(draft: &mut Draft<'_>, key: &KeyRecord) -> KeyRecord {
-    if let Some(deletion) = key.deletion {
-        record_lost_change(draft, key, LostChangeKind::Deletion(deletion.window_days));
-    }
-    KeyRecord { state: state_without_deletion(draft.state, key), deletion: None, ..key.clone() }
 }
 
 /// Records that the replica in `from` was deleted or never created, and announces this to every
