@@ -46,7 +46,12 @@ impl Admin {
         if after.is_none() && !dry_run {
             Box::pin(self.discover_unadmitted_regions()).await;
         }
-        Box::pin(self.require_no_unadmitted_keys(operator, &page)).await?;
+        // The first page checks all keys, so that a refusal doesn't leave half of them promoted.
+        let checked: Vec<KeyId> = match after {
+            None => selection(&self.node.state(), keys, None)?.collect(),
+            Some(_) => page.clone(),
+        };
+        Box::pin(self.require_no_unadmitted_keys(operator, &checked)).await?;
         // A fetched copy may show that another Region has become the primary.
         let state = self.node.state();
         let still_selected =
