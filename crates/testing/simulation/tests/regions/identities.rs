@@ -157,7 +157,7 @@ impl World {
         let is_done = self.ask_and_promote(at, reachable);
         if is_done {
             self.ledger.has_unrelated_histories |= !had_record;
-            self.ledger.force(at);
+            self.ledger.force(at, self.time(at));
         }
         is_done
     }

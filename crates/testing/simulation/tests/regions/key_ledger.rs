@@ -203,6 +203,15 @@ impl Set {
         notes.used.extend(rows.encrypting());
         self.has_had.extend(rows.materials.iter().map(|id| (*id, region.clone())));
         notes.rows = Some(rows);
+        // The Region has dropped its own rotation, and now gets that of the other history.
+        for change in notes.history.difference(&before) {
+            if let Some(entry) = self.entries.get_mut(change)
+                && entry.repeated_in == Some(at)
+                && entry.answer == Answer::Dropped
+            {
+                entry.answer = Answer::Open;
+            }
+        }
         before.difference(&notes.history).copied().collect()
     }
 

@@ -15,9 +15,10 @@
 //! 2. That of old nodes, or of a backup from which no running Region descends.
 //!
 //! So is a change made between such an event and the next agreement, unless the only event was the
-//! promotion of the Region that makes it. Finally, a change is at risk if a restore has left no
-//! running Region with both the change and a record. A change made without a record is protected
-//! once the Regions have agreed on it under one, and only in Regions that have a record.
+//! promotion of the Region that makes it, and its clock was past all earlier promotions. Finally, a
+//! change is at risk if a restore has left no running Region with both the change and a record. A
+//! change made without a record is protected once the Regions have agreed on it under one, and only
+//! in Regions that have a record.
 //!
 //! Some changes are *final*, and no Region may drop them even if they are at risk: a deletion under
 //! a record, and a deactivation under a record that a restore has repeated in that Region.
@@ -27,6 +28,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use meridian_model::Timestamp;
 use meridian_state::RegionState;
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
@@ -161,6 +163,8 @@ pub(crate) struct Ledger {
     /// A Region without a record was promoted. Earlier backups share no term with its history, so
     /// they can only list every row that differs.
     pub(crate) has_unrelated_histories: bool,
+    /// A promotion whose Region's clock is behind this time may lose to an earlier one.
+    last_promotion: Timestamp,
     /// The number of the latest change.
     pub(crate) changes: usize,
     pub(crate) violations: Vec<String>,
@@ -263,8 +267,10 @@ impl Ledger {
             let is_gone = !notes.visible.contains(&fact.with(Event::Created));
             if is_gone && let Some(deletion) = self.entries.get(&fact.with(Event::Deleted)) {
                 // A listed row may be gone because the new copy never had it.
-                // So may a row whose deletion no running Region has, under the legacy rules.
-                let is_deleted = state.identity_record().is_some()
+                // So may a row that would not be listed, if no running Region has its deletion.
+                let would_be_listed =
+                    state.identity_record().is_some() && !fact.row.starts_with(SESSION_KEY);
+                let is_deleted = would_be_listed
                     || self.copies.iter().any(|other| other.deleted.contains(&fact.row));
                 if is_deleted && !listed.contains(&&fact.row) {
                     notes.deleted.insert(fact.row.clone());
@@ -290,10 +296,11 @@ impl Ledger {
         self.divergence = self.divergence.max(Divergence::Harmless);
     }
 
-    pub(crate) fn force(&mut self, at: usize) {
-        let is_only_event = !self.is_forced();
+    pub(crate) fn force(&mut self, at: usize, clock: Timestamp) {
+        let must_win = !self.is_forced() && clock >= self.last_promotion;
+        self.last_promotion = self.last_promotion.max(clock);
         self.diverge(at);
-        if is_only_event {
+        if must_win {
             self.divergence = Divergence::Promotion(at);
         }
     }
