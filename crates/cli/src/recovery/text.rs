@@ -52,7 +52,11 @@ pub(super) fn plan(preview: &Preview, has_other_regions: bool) -> String {
     text += &access_keys(&preview.losses, has_other_regions);
     if preview.pending_deletions > 0 {
         let count = preview.pending_deletions;
-        let _ = writeln!(text, "{count} keys are pending deletion, and wait for another 30 days.");
+        let _ = writeln!(
+            text,
+            "{count} keys are scheduled for deletion in this data. None of them is deleted in the \
+             next 30 days; cancel any deletion that you no longer want."
+        );
     }
     text
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use meridian_backup::{Contents, Header, Store, StoreError, Stored, Summary, names};
 use meridian_crypto::{RootKey, WrappedDomainKey};
-use meridian_model::{KeyState, Region, Timestamp};
+use meridian_model::{Region, Timestamp};
 use meridian_node::config::{NodeConfig, SealSection};
 use meridian_state::RegionState;
 use meridian_state::records::command::{COMMAND_FORMAT, Command, Op};
@@ -53,7 +53,7 @@ pub struct Preview {
     /// These changes, as far as they are known.
     #[serde(flatten)]
     pub losses: Losses,
-    /// The number of keys whose waiting period for deletion starts again.
+    /// The number of keys that are scheduled for deletion.
     pub pending_deletions: usize,
     /// The number of operators who must approve.
     pub approvals_needed: usize,
@@ -236,7 +236,7 @@ impl Plan {
         nodes.extend(config.iter().flat_map(|config| &config.members).map(|member| member.id));
         let losses = Losses::find_and_repeat(trails, nodes, &mut state, complete_until, log_index)?;
         let (backup, other_backups) = backup.unzip();
-        let pending = state.keys().filter(|key| key.state == KeyState::PendingDeletion);
+        let pending = state.keys().filter(|key| key.deletion.is_some());
         let preview = Preview {
             region: state.region().clone(),
             backup,

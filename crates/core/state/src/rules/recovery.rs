@@ -18,6 +18,7 @@ use crate::records::class::OpClass;
 use crate::records::command::Op;
 use crate::records::groups::GroupId;
 use crate::records::key_sets::Doubt;
+use crate::records::keys::{Deletion, KeyRecord};
 use crate::records::links::LinkCursor;
 use crate::records::messages::Message;
 use crate::records::ownership::OWNERSHIP_FORMAT;
@@ -84,14 +85,17 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
     draft.put(Row::Restore(Restore { incarnation, complete_until, awaited: plan.peers }));
 }
 
-/// A user may have cancelled a deletion after the backup. So has the removal of a primary's Region,
-/// because the replica here may be the last copy.
+/// A user may have cancelled a deletion after the backup, so each gets the longest waiting period.
+/// A replica whose primary has left the cluster may be the last copy, and isn't deleted at all.
 fn postpone_deletions(draft: &mut Draft<'_>, peers: &BTreeSet<Region>) {
     let state = draft.state;
     let has_left = |region: &Region| region != state.region() && !peers.contains(region);
-    for key in state.keys().filter(|key| key.state == KeyState::PendingDeletion) {
+    for key in state.keys().filter(|key| key.deletion.is_some()) {
         let kept = if key.multi_region.as_ref().is_some_and(|set| has_left(&set.primary)) {
             give_up_deletion(draft, key)
+        } else if key.state == KeyState::PendingReplicaDeletion {
+            let deletion = Some(Deletion { window_days: WINDOW_DAYS, due: None });
+            KeyRecord { deletion, ..KeyRecord::clone(key) }
         } else {
             deletion::start_window(draft, key, WINDOW_DAYS)
         };

@@ -431,3 +431,19 @@ fn two_old_backups_that_meet_first_do_not_outrank_a_running_region() {
     world.finish().unwrap();
     assert_eq!(first_key(&world, US).period, period);
 }
+
+#[test]
+fn a_restore_gives_a_waiting_primary_the_longest_waiting_period() {
+    for mut world in clusters(2) {
+        let key_id = world.keys[0];
+        world.schedule_deletion(US, key_id);
+        world.back_up(US);
+        assert!(world.commit(US, Op::CancelKeyDeletion(key_id)));
+        world.schedule_deletion(EU, key_id);
+        world.let_days_pass(8);
+        world.restore(2, false, 0);
+        world.finish().unwrap();
+        world.let_days_pass(29);
+        assert_eq!(first_key(&world, US).key.state, KeyState::PendingDeletion);
+    }
+}

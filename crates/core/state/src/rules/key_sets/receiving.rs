@@ -11,8 +11,7 @@ use meridian_model::{KeyState, OriginType, Region};
 use crate::draft::Draft;
 use crate::records::command::NewMaterial;
 use crate::records::key_sets::{
-    Absence, Doubt, Intent, NewerCopy, OpenQuestions, ReplicaRequest, SetCopy, SetMessage,
-    SetReport,
+    Absence, Intent, NewerCopy, OpenQuestions, ReplicaRequest, SetCopy, SetMessage, SetReport,
 };
 use crate::records::keys::{KeyRecord, PolicyRecord, ReplicaStatus};
 use crate::records::messages::{MaterialReference, Message};
@@ -23,7 +22,6 @@ use crate::rules::import::state_after_updating;
 use crate::rules::key_sets::sending::{REPLIES_MAX, send_absent};
 use crate::rules::key_sets::set::KeySet;
 use crate::rules::key_sets::{survey, trust};
-use crate::rules::recovery::WINDOW_DAYS;
 
 pub(super) fn message(draft: &mut Draft<'_>, from: &Region, message: &SetMessage) {
     let state = draft.state;
@@ -219,7 +217,6 @@ impl KeySet<'_> {
 
     fn replace(&mut self, draft: &mut Draft<'_>, new: &SetCopy) {
         self.list_losses(draft, new);
-        let is_restored = matches!(self.doubt(), Some(Doubt::Restored | Doubt::OldBackup));
         let mut old = std::mem::replace(&mut self.copy, new.clone());
         self.note_strays(&old);
         self.open.newer.retain(|_, newer| newer.rank > new.record.rank);
@@ -253,10 +250,6 @@ impl KeySet<'_> {
             return;
         }
         draft.forget_former_owner(Role::Primary(self.key.key_id));
-        // The user may have cancelled the deletion after the backup.
-        if is_restored && let Some(deletion) = &mut self.key.deletion {
-            deletion.window_days = WINDOW_DAYS;
-        }
     }
 
     /// Remembers the members that the new copy may have dropped without knowing that they exist.
