@@ -89,11 +89,14 @@ impl<'a> Preview<'a> {
 
 fn text(RegionRemoval { lost, changed, orphans }: &RegionRemoval) -> String {
     let mut text = format!("{lost} is removed: {changed} sets have no replica there any more.\n");
+    if *changed > 0 {
+        text.push_str("`meridian region lost-changes` lists any deletions that this cancelled.\n");
+    }
     if *orphans > 0 {
         let _ = writeln!(
             text,
             "{orphans} replicas have their primary in {lost}: promote them with \
-             `meridian region promote --from {lost}`."
+             `meridian region promote --region REGION --from {lost}`."
         );
     }
     text

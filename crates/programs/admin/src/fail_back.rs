@@ -187,9 +187,7 @@ impl FailingBack<'_> {
 
 /// Returns the problem of the keys that were offered to a Region in vain, if there are any.
 fn unaccepted(to: &Region, keys: usize) -> Option<String> {
-    match keys {
-        0 => None,
-        1 => Some(format!("{to} has not accepted 1 key; enable it there, and repeat")),
-        _ => Some(format!("{to} has not accepted {keys} keys; enable them there, and repeat")),
-    }
+    let (noun, pronoun) = if keys == 1 { ("key", "it") } else { ("keys", "them") };
+    let remedy = format!("cancel any deletion and enable {pronoun} there, then retry");
+    (keys > 0).then(|| format!("{to} has not accepted {keys} {noun}; {remedy}"))
 }

@@ -92,8 +92,8 @@ impl Findings {
         let (keys, region) = self.keys_with(DisputeKind::SecondPrimary)?;
         Some(format!(
             "{keys}: {region} has a newer copy, which this Region cannot verify; run `meridian \
-             region promote --key-id` with --operator in the primary Region that {region} names, \
-             or recover this Region and admit it"
+             region promote --region REGION --key-id KEY` with --operator in the primary Region \
+             that {region} names, or recover this Region and admit it"
         ))
     }
 
@@ -101,13 +101,13 @@ impl Findings {
         if let Some(region) = &self.removed_primary {
             return Some(format!(
                 "some keys have their primary in {region}, which is not in the cluster; run \
-                 `meridian region promote --from {region}`"
+                 `meridian region promote --region REGION --from {region}`"
             ));
         }
         let (keys, region) = self.keys_with(DisputeKind::MissingPrimary)?;
         Some(format!(
             "{keys}: the primary does not exist in {region}; run `meridian region promote \
-             --key-id`, or delete the replica if it is still being created"
+             --region REGION --key-id KEY`, or delete the replica if it is still being created"
         ))
     }
 
@@ -115,8 +115,9 @@ impl Findings {
         let region = self.home_dispute.as_ref()?;
         Some(format!(
             "this Region and {region} disagree about the identity home, so IAM changes don't reach \
-             both; run `meridian region promote --identities` with --operator in the Region whose \
-             identities you want to keep. If neither has any, correct identity_home_region"
+             both; run `meridian region promote --region REGION --identities` with --operator in \
+             the Region whose identities you want to keep. If neither has any, correct \
+             identity_home_region"
         ))
     }
 
@@ -131,7 +132,7 @@ impl Findings {
         };
         Some(format!(
             "identities cannot be changed, because {cause}; run `meridian region admit` after a \
-             restore, or `meridian region promote --identities` if a Region is lost"
+             restore, or `meridian region promote --region REGION --identities` if a Region is lost"
         ))
     }
 
