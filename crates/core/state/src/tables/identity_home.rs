@@ -90,7 +90,11 @@ impl RegionState {
         if Some(record.owner().group) != self.group() {
             return Some(HomeBlocker::Restored);
         }
-        let ahead = self.other_regions().find(|region| self.expects_identities_from(region));
+        let ahead = self.other_regions().find(|region| {
+            self.newer_identities_in(region).is_some_and(|theirs| {
+                self.trusts(region, theirs) || self.is_standby_in_doubt(&theirs.owner().region)
+            })
+        });
         ahead.cloned().map(HomeBlocker::Behind).or_else(|| self.blocker_after_plan(record))
     }
 
@@ -131,11 +135,13 @@ impl RegionState {
     /// Returns a Region that disagrees about the home in a way that only an operator can settle.
     #[must_use]
     pub fn home_dispute(&self) -> Option<&Region> {
+        let claims_home = self.identities().is_home(self.region())
+            && matches!(self.home_blocker(), None | Some(HomeBlocker::Behind(_)));
         self.other_regions().find(|region| {
             // Other Regions can wait for the owner's own report, but the home must not ignore any.
             let claim = self
                 .reported_record(region)
-                .filter(|its| its.owner().region == **region || self.owns_identities());
+                .filter(|its| its.owner().region == **region || claims_home);
             let is_refused = claim.is_some_and(|claim| {
                 self.identity_record().is_none_or(|own| claim.replaces(own))
                     && !self.expects_identities_from(region)
@@ -241,12 +247,9 @@ impl RegionState {
         sender: &Region,
         offered: &Record,
     ) -> bool {
-        let has_replaced_this = self
-            .own_plan()
-            .is_some_and(|own| own.replaced_in > 0 && own.plan.terms.standby == *sender);
         own.owner().region == *sender
             && offered.generation() == own.generation().saturating_add(1)
-            && (has_replaced_this || self.had_mandate(sender))
+            && (self.was_replaced_by(sender) || self.had_mandate(sender))
     }
 
     /// Returns whether a signature or a mandate allows the home that `sender` announces. A restored
@@ -295,6 +298,16 @@ impl RegionState {
             self.identities().is_home(self.region()) && self.reported_records().next().is_some();
         self.identity_record().is_some()
             || (self.has_identities() && !is_false_home && !self.has_larger_rival())
+            || self.has_moved_empty_home()
+    }
+
+    /// Once the home has moved, only a promotion can name another. That erases nothing if no Region
+    /// has any users, roles or access keys.
+    fn has_moved_empty_home(&self) -> bool {
+        let is_empty = |region| self.identity_report(region).is_some_and(|its| its.size == 0);
+        self.forced_home().is_some()
+            && self.reported_records().next().is_none()
+            && self.other_regions().all(is_empty)
     }
 
     /// Copies from two first homes have no common history, so only their size shows which one the

@@ -109,11 +109,8 @@ impl RegionState {
             return Some(SetBlocker::PossiblyReplaced(region));
         }
         let (ahead, _) = open.newer.iter().find(|(region, newer)| {
-            let has_taken_over = self.own_plan().is_some_and(|own| {
-                let standby = &own.plan.terms.standby;
-                (own.replaced_in > 0 && standby == *region)
-                    || (own.is_in_doubt && *standby == newer.rank.term.owner.region)
-            });
+            let has_taken_over = self.was_replaced_by(region)
+                || self.is_standby_in_doubt(&newer.rank.term.owner.region);
             self.is_region(region) && (newer.is_trusted || has_taken_over)
         })?;
         Some(SetBlocker::Behind(ahead.clone()))

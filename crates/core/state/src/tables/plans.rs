@@ -49,6 +49,17 @@ impl RegionState {
         self.own_plan().filter(|own| own.is_active())
     }
 
+    /// Returns whether `region` was the standby in a plan that ended without its consent. It may
+    /// have taken over even if this Region can't verify that.
+    pub(crate) fn is_standby_in_doubt(&self, region: &Region) -> bool {
+        self.own_plan().is_some_and(|own| own.is_in_doubt && own.plan.terms.standby == *region)
+    }
+
+    /// Returns whether `region` is the standby, and this Region has learned of a takeover before.
+    pub(crate) fn was_replaced_by(&self, region: &Region) -> bool {
+        self.own_plan().is_some_and(|own| own.replaced_in > 0 && own.plan.terms.standby == *region)
+    }
+
     /// Returns the plans in which this Region is the standby.
     pub fn watches(&self) -> impl Iterator<Item = &Watch> {
         self.tables.watches.values().map(Arc::as_ref)

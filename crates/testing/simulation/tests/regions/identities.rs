@@ -192,13 +192,10 @@ impl World {
         if self
             .groups
             .iter()
-            .all(|state| state.identity_record().is_none() && facts_of(state).is_empty())
+            .all(|state| !state.has_received_identities() && facts_of(state).is_empty())
         {
             // There is nothing to promote, so the operator corrects the configuration.
             self.all().for_each(|at| self.configure_home(at, 0));
-            self.settle()?;
-            // A real home creates a session key as soon as it has none.
-            self.writers().into_iter().for_each(|at| self.replace_session_keys(at));
             return self.settle();
         }
         let rank = |at: &usize| {

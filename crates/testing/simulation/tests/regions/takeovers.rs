@@ -266,3 +266,16 @@ fn a_region_that_has_missed_a_hand_over_accepts_the_takeover_that_reverses_it() 
     assert_eq!(world.primaries(key_id), [OWNER]);
     assert_eq!(set(&world, THIRD, key_id), set(&world, OWNER, key_id));
 }
+
+#[test]
+fn a_home_stops_when_a_third_region_reports_the_takeover_of_its_restored_standby() {
+    let mut world = paired(0, true);
+    world.replace(OWNER);
+    world.await_answers(STANDBY, &[THIRD]);
+    world.restore(STANDBY, false, 0);
+    world.admit_everywhere();
+    world.settle().unwrap();
+    assert!(!world.create_user(OWNER));
+    world.admit_and_settle(OWNER).unwrap();
+    assert_eq!(world.writers(), [THIRD]);
+}
