@@ -39,7 +39,7 @@ use meridian_state::records::plans::PlanChange;
 use meridian_state::{Command, Op, RegionState};
 
 use crate::key_rows::{Rows, Transition};
-use crate::ledger::Answer;
+use crate::ledger::{Answer, reopened_promotions};
 
 /// A promotion is sure to win if each earlier promotion or takeover has had this much time.
 const PROMOTION_GAP: Duration = Duration::from_secs(2);
@@ -123,6 +123,8 @@ pub(crate) struct Notes {
     backups: BTreeSet<usize>,
     /// The set's number of reconciliations when this copy last agreed with the others.
     reconciliations: usize,
+    /// An operator has promoted this copy by force since then.
+    is_promoted: bool,
 }
 
 impl Notes {
@@ -316,6 +318,7 @@ impl Set {
             self.escalate(Divergence::Legacy);
         }
         if is_forced {
+            self.copies[at].is_promoted = true;
             self.diverge(at);
         }
         if self.is_forced() && !self.is_legacy() {
@@ -343,6 +346,7 @@ impl Set {
             self.copies.iter().flat_map(|notes| &notes.backups).copied().collect();
         for notes in &mut self.copies {
             notes.reconciliations = self.reconciliations;
+            notes.is_promoted = false;
             if notes.rows.is_some() {
                 notes.backups.clone_from(&backups);
             }
@@ -371,6 +375,10 @@ impl Set {
         self.give_up_unheld();
         if is_abandoned {
             self.diverge(at);
+        }
+        let copies = self.copies.iter().map(|notes| (notes.is_promoted, notes.reconciliations));
+        for promoted in reopened_promotions(copies, self.reconciliations) {
+            self.diverge(promoted);
         }
     }
 }

@@ -94,6 +94,8 @@ pub(crate) struct Notes {
     listed: u64,
     /// The ledger's number of reconciliations when this copy last agreed with the others.
     reconciliations: usize,
+    /// An operator has promoted this copy by force since then.
+    is_promoted: bool,
 }
 
 impl Notes {
@@ -274,7 +276,9 @@ impl Ledger {
                     || self.copies.iter().any(|other| other.deleted.contains(&fact.row));
                 if is_deleted && !listed.contains(&&fact.row) {
                     notes.deleted.insert(fact.row.clone());
-                    if !deletion.is_under_record {
+                    let is_legacy =
+                        |other: &Notes| other.deleted_without_record.contains(&fact.row);
+                    if !deletion.is_under_record || self.copies.iter().any(is_legacy) {
                         notes.deleted_without_record.insert(fact.row.clone());
                     }
                 }
@@ -299,6 +303,7 @@ impl Ledger {
     pub(crate) fn force(&mut self, at: usize, clock: Timestamp) {
         let must_win = !self.is_forced() && clock >= self.last_promotion;
         self.last_promotion = self.last_promotion.max(clock);
+        self.copies[at].is_promoted = true;
         self.diverge(at);
         if must_win {
             self.divergence = Divergence::Promotion(at);
@@ -321,6 +326,7 @@ impl Ledger {
         for notes in &mut self.copies {
             notes.repeated.clear();
             notes.reconciliations = self.reconciliations;
+            notes.is_promoted = false;
         }
         for (fact, entry) in &mut self.entries {
             // Deleting a row doesn't bring back a change to it that was lost before.
@@ -376,5 +382,20 @@ impl Ledger {
         if revives_a_loss {
             self.allow_listing();
         }
+        let copies = self.copies.iter().map(|notes| (notes.is_promoted, notes.reconciliations));
+        for promoted in reopened_promotions(copies, self.reconciliations) {
+            self.diverge(promoted);
+        }
     }
+}
+
+/// A forced promotion is open again if every copy is from before the agreement that ended it. Takes
+/// `is_promoted` and `reconciliations` of each copy, and returns the Regions with such a promotion.
+pub(crate) fn reopened_promotions(
+    copies: impl Iterator<Item = (bool, usize)> + Clone,
+    reconciliations: usize,
+) -> Vec<usize> {
+    let latest = copies.clone().map(|(_, seen)| seen).max().unwrap();
+    let is_open = |copy| copy == (true, latest) && latest < reconciliations;
+    copies.enumerate().filter(|(_, copy)| is_open(*copy)).map(|(at, _)| at).collect()
 }

@@ -473,7 +473,9 @@ fn one_admission_settles_two_backups_from_different_homes() {
     {
         assert!(world.hand_over_home(from, to));
         world.settle().unwrap();
-        saved.into_iter().for_each(|at| world.back_up(at));
+        if let Some(at) = saved {
+            world.back_up(at);
+        }
     }
     work(&mut world, US);
     world.settle().unwrap();
