@@ -279,3 +279,19 @@ fn a_home_stops_when_a_third_region_reports_the_takeover_of_its_restored_standby
     world.admit_and_settle(OWNER).unwrap();
     assert_eq!(world.writers(), [THIRD]);
 }
+
+#[test]
+fn a_takeover_that_crosses_a_hand_over_is_accepted_after_its_mandate_is_closed() {
+    let mut world = paired(1, true);
+    let key_id = world.keys[0];
+    world.hand_over(OWNER, key_id, STANDBY);
+    assert!(world.hand_over_home(OWNER, STANDBY));
+    world.replace(OWNER);
+    world.await_answers(OWNER, &[STANDBY]);
+    world.learn(world.plans.decisions[0].clone());
+    world.pair(OWNER).unwrap();
+    world.await_answers(OWNER, &[THIRD]);
+    world.settle().unwrap();
+    assert_eq!(set(&world, THIRD, key_id), set(&world, STANDBY, key_id));
+    assert!(!world.shows_risk());
+}

@@ -29,7 +29,9 @@ pub(super) fn receive(draft: &mut Draft<'_>, mandate: &Mandate) {
     let decision = &mandate.signed.decision;
     let known = draft.state.mandates_of(&decision.terms.owner);
     let is_outdated = decision.pairing <= known.closed_pairing || decision.pairing < newest(&known);
-    if is_outdated && draft.state.is_region(&known.owner) {
+    // The owner's note that it is closed may have overtaken a mandate that is new here.
+    let is_late = draft.state.has_set_records() && decision.pairing > newest(&known);
+    if is_outdated && !is_late && draft.state.is_region(&known.owner) {
         let outdated = known.outdated + 1;
         return draft.put(Row::Mandates(Arc::new(Mandates { outdated, ..known })));
     }
