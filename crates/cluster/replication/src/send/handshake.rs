@@ -11,7 +11,7 @@ use crate::envelope::transport_keys::OfferedKey;
 use crate::link::context::{Link, LinkContext};
 use crate::link::introductions::Introduced;
 use crate::link::status::{LinkProblem, VersionRange};
-use crate::send::session::SessionEnd;
+use crate::send::session_end::SessionEnd;
 use crate::wire::link_frame::Body;
 use crate::wire::{self, Reason, decode_leader};
 

@@ -7,4 +7,5 @@ mod handshake;
 pub(crate) mod maintenance;
 pub(crate) mod sender;
 pub(crate) mod session;
+mod session_end;
 pub(crate) mod set_lag;

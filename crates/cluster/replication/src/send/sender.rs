@@ -12,7 +12,8 @@ use crate::link::backoff::Backoff;
 use crate::link::context::{Link, LinkContext};
 use crate::link::status::LinkProblem;
 use crate::send::maintenance;
-use crate::send::session::{self, SessionEnd};
+use crate::send::session;
+use crate::send::session_end::SessionEnd;
 use crate::wire::Reason;
 
 /// Runs the sending side of `link` while this node leads its Region, until the link is stopped.

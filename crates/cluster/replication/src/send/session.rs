@@ -18,7 +18,7 @@ use futures::StreamExt;
 use meridian_crypto::RegionVerifier;
 use meridian_crypto::random::random_bytes;
 use meridian_crypto::transport::possession;
-use meridian_model::{KeyId, NodeId, Timestamp};
+use meridian_model::{KeyId, Timestamp};
 use meridian_pki::RegionIdentity;
 use meridian_state::records::groups::Introduction;
 use meridian_state::records::identity_messages::{IdentityMessage, SecretReference};
@@ -40,26 +40,10 @@ use crate::local::{ProposeError, ResealError};
 use crate::send::handshake::{
     check_cursor, check_group, check_last_applied, check_welcome, refusal, welcome_in,
 };
+use crate::send::session_end::SessionEnd;
 use crate::send::set_lag::{self, key_of};
 use crate::wire::link_frame::Body;
 use crate::wire::{self, LinkFrame, Reason, SESSION_ID_LEN, decode_leader};
-
-/// Reason why a session ended or could not start.
-#[derive(Debug)]
-pub(crate) enum SessionEnd {
-    /// The contacted node does not lead its Region. Contains the leader, if known.
-    NotLeader(Option<NodeId>),
-    /// See [`LinkProblem`]. `was_connected` is true if the handshake had succeeded.
-    Problem { problem: LinkProblem, was_connected: bool },
-    /// This node no longer leads its Region, or the link was stopped.
-    Stopped,
-}
-
-impl From<LinkProblem> for SessionEnd {
-    fn from(problem: LinkProblem) -> Self {
-        Self::Problem { problem, was_connected: false }
-    }
-}
 
 /// Runs one session with `node`.
 pub(crate) async fn run(
