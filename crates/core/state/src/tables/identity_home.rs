@@ -298,16 +298,6 @@ impl RegionState {
             self.identities().is_home(self.region()) && self.reported_records().next().is_some();
         self.identity_record().is_some()
             || (self.has_identities() && !is_false_home && !self.has_larger_rival())
-            || self.has_moved_empty_home()
-    }
-
-    /// Once the home has moved, only a promotion can name another. That erases nothing if no Region
-    /// has any users, roles or access keys.
-    fn has_moved_empty_home(&self) -> bool {
-        let is_empty = |region| self.identity_report(region).is_some_and(|its| its.size == 0);
-        self.forced_home().is_some()
-            && self.reported_records().next().is_none()
-            && self.other_regions().all(is_empty)
     }
 
     /// Copies from two first homes have no common history, so only their size shows which one the

@@ -125,7 +125,6 @@ fn the_switch_to_records_repairs_rare_states() {
         (1_311_888, "a restored home has missed its own announcement"),
         (7_402_860, "a home without data writes a first record of its own"),
         (7_694_684, "only a third Region has the record that names the home"),
-        (7_723_303, "two Regions have handed an empty home to each other"),
     ] {
         assert_eq!(run(seed, |_| true).1, Ok(()), "{state}");
     }
