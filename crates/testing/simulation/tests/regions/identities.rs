@@ -153,11 +153,9 @@ impl World {
 
     /// Promotes `at` by force, after the `reachable` Regions have answered.
     pub(crate) fn promote_home(&mut self, at: usize, reachable: &[usize]) -> bool {
-        let had_record = self.groups[at].identity_record().is_some();
         let is_done = self.ask_and_promote(at, reachable);
         if is_done {
-            self.ledger.has_unrelated_histories |= !had_record;
-            self.ledger.force(at, self.time(at));
+            self.ledger.force(at);
         }
         is_done
     }
@@ -192,7 +190,7 @@ impl World {
         if self
             .groups
             .iter()
-            .all(|state| !state.has_received_identities() && facts_of(state).is_empty())
+            .all(|state| state.identity_record().is_none() && facts_of(state).is_empty())
         {
             // There is nothing to promote, so the operator corrects the configuration.
             self.all().for_each(|at| self.configure_home(at, 0));

@@ -39,7 +39,7 @@ use meridian_state::records::plans::PlanChange;
 use meridian_state::{Command, Op, RegionState};
 
 use crate::key_rows::{Rows, Transition};
-use crate::ledger::{Answer, reopened_promotions};
+use crate::ledger::Answer;
 
 /// A promotion is sure to win if each earlier promotion or takeover has had this much time.
 const PROMOTION_GAP: Duration = Duration::from_secs(2);
@@ -123,8 +123,6 @@ pub(crate) struct Notes {
     backups: BTreeSet<usize>,
     /// The set's number of reconciliations when this copy last agreed with the others.
     reconciliations: usize,
-    /// An operator has promoted this copy by force since then.
-    is_promoted: bool,
 }
 
 impl Notes {
@@ -205,15 +203,6 @@ impl Set {
         notes.used.extend(rows.encrypting());
         self.has_had.extend(rows.materials.iter().map(|id| (*id, region.clone())));
         notes.rows = Some(rows);
-        // The Region has dropped its own rotation, and now gets that of the other history.
-        for change in notes.history.difference(&before) {
-            if let Some(entry) = self.entries.get_mut(change)
-                && entry.repeated_in == Some(at)
-                && entry.answer == Answer::Dropped
-            {
-                entry.answer = Answer::Open;
-            }
-        }
         before.difference(&notes.history).copied().collect()
     }
 
@@ -318,7 +307,6 @@ impl Set {
             self.escalate(Divergence::Legacy);
         }
         if is_forced {
-            self.copies[at].is_promoted = true;
             self.diverge(at);
         }
         if self.is_forced() && !self.is_legacy() {
@@ -346,7 +334,6 @@ impl Set {
             self.copies.iter().flat_map(|notes| &notes.backups).copied().collect();
         for notes in &mut self.copies {
             notes.reconciliations = self.reconciliations;
-            notes.is_promoted = false;
             if notes.rows.is_some() {
                 notes.backups.clone_from(&backups);
             }
@@ -375,10 +362,6 @@ impl Set {
         self.give_up_unheld();
         if is_abandoned {
             self.diverge(at);
-        }
-        let copies = self.copies.iter().map(|notes| (notes.is_promoted, notes.reconciliations));
-        for promoted in reopened_promotions(copies, self.reconciliations) {
-            self.diverge(promoted);
         }
     }
 }

@@ -15,10 +15,9 @@
 //! 2. That of old nodes, or of a backup from which no running Region descends.
 //!
 //! So is a change made between such an event and the next agreement, unless the only event was the
-//! promotion of the Region that makes it, and its clock was past all earlier promotions. Finally, a
-//! change is at risk if a restore has left no running Region with both the change and a record. A
-//! change made without a record is protected once the Regions have agreed on it under one, and only
-//! in Regions that have a record.
+//! promotion of the Region that makes it. Finally, a change is at risk if a restore has left no
+//! running Region with both the change and a record. A change made without a record is protected
+//! once the Regions have agreed on it under one, and only in Regions that have a record.
 //!
 //! Some changes are *final*, and no Region may drop them even if they are at risk: a deletion under
 //! a record, and a deactivation under a record that a restore has repeated in that Region.
@@ -28,7 +27,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_model::Timestamp;
 use meridian_state::RegionState;
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
@@ -94,8 +92,6 @@ pub(crate) struct Notes {
     listed: u64,
     /// The ledger's number of reconciliations when this copy last agreed with the others.
     reconciliations: usize,
-    /// An operator has promoted this copy by force since then.
-    is_promoted: bool,
 }
 
 impl Notes {
@@ -162,11 +158,6 @@ pub(crate) struct Ledger {
     divergence: Divergence,
     /// The number of agreements that have ended a forced divergence.
     reconciliations: usize,
-    /// A Region without a record was promoted. Earlier backups share no term with its history, so
-    /// they can only list every row that differs.
-    pub(crate) has_unrelated_histories: bool,
-    /// A promotion whose Region's clock is behind this time may lose to an earlier one.
-    last_promotion: Timestamp,
     /// The number of the latest change.
     pub(crate) changes: usize,
     pub(crate) violations: Vec<String>,
@@ -269,16 +260,12 @@ impl Ledger {
             let is_gone = !notes.visible.contains(&fact.with(Event::Created));
             if is_gone && let Some(deletion) = self.entries.get(&fact.with(Event::Deleted)) {
                 // A listed row may be gone because the new copy never had it.
-                // So may a row that would not be listed, if no running Region has its deletion.
-                let would_be_listed =
-                    state.identity_record().is_some() && !fact.row.starts_with(SESSION_KEY);
-                let is_deleted = would_be_listed
+                // So may a row whose deletion no running Region has, under the legacy rules.
+                let is_deleted = state.identity_record().is_some()
                     || self.copies.iter().any(|other| other.deleted.contains(&fact.row));
                 if is_deleted && !listed.contains(&&fact.row) {
                     notes.deleted.insert(fact.row.clone());
-                    let is_legacy =
-                        |other: &Notes| other.deleted_without_record.contains(&fact.row);
-                    if !deletion.is_under_record || self.copies.iter().any(is_legacy) {
+                    if !deletion.is_under_record {
                         notes.deleted_without_record.insert(fact.row.clone());
                     }
                 }
@@ -300,12 +287,10 @@ impl Ledger {
         self.divergence = self.divergence.max(Divergence::Harmless);
     }
 
-    pub(crate) fn force(&mut self, at: usize, clock: Timestamp) {
-        let must_win = !self.is_forced() && clock >= self.last_promotion;
-        self.last_promotion = self.last_promotion.max(clock);
-        self.copies[at].is_promoted = true;
+    pub(crate) fn force(&mut self, at: usize) {
+        let is_only_event = !self.is_forced();
         self.diverge(at);
-        if must_win {
+        if is_only_event {
             self.divergence = Divergence::Promotion(at);
         }
     }
@@ -326,7 +311,6 @@ impl Ledger {
         for notes in &mut self.copies {
             notes.repeated.clear();
             notes.reconciliations = self.reconciliations;
-            notes.is_promoted = false;
         }
         for (fact, entry) in &mut self.entries {
             // Deleting a row doesn't bring back a change to it that was lost before.
@@ -365,8 +349,8 @@ impl Ledger {
             self.divergence = Divergence::Any;
         }
         // A copy that has listed a loss may be on the losing side of a later promotion.
-        let mut revives_a_loss = (self.copies[at].listed > 0 || self.has_unrelated_histories)
-            && self.copies[at].reconciliations < self.reconciliations;
+        let mut revives_a_loss =
+            self.copies[at].listed > 0 && self.copies[at].reconciliations < self.reconciliations;
         for (fact, entry) in &mut self.entries {
             entry.is_at_risk |= entry.repeated_in == Some(at);
             // The deletion of a row hides whether an unanswered change to it was dropped.
@@ -382,20 +366,5 @@ impl Ledger {
         if revives_a_loss {
             self.allow_listing();
         }
-        let copies = self.copies.iter().map(|notes| (notes.is_promoted, notes.reconciliations));
-        for promoted in reopened_promotions(copies, self.reconciliations) {
-            self.diverge(promoted);
-        }
     }
-}
-
-/// A forced promotion is open again if every copy is from before the agreement that ended it. Takes
-/// `is_promoted` and `reconciliations` of each copy, and returns the Regions with such a promotion.
-pub(crate) fn reopened_promotions(
-    copies: impl Iterator<Item = (bool, usize)> + Clone,
-    reconciliations: usize,
-) -> Vec<usize> {
-    let latest = copies.clone().map(|(_, seen)| seen).max().unwrap();
-    let is_open = |copy| copy == (true, latest) && latest < reconciliations;
-    copies.enumerate().filter(|(_, copy)| is_open(*copy)).map(|(at, _)| at).collect()
 }
