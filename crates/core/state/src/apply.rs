@@ -198,6 +198,7 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
         Op::ApplyMessage { from, sequence, committed_at, message } => {
             Ok(delivery::apply_message(draft, from, *sequence, *committed_at, message))
         }
+        Op::ApplyMessageOf(group, arrival) => Ok(delivery::apply_arrival(draft, *group, arrival)),
         Op::AcknowledgeOutbox { to, through } => {
             Ok(delivery::acknowledge_outbox(draft, to, *through))
         }

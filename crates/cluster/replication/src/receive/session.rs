@@ -18,12 +18,13 @@ use meridian_crypto::transport::possession;
 use meridian_crypto::{RegionVerifier, SealedMaterial, SealedSecret};
 use meridian_model::{NodeId, Timestamp};
 use meridian_pki::{RegionIdentity, signed_promotions};
+use meridian_state::Command;
+use meridian_state::records::command::Arrival;
 use meridian_state::records::identity_messages::{IdentityMessage, SecretReference};
 use meridian_state::records::messages::{Delivered, MaterialReference, Message};
 use meridian_state::records::plans::PlanMessage;
 use meridian_state::records::recovery::Incarnation;
 use meridian_state::records::signed_promotions::SignedPromotion;
-use meridian_state::{Command, Op};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -261,7 +262,9 @@ impl<'a> ReceiverSession<'a> {
         self.expected = sequence.checked_add(1).ok_or_else(|| refused(Reason::Sequence))?;
         let committed_at = envelope.committed_at();
         let from = self.route.from.clone();
-        let op = Op::ApplyMessage { from, sequence, committed_at, message };
+        let sender = self.theirs.as_ref().map(|theirs| theirs.facts.group);
+        let arrival = Arrival { from, sequence, committed_at, message };
+        let op = arrival.into_op(sender, self.site.local.state().format());
         let command = Command { at: self.site.clock.now(), op };
         // The pipeline polls new proposals in order of arrival, and the first poll submits the
         // command to the log. With Tokio's cooperative budget, the first poll could return early,

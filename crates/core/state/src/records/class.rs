@@ -97,6 +97,7 @@ impl Op {
             | Self::AskForIdentityReports
             | Self::AskForKeySets(_)
             | Self::ApplyMessage { .. }
+            | Self::ApplyMessageOf(..)
             | Self::AcknowledgeOutbox { .. }
             | Self::CreateGrant(_)
             | Self::EndGrant { .. }

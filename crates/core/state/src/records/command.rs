@@ -10,7 +10,7 @@ use meridian_model::{
 use meridian_policy::GrantTerms;
 use serde::{Deserialize, Serialize};
 
-use crate::records::groups::GroupChange;
+use crate::records::groups::{GroupChange, GroupId};
 use crate::records::identity_changes::IdentityChange;
 use crate::records::key_stores::KeyStoreCommand;
 use crate::records::messages::Delivered;
@@ -285,6 +285,34 @@ pub enum Op {
     AskForIdentityReports,
     /// Fetches any newer copies of these key sets, before they are promoted.
     AskForKeySets(Vec<KeyId>),
+    /// Like [`Self::ApplyMessage`], unless another group of that Region has been admitted since.
+    ApplyMessageOf(GroupId, Arrival),
+}
+
+/// A message that has arrived from another Region.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Arrival {
+    /// The Region that sent it.
+    pub from: Region,
+    /// Its sequence number within the link.
+    pub sequence: u64,
+    /// The commit time in the sending Region.
+    pub committed_at: Timestamp,
+    /// The message. Any key material or secret is sealed for this Region.
+    pub message: Delivered,
+}
+
+impl Arrival {
+    /// Returns the command for a Region in this storage format. It names the sender's group if it
+    /// can, because two restores of a Region may use the same sequence numbers.
+    #[must_use]
+    pub fn into_op(self, sender: Option<GroupId>, format: u8) -> Op {
+        if let Some(group) = sender.filter(|_| format >= OWNERSHIP_FORMAT) {
+            return Op::ApplyMessageOf(group, self);
+        }
+        let Self { from, sequence, committed_at, message } = self;
+        Op::ApplyMessage { from, sequence, committed_at, message }
+    }
 }
 
 impl From<KeyStoreCommand> for Op {
@@ -353,7 +381,19 @@ impl Op {
             Self::Plan(_) => PLAN_FORMAT,
             Self::Monitoring(_) => MONITORING_FORMAT,
             Self::AskForIdentityReports | Self::AskForKeySets(_) => OWNERSHIP_FORMAT,
+            Self::ApplyMessageOf(_, arrival) => arrival.message.format().max(OWNERSHIP_FORMAT),
         }
+    }
+
+    /// Returns the sender and the message, if this command applies one.
+    #[must_use]
+    pub const fn delivery(&self) -> Option<(&Region, &Delivered)> {
+        if let Self::ApplyMessage { from, message, .. }
+        | Self::ApplyMessageOf(_, Arrival { from, message, .. }) = self
+        {
+            return Some((from, message));
+        }
+        None
     }
 }
 

@@ -95,9 +95,7 @@ impl Transition<'_> {
     }
 
     fn message(&self) -> Option<(&Region, &SetMessage)> {
-        let Op::ApplyMessage { from, message: Delivered::Plain(Message::KeySet(message)), .. } =
-            &self.command.op
-        else {
+        let (from, Delivered::Plain(Message::KeySet(message))) = self.command.op.delivery()? else {
             return None;
         };
         Some((from, message))

@@ -1,5 +1,6 @@
 //! Links between the groups that run, with the handshake of `replication`.
 
+use meridian_state::records::command::Arrival;
 use meridian_state::records::groups::{
     GroupChange, GroupId, Introduction, PeerGroup, SignedGroup, Standing,
 };
@@ -121,7 +122,8 @@ impl World {
         let row = self.groups[from].outbox_after(self.groups[to].region(), applied).next()?.clone();
         let OutboxRow { sequence, committed_at, .. } = *row;
         let message = self.delivered(from, to, &row);
-        let op = Op::ApplyMessage { from: sender, sequence, committed_at, message };
+        let arrival = Arrival { from: sender, sequence, committed_at, message };
+        let op = arrival.into_op(Some(self.group(from)), self.groups[to].format());
         Some(Envelope { id: MessageId { sequence, from, group: self.group(from), to }, op })
     }
 

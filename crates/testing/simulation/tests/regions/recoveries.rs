@@ -512,3 +512,18 @@ fn a_region_takes_no_rank_whose_secret_its_sender_has_lost() {
     }
     assert_eq!(finish_with_rows_of(&mut world, EU), [1, 0, 0]);
 }
+
+#[test]
+fn a_late_message_of_one_restore_is_not_taken_for_that_of_another() {
+    let mut world = World::of(Kind::Careless, 2, false);
+    world.restore(0, false, 0);
+    world.admit(1, 0);
+    world.exchange(1, 0, u64::MAX).unwrap();
+    let late = world.next_envelope(0, 1).unwrap();
+    world.restore(0, false, 1);
+    world.admit(1, 0);
+    let cursor = world.groups[1].cursor(&world.region(0));
+    world.apply_envelope(1, late);
+    assert_eq!(world.groups[1].cursor(&world.region(0)), cursor);
+    world.finish().unwrap();
+}

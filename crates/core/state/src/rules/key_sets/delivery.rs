@@ -7,12 +7,26 @@
 use meridian_model::{Region, Timestamp};
 
 use crate::draft::{CommandResult, Draft};
+use crate::records::command::Arrival;
+use crate::records::groups::GroupId;
 use crate::records::key_sets::SetMessage;
 use crate::records::links::LinkCursor;
 use crate::records::messages::{Delivered, Message};
 use crate::records::rows::{Change, RowId};
 use crate::rules::key_sets::{digests, legacy, receiving, resync, signed_promotions};
 use crate::rules::{identities, plans};
+
+/// Applies a message, unless its sender was replaced while the command waited for its commit.
+pub(crate) fn apply_arrival(
+    draft: &mut Draft<'_>,
+    sender: GroupId,
+    Arrival { from, sequence, committed_at, message }: &Arrival,
+) -> CommandResult {
+    if draft.state.peer_group(from).is_some_and(|accepted| accepted.group != sender) {
+        return CommandResult::Nothing;
+    }
+    apply_message(draft, from, *sequence, *committed_at, message)
+}
 
 /// Applies message number `sequence` of `from`, if it is the next one.
 pub(crate) fn apply_message(

@@ -20,7 +20,7 @@ use crate::rules::plans::mandates;
 
 /// Switches before a message that shows that another Region has.
 pub(crate) fn switch_for(draft: &mut Draft<'_>, op: &Op) {
-    if matches!(op, Op::ApplyMessage { message: Delivered::Plain(Message::KeySet(_)), .. }) {
+    if matches!(op.delivery(), Some((_, Delivered::Plain(Message::KeySet(_))))) {
         switch(draft);
     }
 }
