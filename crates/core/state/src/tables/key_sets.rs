@@ -131,7 +131,9 @@ impl RegionState {
     /// Returns a Region outside the cluster in which a primary here still lists a replica.
     #[must_use]
     pub fn removed_replica(&self) -> Option<&Region> {
-        self.outsider_in(&self.sums().primaries)
+        let reserved = self.sums().reserved.iter().filter(|(_, sum)| **sum != 0);
+        let outsider = reserved.map(|(region, _)| region).find(|region| !self.is_region(region));
+        outsider.or_else(|| self.outsider_in(&self.sums().primaries))
     }
 
     fn outsider_in<'a>(&self, sums: &'a OrdMap<(Region, u8), u64>) -> Option<&'a Region> {

@@ -100,7 +100,7 @@ pub(crate) struct Sums {
     /// Sums of the replicas of this Region, by the Region of their primary.
     pub(crate) replicas: OrdMap<(Region, u8), u64>,
     /// Sums of the primaries of this Region, by the Region of each reserved replica.
-    reserved: OrdMap<Region, u64>,
+    pub(crate) reserved: OrdMap<Region, u64>,
     /// The number of keys that offer their role to another Region.
     pub(crate) handing_over: usize,
 }

@@ -27,6 +27,12 @@ fn miss_replica(world: &mut World, key_id: KeyId) {
     world.promote_keys(EU, &[key_id], &[]);
 }
 
+fn configure_without_ap(world: &mut World, at: usize) {
+    let regions = [world.region(US), world.region(EU)].into();
+    let change = IdentityChange::SetRegions { home: world.region(US), regions };
+    world.commit(at, Op::Identity(Box::new(change)));
+}
+
 fn rows(world: &World, at: usize) -> Rows {
     Rows::of(&world.groups[at], world.keys[0]).unwrap()
 }
@@ -92,13 +98,20 @@ fn a_promotion_keeps_the_replica_in_a_region_that_is_not_configured_yet() {
     let key_id = world.keys[0];
     world.all().for_each(|to| world.replicate(US, key_id, to));
     world.settle().unwrap();
-    let regions = [world.region(US), world.region(EU)].into();
-    let change = IdentityChange::SetRegions { home: world.region(US), regions };
-    world.commit(EU, Op::Identity(Box::new(change)));
+    configure_without_ap(&mut world, EU);
     world.promote_keys(EU, &[key_id], &[]);
     world.rotate(EU, key_id);
     world.await_answers(EU, &[US]);
     assert!(world.groups[EU].pending_version(key_id).is_some());
     assert_eq!(world.groups[EU].removed_replica(), Some(&world.region(AP)));
     world.finish().unwrap();
+}
+
+#[test]
+fn the_status_shows_a_reserved_replica_outside_the_cluster() {
+    let (mut world, key_id) = cluster(World::create_key);
+    world.replicate(US, key_id, AP);
+    assert_eq!(world.groups[US].removed_replica(), None);
+    configure_without_ap(&mut world, US);
+    assert_eq!(world.groups[US].removed_replica(), Some(&world.region(AP)));
 }
