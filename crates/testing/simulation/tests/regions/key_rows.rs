@@ -2,6 +2,7 @@
 //!
 //! - Material disappears only with its key, at the end of a countdown. Imported material also
 //!   disappears when it is deleted or expires, or is withdrawn before it has encrypted here.
+//! - A key becomes unusable only if a user asks for that, or if it lacks imported key material.
 //! - Only a user enables a key, schedules its deletion or cancels that. The exception is a primary
 //!   that waits for its replicas: after any restore, it may be disabled and list the deletion.
 //!   So may a replica when the Region of its primary says that it has no key.
@@ -29,14 +30,16 @@ pub(crate) struct Rows {
     pub(crate) on_demand: u32,
     pub(crate) rotations: Vec<(KeyMaterialId, Rotated)>,
     expiries: Vec<(KeyMaterialId, Timestamp)>,
+    lacks_import: bool,
     pub(crate) has_switched: bool,
 }
 
 impl Rows {
     pub(crate) fn of(state: &RegionState, key_id: KeyId) -> Option<Self> {
+        let key = state.key(key_id)?;
         let versions = || state.versions_of(key_id);
         Some(Self {
-            key: Arc::clone(state.key(key_id)?),
+            key: Arc::clone(key),
             period: state.rotation(key_id).and_then(|row| Some(row.automatic?.period_days)),
             pending: state.pending_version(key_id),
             materials: state.materials_of(key_id).map(|row| row.material_id).collect(),
@@ -47,6 +50,10 @@ impl Rows {
             expiries: versions()
                 .filter_map(|row| Some((row.material_id, row.import.as_ref()?.valid_to?)))
                 .collect(),
+            lacks_import: key.origin == OriginType::External
+                && state
+                    .permanent_versions(key_id)
+                    .any(|row| state.material(key_id, row.material_id).is_none()),
             has_switched: state.has_set_records(),
         })
     }
@@ -135,6 +142,10 @@ impl Transition<'_> {
         }
     }
 
+    const fn may_make_unusable(&self, after: &Rows) -> bool {
+        matches!(self.command.op, Op::DisableKey(_)) || after.lacks_import
+    }
+
     /// `used` has the versions that have encrypted in this Region.
     pub(crate) fn check_material(
         &self,
@@ -193,6 +204,8 @@ impl Transition<'_> {
         let earliest = before.due().unwrap_or_else(|| self.command.at.plus(days(WINDOW_DAYS)));
         let fault = if before.is_complete() && !before.is_usable() && after.is_usable() {
             "enables the key unasked"
+        } else if before.is_usable() && !after.is_usable() && !self.may_make_unusable(after) {
+            "makes the key unusable unasked"
         } else if before.key.deletion.is_none() && after.key.deletion.is_some() {
             "schedules a deletion unasked"
         } else if after.due().is_some_and(|due| due < earliest) {
