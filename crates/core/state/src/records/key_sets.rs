@@ -78,6 +78,11 @@ impl SetCopy {
         self.versions.contains_key(&id) || self.pending() == Some(id)
     }
 
+    /// Returns the number of completed and pending rotations.
+    pub(crate) fn rotations(&self) -> usize {
+        self.versions.len() + usize::from(self.pending().is_some())
+    }
+
     /// Compares what a primary decides. Only the primary tracks who has the pending version.
     pub(crate) fn has_same_data(&self, other: &Self) -> bool {
         let settings = |copy: &Self| {

@@ -115,3 +115,16 @@ fn the_status_shows_a_reserved_replica_outside_the_cluster() {
     configure_without_ap(&mut world, US);
     assert_eq!(world.groups[US].removed_replica(), Some(&world.region(AP)));
 }
+
+#[test]
+fn a_rotation_survives_if_one_region_has_its_record_and_another_its_key_material() {
+    let (mut world, key_id) = cluster(World::create_key);
+    world.rotate(US, key_id);
+    let version = rows(&world, US).pending;
+    world.replicate(US, key_id, AP);
+    world.exchange(US, EU, 1).unwrap();
+    world.exchange(US, AP, 1).unwrap();
+    world.restore(0, false, 0);
+    world.finish().unwrap();
+    assert_eq!(rows(&world, EU).key.current_material, version);
+}

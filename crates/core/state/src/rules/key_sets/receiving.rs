@@ -196,9 +196,10 @@ impl KeySet<'_> {
     fn is_outranked_by(&self, from: &Region, report: &SetReport) -> bool {
         let own = &self.copy;
         let theirs = &report.copy;
-        // A replica that is still waiting for key material has nothing to offer but its period.
-        let adds_period = theirs.period_set > own.period_set && theirs.missing.is_subset(&own.held);
-        if !theirs.missing.is_empty() && !adds_period {
+        // An unfinished replica counts only if it adds a change whose key material is here.
+        let adds_change =
+            theirs.period_set > own.period_set || theirs.rotations() > own.rotations();
+        if !(theirs.missing.is_empty() || (adds_change && theirs.missing.is_subset(&own.held))) {
             return false;
         }
         if !own.missing.is_empty() && (from == own.primary() || self.open.lacks_primary) {
