@@ -3,7 +3,9 @@
 //! New variants go to the end: the position is part of the encoding.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use meridian_model::time::days;
 use meridian_model::{
     AccountId, KeyId, KeyMaterialId, KeySpec, KeyUsageType, OriginType, Region, Timestamp,
 };
@@ -81,6 +83,15 @@ impl SetCopy {
     /// Returns the number of completed and pending rotations.
     pub(crate) fn rotations(&self) -> usize {
         self.versions.len() + usize::from(self.pending().is_some())
+    }
+
+    /// Orders copies whose ranks didn't count rotations. Turning rotation off leaves no trace, so a
+    /// copy with a period counts as the later one.
+    pub(crate) fn progress(&self) -> (usize, usize, Option<Duration>) {
+        let scheduled_at = self.rotation.automatic.map(|automatic| {
+            automatic.next.since(Timestamp::default().plus(days(automatic.period_days)))
+        });
+        (self.versions.len(), self.rotations(), scheduled_at)
     }
 
     /// Compares what a primary decides. Only the primary tracks who has the pending version.

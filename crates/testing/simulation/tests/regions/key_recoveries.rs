@@ -447,3 +447,29 @@ fn a_restore_gives_a_waiting_primary_the_longest_waiting_period() {
         assert_eq!(first_key(&world, US).key.state, KeyState::PendingDeletion);
     }
 }
+
+#[test]
+fn the_newer_of_two_old_backups_wins_although_their_ranks_are_equal() {
+    let mut world = World::unconfigured(Kind::Careless, 2, false);
+    world.formats.fill(OWNERSHIP_FORMAT - 1);
+    world.start();
+    world.create_key(US);
+    let key_id = world.keys[0];
+    world.replicate(US, key_id, EU);
+    world.settle().unwrap();
+    world.back_up(US);
+    world.rotate(US, key_id);
+    world.set_period(US, key_id);
+    world.settle().unwrap();
+    world.back_up(EU);
+    let newest = Rows::of(&world.groups[EU], key_id).unwrap();
+    world.finish().unwrap();
+
+    world.restore(2, false, 0);
+    world.restore(3, false, 0);
+    world.all().for_each(|at| world.admit(at, 1 - at));
+    world.finish().unwrap();
+    let kept = Rows::of(&world.groups[US], key_id).unwrap();
+    assert_eq!(kept.period, newest.period);
+    assert_eq!(kept.key.current_material, newest.key.current_material);
+}

@@ -206,9 +206,20 @@ impl KeySet<'_> {
             return true;
         }
         // Equal ranks differ only in damaged rows, and in changes from before the first record.
-        let wins_tie = from == own.primary() || self.is_from_old_backup();
         let is_tie = theirs.record.rank == own.record.rank && !own.has_same_data(theirs);
-        theirs.record.replaces(&own.record) || (is_tie && wins_tie && !report.is_from_old_backup)
+        theirs.record.replaces(&own.record) || (is_tie && self.loses_tie(from, report))
+    }
+
+    fn loses_tie(&self, from: &Region, report: &SetReport) -> bool {
+        let is_further = report.copy.progress() > self.copy.progress();
+        match (self.is_from_old_backup(), report.is_from_old_backup) {
+            (true, true) => is_further,
+            (true, false) => true,
+            (false, true) => false,
+            (false, false) => {
+                from == self.copy.primary() || (self.open.lacks_primary && is_further)
+            }
+        }
     }
 
     fn lacks_material_of(&self, theirs: &SetCopy) -> bool {
