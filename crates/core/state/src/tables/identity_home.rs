@@ -320,6 +320,11 @@ impl RegionState {
             && (self.format() < OWNERSHIP_FORMAT || self.has_received_identities())
     }
 
+    /// Returns whether this Region has any identities that users created, or has deleted a user.
+    pub(crate) fn has_had_identities(&self) -> bool {
+        self.identities().size() > 0 || !self.tables.emptied_accounts.is_empty()
+    }
+
     fn has_identities(&self) -> bool {
         self.identities().shared_rows().next().is_some()
     }

@@ -108,7 +108,7 @@ fn discarded_rows(
         ids.insert(entry.id.clone());
     }
     // Rows from before the first record are in no journal.
-    let has_foreign_rows = !new.is_related_to(own) && state.identities().size() > 0;
+    let has_foreign_rows = !new.is_related_to(own) && state.has_had_identities();
     if !has_foreign_rows && fork.is_none() && own.changes_missing_from(new) == 0 {
         return BTreeSet::new(); // the rows came with a term in which nothing was changed
     }
