@@ -4,7 +4,8 @@
 //! rows. After every command, the ledger looks for facts that the Region has dropped:
 //!
 //! - The same command must list the row, if the change was made under an ownership record. An
-//!   upgraded Region must list a reactivated access key in any case.
+//!   upgraded Region must list a reactivated access key in any case, and a Region with a record
+//!   any deleted row that returns.
 //! - An acknowledged change may be dropped only if it is *at risk*.
 //! - Nothing may be listed unless the Regions have diverged since they last agreed.
 //!
@@ -118,6 +119,15 @@ impl Notes {
     }
 }
 
+/// What the ledger needs to know about a command that no user has sent.
+#[derive(Clone, Copy)]
+pub(crate) struct Cause {
+    /// Whether the Region had a record before the command.
+    pub(crate) had_record: bool,
+    /// The running Region whose rows the command delivers. A revocation has none.
+    pub(crate) source: Option<usize>,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Answer {
     Open,
@@ -208,7 +218,7 @@ impl Ledger {
     }
 
     /// Judges any other command that has changed the rows or the list of lost changes.
-    pub(crate) fn observe(&mut self, at: usize, state: &RegionState) {
+    pub(crate) fn observe(&mut self, at: usize, state: &RegionState, cause: Cause) {
         let region = state.region();
         let known = self.copies[at].listed;
         let new = state.lost_identities().filter(|loss| loss.number > known);
@@ -217,13 +227,17 @@ impl Ledger {
         if !listed.is_empty() && self.divergence == Divergence::None {
             self.violations.push(format!("{region} lists {listed:?}, but nothing has diverged"));
         }
-        for fact in self.read_drops(at, state, &listed) {
+        for fact in self.read_drops(at, state, &listed, cause.source) {
             // A promotion may still discard the whole access key.
             let is_reactivated = fact.event == Event::Deactivated
                 && self.copies[at].visible.contains(&fact.with(Event::Created));
             let is_listed = listed.contains(&&fact.row);
             if is_reactivated && !is_listed && state.format() >= OWNERSHIP_FORMAT {
                 self.violations.push(format!("{region} reactivates {} silently", fact.row));
+            }
+            let is_back = fact.event == Event::Deleted && !fact.row.starts_with(SESSION_KEY);
+            if is_back && !is_listed && cause.had_record {
+                self.violations.push(format!("{region} brings {} back silently", fact.row));
             }
             let is_final = fact.event == Event::Deleted
                 || (is_reactivated && self.copies[at].repeated.contains(&fact));
@@ -252,8 +266,15 @@ impl Ledger {
         }
     }
 
-    fn read_drops(&mut self, at: usize, state: &RegionState, listed: &[&String]) -> Vec<Fact> {
+    fn read_drops(
+        &mut self,
+        at: usize,
+        state: &RegionState,
+        listed: &[&String],
+        source: Option<usize>,
+    ) -> Vec<Fact> {
         let mut notes = std::mem::take(&mut self.copies[at]);
+        let source = source.map(|source| &self.copies[source]);
         let before = std::mem::replace(&mut notes.visible, facts_of(state));
         let mut dropped = Vec::new();
         for fact in before.difference(&notes.visible) {
@@ -263,9 +284,13 @@ impl Ledger {
                 // So may a row whose deletion no running Region has, under the legacy rules.
                 let is_deleted = state.identity_record().is_some()
                     || self.copies.iter().any(|other| other.deleted.contains(&fact.row));
-                if is_deleted && !listed.contains(&&fact.row) {
+                // Session keys are never listed, so only their source can tell.
+                let is_merely_absent = fact.row.starts_with(SESSION_KEY)
+                    && source.is_some_and(|source| !source.deleted.contains(&fact.row));
+                if is_deleted && !is_merely_absent && !listed.contains(&&fact.row) {
                     notes.deleted.insert(fact.row.clone());
-                    if !deletion.is_under_record {
+                    let is_legacy = |copy: &Notes| copy.deleted_without_record.contains(&fact.row);
+                    if !deletion.is_under_record || source.is_some_and(is_legacy) {
                         notes.deleted_without_record.insert(fact.row.clone());
                     }
                 }

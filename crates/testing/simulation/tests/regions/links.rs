@@ -134,6 +134,14 @@ impl World {
         }
     }
 
+    /// Returns the running Region that has sent the message in `op`, unless it is a revocation.
+    pub(crate) fn source_of_rows(&self, op: &Op) -> Option<usize> {
+        let (from, message) = op.delivery()?;
+        let from = self.position(from);
+        let is_replaced = matches!(op, Op::ApplyMessageOf(group, _) if *group != self.group(from));
+        (!is_replaced && !matches!(message, Delivered::Plain(Message::Revoked(_)))).then_some(from)
+    }
+
     fn delivered(&mut self, from: usize, to: usize, row: &OutboxRow) -> Delivered {
         if row.message.is_withheld_from(self.groups[to].format()) {
             return Delivered::Plain(Message::NOTHING);

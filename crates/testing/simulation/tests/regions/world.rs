@@ -16,7 +16,7 @@ use meridian_state::{Command, IdentityChange, Op, RegionState};
 use crate::acknowledgements::Requests;
 use crate::clocks::Clocks;
 use crate::key_ledger::{self, Change, KeyLedger};
-use crate::ledger::{Ledger, Notes};
+use crate::ledger::{Cause, Ledger, Notes};
 use crate::links::MessageId;
 use crate::nodes::Nodes;
 use crate::plans::Plans;
@@ -259,6 +259,7 @@ impl World {
         let identity_loss = last_identity_loss(state);
         let key_loss = last_key_loss(state);
         let key_change = Change::of(&command.op, state);
+        let had_record = state.identity_record().is_some();
         let had_forced_home = state.forced_home().is_some();
 
         let mut concerns_keys = false;
@@ -271,11 +272,13 @@ impl World {
             self.ledger.abandon_history(at);
         }
         let is_done = outcome.is_ok();
+        let state = &self.groups[at];
         let has_listed = identity_loss != last_identity_loss(state);
         if is_done && changes_identities(&command.op) {
             self.ledger.change(at, state);
         } else if has_listed || identity_changes != state.identities().changes() {
-            self.ledger.observe(at, state);
+            let source = self.source_of_rows(&command.op);
+            self.ledger.observe(at, state, Cause { had_record, source });
         }
         self.reached.extend(has_listed.then_some("a lost identity change is listed"));
         self.reached
