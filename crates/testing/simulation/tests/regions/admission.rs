@@ -96,8 +96,7 @@ impl World {
         let after = self.statuses(entry);
         let current = self.survey(&region, &after);
         if let Some(successor) = current.confirmed_successor(&planned) {
-            self.ask_and_promote(self.position(successor), &self.all().collect::<Vec<_>>());
-            self.settle()?;
+            self.promote_home_as_told(self.position(successor))?;
         }
         self.promote_orphans()
     }

@@ -155,9 +155,17 @@ impl World {
     pub(crate) fn promote_home(&mut self, at: usize, reachable: &[usize]) -> bool {
         let is_done = self.ask_and_promote(at, reachable);
         if is_done {
-            self.ledger.force(at);
+            self.ledger.promote(at, self.time(at), true);
         }
         is_done
+    }
+
+    /// Promotes `at` because the status or an admission says so. The ledger excuses no loss for it.
+    pub(crate) fn promote_home_as_told(&mut self, at: usize) -> Result<(), String> {
+        if self.ask_and_promote(at, &self.all().collect::<Vec<_>>()) {
+            self.ledger.promote(at, self.time(at), false);
+        }
+        self.settle()
     }
 
     pub(crate) fn ask_and_promote(&mut self, at: usize, reachable: &[usize]) -> bool {
@@ -203,8 +211,7 @@ impl World {
         let newest = self.all().max_by_key(rank).unwrap();
         self.note("the status asks for a promotion".to_owned());
         self.reached.insert("the status asks for a promotion");
-        self.ask_and_promote(newest, &self.all().collect::<Vec<_>>());
-        self.settle()
+        self.promote_home_as_told(newest)
     }
 
     pub(crate) fn shows_risk(&self) -> bool {

@@ -30,7 +30,6 @@
 //! Rows can't tell a dropped hand-over from a refused one, so the ledger never demands its listing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use meridian_model::{KeyId, KeyMaterialId, KeyState, Region, Timestamp};
 use meridian_state::records::lost_changes::LostChangeKind;
@@ -39,10 +38,7 @@ use meridian_state::records::plans::PlanChange;
 use meridian_state::{Command, Op, RegionState};
 
 use crate::key_rows::{Rows, Transition};
-use crate::ledger::Answer;
-
-/// A promotion is sure to win if each earlier promotion or takeover has had this much time.
-const PROMOTION_GAP: Duration = Duration::from_secs(2);
+use crate::ledger::{Answer, PROMOTION_GAP};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Change {

@@ -16,7 +16,8 @@
 //! 2. That of old nodes, or of a backup from which no running Region descends.
 //!
 //! So is a change made between such an event and the next agreement, unless the only event was the
-//! promotion of the Region that makes it. Finally, a change is at risk if a restore has left no
+//! promotion of the Region that makes it, and that Region knew all earlier promotions or had a
+//! clock that was some seconds past them. Finally, a change is at risk if a restore has left no
 //! running Region with both the change and a record. A change made without a record is protected
 //! once the Regions have agreed on it under one, and only in Regions that have a record.
 //!
@@ -27,7 +28,9 @@
 //! row disappear. For session keys only the retirement counts, since that takes access away.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use meridian_model::Timestamp;
 use meridian_state::RegionState;
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
@@ -36,6 +39,8 @@ use meridian_state::records::recovery::Repetition;
 use crate::users::account;
 
 const SESSION_KEY: &str = "session key";
+/// A promotion is sure to win if each earlier promotion or takeover has had this much time.
+pub(crate) const PROMOTION_GAP: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Event {
@@ -93,6 +98,8 @@ pub(crate) struct Notes {
     listed: u64,
     /// The ledger's number of reconciliations when this copy last agreed with the others.
     reconciliations: usize,
+    /// The ledger's `close_race_until` at that time.
+    close_race_until: Timestamp,
 }
 
 impl Notes {
@@ -168,6 +175,8 @@ pub(crate) struct Ledger {
     divergence: Divergence,
     /// The number of agreements that have ended a forced divergence.
     reconciliations: usize,
+    /// A promotion before this time may lose to an earlier one that its Region doesn't know.
+    close_race_until: Timestamp,
     /// The number of the latest change.
     pub(crate) changes: usize,
     pub(crate) violations: Vec<String>,
@@ -312,12 +321,24 @@ impl Ledger {
         self.divergence = self.divergence.max(Divergence::Harmless);
     }
 
-    pub(crate) fn force(&mut self, at: usize) {
-        let is_only_event = !self.is_forced();
-        self.diverge(at);
-        if is_only_event {
+    pub(crate) fn promote(&mut self, at: usize, clock: Timestamp, is_forced: bool) {
+        let knows_all = self.copies[at].close_race_until == self.close_race_until;
+        let must_win = !self.is_forced() && (knows_all || clock > self.close_race_until);
+        self.close_race_until = self.close_race_until.max(clock).plus(PROMOTION_GAP);
+        if is_forced {
+            self.diverge(at);
+        }
+        if is_forced && must_win {
             self.divergence = Divergence::Promotion(at);
         }
+    }
+
+    pub(crate) fn take_over(&mut self, at: usize, is_undermined: bool) {
+        self.allow_listing();
+        if is_undermined || self.is_forced() {
+            self.diverge(at);
+        }
+        self.close_race_until = self.close_race_until.plus(PROMOTION_GAP);
     }
 
     /// Notes that the copy in `at` may replace all others, or be replaced by them.
@@ -335,6 +356,7 @@ impl Ledger {
         self.divergence = Divergence::None;
         for notes in &mut self.copies {
             notes.repeated.clear();
+            notes.close_race_until = self.close_race_until;
             notes.reconciliations = self.reconciliations;
         }
         for (fact, entry) in &mut self.entries {

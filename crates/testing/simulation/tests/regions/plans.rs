@@ -226,10 +226,7 @@ impl World {
                 .extend(self.groups[at].unsettled(&owner).map(|_| "a standby skips a role"));
         }
         if has_begun && was_home && !self.groups[at].identities().is_home(&owner) {
-            self.ledger.allow_listing();
-            if self.plans.are_undermined || self.ledger.is_forced() {
-                self.ledger.diverge(at);
-            }
+            self.ledger.take_over(at, self.plans.are_undermined);
         }
         has_begun
     }
