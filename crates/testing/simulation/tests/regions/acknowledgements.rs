@@ -151,7 +151,7 @@ impl World {
                 Effect::Identities(change) => self.ledger.acknowledge(change),
                 Effect::KeySet(key_id, change) => {
                     self.note(format!("{}: acknowledges {change:?}", self.region(at)));
-                    self.key_ledger.acknowledge(key_id, change);
+                    self.key_ledger.acknowledge(at, key_id, change);
                 }
             }
         }

@@ -85,7 +85,8 @@ impl Change {
 #[derive(Clone)]
 struct Entry {
     overwrote: Option<Change>,
-    answer: Answer,
+    /// The answer in each Region that has made this change.
+    answers: BTreeMap<usize, Answer>,
     needs_listing: bool,
     is_at_risk: bool,
     /// The Region that rotated to an import to which another history had rotated before. Until the
@@ -170,9 +171,12 @@ impl Set {
             }),
             Change::Rotation(_) => Change::last_rotation(rows),
         });
+        let earlier = self.entries.get(&change).filter(|earlier| !earlier.is_at_risk);
+        let mut answers = earlier.map(|earlier| earlier.answers.clone()).unwrap_or_default();
+        answers.insert(at, Answer::Open);
         let entry = Entry {
             overwrote,
-            answer: Answer::Open,
+            answers,
             needs_listing: !self.is_legacy(),
             is_at_risk: self.is_forced() && self.divergence != Divergence::Promotion(at),
             repeated_in: self.entries.contains_key(&change).then_some(at),
@@ -218,10 +222,13 @@ impl Set {
         }
         for change in dropped {
             let Some(entry) = self.entries.get_mut(change) else { continue };
-            match entry.answer {
-                _ if entry.is_at_risk || entry.repeated_in.is_some_and(|author| author != at) => {}
-                Answer::Acknowledged => return Err(format!("drops the acknowledged {change:?}")),
-                Answer::Open | Answer::Dropped => entry.answer = Answer::Dropped,
+            for (author, answer) in &mut entry.answers {
+                if entry.is_at_risk || (entry.repeated_in.is_some() && *author != at) {
+                    continue;
+                }
+                if std::mem::replace(answer, Answer::Dropped) == Answer::Acknowledged {
+                    return Err(format!("drops the acknowledged {change:?}"));
+                }
             }
             let is_rotation = matches!(change, Change::Rotation(_));
             let is_visible = is_rotation || Change::Period(step.before.period) == *change;
@@ -435,9 +442,9 @@ impl KeyLedger {
         }
     }
 
-    pub(crate) fn acknowledge(&mut self, key_id: KeyId, change: Change) {
+    pub(crate) fn acknowledge(&mut self, at: usize, key_id: KeyId, change: Change) {
         let entry = self.set(key_id).entries.get_mut(&change).unwrap();
-        if std::mem::replace(&mut entry.answer, Answer::Acknowledged) == Answer::Dropped {
+        if entry.answers.insert(at, Answer::Acknowledged) == Some(Answer::Dropped) {
             self.violations.push(format!("{change:?} is acknowledged after it was dropped"));
         }
     }
