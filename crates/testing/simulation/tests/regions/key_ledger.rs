@@ -22,6 +22,8 @@
 //! been restored since. Finally, a change is at risk once restores and deletions have left it in no
 //! complete copy in a Region that has switched to records.
 //!
+//! If restores take every copy back to before an agreement, the risks of that time return.
+//!
 //! Under the rules of 0.3.0, only material that has encrypted is protected. They apply in a Region
 //! that hasn't switched. They also apply to a whole set, until its next agreement, if it is created
 //! before all Regions have switched, is changed or promoted in a Region that hasn't, or is left
@@ -120,6 +122,8 @@ pub(crate) struct Notes {
     backups: BTreeSet<usize>,
     /// The set's number of reconciliations when this copy last agreed with the others.
     reconciliations: usize,
+    /// The changes that were at risk, if this copy was saved during a forced divergence.
+    risks: Option<BTreeSet<Change>>,
 }
 
 impl Notes {
@@ -337,6 +341,7 @@ impl Set {
             self.copies.iter().flat_map(|notes| &notes.backups).copied().collect();
         for notes in &mut self.copies {
             notes.reconciliations = self.reconciliations;
+            notes.risks = None;
             if notes.rows.is_some() {
                 notes.backups.clone_from(&backups);
             }
@@ -365,6 +370,26 @@ impl Set {
         self.give_up_unheld();
         if is_abandoned {
             self.diverge(at);
+        }
+        self.undo_forgotten_agreement();
+    }
+
+    fn notes(&self, at: usize) -> Notes {
+        let at_risk = self.entries.iter().filter(|(_, entry)| entry.is_at_risk);
+        let is_contested = self.is_forced() && !self.is_legacy();
+        let risks = is_contested.then(|| at_risk.map(|(change, _)| *change).collect());
+        Notes { risks: risks.or_else(|| self.copies[at].risks.clone()), ..self.copies[at].clone() }
+    }
+
+    fn undo_forgotten_agreement(&mut self) {
+        let copies = self.copies.iter().filter(|notes| notes.rows.is_some());
+        let latest = copies.clone().map(|notes| notes.reconciliations).max();
+        let newest = copies.filter(|notes| Some(notes.reconciliations) == latest);
+        for risks in newest.flat_map(|notes| &notes.risks) {
+            self.divergence = self.divergence.max(Divergence::Contested);
+            for (change, entry) in &mut self.entries {
+                entry.is_at_risk |= risks.contains(change);
+            }
         }
     }
 }
@@ -470,7 +495,7 @@ impl KeyLedger {
     }
 
     pub(crate) fn notes(&self, at: usize) -> BTreeMap<KeyId, Notes> {
-        self.sets.iter().map(|(key_id, set)| (*key_id, set.copies[at].clone())).collect()
+        self.sets.iter().map(|(key_id, set)| (*key_id, set.notes(at))).collect()
     }
 
     /// Notes that `at` continues from other data.

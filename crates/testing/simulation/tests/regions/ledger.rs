@@ -21,6 +21,8 @@
 //! running Region with both the change and a record. A change made without a record is protected
 //! once the Regions have agreed on it under one, and only in Regions that have a record.
 //!
+//! If restores take every copy back to before an agreement, the risks of that time return.
+//!
 //! Some changes are *final*, and no Region may drop them even if they are at risk: a deletion under
 //! a record, and a deactivation under a record that a restore has repeated in that Region.
 //!
@@ -100,6 +102,8 @@ pub(crate) struct Notes {
     reconciliations: usize,
     /// The ledger's `close_race_until` at that time.
     close_race_until: Timestamp,
+    /// The changes that were at risk, if this copy was saved during a forced divergence.
+    risks: Option<BTreeSet<Fact>>,
 }
 
 impl Notes {
@@ -356,6 +360,7 @@ impl Ledger {
         self.divergence = Divergence::None;
         for notes in &mut self.copies {
             notes.repeated.clear();
+            notes.risks = None;
             notes.close_race_until = self.close_race_until;
             notes.reconciliations = self.reconciliations;
         }
@@ -386,7 +391,20 @@ impl Ledger {
     }
 
     pub(crate) fn notes(&self, at: usize) -> Notes {
-        self.copies[at].clone()
+        let at_risk = self.entries.iter().filter(|(_, entry)| entry.is_at_risk);
+        let risks = self.is_forced().then(|| at_risk.map(|(fact, _)| fact.clone()).collect());
+        Notes { risks: risks.or_else(|| self.copies[at].risks.clone()), ..self.copies[at].clone() }
+    }
+
+    fn undo_forgotten_agreement(&mut self) {
+        let latest = self.copies.iter().map(|notes| notes.reconciliations).max().unwrap();
+        let newest = self.copies.iter().filter(|notes| notes.reconciliations == latest);
+        for risks in newest.flat_map(|notes| &notes.risks) {
+            self.divergence = Divergence::Any;
+            for (fact, entry) in &mut self.entries {
+                entry.is_at_risk |= risks.contains(fact);
+            }
+        }
     }
 
     /// Notes that `at` continues from other data.
@@ -413,5 +431,6 @@ impl Ledger {
         if revives_a_loss {
             self.allow_listing();
         }
+        self.undo_forgotten_agreement();
     }
 }
