@@ -34,6 +34,9 @@ pub enum Obstacle {
          links to the other Regions with `meridian status`."
     )]
     ConfiguredHome(Region),
+    /// This Region is empty, and that one hasn't confirmed that it is too.
+    #[error("This Region has no identities, and {0} may have some. Try again once it answers.")]
+    MayErase(Region),
 }
 
 /// A request to the other Regions for their copies.
@@ -117,7 +120,11 @@ impl<'a> Inquiry<'a> {
         if is_configured_home && !state.all_read_records() && !unknown.is_empty() {
             return Err(Obstacle::ConfiguredHome(state.region().clone()));
         }
-        Ok(unknown)
+        let relies_on_reports = !state.has_received_identities() && state.has_moved_empty_home();
+        match unknown.first() {
+            Some(region) if relies_on_reports => Err(Obstacle::MayErase(region.clone())),
+            Some(_) | None => Ok(unknown),
+        }
     }
 
     /// One Region that agrees about the time is enough.

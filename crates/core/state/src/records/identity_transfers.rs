@@ -55,7 +55,7 @@ pub struct Report {
     pub groups: Groups,
     /// The last of the receiver's messages that the sender had applied.
     pub applied: u64,
-    /// The number of users, roles and access keys in its copy, before any change that follows.
+    /// The number of rows that users have created in its copy, before any change that follows.
     pub size: u64,
 }
 

@@ -480,9 +480,13 @@ impl IdentityTable {
         self.counts.get(&(account, kind)).copied().unwrap_or_default()
     }
 
-    /// Returns the number of users, roles and access keys.
+    /// Returns the number of rows that users have created.
     pub(crate) fn size(&self) -> u64 {
-        (self.tables.users.len() + self.tables.roles.len() + self.tables.access_keys.len()) as u64
+        let tables = &self.tables;
+        let entities = tables.users.len() + tables.groups.len() + tables.roles.len();
+        let others =
+            tables.profiles.len() + tables.account_aliases.len() + tables.oidc_providers.len();
+        (entities + tables.policies.len() + tables.access_keys.len() + others) as u64
     }
 
     /// Returns the row with this ID.

@@ -300,6 +300,14 @@ impl RegionState {
             || (self.has_identities() && !is_false_home && !self.has_larger_rival())
     }
 
+    /// Returns whether the legacy rules have moved the home, so that no configuration can choose
+    /// one, and no Region has reported any identities.
+    pub(crate) fn has_moved_empty_home(&self) -> bool {
+        let is_empty = |report: &Report| report.size == 0 && report.view.record().is_none();
+        self.forced_home().is_some()
+            && self.other_regions().all(|region| self.identity_report(region).is_some_and(is_empty))
+    }
+
     /// Copies from two first homes have no common history, so only their size shows which one the
     /// cluster has been using.
     fn has_larger_rival(&self) -> bool {

@@ -202,7 +202,10 @@ impl World {
         {
             // There is nothing to promote, so the operator corrects the configuration.
             self.all().for_each(|at| self.configure_home(at, 0));
-            return self.settle();
+            self.settle()?;
+            if !self.shows_risk() {
+                return Ok(());
+            }
         }
         let rank = |at: &usize| {
             let state = &self.groups[*at];

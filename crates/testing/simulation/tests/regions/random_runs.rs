@@ -125,6 +125,7 @@ fn the_switch_to_records_repairs_rare_states() {
         (1_311_888, "a restored home has missed its own announcement"),
         (7_402_860, "a home without data writes a first record of its own"),
         (7_694_684, "only a third Region has the record that names the home"),
+        (7_723_303, "two empty Regions each take the other for the home"),
     ] {
         assert_eq!(run(seed, |_| true).1, Ok(()), "{state}");
     }

@@ -527,3 +527,19 @@ fn a_late_message_of_one_restore_is_not_taken_for_that_of_another() {
     assert_eq!(world.groups[1].cursor(&world.region(0)), cursor);
     world.finish().unwrap();
 }
+
+#[test]
+fn an_empty_region_is_promoted_only_if_all_others_say_that_they_are_empty() {
+    let mut world = World::unconfigured(Kind::Careless, 3, false);
+    world.formats.fill(OWNERSHIP_FORMAT - 1);
+    world.all().for_each(|at| world.configure(at));
+    assert!(world.promote_home(EU, &[]));
+    world.settle().unwrap();
+    world.all().for_each(|at| world.upgrade(at));
+    // The home doesn't hear from us-east-1, so there is no record yet.
+    world.await_answers(AP, &[US, EU]);
+
+    assert!(world.clone().promote_home(AP, &[US, EU]));
+    assert!(world.create_user(EU));
+    assert!(!world.promote_home(AP, &[US]));
+}

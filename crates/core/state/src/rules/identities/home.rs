@@ -46,7 +46,7 @@ pub(crate) fn promote(draft: &mut Draft<'_>, to: &Region) -> Outcome {
 /// # Errors
 /// If the Region has never received them.
 pub fn require_identities(state: &RegionState) -> Result<(), ServiceError> {
-    if state.has_received_identities() {
+    if state.has_received_identities() || state.has_moved_empty_home() {
         return Ok(());
     }
     Err(invalid(format!(
