@@ -126,6 +126,7 @@ fn the_switch_to_records_repairs_rare_states() {
         (7_402_860, "a home without data writes a first record of its own"),
         (7_694_684, "only a third Region has the record that names the home"),
         (7_723_303, "two empty Regions each take the other for the home"),
+        (7_771_224, "an unrelated history brings back the only user"),
     ] {
         assert_eq!(run(seed, |_| true).1, Ok(()), "{state}");
     }
