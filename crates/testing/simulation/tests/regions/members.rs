@@ -1,8 +1,11 @@
 //! Single sequences in which the members of a key set must find each other without an operator.
 
+use meridian_model::time::days;
 use meridian_model::{KeyId, KeyState};
+use meridian_state::records::command::{ImportKind, ImportMaterial};
 use meridian_state::{IdentityChange, Op};
 
+use crate::imports::import_of;
 use crate::key_rows::Rows;
 use crate::world::{Kind, World};
 
@@ -127,4 +130,23 @@ fn a_rotation_survives_if_one_region_has_its_record_and_another_its_key_material
     world.restore(0, false, 0);
     world.finish().unwrap();
     assert_eq!(rows(&world, EU).key.current_material, version);
+}
+
+#[test]
+fn an_overruled_hand_over_leaves_the_key_enabled_if_only_an_undone_import_has_expired() {
+    let (mut world, key_id) = cluster(World::create_imported_key);
+    let import = import_of(key_id, world.new_material());
+    let valid_to = Some(world.now.plus(days(2)));
+    let import = ImportMaterial { kind: Some(ImportKind::New), valid_to, ..import };
+    assert!(world.commit(US, Op::ImportMaterial(import)));
+    world.settle().unwrap();
+    world.import_missing(EU, key_id);
+    world.settle().unwrap();
+    world.rotate(US, key_id);
+    world.hand_over(US, key_id, EU);
+    world.promote_keys(EU, &[key_id], &[]);
+    world.let_days_pass(3);
+    assert_eq!(rows(&world, US).key.state, KeyState::Updating);
+    world.settle().unwrap();
+    assert_eq!(rows(&world, US).key.state, KeyState::Enabled);
 }

@@ -18,7 +18,6 @@ use crate::records::messages::{MaterialReference, Message};
 use crate::records::ownership::Rank;
 use crate::records::rows::Row;
 use crate::records::signed_promotions::Role;
-use crate::rules::import::state_after_updating;
 use crate::rules::key_sets::sending::{REPLIES_MAX, send_absent};
 use crate::rules::key_sets::set::KeySet;
 use crate::rules::key_sets::{survey, trust};
@@ -236,7 +235,7 @@ impl KeySet<'_> {
         self.copy.held = old.held;
         self.copy.missing.clear();
         if self.key.state == KeyState::Updating && old.record.rank != new.record.rank {
-            self.key.state = state_after_updating(self.state, &self.key);
+            self.key.state = KeyState::Enabled; // unless it lacks an import of the new copy
         }
         if self.shares_material() {
             old.versions.append(&mut self.copy.versions);
