@@ -80,9 +80,9 @@ impl SetCopy {
         self.versions.contains_key(&id) || self.pending() == Some(id)
     }
 
-    /// Returns the number of completed and pending rotations.
-    pub(crate) fn rotations(&self) -> usize {
-        self.versions.len() + usize::from(self.pending().is_some())
+    /// Returns the versions of the completed and pending rotations.
+    pub(crate) fn rotations(&self) -> impl Iterator<Item = KeyMaterialId> {
+        self.versions.keys().copied().chain(self.pending())
     }
 
     /// Orders copies whose ranks didn't count rotations. Turning rotation off leaves no trace, so a
@@ -91,7 +91,7 @@ impl SetCopy {
         let scheduled_at = self.rotation.automatic.map(|automatic| {
             automatic.next.since(Timestamp::default().plus(days(automatic.period_days)))
         });
-        (self.versions.len(), self.rotations(), scheduled_at)
+        (self.versions.len(), self.rotations().count(), scheduled_at)
     }
 
     /// Compares what a primary decides. Only the primary tracks who has the pending version.

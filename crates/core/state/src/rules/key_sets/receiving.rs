@@ -197,7 +197,7 @@ impl KeySet<'_> {
         let theirs = &report.copy;
         // An unfinished replica counts only if it adds a change whose key material is here.
         let adds_change =
-            theirs.period_set > own.period_set || theirs.rotations() > own.rotations();
+            theirs.period_set > own.period_set || theirs.rotations().any(|id| !own.rotates_to(id));
         if !(theirs.missing.is_empty() || (adds_change && theirs.missing.is_subset(&own.held))) {
             return false;
         }
