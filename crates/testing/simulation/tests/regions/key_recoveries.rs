@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use meridian_model::{KeyMaterialId, KeyState};
-use meridian_state::Op;
+use meridian_model::{KeyId, KeyMaterialId, KeyState};
 use meridian_state::records::lost_changes::LostChangeKind;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::plans::Phase;
+use meridian_state::{Op, RegionState};
 
 use crate::clocks::{Fault, NODES};
 use crate::key_rows::Rows;
@@ -448,28 +448,47 @@ fn a_restore_gives_a_waiting_primary_the_longest_waiting_period() {
     }
 }
 
-#[test]
-fn the_newer_of_two_old_backups_wins_although_their_ranks_are_equal() {
+/// Under the legacy rules, backs up `older`, makes a change, and backs up the other Region. Then
+/// restores both after the upgrade.
+fn restore_two_old_backups(older: usize, change: fn(&mut World, KeyId)) -> (World, KeyId) {
     let mut world = World::unconfigured(Kind::Careless, 2, false);
     world.formats.fill(OWNERSHIP_FORMAT - 1);
     world.start();
     world.create_key(US);
     let key_id = world.keys[0];
     world.replicate(US, key_id, EU);
-    world.settle().unwrap();
-    world.back_up(US);
-    world.rotate(US, key_id);
     world.set_period(US, key_id);
     world.settle().unwrap();
-    world.back_up(EU);
-    let newest = Rows::of(&world.groups[EU], key_id).unwrap();
+    world.back_up(older);
+    change(&mut world, key_id);
+    world.settle().unwrap();
+    world.back_up(1 - older);
     world.finish().unwrap();
 
     world.restore(2, false, 0);
     world.restore(3, false, 0);
     world.all().for_each(|at| world.admit(at, 1 - at));
     world.finish().unwrap();
-    let kept = Rows::of(&world.groups[US], key_id).unwrap();
-    assert_eq!(kept.period, newest.period);
-    assert_eq!(kept.key.current_material, newest.key.current_material);
+    (world, key_id)
+}
+
+#[test]
+fn the_newer_of_two_old_backups_wins_although_their_ranks_are_equal() {
+    for older in [US, EU] {
+        let (world, key_id) = restore_two_old_backups(older, |world, id| world.rotate(US, id));
+        let kept = Rows::of(&world.groups[US], key_id).unwrap();
+        assert_eq!(kept.key.current_material, Some(kept.rotations[0].0));
+    }
+}
+
+#[test]
+fn an_old_backup_never_turns_rotation_back_on_silently() {
+    for older in [US, EU] {
+        let (world, key_id) = restore_two_old_backups(older, |world, key_id| {
+            assert!(world.commit(US, Op::DisableKeyRotation(key_id)));
+        });
+        let is_on = Rows::of(&world.groups[US], key_id).unwrap().period.is_some();
+        let mut lost = world.groups.iter().flat_map(RegionState::lost_changes);
+        assert_eq!(lost.any(|loss| loss.what == LostChangeKind::AutomaticRotation(None)), is_on);
+    }
 }

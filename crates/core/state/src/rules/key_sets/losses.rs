@@ -40,6 +40,17 @@ impl KeySet<'_> {
         }
     }
 
+    /// A copy that wins a tie only by having a period may be from before rotation was turned off.
+    pub(super) fn list_possible_disabling(&self, draft: &mut Draft<'_>, new: &SetCopy) {
+        let stored = self.state.rotation(self.key.key_id);
+        if stored.is_some_and(|rotation| rotation.automatic.is_none())
+            && new.period_days().is_some()
+            && new.rotations().eq(self.copy.rotations())
+        {
+            record_lost_change(draft, &self.key, LostChangeKind::AutomaticRotation(None));
+        }
+    }
+
     fn loses_rotation(&self, id: KeyMaterialId, new: &SetCopy) -> bool {
         let own = &self.copy;
         // Generated key material that is pending becomes current without another request.

@@ -176,6 +176,9 @@ impl KeySet<'_> {
         let rank = self.copy.record.rank.clone();
         let was_primary = self.is_primary();
         let strays = self.open.strays.clone();
+        if self.ties_by_progress(from, report) {
+            self.list_possible_disabling(draft, theirs);
+        }
         self.replace(draft, theirs);
         if rank == self.copy.record.rank {
             return false;
@@ -210,15 +213,18 @@ impl KeySet<'_> {
     }
 
     fn loses_tie(&self, from: &Region, report: &SetReport) -> bool {
-        let is_further = report.copy.progress() > self.copy.progress();
-        match (self.is_from_old_backup(), report.is_from_old_backup) {
-            (true, true) => is_further,
-            (true, false) => true,
-            (false, true) => false,
-            (false, false) => {
-                from == self.copy.primary() || (self.open.lacks_primary && is_further)
-            }
+        if self.ties_by_progress(from, report) {
+            return report.copy.progress() > self.copy.progress();
         }
+        !report.is_from_old_backup && (from == self.copy.primary() || self.is_from_old_backup())
+    }
+
+    /// Returns whether nothing but their content shows which of two tied copies is the later one.
+    fn ties_by_progress(&self, from: &Region, report: &SetReport) -> bool {
+        let are_orphans = self.open.lacks_primary && from != self.copy.primary();
+        report.copy.record.rank == self.copy.record.rank
+            && self.is_from_old_backup() == report.is_from_old_backup
+            && (report.is_from_old_backup || are_orphans)
     }
 
     fn lacks_material_of(&self, theirs: &SetCopy) -> bool {
