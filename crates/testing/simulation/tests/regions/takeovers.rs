@@ -276,6 +276,8 @@ fn a_home_stops_when_a_third_region_reports_the_takeover_of_its_restored_standby
     world.admit_everywhere();
     world.settle().unwrap();
     assert!(!world.create_user(OWNER));
+    world.enable(OWNER, THIRD, false);
+    assert!(!world.create_user(OWNER));
     world.admit_and_settle(OWNER).unwrap();
     assert_eq!(world.writers(), [THIRD]);
 }

@@ -73,7 +73,17 @@ fn doubted_standby(state: &RegionState) -> Option<&Region> {
     let doubts_home = state.identities().is_home(state.region())
         && matches!(state.home_blocker(), Some(HomeBlocker::PossiblyReplaced(_)));
     let doubts_keys = matches!(state.set_doubt(), Some(Doubt::Standby(_)));
-    (state.is_region(standby) && (doubts_home || doubts_keys)).then_some(standby)
+    let is_doubted = doubts_home || doubts_keys || has_heard_of_takeover(state, standby);
+    (state.is_region(standby) && is_doubted).then_some(standby)
+}
+
+/// Returns whether this Region has heard of a newer copy that its former standby owns.
+fn has_heard_of_takeover(state: &RegionState, standby: &Region) -> bool {
+    let identities = state.other_regions().filter_map(|region| state.newer_identities_in(region));
+    let notes = state.disputes().filter_map(|dispute| state.set_notes(dispute.key_id));
+    let sets = notes.flat_map(|notes| notes.open.newer.values()).map(|newer| &newer.rank);
+    let mut ranks = identities.map(|record| &record.rank).chain(sets);
+    state.is_standby_in_doubt(standby) && ranks.any(|rank| rank.term.owner.region == *standby)
 }
 
 fn enable(draft: &mut Draft<'_>, plan: &Plan) -> Result<(), ServiceError> {
