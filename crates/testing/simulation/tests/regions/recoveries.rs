@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use meridian_model::AccessKeyId;
+use meridian_model::{AccessKeyId, EntityKind};
 use meridian_state::records::identities::AccessKeyStatus;
+use meridian_state::records::identity_changes::{Entity, NewGroup};
 use meridian_state::records::identity_transfers::{HomeView, Purpose, Report, Transfer};
 use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::records::ownership::{Groups, OWNERSHIP_FORMAT, Owner};
@@ -542,4 +543,28 @@ fn an_empty_region_is_promoted_only_if_all_others_say_that_they_are_empty() {
     assert!(world.clone().promote_home(AP, &[US, EU]));
     assert!(world.create_user(EU));
     assert!(!world.promote_home(AP, &[US]));
+}
+
+#[test]
+fn a_replaced_home_lists_a_deleted_group_that_returns() {
+    for last_format in [OWNERSHIP_FORMAT - 1, OWNERSHIP_FORMAT] {
+        let mut world = World::unconfigured(Kind::Careless, 3, false);
+        world.formats[AP] = last_format;
+        world.start();
+        let group = NewGroup {
+            account: account(),
+            name: "admins".parse().unwrap(),
+            path: "/".parse().unwrap(),
+            id: "AGPA00000000000000001".parse().unwrap(),
+        };
+        let entity =
+            Entity { account: account(), kind: EntityKind::Group, name: group.name.clone() };
+        assert!(world.commit(US, Op::Identity(Box::new(IdentityChange::CreateGroup(group)))));
+        world.settle().unwrap();
+        assert!(world.commit(US, Op::Identity(Box::new(IdentityChange::DeleteEntity(entity)))));
+        world.upgrade(AP);
+        assert!(world.promote_home(EU, &[AP]));
+        world.await_answers(EU, &[US]);
+        assert_eq!(finish_with_rows_of(&mut world, EU)[US], 1);
+    }
 }

@@ -92,7 +92,7 @@ fn discarded_rows(
             lost::undoes_access_key(state.identities().row(id).as_ref(), row.as_ref())
         });
         let undone = undone.map(|(id, _)| id.clone());
-        return undone.chain(discarded_without_record(state, new)).collect();
+        return undone.chain(discarded_without_record(state, new, differing)).collect();
     };
     let ranks = || state.identity_journal().map(|entry| &entry.rank);
     let fork = ranks().find(|rank| recent.iter().any(|theirs| theirs.contradicts(rank)));
@@ -122,7 +122,11 @@ fn discarded_rows(
 /// A Region without a record has no journal. It can have changes of its own only if it acted as the
 /// home, and the record didn't start from its copy. A backup from before the home moved on is just
 /// old: listing its rows would ask operators to undo later changes.
-fn discarded_without_record(state: &RegionState, new: &Record) -> BTreeSet<IdentityRowId> {
+fn discarded_without_record(
+    state: &RegionState,
+    new: &Record,
+    differing: &NewRows,
+) -> BTreeSet<IdentityRowId> {
     let first = new.history.first().unwrap_or(&new.rank);
     // A restored home refuses changes until it is admitted, and once it has heard of a record.
     let is_unchanged_since_restore = state.other_regions().any(|region| {
@@ -135,7 +139,11 @@ fn discarded_without_record(state: &RegionState, new: &Record) -> BTreeSet<Ident
     if !state.identities().is_home(state.region()) || is_founder || is_old_backup {
         return BTreeSet::new();
     }
-    state.identities().shared_rows().map(|row| row.id()).collect()
+    let own: BTreeSet<IdentityRowId> =
+        state.identities().shared_rows().map(|row| row.id()).collect();
+    // Only a home that has had the cluster's rows can have deleted any of them.
+    let has_common_row = own.iter().any(|id| differing.get(id).is_none_or(Option::is_some));
+    if has_common_row { differing.keys().cloned().collect() } else { own }
 }
 
 /// Compares rows without their secrets, which are sealed anew on every delivery.
