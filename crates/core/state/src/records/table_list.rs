@@ -286,6 +286,10 @@ macro_rules! region_tables {
             80 VouchedPlan(Arc<Plan>), version |_| 15,
                 id (owner: Region) = |row| row.terms.owner.clone(),
                 in vouched_plans: OrdMap<Region, Arc<Plan>>;
+            /// A Region that an operator has removed, or has left out of a restore.
+            81 FormerRegion(Region), version |_| 15,
+                id (region: Region) = Region::clone,
+                in former_regions: OrdSet<Region>;
         }
     };
 }

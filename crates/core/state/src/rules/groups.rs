@@ -13,6 +13,7 @@ use crate::records::groups::{
 };
 use crate::records::links::LinkCursor;
 use crate::records::messages::Message;
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::recovery::Incarnation;
 use crate::records::rows::{Change, Row, RowId};
 use crate::rules::identities::legacy::home;
@@ -93,6 +94,14 @@ pub(crate) fn forget(draft: &mut Draft<'_>, region: &Region) {
     if draft.state.has_safeguards() {
         let rows = [RowId::PeerGroup(region.clone()), RowId::RevocationReader(region.clone())];
         draft.changes.extend(rows.map(Change::Delete));
+    }
+}
+
+/// Forgets the group of a Region that leaves the cluster, and notes that it has left.
+pub(crate) fn remove(draft: &mut Draft<'_>, region: &Region) {
+    forget(draft, region);
+    if draft.state.format() >= OWNERSHIP_FORMAT {
+        draft.put(Row::FormerRegion(region.clone()));
     }
 }
 

@@ -55,7 +55,7 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
             draft.put_cursor(region, LinkCursor { last_sent, ..state.cursor(region) });
         } else {
             draft.changes.push(Change::Delete(RowId::Cursor(region.clone())));
-            groups::forget(draft, region);
+            groups::remove(draft, region);
         }
     }
     postpone_deletions(draft, &plan.peers);

@@ -72,7 +72,7 @@ fn forget(draft: &mut Draft<'_>, region: &Region, known: Option<&Arc<ClusterRegi
     rows.push(RowId::LinkHealth(region.clone()));
     rows.extend(state.resync(region).map(|_| RowId::Resync(region.clone())));
     draft.changes.extend(rows.into_iter().map(Change::Delete));
-    groups::forget(draft, region);
+    groups::remove(draft, region);
     if state.peer_members(region).is_some() {
         draft.changes.push(Change::Delete(RowId::PeerMembers(region.clone())));
     }

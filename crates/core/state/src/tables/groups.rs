@@ -146,6 +146,12 @@ impl RegionState {
         all.filter(|region| *region != self.region())
     }
 
+    /// Returns whether `region` has left the cluster. Any other Region that isn't configured here
+    /// may be a new one.
+    pub(crate) fn has_removed(&self, region: &Region) -> bool {
+        !self.is_region(region) && self.tables.former_regions.contains(region)
+    }
+
     /// Returns the nodes that `peer` has reported.
     #[must_use]
     pub fn peer_members(&self, peer: &Region) -> Option<&BTreeMap<u64, PeerMember>> {

@@ -150,3 +150,20 @@ fn an_overruled_hand_over_leaves_the_key_enabled_if_only_an_undone_import_has_ex
     world.settle().unwrap();
     assert_eq!(rows(&world, US).key.state, KeyState::Enabled);
 }
+
+#[test]
+fn a_promotion_drops_the_former_primary_only_if_its_region_was_removed() {
+    for is_removed in [false, true] {
+        let (mut world, key_id) = cluster(World::create_key);
+        world.replicate(US, key_id, AP);
+        world.settle().unwrap();
+        world.hand_over(US, key_id, AP);
+        world.settle().unwrap();
+        configure_without_ap(&mut world, EU);
+        if is_removed {
+            assert!(world.commit(EU, Op::RemoveRegion { region: world.region(AP) }));
+        }
+        assert!(world.promote_key(EU, key_id));
+        assert_eq!(world.groups[EU].removed_replica().is_none(), is_removed);
+    }
+}

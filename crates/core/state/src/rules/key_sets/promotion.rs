@@ -49,8 +49,7 @@ pub(crate) fn promote_key(
     let mut set = KeySet::load(state, key_id).ok_or(PromoteRefusal::NotFound)?;
     let former = set.copy.primary().clone();
     set.begin_term(set.copy.record.promoted(generation, state.set_owner(here)));
-    // Any other Region that isn't configured here may be new rather than removed.
-    if !state.is_region(&former) {
+    if state.has_removed(&former) {
         set.copy.replicas.remove(&former);
     }
     set.open.newer.retain(|_, newer| newer.rank > set.copy.record.rank);

@@ -182,8 +182,8 @@ impl Findings {
         if let Some(region) = &self.removed_replica {
             return Some(format!(
                 "some keys have a replica in {region}, which is not in the cluster, so their \
-                 rotations and deletions wait; add it to [[peer_regions]], or run `meridian region \
-                 remove {region}` if it is gone"
+                 rotations and deletions wait; run `meridian region remove {region}` if it is \
+                 gone or stolen, and otherwise add it to [[peer_regions]]"
             ));
         }
         let (keys, region) = self.keys_with(DisputeKind::UnknownReplica)?;
