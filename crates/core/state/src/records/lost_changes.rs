@@ -70,7 +70,7 @@ impl fmt::Display for LostChangeKind {
             Self::AutomaticRotation(None) => f.write_str("automatic rotation off"),
             Self::HandOver(region) => write!(f, "the change of the primary to {region}"),
             Self::Deletion(days) => {
-                write!(f, "the deletion {days} days after the deletion of the replicas")
+                write!(f, "the scheduled deletion, with a waiting period of {days} days")
             }
             Self::Replica(region) => write!(f, "the requested replica in {region}"),
         }
