@@ -139,8 +139,12 @@ impl Arguments {
         }
         let region = &self.region;
         let cluster = ClusterSurvey::survey(client, Some(region)).await?;
+        let is_empty = |status: &RegionStatus| status.identities.is_missing;
+        // If all Regions are empty, the promoted one decides whether that needs a promotion.
+        let are_all_empty =
+            cluster.unavailable.is_empty() && cluster.statuses.values().all(is_empty);
         ensure!(
-            !cluster.statuses.get(region).is_some_and(|status| status.identities.is_missing),
+            are_all_empty || !cluster.statuses.get(region).is_some_and(is_empty),
             "{region} has not received the identities yet; promote a Region that has them"
         );
         let is_restored = |status: &RegionStatus| !status.recovery.awaited.is_empty();
