@@ -22,7 +22,7 @@
 //! been restored since. Finally, a change is at risk once restores and deletions have left it in no
 //! complete copy in a Region that has switched to records.
 //!
-//! If restores take every copy back to before an agreement, the risks of that time return.
+//! These risks return if restores bring such a copy back, and no copy remembers the agreement.
 //!
 //! Under the rules of 0.3.0, only material that has encrypted is protected. They apply in a Region
 //! that hasn't switched. They also apply to a whole set, until its next agreement, if it is created
@@ -41,6 +41,7 @@ use meridian_state::{Command, Op, RegionState};
 
 use crate::key_rows::{Rows, Transition};
 use crate::ledger::{Answer, PROMOTION_GAP};
+use crate::lineage::{Lineage, revived_risks};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Change {
@@ -122,8 +123,7 @@ pub(crate) struct Notes {
     backups: BTreeSet<usize>,
     /// The set's number of reconciliations when this copy last agreed with the others.
     reconciliations: usize,
-    /// The changes that were at risk, if this copy was saved during a forced divergence.
-    risks: Option<BTreeSet<Change>>,
+    lineage: Lineage<Change>,
 }
 
 impl Notes {
@@ -304,6 +304,7 @@ impl Set {
                 entry.is_at_risk |= !notes.history.contains(change)
                     || entry.repeated_in.is_some_and(|author| author != at);
             }
+            self.copies[at].lineage.is_rival = true;
             self.escalate(Divergence::Contested);
         }
     }
@@ -341,7 +342,7 @@ impl Set {
             self.copies.iter().flat_map(|notes| &notes.backups).copied().collect();
         for notes in &mut self.copies {
             notes.reconciliations = self.reconciliations;
-            notes.risks = None;
+            notes.lineage = Lineage::agreed(self.reconciliations);
             if notes.rows.is_some() {
                 notes.backups.clone_from(&backups);
             }
@@ -376,20 +377,18 @@ impl Set {
 
     fn notes(&self, at: usize) -> Notes {
         let at_risk = self.entries.iter().filter(|(_, entry)| entry.is_at_risk);
-        let is_contested = self.is_forced() && !self.is_legacy();
-        let risks = is_contested.then(|| at_risk.map(|(change, _)| *change).collect());
-        Notes { risks: risks.or_else(|| self.copies[at].risks.clone()), ..self.copies[at].clone() }
+        let mut notes = self.copies[at].clone();
+        notes.lineage.risks.extend(at_risk.map(|(change, _)| *change));
+        notes
     }
 
     fn undo_forgotten_agreement(&mut self) {
-        let copies = self.copies.iter().filter(|notes| notes.rows.is_some());
-        let latest = copies.clone().map(|notes| notes.reconciliations).max();
-        let newest = copies.filter(|notes| Some(notes.reconciliations) == latest);
-        for risks in newest.flat_map(|notes| &notes.risks) {
-            self.divergence = self.divergence.max(Divergence::Contested);
-            for (change, entry) in &mut self.entries {
-                entry.is_at_risk |= risks.contains(change);
-            }
+        let copies =
+            self.copies.iter().filter(|notes| notes.rows.is_some()).map(|notes| &notes.lineage);
+        let Some(risks) = revived_risks(copies, self.reconciliations) else { return };
+        self.divergence = self.divergence.max(Divergence::Contested);
+        for (change, entry) in &mut self.entries {
+            entry.is_at_risk |= risks.contains(change);
         }
     }
 }
@@ -449,6 +448,9 @@ impl KeyLedger {
             };
             if is_by_standby(&command.op) && step.gains_role() {
                 set.take_over(at, self.is_undermined);
+            }
+            if let Some(from) = groups.iter().position(|state| step.follows(state.region())) {
+                set.copies[at].lineage = set.copies[from].lineage.clone();
             }
             let has_key = |region: &Region| {
                 groups.iter().any(|state| state.region() == region && state.key(*key_id).is_some())

@@ -108,6 +108,14 @@ impl Transition<'_> {
         Some((from, message))
     }
 
+    /// Returns whether this replica has taken the copy of `sender`.
+    pub(crate) fn follows(&self, sender: &Region) -> bool {
+        self.message().is_some_and(|(from, _)| from == sender)
+            && self.reported().is_some()
+            && self.after.is_some_and(|after| after.set() != self.before.set())
+            && !self.ends_as_primary()
+    }
+
     fn loses_primary(&self) -> bool {
         self.message().is_some_and(|(from, message)| {
             *from == self.before.set().primary && matches!(message, SetMessage::Absent { .. })

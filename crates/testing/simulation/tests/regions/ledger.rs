@@ -21,7 +21,7 @@
 //! running Region with both the change and a record. A change made without a record is protected
 //! once the Regions have agreed on it under one, and only in Regions that have a record.
 //!
-//! If restores take every copy back to before an agreement, the risks of that time return.
+//! These risks return if restores bring such a copy back, and no copy remembers the agreement.
 //!
 //! Some changes are *final*, and no Region may drop them even if they are at risk: a deletion under
 //! a record, and a deactivation under a record that a restore has repeated in that Region.
@@ -38,6 +38,7 @@ use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::recovery::Repetition;
 
+use crate::lineage::{Lineage, revived_risks};
 use crate::users::account;
 
 const SESSION_KEY: &str = "session key";
@@ -100,10 +101,9 @@ pub(crate) struct Notes {
     listed: u64,
     /// The ledger's number of reconciliations when this copy last agreed with the others.
     reconciliations: usize,
-    /// The ledger's `close_race_until` at that time.
+    /// The ledger's `close_race_until`, as far as this copy knows.
     close_race_until: Timestamp,
-    /// The changes that were at risk, if this copy was saved during a forced divergence.
-    risks: Option<BTreeSet<Fact>>,
+    lineage: Lineage<Fact>,
 }
 
 impl Notes {
@@ -288,6 +288,9 @@ impl Ledger {
     ) -> Vec<Fact> {
         let mut notes = std::mem::take(&mut self.copies[at]);
         let source = source.map(|source| &self.copies[source]);
+        if let Some(source) = source {
+            notes.lineage.clone_from(&source.lineage);
+        }
         let before = std::mem::replace(&mut notes.visible, facts_of(state));
         let mut dropped = Vec::new();
         for fact in before.difference(&notes.visible) {
@@ -326,9 +329,9 @@ impl Ledger {
     }
 
     pub(crate) fn promote(&mut self, at: usize, clock: Timestamp, is_forced: bool) {
-        let knows_all = self.copies[at].close_race_until == self.close_race_until;
-        let must_win = !self.is_forced() && (knows_all || clock > self.close_race_until);
-        self.close_race_until = self.close_race_until.max(clock).plus(PROMOTION_GAP);
+        let is_later = clock > self.close_race_until;
+        let knows_all = self.begin_generation(at, clock);
+        let must_win = !self.is_forced() && (knows_all || is_later);
         if is_forced {
             self.diverge(at);
         }
@@ -342,12 +345,23 @@ impl Ledger {
         if is_undermined || self.is_forced() {
             self.diverge(at);
         }
-        self.close_race_until = self.close_race_until.plus(PROMOTION_GAP);
+        self.begin_generation(at, Timestamp::default());
+    }
+
+    /// Returns whether `at` knows all earlier promotions and takeovers.
+    fn begin_generation(&mut self, at: usize, clock: Timestamp) -> bool {
+        let knows_all = self.copies[at].close_race_until == self.close_race_until;
+        self.close_race_until = self.close_race_until.max(clock).plus(PROMOTION_GAP);
+        if knows_all {
+            self.copies[at].close_race_until = self.close_race_until;
+        }
+        knows_all
     }
 
     /// Notes that the copy in `at` may replace all others, or be replaced by them.
     pub(crate) fn diverge(&mut self, at: usize) {
         self.divergence = Divergence::Any;
+        self.copies[at].lineage.is_rival = true;
         for (fact, entry) in &mut self.entries {
             entry.is_at_risk |=
                 !self.copies[at].has(fact) || entry.repeated_in.is_some_and(|author| author != at);
@@ -360,7 +374,7 @@ impl Ledger {
         self.divergence = Divergence::None;
         for notes in &mut self.copies {
             notes.repeated.clear();
-            notes.risks = None;
+            notes.lineage = Lineage::agreed(self.reconciliations);
             notes.close_race_until = self.close_race_until;
             notes.reconciliations = self.reconciliations;
         }
@@ -392,18 +406,17 @@ impl Ledger {
 
     pub(crate) fn notes(&self, at: usize) -> Notes {
         let at_risk = self.entries.iter().filter(|(_, entry)| entry.is_at_risk);
-        let risks = self.is_forced().then(|| at_risk.map(|(fact, _)| fact.clone()).collect());
-        Notes { risks: risks.or_else(|| self.copies[at].risks.clone()), ..self.copies[at].clone() }
+        let mut notes = self.copies[at].clone();
+        notes.lineage.risks.extend(at_risk.map(|(fact, _)| fact.clone()));
+        notes
     }
 
     fn undo_forgotten_agreement(&mut self) {
-        let latest = self.copies.iter().map(|notes| notes.reconciliations).max().unwrap();
-        let newest = self.copies.iter().filter(|notes| notes.reconciliations == latest);
-        for risks in newest.flat_map(|notes| &notes.risks) {
-            self.divergence = Divergence::Any;
-            for (fact, entry) in &mut self.entries {
-                entry.is_at_risk |= risks.contains(fact);
-            }
+        let copies = self.copies.iter().map(|notes| &notes.lineage);
+        let Some(risks) = revived_risks(copies, self.reconciliations) else { return };
+        self.divergence = Divergence::Any;
+        for (fact, entry) in &mut self.entries {
+            entry.is_at_risk |= risks.contains(fact);
         }
     }
 

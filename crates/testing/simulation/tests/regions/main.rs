@@ -11,7 +11,7 @@
 //! | `nodes`, `links`, `clocks`, `faults` | what the Regions run on, and how it fails |
 //! | `users`, `identities`, `key_sets`, `imports` | the workload |
 //! | `operator`, `admission`, `plans`, `acknowledgements` | operator commands and failover plans |
-//! | `ledger`, `key_ledger`, `key_rows`, `checks` | the checker |
+//! | `ledger`, `key_ledger`, `key_rows`, `lineage`, `checks` | the checker |
 //! | `every_order` | short scripts, with every order of their messages |
 //! | `recoveries`, `key_recoveries`, `members`, `takeovers` | sequences with exact expectations |
 
@@ -28,6 +28,7 @@ mod key_recoveries;
 mod key_rows;
 mod key_sets;
 mod ledger;
+mod lineage;
 mod links;
 mod members;
 mod nodes;
