@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use meridian_model::{Partition, Timestamp};
+use meridian_state::records::command::Arrival;
 use meridian_state::records::groups::GroupId;
 use meridian_state::records::identities::ForcedHome;
 use meridian_state::records::identity_transfers::{
@@ -84,4 +85,21 @@ fn rows_of_version_15_are_read_and_written() {
     let rows = rows.iter().map(|row| (row.id().encode(), row.encode()));
     let state = RegionState::from_rows(region(US), Partition::Aws, rows).unwrap();
     assert_rows(&state, include_str!("../golden/ownership-rows-v15.hex"));
+}
+
+#[test]
+fn a_message_names_its_group_only_from_version_15() {
+    let message = Delivered::Plain(Message::Resync { page: 0 });
+    let arrival = Arrival { from: region(EU), sequence: 5, committed_at: NOW, message };
+    assert!(arrival.clone().into_op(Some(GROUP), 14).format() <= 14);
+    let command = Command { at: NOW, op: arrival.into_op(Some(GROUP), 15) };
+    assert_commands(&[command], include_str!("../golden/arrival-commands-v15.hex"));
+}
+
+#[test]
+fn a_former_region_is_read_and_written() {
+    let row = Row::FormerRegion(region(EU));
+    let rows = [(row.id().encode(), row.encode())];
+    let state = RegionState::from_rows(region(US), Partition::Aws, rows).unwrap();
+    assert_rows(&state, include_str!("../golden/former-region-rows-v15.hex"));
 }
