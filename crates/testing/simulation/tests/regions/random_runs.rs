@@ -127,6 +127,7 @@ fn the_switch_to_records_repairs_rare_states() {
         (7_694_684, "only a third Region has the record that names the home"),
         (7_723_303, "two empty Regions each take the other for the home"),
         (7_771_224, "an unrelated history brings back the only user"),
+        (13_057_101, "a restored key is enabled without its first import"),
     ] {
         assert_eq!(run(seed, |_| true).1, Ok(()), "{state}");
     }

@@ -2,28 +2,13 @@
 
 use std::sync::Arc;
 
-use meridian_model::{KeyState, OriginType};
+use meridian_model::KeyState;
 
 use crate::draft::Draft;
-use crate::records::key_sets::{OpenQuestions, SetNotes};
 use crate::records::keys::VersionRecord;
 use crate::records::rows::Row;
 use crate::rules::import::{forget, state_without_material};
 use crate::rules::key_sets::set::KeySet;
-
-/// The legacy rules made a version pending again when they undid its rotation, and kept no note
-/// that it had encrypted.
-pub(super) fn protect_pending_imports(draft: &mut Draft<'_>) {
-    let state = draft.state;
-    let imported = state.keys().filter(|key| key.origin == OriginType::External);
-    for key_id in imported.map(|key| key.key_id).filter(|key_id| key_id.is_multi_region()) {
-        let held = state.pending_version(key_id).filter(|id| state.material(key_id, *id).is_some());
-        if let Some(id) = held.filter(|_| state.may_have_forked(key_id)) {
-            let open = OpenQuestions { undone: [id].into(), ..OpenQuestions::default() };
-            draft.put_set_notes(key_id, SetNotes { open, ..SetNotes::default() });
-        }
-    }
-}
 
 impl KeySet<'_> {
     /// Deletes a version that the copy has withdrawn, unless it has ever encrypted here.

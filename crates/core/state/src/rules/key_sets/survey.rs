@@ -15,7 +15,7 @@ use crate::records::messages::{Delivered, Message};
 use crate::records::ownership::{Groups, OWNERSHIP_FORMAT};
 use crate::records::plans::Phase;
 use crate::records::rows::{Change, Row, RowId};
-use crate::rules::key_sets::{imported, resync};
+use crate::rules::key_sets::{legacy, resync};
 use crate::rules::plans::mandates;
 
 /// Switches before a message that shows that another Region has.
@@ -40,7 +40,7 @@ fn switch(draft: &mut Draft<'_>) {
     }
     let doubt = state.awaits_admission().then_some(Doubt::OldBackup);
     draft.put(Row::SetSurvey(Arc::new(SetSurvey { doubt, sent_after: None })));
-    imported::protect_pending_imports(draft);
+    legacy::imports::repair(draft);
     // The round that follows finds those that still hold.
     state.stored_disputes().for_each(|dispute| draft.forget_dispute(dispute.key_id));
 }

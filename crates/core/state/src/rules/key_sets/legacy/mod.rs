@@ -4,6 +4,7 @@
 pub(super) mod digests;
 pub(super) mod failover;
 mod fencing;
+pub(super) mod imports;
 pub(super) mod membership;
 pub(super) mod primary;
 pub(super) mod rejoining;
