@@ -128,6 +128,7 @@ fn the_switch_to_records_repairs_rare_states() {
         (7_723_303, "two empty Regions each take the other for the home"),
         (7_771_224, "an unrelated history brings back the only user"),
         (13_057_101, "a restored key is enabled without its first import"),
+        (13_542_101, "a restored primary takes a pending rotation without key material"),
     ] {
         assert_eq!(run(seed, |_| true).1, Ok(()), "{state}");
     }

@@ -291,7 +291,9 @@ impl KeySet<'_> {
         }
         let owes_answer = own.replicas.get(self.here()) != Some(&ReplicaStatus::Created)
             || own.is_handed_over()
-            || self.owes_confirmation(theirs);
+            || self.owes_confirmation(theirs)
+            // Only an answer lets a primary give up a rotation whose key material is lost.
+            || theirs.pending().is_some_and(|id| self.shares_material() && !theirs.held.contains(&id));
         !has_published
             && (report.intent != Intent::Inform
                 || own.record.rank != theirs.record.rank
