@@ -568,3 +568,18 @@ fn a_replaced_home_lists_a_deleted_group_that_returns() {
         assert_eq!(finish_with_rows_of(&mut world, EU)[US], 1);
     }
 }
+
+#[test]
+fn an_old_backup_of_a_former_home_accepts_no_change_during_its_admission() {
+    let mut world = old_cluster(false);
+    assert!(world.promote_home(EU, &[]));
+    upgrade(&mut world);
+    world.restore(US, false, 0);
+    world.admit(EU, US);
+    world.recover(EU, 0);
+    world.admit(US, EU);
+    while world.exchange(EU, US, 1).unwrap() {
+        assert!(!world.writers().contains(&US));
+    }
+    assert_eq!(finish_with_rows_of(&mut world, EU), [0, 0]);
+}

@@ -15,6 +15,7 @@ use crate::records::messages::{Delivered, Message};
 use crate::records::ownership::{Groups, OWNERSHIP_FORMAT};
 use crate::records::plans::Phase;
 use crate::records::rows::{Change, Row, RowId};
+use crate::rules::identities;
 use crate::rules::key_sets::{legacy, resync};
 use crate::rules::plans::mandates;
 
@@ -91,6 +92,10 @@ pub(crate) fn begin_round(draft: &mut Draft<'_>) {
         draft.put(Row::SetSurvey(Arc::new(SetSurvey { sent_after, ..survey.clone() })));
         for to in state.other_regions() {
             mandates::send_known(draft, to);
+            if state.awaits(to) && draft.has_admitted(to) {
+                // The end of this round can complete the admission of `to`.
+                identities::sending::inform(draft, to);
+            }
             resync::begin_keys(draft, to);
         }
     }
