@@ -290,6 +290,13 @@ impl RegionState {
         self.identity_record().map_or_else(|| self.next_home_generation(), Record::generation)
     }
 
+    /// Returns whether an operator may hand the identities to `to`. Without a record, they can only
+    /// return to the Region from which they were taken.
+    #[must_use]
+    pub fn may_hand_identities_to(&self, to: &Region) -> bool {
+        self.identity_record().is_some() || self.former_owner(Role::IdentityHome) == Some(to)
+    }
+
     /// Returns whether this Region has ever received the cluster's identities. Those that a new
     /// Region has made up, because it was configured as the home, don't count.
     #[must_use]

@@ -95,7 +95,8 @@ impl Admin {
         }
         if state.identity_record().is_some() {
             require_unused_signature(&state, to, signed, self.node.now())?;
-        } else if state.former_owner(Role::IdentityHome) != Some(to) {
+        }
+        if !state.may_hand_identities_to(to) {
             return Err(invalid(format!("The home of identities was not taken from {to}.")).into());
         }
         self.require_linked(to).await?;

@@ -19,7 +19,7 @@ use meridian_state::{Command, IdentityChange, Op, RegionState};
 
 use crate::ledger::facts_of;
 use crate::users::{account, secret};
-use crate::world::{Kind, World, choose, try_command};
+use crate::world::{Feature, Kind, World, choose, try_command};
 
 fn new_session_key(number: usize) -> IdentityChange {
     let id = SessionKeyId((number as u128).to_be_bytes());
@@ -50,7 +50,9 @@ impl World {
             (0..6, ..) => drop(self.create_user(at)),
             (6..9, _, Some(id)) => self.deactivate(at, id),
             (9..11, ..) => self.replace_session_keys(at),
-            (11..15, ..) => drop(self.hand_over_home(at, other)),
+            (11..15, ..) if self.may_hand_over_home(at, other) => {
+                self.hand_over_home(at, other);
+            }
             (15, ..) if self.may_change_configuration(other) => {
                 let home = self.random_region(seed);
                 self.configure_home(other, home);
@@ -68,6 +70,12 @@ impl World {
         let is_careless = self.kind != Kind::CarefulWithPlans;
         self.groups[at].identity_record().is_some()
             || (is_careless && self.formats[at] >= OWNERSHIP_FORMAT)
+    }
+
+    /// Runs with an upgrade also try moves that the command refuses, because fail-backs are too rare
+    /// to test the legacy hand-over.
+    fn may_hand_over_home(&self, at: usize, to: usize) -> bool {
+        self.has(Feature::Upgrade) || self.groups[at].may_hand_identities_to(&self.region(to))
     }
 
     fn change_identities(&mut self, at: usize, what: &str, change: IdentityChange) -> bool {
