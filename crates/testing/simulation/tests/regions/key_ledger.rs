@@ -20,7 +20,7 @@
 //! So is a change made between such an event and the next agreement, unless it is made in the most
 //! recently promoted Region, that promotion came some seconds after all others, and no Region has
 //! been restored since. Finally, a change is at risk once restores and deletions have left it in no
-//! complete copy in a Region that has switched to records.
+//! complete copy in a Region that has switched to records, or have left its key material nowhere.
 //!
 //! These risks return if restores bring such a copy back, and no copy remembers the agreement.
 //!
@@ -288,7 +288,10 @@ impl Set {
     fn give_up_unheld(&mut self) {
         for (change, entry) in &mut self.entries {
             let holds = |notes: &Notes| notes.has_record() && notes.history.contains(change);
-            entry.is_at_risk |= !self.copies.iter().any(holds);
+            let mut rows = self.copies.iter().flat_map(|notes| &notes.rows);
+            let lacks_material = matches!(change, Change::Rotation(id)
+                if !rows.any(|rows| rows.is_imported() || rows.materials.contains(id)));
+            entry.is_at_risk |= lacks_material || !self.copies.iter().any(holds);
         }
         let has_copy = self.copies.iter().any(|notes| notes.rows.is_some());
         if has_copy && !self.copies.iter().any(Notes::has_record) {

@@ -305,7 +305,11 @@ impl Ledger {
                     && source.is_some_and(|source| !source.deleted.contains(&fact.row));
                 if is_deleted && !is_merely_absent && !listed.contains(&&fact.row) {
                     notes.deleted.insert(fact.row.clone());
-                    let is_legacy = |copy: &Notes| copy.deleted_without_record.contains(&fact.row);
+                    // A Region without a record takes rows only from copies that had none either.
+                    let is_legacy = |source: &Notes| {
+                        state.identity_record().is_none()
+                            || source.deleted_without_record.contains(&fact.row)
+                    };
                     if !deletion.is_under_record || source.is_some_and(is_legacy) {
                         notes.deleted_without_record.insert(fact.row.clone());
                     }
