@@ -208,7 +208,9 @@ impl KeySet<'_> {
             return true;
         }
         // Equal ranks differ only in damaged rows, and in changes from before the first record.
-        let is_tie = theirs.record.rank == own.record.rank && !own.has_same_data(theirs);
+        let names_import = own.first_import.is_none() && theirs.first_import.is_some();
+        let is_tie =
+            theirs.record.rank == own.record.rank && (names_import || !own.has_same_data(theirs));
         theirs.record.replaces(&own.record) || (is_tie && self.loses_tie(from, report))
     }
 

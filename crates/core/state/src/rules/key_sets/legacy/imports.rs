@@ -1,5 +1,4 @@
-//! Repairs what these rules can leave behind in keys with imported key material. This runs once, at
-//! the switch to records.
+//! Repairs what these rules can leave behind in keys with imported key material.
 
 use std::sync::Arc;
 
@@ -11,6 +10,7 @@ use crate::records::keys::{KeyRecord, VersionRecord};
 use crate::records::rows::Row;
 use crate::rules::import::state_without_material;
 
+/// Runs once, at the switch to records.
 pub(crate) fn repair(draft: &mut Draft<'_>) {
     let imported = draft.state.keys().filter(|key| key.origin == OriginType::External);
     for key in imported.filter(|key| key.key_id.is_multi_region()) {
@@ -30,7 +30,7 @@ fn protect_pending_version(draft: &mut Draft<'_>, key_id: KeyId) {
 }
 
 /// A key that was restored from before its first import could become enabled without that import.
-fn require_current_version(draft: &mut Draft<'_>, key: &KeyRecord) {
+pub(super) fn require_current_version(draft: &mut Draft<'_>, key: &KeyRecord) {
     let key_id = key.key_id;
     let unknown = key.current_material.filter(|id| draft.state.version(key_id, *id).is_none());
     if let Some(material_id) = unknown {

@@ -24,6 +24,7 @@ use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::rows::Row;
 use crate::rules::import::{forget, state_without_material};
 use crate::rules::key_sets::legacy::fencing::{compare_rotation, is_rotatable};
+use crate::rules::key_sets::legacy::imports::require_current_version;
 use crate::rules::key_sets::sending::send_pending;
 use crate::rules::rotation::{complete, put_version, store};
 use crate::tables::region_state::RegionState;
@@ -120,7 +121,12 @@ pub(crate) fn set_rotation(draft: &mut Draft<'_>, from: &Region, shared: &Shared
     let pending = shared.pending.as_ref().map(|pending| pending.material_id);
     let state =
         if is_imported { follow_primary(draft, key, &shared.versions, pending) } else { key.state };
-    draft.put_key(KeyRecord { state, current_material, ..KeyRecord::clone(key) });
+    let key = KeyRecord { state, current_material, ..KeyRecord::clone(key) };
+    draft.put_key(key.clone());
+    // After a rotation, no message names the first version any more.
+    if is_imported && shared.versions.is_empty() && draft.state.format() >= OWNERSHIP_FORMAT {
+        require_current_version(draft, &key);
+    }
 }
 
 /// Returns whether the key may encrypt with a version: the version is here, or the key waits for it
