@@ -297,3 +297,20 @@ fn a_takeover_that_crosses_a_hand_over_is_accepted_after_its_mandate_is_closed()
     assert_eq!(set(&world, THIRD, key_id), set(&world, STANDBY, key_id));
     assert!(!world.shows_risk());
 }
+
+#[test]
+fn a_replaced_owner_follows_two_takeovers_in_a_row() {
+    let mut world = paired(0, true);
+    world.enable(STANDBY, THIRD, false);
+    world.replace(OWNER);
+    assert!(world.create_user(OWNER));
+    world.pair(STANDBY).unwrap();
+    world.replace(STANDBY);
+    world.await_answers(STANDBY, &[THIRD]);
+    world.learn(world.plans.decisions[1].clone());
+    world.pair(STANDBY).unwrap();
+    world.await_answers(OWNER, &[STANDBY]);
+    world.settle().unwrap();
+    assert_eq!(world.writers(), [THIRD]);
+    assert!(!world.shows_risk());
+}

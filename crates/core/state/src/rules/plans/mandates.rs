@@ -12,6 +12,7 @@ use meridian_model::Region;
 use crate::draft::Draft;
 use crate::records::plans::{Mandate, Mandates, OwnPlan, Plan, PlanMessage, Verdict};
 use crate::records::rows::Row;
+use crate::tables::region_state::RegionState;
 
 /// More bytes than a plan with its certificate needs.
 const PLAN_LEN_MAX: usize = 16 * 1024;
@@ -50,6 +51,14 @@ pub(super) fn keep(draft: &mut Draft<'_>, mandate: &Mandate) {
 
 fn newest(known: &Mandates) -> u64 {
     known.newest.as_ref().map_or(0, |newest| newest.signed.decision.pairing)
+}
+
+/// Returns whether this Region has yet to follow a takeover by `owner`. If `owner` has been replaced
+/// in turn, verifying its successor takes both mandates.
+pub(super) fn may_need_chain(state: &RegionState, owner: &Region) -> bool {
+    let mut ahead = state.disputes().flat_map(|dispute| state.newer_sets_in(dispute.key_id));
+    state.has_open_mandate(owner)
+        && (state.newer_identities_in(owner).is_some() || ahead.any(|region| region == owner))
 }
 
 pub(super) fn close(draft: &mut Draft<'_>, owner: &Region, pairing: u64) {

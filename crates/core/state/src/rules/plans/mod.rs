@@ -50,7 +50,7 @@ pub(crate) fn receive(draft: &mut Draft<'_>, from: &Region, message: &PlanMessag
         PlanMessage::Mandate(mandate) => mandates::receive(draft, mandate),
         PlanMessage::KnownMandate(mandate) => mandates::keep(draft, mandate),
         PlanMessage::Closed { pairing, sum } => {
-            if *sum == draft.state.sum_of(from) {
+            if *sum == draft.state.sum_of(from) && !mandates::may_need_chain(draft.state, from) {
                 mandates::close(draft, from, *pairing);
             }
         }
