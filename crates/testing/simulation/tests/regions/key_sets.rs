@@ -174,7 +174,11 @@ impl World {
                 self.requires_signatures && (set.is_legacy() || set.has_deleted_key())
             }
             Some(DisputeKind::UnknownReplica) => {
-                let has_no_proof = |at: usize| self.groups[at].materials_of(key_id).count() == 0;
+                // Key material proves nothing for a Region whose earlier replica was deleted.
+                let has_no_proof = |at: usize| {
+                    self.groups[at].materials_of(key_id).count() == 0
+                        || set.has_deleted_keys_in_and_besides(&self.region(at))
+                };
                 let is_unknown = |at: &usize| {
                     self.disputed_keys(*at, DisputeKind::UnknownReplica).contains(&key_id)
                 };
