@@ -167,3 +167,19 @@ fn a_promotion_drops_the_former_primary_only_if_its_region_was_removed() {
         assert_eq!(world.groups[EU].removed_replica().is_none(), is_removed);
     }
 }
+
+#[test]
+fn a_promotion_drops_a_removed_replica_unless_its_region_has_returned() {
+    for has_returned in [false, true] {
+        let (mut world, key_id) = cluster(World::create_key);
+        world.replicate(US, key_id, AP);
+        world.settle().unwrap();
+        assert!(world.commit(EU, Op::RemoveRegion { region: world.region(AP) }));
+        if has_returned {
+            world.configure(EU);
+            configure_without_ap(&mut world, EU);
+        }
+        assert!(world.promote_key(EU, key_id));
+        assert_eq!(world.groups[EU].removed_replica().is_some(), has_returned);
+    }
+}

@@ -8,7 +8,7 @@ use meridian_model::{ErrorCode, Region, ServiceError};
 use crate::draft::{CommandResult, Draft};
 use crate::records::identities::ClusterRegions;
 use crate::records::ownership::OWNERSHIP_FORMAT;
-use crate::records::rows::{IdentityRow, Row};
+use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::rules::identities::{legacy, revocations};
 use crate::tables::region_state::RegionState;
 
@@ -53,6 +53,8 @@ pub(super) fn set(
     }
     draft.put(Row::Identity(IdentityRow::Regions(Arc::clone(&row))));
     let is_new = |region: &&Region| known.as_ref().is_none_or(|it| !it.regions.contains(*region));
+    let returned = regions.iter().filter(|region| state.has_removed(region)).cloned();
+    draft.changes.extend(returned.map(RowId::FormerRegion).map(Change::Delete));
     if draft.state.has_safeguards() {
         for region in regions.iter().filter(is_new).filter(|region| **region != here) {
             revocations::send_all(draft, region);

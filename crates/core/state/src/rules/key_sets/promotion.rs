@@ -49,8 +49,9 @@ pub(crate) fn promote_key(
     let mut set = KeySet::load(state, key_id).ok_or(PromoteRefusal::NotFound)?;
     let former = set.copy.primary().clone();
     set.begin_term(set.copy.record.promoted(generation, state.set_owner(here)));
-    if state.has_removed(&former) {
-        set.copy.replicas.remove(&former);
+    if set.copy.replicas.keys().any(|region| state.has_removed(region)) {
+        set.copy.replicas.retain(|region, _| !state.has_removed(region));
+        set.cancel_deletion(draft);
     }
     set.open.newer.retain(|_, newer| newer.rank > set.copy.record.rank);
     set.take_up(draft);
