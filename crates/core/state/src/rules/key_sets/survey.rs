@@ -33,7 +33,7 @@ pub(crate) fn switch_if_ready(draft: &mut Draft<'_>) {
     }
 }
 
-/// Epochs are valid terms, so the rows of the keys stay as they are.
+/// Epochs are valid terms, so only damaged keys are rewritten.
 fn switch(draft: &mut Draft<'_>) {
     let state = draft.state;
     if state.has_set_records() || state.format() < OWNERSHIP_FORMAT {
