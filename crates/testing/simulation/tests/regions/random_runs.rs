@@ -129,6 +129,7 @@ fn the_switch_to_records_repairs_rare_states() {
         (7_771_224, "an unrelated history brings back the only user"),
         (13_057_101, "a restored key is enabled without its first import"),
         (13_542_101, "a restored primary takes a pending rotation without key material"),
+        (14_603_893, "a replica is created after its switch, without its rotation period"),
     ] {
         assert_eq!(run(seed, |_| true).1, Ok(()), "{state}");
     }

@@ -349,6 +349,8 @@ pub(crate) fn create_replica(
     draft.put_tags(key_id, replica.tags.clone());
     let set = MultiRegion {
         missing_materials: replica.materials.iter().copied().collect(),
+        // After the switch, the rotation settings that follow are skipped, so this ranks lowest.
+        version: if draft.state.has_set_records() { 1 } else { replica.membership.version },
         ..MultiRegion::from(&replica.membership)
     };
     let waits_for_import = replica.origin == OriginType::External && replica.materials.is_empty();
