@@ -234,6 +234,7 @@ pub(super) fn accept(
     }) {
         survey::begin(draft, Doubt::Standby(region.clone()));
     }
+    survey::resume(draft, region);
     Ok(())
 }
 

@@ -216,3 +216,27 @@ fn the_switch_tells_a_restored_key_about_a_first_import_that_it_missed() {
         assert_eq!(rows(&world, US).materials, rows(&world, EU).materials);
     }
 }
+
+#[test]
+fn a_restored_primary_asks_again_when_the_region_with_the_newest_copy_is_restored() {
+    let (mut world, key_id) = cluster(World::create_key);
+    world.replicate(US, key_id, AP);
+    world.settle().unwrap();
+    world.back_up(US);
+    world.rotate(US, key_id);
+    world.answer_requests();
+    let version = rows(&world, US).pending;
+    world.await_answers(US, &[AP]);
+    world.restore(3, false, 0);
+    world.admit_everywhere();
+    // The primary hears of the rotation, but only eu-west-1 gets its key material.
+    world.settle_links(&[(EU, US), (AP, US)]).unwrap();
+    world.await_answers(EU, &[AP]);
+
+    world.restore(AP, false, 0);
+    world.admit(US, AP);
+    world.await_answers(US, &[AP]);
+    assert!(!world.set_period(US, key_id));
+    world.finish().unwrap();
+    assert_eq!(rows(&world, US).key.current_material, version);
+}

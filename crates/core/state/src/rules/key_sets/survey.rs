@@ -56,6 +56,18 @@ pub(crate) fn begin(draft: &mut Draft<'_>, reason: Doubt) {
     draft.put(Row::SetSurvey(Arc::new(SetSurvey { doubt: Some(doubt), ..survey.clone() })));
 }
 
+/// Waits for all Regions again if a newer copy was still due from one that has been restored too.
+/// Its former group may have passed that copy on since their last reports.
+pub(crate) fn resume(draft: &mut Draft<'_>, restored: &Region) {
+    let state = draft.state;
+    let notes = state.disputes().filter_map(|dispute| state.set_notes(dispute.key_id));
+    let due = notes.filter_map(|notes| notes.open.newer.get(restored));
+    let mut doubts = due.filter(|newer| newer.is_trusted).filter_map(|newer| newer.doubt.as_ref());
+    if doubts.any(|doubt| matches!(doubt, Doubt::Restored | Doubt::OldBackup)) {
+        begin(draft, Doubt::Restored);
+    }
+}
+
 /// Asks the remaining Regions for a round if `removed` may have taken over from this one.
 pub(crate) fn remove_standby(draft: &mut Draft<'_>, removed: &Region) {
     let state = draft.state;
