@@ -146,6 +146,14 @@ impl RegionState {
         all.filter(|region| *region != self.region())
     }
 
+    /// Returns whether another Region has admitted a later group of `peer` than this one has.
+    pub(crate) fn has_heard_of_later_group(&self, peer: &Region) -> bool {
+        let reports = self.other_regions().filter_map(|region| self.identity_report(region));
+        let mut reported = reports.filter_map(|report| report.groups.get(peer));
+        self.peer_group(peer)
+            .is_some_and(|known| reported.any(|group| group.supersedes(known.group)))
+    }
+
     /// Returns whether `region` has left the cluster. Any other Region that isn't configured here
     /// may be a new one.
     pub(crate) fn has_removed(&self, region: &Region) -> bool {

@@ -240,3 +240,18 @@ fn a_restored_primary_asks_again_when_the_region_with_the_newest_copy_is_restore
     world.finish().unwrap();
     assert_eq!(rows(&world, US).key.current_material, version);
 }
+
+#[test]
+fn old_nodes_cannot_say_that_a_replica_in_their_successor_was_deleted() {
+    let (mut world, key_id) = cluster(World::create_key);
+    let old_nodes = world.save(AP);
+    world.restore(AP, false, 0);
+    world.admit(US, AP);
+    world.replicate(US, key_id, AP);
+    world.settle().unwrap();
+    world.replace_group(old_nodes, "runs on the old nodes");
+    world.promote_keys(EU, &[key_id], &[]);
+    world.schedule_deletion(EU, key_id);
+    world.await_answers(EU, &[AP]);
+    assert_eq!(rows(&world, EU).key.state, KeyState::Disabled);
+}

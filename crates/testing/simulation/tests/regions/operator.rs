@@ -164,7 +164,11 @@ impl World {
         }
     }
 
-    fn replace_group(&mut self, Saved { at, state, notes, key_notes, .. }: Saved, what: &str) {
+    pub(crate) fn replace_group(
+        &mut self,
+        Saved { at, state, notes, key_notes, .. }: Saved,
+        what: &str,
+    ) {
         self.note(format!("{}: {what}", self.region(at)));
         self.abort_requests(at);
         self.stopped.push(self.save(at));

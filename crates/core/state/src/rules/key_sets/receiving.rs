@@ -341,7 +341,9 @@ impl KeySet<'_> {
             if self.is_owned() && self.copy.lists(from) {
                 // A backup doesn't show what became of a reservation.
                 let is_unknown = !is_created && self.state.was_restored(self.here());
-                self.remove_member(draft, from, cause == Absence::PossiblyLost || is_unknown);
+                let may_be_lost =
+                    cause == Absence::PossiblyLost || self.state.has_heard_of_later_group(from);
+                self.remove_member(draft, from, may_be_lost || is_unknown);
             }
         } else if cause == Absence::BeforeHandOver && self.key.state == KeyState::Updating {
             self.take_back(draft);
