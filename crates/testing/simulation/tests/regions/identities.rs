@@ -72,8 +72,8 @@ impl World {
             || (is_careless && self.formats[at] >= OWNERSHIP_FORMAT)
     }
 
-    /// Runs with an upgrade also try moves that the command refuses, because fail-backs are too rare
-    /// to test the legacy hand-over.
+    /// Runs with an upgrade also try moves that the command refuses, because fail-backs are too
+    /// rare to test the legacy hand-over.
     fn may_hand_over_home(&self, at: usize, to: usize) -> bool {
         self.has(Feature::Upgrade) || self.groups[at].may_hand_identities_to(&self.region(to))
     }

@@ -184,8 +184,8 @@ impl World {
         }
     }
 
-    /// A proof takes a version that the primary has too. It doesn't count for a Region whose earlier
-    /// replica the primary knows to be deleted.
+    /// A proof takes a version that the primary has too. It doesn't count for a Region whose
+    /// earlier replica the primary knows to be deleted.
     fn lacks_proof(&self, at: usize, key_id: KeyId) -> bool {
         let replica = &self.groups[at];
         let held = replica.set_copy(key_id).unwrap().held;

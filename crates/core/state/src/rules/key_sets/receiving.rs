@@ -291,11 +291,12 @@ impl KeySet<'_> {
         if is_with_primary && self.shares_material() && own.held != theirs.held {
             return true;
         }
+        // Only an answer lets a primary give up a rotation whose key material is lost.
+        let lacks_pending = theirs.pending().is_some_and(|id| !theirs.held.contains(&id));
         let owes_answer = own.replicas.get(self.here()) != Some(&ReplicaStatus::Created)
             || own.is_handed_over()
             || self.owes_confirmation(theirs)
-            // Only an answer lets a primary give up a rotation whose key material is lost.
-            || theirs.pending().is_some_and(|id| self.shares_material() && !theirs.held.contains(&id));
+            || (self.shares_material() && lacks_pending);
         !has_published
             && (report.intent != Intent::Inform
                 || own.record.rank != theirs.record.rank

@@ -53,7 +53,7 @@ fn newest(known: &Mandates) -> u64 {
     known.newest.as_ref().map_or(0, |newest| newest.signed.decision.pairing)
 }
 
-/// Returns whether this Region has yet to follow a takeover by `owner`. If `owner` has been replaced
+/// Returns whether this Region has yet to follow a takeover by `owner`. If `owner` was replaced
 /// in turn, verifying its successor takes both mandates.
 pub(super) fn may_need_chain(state: &RegionState, owner: &Region) -> bool {
     let mut ahead = state.disputes().flat_map(|dispute| state.newer_sets_in(dispute.key_id));
