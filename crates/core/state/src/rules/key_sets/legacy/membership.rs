@@ -347,10 +347,12 @@ pub(crate) fn create_replica(
         draft.put(Row::Policy(Arc::new(PolicyRecord { key_id, policy: policy.as_str().into() })));
     }
     draft.put_tags(key_id, replica.tags.clone());
+    // After the switch, the rotation settings that follow this request are skipped. So the copy
+    // must rank just below the one that was sent.
+    let sent = replica.membership.version;
     let set = MultiRegion {
         missing_materials: replica.materials.iter().copied().collect(),
-        // After the switch, the rotation settings that follow are skipped, so this ranks lowest.
-        version: if draft.state.has_set_records() { 1 } else { replica.membership.version },
+        version: if draft.state.has_set_records() { sent.saturating_sub(1).max(1) } else { sent },
         ..MultiRegion::from(&replica.membership)
     };
     let waits_for_import = replica.origin == OriginType::External && replica.materials.is_empty();
