@@ -63,8 +63,8 @@ pub(crate) fn resume(draft: &mut Draft<'_>, restored: &Region) {
     let notes = state.disputes().filter_map(|dispute| state.set_notes(dispute.key_id));
     let due = notes.filter_map(|notes| notes.open.newer.get(restored));
     let mut doubts = due.filter(|newer| newer.is_trusted).filter_map(|newer| newer.doubt.as_ref());
-    if doubts.any(|doubt| matches!(doubt, Doubt::Restored | Doubt::OldBackup)) {
-        begin(draft, Doubt::Restored);
+    if let Some(doubt) = doubts.find(|doubt| matches!(doubt, Doubt::Restored | Doubt::OldBackup)) {
+        begin(draft, doubt.clone());
     }
 }
 
