@@ -349,10 +349,14 @@ pub(crate) fn create_replica(
     draft.put_tags(key_id, replica.tags.clone());
     // After the switch, the rotation settings that follow this request are skipped. So the copy
     // must rank just below the one that was sent.
-    let sent = replica.membership.version;
+    let position = replica.membership.version;
     let set = MultiRegion {
         missing_materials: replica.materials.iter().copied().collect(),
-        version: if draft.state.has_set_records() { sent.saturating_sub(1).max(1) } else { sent },
+        version: if draft.state.has_set_records() {
+            position.saturating_sub(1).max(1)
+        } else {
+            position
+        },
         ..MultiRegion::from(&replica.membership)
     };
     let waits_for_import = replica.origin == OriginType::External && replica.materials.is_empty();
