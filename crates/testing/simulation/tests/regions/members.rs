@@ -186,35 +186,32 @@ fn a_promotion_drops_a_removed_replica_unless_its_region_has_returned() {
 }
 
 #[test]
-fn the_switch_tells_a_restored_key_about_a_first_import_that_it_missed() {
-    for primary in [US, EU] {
-        let mut world = World::unconfigured(Kind::Careless, 2, false);
-        world.formats.fill(OWNERSHIP_FORMAT - 1);
-        world.start();
-        let key_id = world.create_key_from(US, OriginType::External).unwrap();
-        world.imported.insert(key_id);
-        world.back_up(US);
-        world.import_new(US, key_id);
-        world.replicate(US, key_id, EU);
-        world.import_new(US, key_id);
-        world.settle().unwrap();
-        world.import_missing(EU, key_id);
-        world.settle().unwrap();
-        world.rotate(US, key_id);
-        world.settle().unwrap();
-        world.restore(2, false, 0);
-        world.admit_and_settle(EU).unwrap();
-        world.import_missing(US, key_id);
-        world.hand_over(EU, key_id, primary);
-        world.settle().unwrap();
-        assert_eq!(world.primaries(key_id), [primary]);
-        assert_eq!(rows(&world, US).key.state, KeyState::Enabled);
+fn the_switch_tells_a_restored_replica_about_a_first_import_that_it_missed() {
+    let mut world = World::unconfigured(Kind::Careless, 2, false);
+    world.formats.fill(OWNERSHIP_FORMAT - 1);
+    world.start();
+    let key_id = world.create_key_from(US, OriginType::External).unwrap();
+    world.imported.insert(key_id);
+    world.back_up(US);
+    world.import_new(US, key_id);
+    world.replicate(US, key_id, EU);
+    world.import_new(US, key_id);
+    world.settle().unwrap();
+    world.import_missing(EU, key_id);
+    world.settle().unwrap();
+    world.rotate(US, key_id);
+    world.settle().unwrap();
+    world.restore(2, false, 0);
+    world.admit_and_settle(EU).unwrap();
+    world.import_missing(US, key_id);
+    world.settle().unwrap();
+    assert_eq!(world.primaries(key_id), [EU]);
+    assert_eq!(rows(&world, US).key.state, KeyState::Enabled);
 
-        world.finish().unwrap();
-        assert_eq!(rows(&world, US).key.state, KeyState::PendingImport);
-        world.import_missing(US, key_id);
-        assert_eq!(rows(&world, US).materials, rows(&world, EU).materials);
-    }
+    world.finish().unwrap();
+    assert_eq!(rows(&world, US).key.state, KeyState::PendingImport);
+    world.import_missing(US, key_id);
+    assert_eq!(rows(&world, US).materials, rows(&world, EU).materials);
 }
 
 #[test]

@@ -257,11 +257,10 @@ impl KeySet<'_> {
             self.add_member(from, ReplicaStatus::Created);
         }
         let has_found = self.collect_versions(from, theirs);
-        let has_named = self.collect_first_import(theirs);
         let has_pending = self.copy.pending().is_some_and(|id| theirs.held.contains(&id));
         let has_dropped = !has_pending && self.drop_lost_rotation(draft);
         let is_last = has_pending && self.stop_waiting_for(from);
-        let is_changed = has_joined || has_found || has_named || has_dropped || is_last;
+        let is_changed = has_joined || has_found || has_dropped || is_last;
         if is_changed {
             self.advance();
             self.announce(draft);
@@ -281,18 +280,6 @@ impl KeySet<'_> {
             }
         }
         self.copy.versions.len() > known
-    }
-
-    /// Only the legacy rules can leave a primary that has versions but doesn't know its first one.
-    fn collect_first_import(&mut self, theirs: &SetCopy) -> bool {
-        let is_unknown = self.copy.first_import.is_none() && !self.copy.versions.is_empty();
-        if self.shares_material() || !is_unknown {
-            return false;
-        }
-        self.copy.first_import = theirs
-            .first_import
-            .filter(|id| !self.copy.rotates_to(*id) && !self.open.undone.contains(id));
-        self.copy.first_import.is_some()
     }
 
     fn add_member(&mut self, region: &Region, status: ReplicaStatus) {
