@@ -161,12 +161,6 @@ impl Set {
         self.was_deleted.values().any(|was_deleted| *was_deleted)
     }
 
-    /// Returns whether users have deleted a key both in `region` and in another Region.
-    pub(crate) fn has_deleted_keys_in_and_besides(&self, region: &Region) -> bool {
-        let deleted = self.was_deleted.values().filter(|was_deleted| **was_deleted);
-        self.was_deleted.get(region) == Some(&true) && deleted.count() > 1
-    }
-
     fn escalate(&mut self, divergence: Divergence) {
         self.divergence = self.divergence.max(divergence);
     }

@@ -174,7 +174,7 @@ impl World {
                 self.requires_signatures && (set.is_legacy() || set.has_deleted_key())
             }
             Some(DisputeKind::UnknownReplica) => {
-                let has_no_proof = |at: usize| self.lacks_proof(at, key_id);
+                let has_no_proof = |at: usize| self.groups[at].materials_of(key_id).count() == 0;
                 let is_unknown = |at: &usize| {
                     self.disputed_keys(*at, DisputeKind::UnknownReplica).contains(&key_id)
                 };
@@ -182,20 +182,6 @@ impl World {
             }
             None => false,
         }
-    }
-
-    /// A proof takes a version that the primary has too. It doesn't count for a Region whose
-    /// earlier replica the primary knows to be deleted.
-    fn lacks_proof(&self, at: usize, key_id: KeyId) -> bool {
-        let replica = &self.groups[at];
-        let held = replica.set_copy(key_id).unwrap().held;
-        let is_refused = |primary: usize| {
-            let copy = self.groups[primary].set_copy(key_id).unwrap();
-            let is_barred = copy.departed.contains(replica.region())
-                && self.key_ledger.sets[&key_id].has_deleted_keys_in_and_besides(replica.region());
-            is_barred || (self.imported.contains(&key_id) && copy.held.is_disjoint(&held))
-        };
-        held.is_empty() || self.primaries(key_id).into_iter().any(is_refused)
     }
 
     /// Applies the remedy for replicas that need a promotion, but are refused one.
