@@ -30,11 +30,12 @@ static SILENT: LazyLock<Mutex<LruCache<SocketAddr, Instant>>> =
 pub async fn connect_any(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
     let mut ordered = alternate_families(addresses);
     ordered.sort_by_cached_key(|address| SILENT.lock().peek(address).copied());
-    let mut untried = ordered.into_iter().enumerate();
+    let mut untried = ordered.into_iter();
     let mut attempts = FuturesUnordered::new();
     let mut first_error = None;
     loop {
-        attempts.extend(untried.next().map(|(rank, address)| attempt(address, rank == 0)));
+        let is_first = attempts.is_empty(); // not counting addresses that have refused
+        attempts.extend(untried.next().map(|address| attempt(address, is_first)));
         tokio::select! {
             biased;
             ended = attempts.next() => match ended {
@@ -104,11 +105,14 @@ mod tests {
     async fn an_address_that_drops_packets_does_not_hide_the_next_one() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let working = listener.local_addr().unwrap();
+        let refusing = TcpSocket::new_v4().unwrap();
+        refusing.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
         for (limit, tries) in [(Duration::from_secs(30), 1), (HEAD_START / 2, 20)] {
             let (silent, _queue) = silent_address();
+            let addresses = [refusing.local_addr().unwrap(), silent, working];
             let mut reached = None;
             for _ in 0..tries {
-                if let Ok(stream) = timeout(limit, connect_any(&[silent, working])).await {
+                if let Ok(stream) = timeout(limit, connect_any(&addresses)).await {
                     reached = stream.unwrap().peer_addr().ok();
                     break;
                 }
