@@ -325,6 +325,13 @@ tests:
       - {expr: 'count(ALERTS{alertname="MeridianRegionsDiffer",alertstate="firing"})', eval_time: 5m, exp_samples: []}
       - {expr: 'count(ALERTS{alertname="MeridianRegionsDiffer",alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{}', value: 1}]}
       - {expr: 'count(ALERTS{alertname="MeridianRegionsDiffer",alertstate="firing"})', eval_time: 70m, exp_samples: []}
+  - name: MeridianRegionsDiffer after a restore has lowered the count
+    interval: 1m
+    input_series:
+      - {series: 'meridian_link_differing_keys{node="1",from="us-east-1",to="eu-west-1"}', values: '5x70 0x10 1x10'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="MeridianRegionsDiffer",alertstate="firing"})', eval_time: 78m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="MeridianRegionsDiffer",alertstate="firing"})', eval_time: 88m, exp_samples: [{labels: '{}', value: 1}]}
   - name: MeridianTakenOver in the first hour
     interval: 1m
     input_series:

@@ -239,6 +239,8 @@ groups:
           > (max by (from, to) (max_over_time(meridian_link_differing_keys[10m] offset 1h))
           or max by (from, to) (last_over_time(meridian_link_differing_keys[1w] offset 1h))
           or 0 * max by (from, to) (meridian_link_differing_keys))
+          or max by (from, to) (meridian_link_differing_keys)
+          > min by (from, to) (min_over_time(meridian_link_differing_keys[1h]))
         labels: {severity: warning}
         annotations:
           summary: "Keys differed between {{ $labels.from }} and {{ $labels.to }}, and were repaired"
