@@ -78,6 +78,21 @@ def test_a_lost_file_is_a_risk_and_alerts_go_on(tmp_path: pathlib.Path) -> None:
         assert gaps(own) and not risk(own)
 
 
+def test_a_search_names_a_gap_and_fails_until_it_is_acknowledged(tmp_path: pathlib.Path) -> None:
+    with deployed(tmp_path) as own:
+        own.message()
+        search = ["audit", "search", "--operation=Encrypt", own.socket()]
+        assert "Warning" not in meridian(*search)
+        open_file(own).unlink()
+        wait_until(lambda: risk(own), "the risk")
+        meridian(*search, fails="the result is incomplete")
+        assert "Warning" not in meridian(*search, "--since=2100-01-01")
+        acknowledge(own)
+        assert "node 1 has lost audit records" in meridian(*search)
+        assert list(json.loads(run(*search, "--json").stdout)["lastGaps"]) == ["1"]
+        assert "Nothing was acknowledged" in meridian("region", "acknowledge", own.socket())
+
+
 @pytest.mark.timed
 def test_an_idle_node_notices_within_a_second(tmp_path: pathlib.Path) -> None:
     with deployed(tmp_path) as own:

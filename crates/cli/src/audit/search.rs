@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use anyhow::{Result, ensure};
-use meridian_api_types::admin::{AuditPage, SearchAudit};
+use meridian_api_types::admin::{AuditPage, SearchAudit, calls};
+use meridian_audit::GAP_EVENT;
+use meridian_audit::record::EVENT_SOURCE_INTERNAL;
 use meridian_audit::search::{Filter, Term};
 use meridian_model::{AccountId, Clock as _, Timestamp};
 use meridian_system::SystemClock;
@@ -109,7 +111,9 @@ impl Arguments {
             self.since.zip(self.until).is_none_or(|(since, until)| since <= until),
             "--since is after --until"
         );
-        let found = self.search().await?;
+        let limit = (!self.summary).then_some(self.limit as usize);
+        let found = self.search(self.filter(), limit).await?;
+        let gaps = self.gaps().await?;
         let (mut value, mut text) = if self.summary { summary(&found) } else { records(&found) };
         if found.records.is_empty() && found.calls.is_empty() {
             "No records match.\n".clone_into(&mut text);
@@ -125,7 +129,8 @@ impl Arguments {
                 "This Region does not have the key. It is deleted, or in another Region.\n",
             );
         }
-        value["missingNodes"] = json!(found.missing);
+        let missing: BTreeMap<_, _> = gaps.missing.iter().chain(&found.missing).collect();
+        value["missingNodes"] = json!(missing);
         if let Some((operation, at)) = &found.last_use {
             let time = meridian_system::time_text::iso_seconds(*at);
             let _ = writeln!(
@@ -135,10 +140,18 @@ impl Arguments {
             value["lastUse"] = json!({"operation": operation, "time": time});
         }
         value["isKeyUnknown"] = found.is_key_unknown.into();
+        for (node, record) in gaps.records.iter().rev() {
+            let time = cell(&record["eventTime"]);
+            let _ = writeln!(text, "Warning: node {node} has lost audit records before {time}.");
+            value["lastGaps"][node.to_string()] = time.into();
+        }
         let output = Output::new(&value, text)?;
         let mut message = String::new();
-        for (node, reason) in &found.missing {
+        for (node, reason) in missing {
             let _ = write!(message, "; node {node} is missing: {reason}");
+        }
+        if self.has_unacknowledged(&gaps).await? {
+            message.push_str("; `meridian status` shows an audit gap that nobody has acknowledged");
         }
         Ok(if message.is_empty() {
             output
@@ -147,23 +160,46 @@ impl Arguments {
         })
     }
 
-    async fn search(&self) -> Result<Findings> {
+    /// Finds the gaps that may hide a match. Only a gap's end is known, so `--until` excludes none.
+    async fn gaps(&self) -> Result<Findings> {
+        let filter = Filter {
+            since: self.since,
+            terms: vec![
+                Term::EventName(GAP_EVENT.to_owned()),
+                Term::EventSource(EVENT_SOURCE_INTERNAL.to_owned()),
+            ],
+            includes_internal: true,
+            ..Filter::default()
+        };
+        self.search(filter, Some(PAGE)).await
+    }
+
+    async fn has_unacknowledged(&self, gaps: &Findings) -> Result<bool> {
+        if gaps.records.is_empty() {
+            return Ok(false);
+        }
+        let status = self.place.call(calls::GetStatus).await?;
+        let mut reports = status.nodes.iter().filter_map(|member| member.report.as_ref());
+        Ok(reports.any(|report| report.audit_gap.is_some()))
+    }
+
+    /// Returns up to `limit` records, or a summary of all records if there is no limit.
+    async fn search(&self, filter: Filter, limit: Option<usize>) -> Result<Findings> {
         let mut found = Findings::default();
         let (mut positions, mut count, mut counter) = (None, 0, Counter::new());
         loop {
-            let wanted =
-                if self.summary { PAGE } else { self.limit as usize - found.records.len() };
-            let search = SearchAudit { filter: self.filter(), positions, limit: wanted.min(PAGE) };
+            let wanted = limit.map_or(PAGE, |limit| limit - found.records.len());
+            let search = SearchAudit { filter: filter.clone(), positions, limit: wanted.min(PAGE) };
             let page: AuditPage = self.place.call(search).await?;
             count += page.records.len();
             for (node, record) in page.records {
-                found.add(node, serde_json::from_str(&record)?, self.summary);
+                found.add(node, serde_json::from_str(&record)?, limit.is_none());
             }
             found.missing.extend(page.missing);
             found.is_key_unknown = page.is_key_unknown;
             found.last_use = page.last_use;
             found.has_more = !page.positions.is_empty();
-            if !found.has_more || found.records.len() >= self.limit as usize {
+            if !found.has_more || limit.is_some_and(|limit| found.records.len() >= limit) {
                 return Ok(found);
             }
             positions = Some(page.positions);

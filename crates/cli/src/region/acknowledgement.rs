@@ -20,7 +20,12 @@ pub(super) async fn run(
     let gaps: Vec<_> = status.nodes.iter().filter_map(audit_gap).collect();
     let mut value = json!(missing);
     if missing.first.is_empty() && gaps.is_empty() {
-        return Output::new(&value, "No changes are listed as missing.\n");
+        let text = format!(
+            "No changes are listed as missing in {}, and none of its nodes reports an audit gap. \
+             Nothing was acknowledged.\n",
+            status.region
+        );
+        return Output::new(&value, text);
     }
     let mut lines = String::new();
     for change in &missing.first {

@@ -16,7 +16,7 @@ use crate::trail::TrailConfig;
 use crate::verify::{FileReader, NextLine};
 
 /// The name of the event that reports a gap.
-pub(crate) const EVENT_NAME: &str = "DetectAuditGap";
+pub const EVENT_NAME: &str = "DetectAuditGap";
 
 /// What happened to the newest file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
