@@ -119,7 +119,7 @@ pub(crate) fn shows_removal(survey: &BTreeMap<NodeId, Surveyed>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use Membership::{LeftOut, Member, Removed, Unknown};
+    use Membership::{LeftOut, Member, Removed, Unknown, Void};
 
     use super::*;
 
@@ -134,6 +134,8 @@ mod tests {
             ([Removed, Unknown], true, 1),
             ([Unknown, Unknown], true, 1),
             ([Member, Unknown], false, 0),
+            ([Removed, Void], true, 1),
+            ([Void, Unknown], false, 0),
         ] {
             exclusion.hear(regions().zip(answers));
             let found = (exclusion.is_region_removed(), exclusion.removed_by().len());

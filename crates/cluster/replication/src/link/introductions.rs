@@ -66,8 +66,11 @@ impl LinkContext {
         if !self.is_signed_by(&link.peer, &introduced.peer.signed) {
             return Err(Reason::Signature);
         }
-        link.set_announced_members(&introduced.members);
         let state = self.local.state();
+        if state.has_removed_data(&link.peer, Some(introduced.facts.group.began_at)) {
+            return Ok(Some(introduced));
+        }
+        link.set_announced_members(&introduced.members);
         let reported = state.group_reported_by(&link.peer, &introduced.facts);
         let is_proven = || {
             let proof = introduction.accepted.as_ref().map(group_from_wire);

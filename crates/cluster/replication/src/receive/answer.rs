@@ -85,5 +85,6 @@ pub(crate) async fn handle_membership(
     }
     let passed = site.gate.pass(&site.name, peer).await;
     passed.map_err(|_| Status::unavailable("cut"))?;
-    Ok(wire::MembershipReply { is_member: is_member && !is_removed, is_removed })
+    let began_at_ms = state.began_at().map(Timestamp::as_millis);
+    Ok(wire::MembershipReply { is_member: is_member && !is_removed, is_removed, began_at_ms })
 }

@@ -17,6 +17,9 @@ const TIME_MAX: Duration = Duration::from_millis(1_500);
 pub enum Membership {
     /// It doesn't respond, or doesn't know this Region.
     Unknown,
+    /// A removed Region answers at the addresses of the one that now has its name. Nothing that it
+    /// says, or has said, counts.
+    Void,
     /// It doesn't count this Region as a member, but that may be a mistake: a new cluster began
     /// without it, or the removal was that of an earlier Region with this name.
     LeftOut,
@@ -41,7 +44,12 @@ async fn ask_node(site: &LinkContext, node: &PeerNode) -> Membership {
     }
     let began_at_ms = site.local.state().began_at().map(Timestamp::as_millis);
     let request = wire::MembershipRequest { cluster_id: site.cluster_id.clone(), began_at_ms };
+    let is_from_removed_data = |reply: &wire::MembershipReply| {
+        let began_at = reply.began_at_ms.map(Timestamp::from_millis);
+        site.local.state().has_removed_data(&node.name.region, began_at)
+    };
     match node.client().membership(request).await.map(tonic::Response::into_inner) {
+        Ok(reply) if is_from_removed_data(&reply) => Membership::Void,
         Ok(reply) if reply.is_member => Membership::Member,
         Ok(reply) if reply.is_removed => Membership::Removed,
         Ok(_) => Membership::LeftOut,
