@@ -52,12 +52,12 @@ impl Scheduler {
         self.node.change_exclusion(|exclusion| exclusion.hear(peers.into_iter().zip(answers)));
     }
 
-    /// A removed node becomes stale, so this matters only if it serves stale data.
+    /// A removed node becomes stale, so it only has to ask if it serves stale data.
     async fn check_node_membership(&self) {
-        let is_removed = self.node.config().on_stale == OnStale::Serve
-            && !self.node.is_fresh()
+        let serves_stale_data = self.node.config().on_stale == OnStale::Serve;
+        let is_removed = !self.node.is_fresh()
             && (self.node.exclusion().is_node_removed
-                || shows_removal(&self.node.group().survey().await));
+                || (serves_stale_data && shows_removal(&self.node.group().survey().await)));
         self.node.change_exclusion(|exclusion| exclusion.is_node_removed = is_removed);
     }
 }
