@@ -70,7 +70,7 @@ pub(super) fn witnesses(statuses: &[&RegionStatus]) -> String {
             let mut row = [NONE; NODE_COLUMNS];
             row[0] = name.as_str();
             row[NODE_COLUMNS - 1] = plan
-                .map_or("no contact, or lacks the plan", |_| "unknown: runs an earlier version");
+                .map_or("no contact, or lacks the plan", |_| "unknown: no report yet, or 0.3.0");
             table.add(row.map(str::to_owned));
             continue;
         };

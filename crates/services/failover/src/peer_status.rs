@@ -186,7 +186,9 @@ impl PeerStatus {
             return Some(format!("{party} lacks the plan"));
         }
         let Some(report) = self.standby.report(now) else {
-            return Some(format!("its standby {standby} does not respond"));
+            let is_silent = self.standby.is_unreachable(now);
+            let problem = if is_silent { "does not respond" } else { "has not reported yet" };
+            return Some(format!("its standby {standby} {problem}"));
         };
         if report.lacks_signature {
             let command = enable_command(&own.plan.terms);
@@ -446,6 +448,8 @@ mod tests {
         assert_eq!(peer_status(now, Some(joined)).blocker(&paired, now), None);
         let silent = peer_status(now, Some(joined)).blocker(&paired, now + SECOND * 4);
         assert_eq!(silent.unwrap(), "its standby us-west-2 does not respond");
+        let unasked = PeerStatus::new(1, now).blocker(&paired, now);
+        assert_eq!(unasked.unwrap(), "its standby us-west-2 has not reported yet");
         for (own, report, expected) in [
             (&paired, None, "us-west-2 lacks the plan"),
             (
