@@ -103,6 +103,7 @@ impl Failover {
         let blocker = blocker
             .or_else(unlinked)
             .or_else(|| self.missing_signature(&own.plan))
+            .or_else(|| region_without_standby(&state, standby))
             .or_else(|| self.uncovered_home(own))?;
         if self.plan_to_resume().is_some() {
             return Some(format!("{blocker}, and gets it again by itself{reason}"));
@@ -199,4 +200,15 @@ impl Failover {
             }
         }
     }
+}
+
+/// A Region that has removed the standby, or hasn't admitted it, gets none of its changes.
+fn region_without_standby(state: &RegionState, standby: &Region) -> Option<String> {
+    let group = &state.peer_group(standby)?.group;
+    let lacks_standby = |region: &&Region| {
+        let report = state.identity_report(region);
+        report.is_some_and(|report| report.groups.get(standby) != Some(group))
+    };
+    let region = state.other_regions().find(lacks_standby)?;
+    Some(format!("{region} would miss the takeover, because it has no link to {standby}"))
 }
