@@ -115,6 +115,13 @@ impl NodeArguments {
 
     /// Either the file or the data is outdated, and only the operator knows which.
     fn check_left_out_regions(&self, preview: &Preview) -> Result<()> {
+        for region in preview.later_removals.keys() {
+            ensure!(
+                self.leave_out.contains(region),
+                "the audit trail shows that {region} was removed later, and this would let it back \
+                 in. Pass --leave-out {region}, and make sure that [[peer_regions]] doesn't list it"
+            );
+        }
         for region in &preview.left_out_regions {
             ensure!(
                 self.leave_out.contains(region),
@@ -245,7 +252,7 @@ async fn start(
         let _ = writeln!(
             text,
             "Finally, run `meridian region remove {region}` in every remaining Region. Until \
-             then, the cluster accepts session tokens from {region}."
+             then, the cluster may accept session tokens from {region}."
         );
     }
     Output::new(&Report { started: Some(&started), ..planned }, text)

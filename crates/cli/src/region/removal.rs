@@ -52,7 +52,7 @@ impl Arguments {
         }
         confirmation.require(&format!(
             "This removes {lost} from the records of the Region, with all messages that wait for \
-             it. Remove it?"
+             it. All temporary credentials in the cluster become invalid. Remove it?"
         ))?;
         let plan = place.call(GetStatus).await?.failover.and_then(|failover| failover.plan);
         let mut counter = Counter::new();
@@ -64,7 +64,13 @@ impl Arguments {
         let status = place.call(GetStatus).await?;
         let peers: Vec<&str> = status.links.iter().map(|link| link.peer.as_str()).collect();
         if !peers.is_empty() {
-            let _ = writeln!(text, "{} is still linked with {}.", status.region, peers.join(", "));
+            let _ = writeln!(
+                text,
+                "{} is still linked with {}. Until this command has run there too, {lost} can get \
+                 new access keys and issue valid session tokens.",
+                status.region,
+                peers.join(", ")
+            );
         }
         if plan.is_some_and(|plan| plan.terms.standby == lost || plan.terms.witness == lost) {
             let _ = writeln!(
@@ -95,7 +101,8 @@ impl<'a> Preview<'a> {
         let Self { region, lost, orphans, .. } = self;
         let mut text = format!(
             "{region} would forget its replicas in {lost}, and the messages for it. {orphans} \
-             replicas have their primary in {lost}, and would need a promotion.\n"
+             replicas have their primary in {lost}, and would need a promotion. All temporary \
+             credentials in the cluster would become invalid.\n"
         );
         if self.is_peer {
             let _ = writeln!(

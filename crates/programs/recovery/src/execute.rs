@@ -15,6 +15,7 @@ use serde::Serialize;
 
 use crate::checks::{self, Running};
 use crate::error::{RecoveryError, Result};
+use crate::losses::REMOVAL_EVENT;
 use crate::owner::KeptOwner;
 use crate::plan::{CheckedBackup, Plan, Source, check_origin};
 use crate::{Approved, BackupRequest, Preview, Refusal, Trails};
@@ -108,8 +109,15 @@ impl<'a> NewGroup<'a> {
     pub async fn start(self, approved: Approved) -> Result<Started> {
         let Self { config, plan, node } = self;
         let event = if plan.preview.backup.is_some() { "RestoreRegion" } else { "RecoverRegion" };
-        let approved = approved.with("repeatedChanges", plan.preview.losses.repeated.len().into());
+        let mut approved =
+            approved.with("repeatedChanges", plan.preview.losses.repeated.len().into());
         approved.record(own_trail(config), event).await?;
+        // Another restore of the same backup must find these removals.
+        let is_new = |region: &&Region| !plan.preview.later_removals.contains_key(*region);
+        for region in plan.removed.iter().filter(is_new) {
+            approved = approved.with("lost", region.as_str().into());
+            approved.record(own_trail(config), REMOVAL_EVENT).await?;
+        }
         let log_index = plan.log_index;
         let state = plan.into_state(SystemClock.now());
         let former_data = node.data.start_group(&state, log_index, &config.peer.advertise).await?;

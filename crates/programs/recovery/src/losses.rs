@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use meridian_audit::changes::{self, Change, Changes, FORWARDED_BY, KeptData};
 use meridian_model::{AccountId, Clock, Region, Timestamp, UniqueId};
@@ -12,12 +13,14 @@ use meridian_state::tables::log_position::LogPosition;
 use meridian_system::SystemClock;
 use meridian_system::error_text::with_causes;
 use meridian_system::private_files::FileError;
-use meridian_system::time_text::iso_seconds;
+use meridian_system::time_text::{iso_seconds, parse_moment};
 use serde::Serialize;
 
 use crate::Refusal;
 use crate::error::Result;
 use crate::repetitions::{self, Subject, Value};
+
+pub(crate) const REMOVAL_EVENT: &str = "RemoveRegion";
 
 /// The audit trails to read.
 #[derive(Clone, Debug, Default)]
@@ -67,6 +70,15 @@ pub struct MissingChange {
     pub objects: BTreeMap<&'static str, String>,
 }
 
+impl MissingChange {
+    /// Returns the Region that this change removes, and the end of the second in which it did.
+    fn removal(&self) -> Option<(Region, Timestamp)> {
+        let region = self.objects.get("lost").filter(|_| self.name == REMOVAL_EVENT)?;
+        let at = parse_moment(&self.time, SystemClock.now()).ok()?;
+        Some((region.parse().ok()?, at.plus(Duration::from_secs(1))))
+    }
+}
+
 impl fmt::Display for MissingChange {
     /// Text from a trail stays on one line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -90,6 +102,13 @@ impl Losses {
         });
         let known = self.missing_changes.iter().map(ToString::to_string);
         unknown.chain(unrecorded).chain(known).collect()
+    }
+
+    /// Returns the Regions that would return although an operator has removed them, each with the
+    /// time of its last removal.
+    pub(crate) fn removals_missing_from(&self, state: &RegionState) -> BTreeMap<Region, Timestamp> {
+        let removals = self.missing_changes.iter().filter_map(MissingChange::removal);
+        removals.filter(|(region, _)| state.removal_of(region).is_none()).collect()
     }
 
     /// Reads the changes that `state` may lack, which ends at the time `since` and at `log_index`.

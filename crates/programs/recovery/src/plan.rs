@@ -66,6 +66,9 @@ pub struct Preview {
     /// The configured Regions that stay out of the cluster, because an operator has removed them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removed_regions: Vec<Region>,
+    /// The Regions whose removal is in an audit trail, but not in the data, with its time.
+    #[serde(skip)]
+    pub later_removals: BTreeMap<Region, Timestamp>,
     /// The plan for automatic failover that the Region will resume.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resumed_plan: Option<Terms>,
@@ -226,7 +229,7 @@ pub(crate) struct Plan {
     grace: Duration,
     /// The Regions that the operator removes. A new cluster may still restore the others that it
     /// begins without.
-    removed: BTreeSet<Region>,
+    pub(crate) removed: BTreeSet<Region>,
 }
 
 impl Plan {
@@ -262,6 +265,7 @@ impl Plan {
             other_backups: other_backups.unwrap_or_default(),
             keys: state.total_keys(),
             complete_until_ms: complete_until.as_millis(),
+            later_removals: losses.removals_missing_from(&state),
             losses,
             pending_deletions: pending.count(),
             approvals_needed: state.quorum_for(&action),
@@ -326,7 +330,8 @@ impl Plan {
             );
         }
         for region in &removed {
-            meridian_state::record_removal(&mut state, region, now);
+            let removed_at = preview.later_removals.get(region).copied().unwrap_or(now);
+            meridian_state::record_removal(&mut state, region, removed_at, now);
         }
         meridian_state::restore(&mut state, plan);
         state

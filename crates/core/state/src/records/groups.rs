@@ -144,9 +144,17 @@ pub struct Removal {
     pub began_at: BTreeSet<Timestamp>,
     /// If it isn't known when the removed data began, all data from before this time is removed.
     pub began_before: Option<Timestamp>,
-    /// False while the Region may have valid session keys. The identity home ends that by renewing
-    /// them. Any other Region relies on the operator, who runs the command everywhere.
+    /// False if a restore has left the Region out, and `region remove` has yet to run here.
     pub is_finished: bool,
+}
+
+/// A removal that isn't known to be complete in the whole cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnfinishedRemoval {
+    /// The removed Region.
+    pub region: Region,
+    /// The Regions that have not confirmed the removal, which may include this one.
+    pub pending_in: Vec<Region>,
 }
 
 /// The nodes that another Region has reported, by their numbers.

@@ -28,7 +28,7 @@ use crate::records::recovery::{
 };
 use crate::records::rows::{Change, IdentityRow, Meta, Row, RowId};
 use crate::records::signed_promotions::Role;
-use crate::rules::identities::receiving;
+use crate::rules::identities::{receiving, revocations};
 use crate::rules::key_sets::losses::give_up_deletion;
 use crate::rules::key_sets::{resync, survey};
 use crate::rules::{clock, deletion, groups, plans};
@@ -60,6 +60,12 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
         }
     }
     drop_left_out_regions(draft, &plan.peers);
+    if state.has_removals() {
+        // The first report confirms these removals, so their revocations must arrive before it.
+        for peer in &plan.peers {
+            revocations::send_ahead_of_copy(draft, peer);
+        }
+    }
     postpone_deletions(draft, &plan.peers);
     for request in state.action_requests() {
         draft.changes.push(Change::Delete(RowId::ActionRequest(request.action.clone())));

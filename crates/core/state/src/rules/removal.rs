@@ -4,10 +4,13 @@
 //! Replicas whose primary is there lose any scheduled deletion, and need a promotion. The
 //! messages for the Region and the position of its link are deleted, so that a new Region with the
 //! same name starts from the beginning.
+//!
+//! Any linked Region can pass on session keys, so each one revokes them when it ends its link.
+//! After the last one has done so, the removed Region has no valid key, whatever the order was.
 
 use std::sync::Arc;
 
-use meridian_model::{ErrorCode, KeyId, Region, ServiceError};
+use meridian_model::{ErrorCode, KeyId, Region, ServiceError, Timestamp};
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::groups::Removal;
@@ -15,6 +18,7 @@ use crate::records::identities::ClusterRegions;
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::promotion::RemovedRegion;
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
+use crate::rules::identities::revocations;
 use crate::rules::key_sets::primary::give_up_member;
 use crate::rules::key_sets::resync::stop_awaiting;
 use crate::rules::key_sets::survey;
@@ -64,6 +68,13 @@ pub(crate) fn remove(draft: &mut Draft<'_>, region: &Region) -> Outcome {
     Ok(CommandResult::RegionRemoved(RemovedRegion { changed: keys.len(), remaining, orphans }))
 }
 
+/// Begins the removal of `region` in the data that a restore starts from.
+pub(crate) fn leave_out(draft: &mut Draft<'_>, region: &Region, removed_at: Timestamp) {
+    draft.put(Row::Removal(draft.state.removal_for(region, removed_at)));
+    draft.put(Row::FormerRegion(region.clone()));
+    revocations::repeat(draft, revocations::session_keys_until_now(draft));
+}
+
 /// Deletes all data of the link with `region`, and removes it from the Regions that receive
 /// identities.
 fn forget(draft: &mut Draft<'_>, region: &Region, known: Option<&Arc<ClusterRegions>>) {
@@ -76,8 +87,9 @@ fn forget(draft: &mut Draft<'_>, region: &Region, known: Option<&Arc<ClusterRegi
     draft.changes.extend(rows.into_iter().map(Change::Delete));
     groups::remove(draft, region);
     if state.format() >= OWNERSHIP_FORMAT {
-        let is_finished = !state.identities().is_home(state.region());
-        draft.put(Row::Removal(Removal { is_finished, ..state.removal_for(region, draft.now) }));
+        let removal = Removal { is_finished: true, ..state.removal_for(region, draft.now) };
+        draft.put(Row::Removal(removal));
+        revocations::revoke_session_keys_of(draft, region);
     }
     if state.peer_members(region).is_some() {
         draft.changes.push(Change::Delete(RowId::PeerMembers(region.clone())));

@@ -10,7 +10,6 @@ use meridian_model::{KeyId, KeyState, ServiceError};
 
 use crate::draft::Draft;
 use crate::records::recovery::Repetition;
-use crate::records::revocations::{name_of_session_cutoff, name_of_session_key};
 use crate::records::rows::Row;
 use crate::rules::identities::revocations;
 use crate::rules::recovery::WINDOW_DAYS;
@@ -44,9 +43,7 @@ pub(crate) fn repeat(draft: &mut Draft<'_>, repetition: &Repetition) -> Result<(
         Repetition::DeleteAccessKey(ref id) => revocations::repeat(draft, [id.clone()]),
         Repetition::DeactivateAccessKey(ref id) => revocations::repeat_deactivation(draft, id),
         Repetition::EndSessions => {
-            // The keys in the backup are retired whatever the clocks say.
-            let known = state.identities().session_keys().map(|key| name_of_session_key(key.id));
-            revocations::repeat(draft, known.chain([name_of_session_cutoff(draft.now)]));
+            revocations::repeat(draft, revocations::session_keys_until_now(draft));
         }
         Repetition::EndSessionsHere(until) => {
             revocations::end_sessions(draft, until);

@@ -3,14 +3,15 @@
 //! Always true: messages are exchanged with one group of each Region at a time. A group stops only
 //! for a successor that its own Region has signed, or that its own nodes have met.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use meridian_model::{Partition, Region, Timestamp};
 
 use crate::records::groups::{
-    GroupId, Introduction, PeerMember, Removal, SignedGroup, Standing, Tenure,
+    GroupId, Introduction, PeerMember, Removal, SignedGroup, Standing, Tenure, UnfinishedRemoval,
 };
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::recovery::Incarnation;
 use crate::records::signed_promotions::Role;
 use crate::tables::region_state::RegionState;
@@ -179,9 +180,59 @@ impl RegionState {
         self.tables.removals.get(region).filter(|_| self.has_removed(region))
     }
 
-    /// Returns the removals of Regions that may still have valid session keys.
-    pub fn unfinished_removals(&self) -> impl Iterator<Item = &Removal> {
-        self.tables.removals.values().filter(|row| !row.is_finished)
+    pub(crate) fn has_removals(&self) -> bool {
+        !self.tables.removals.is_empty()
+    }
+
+    /// Returns the removal of a Region that may still have valid session keys.
+    ///
+    /// `lists` has the cluster's Regions according to each of the others. Their reports only name
+    /// the Regions that they have met.
+    #[must_use]
+    pub fn unfinished_removal(
+        &self,
+        lists: &BTreeMap<Region, BTreeSet<Region>>,
+    ) -> Option<UnfinishedRemoval> {
+        self.tables.removals.values().find_map(|Removal { region, is_finished, .. }| {
+            let is_pending = |peer: &&Region| {
+                let is_listed = lists.get(*peer).is_some_and(|list| list.contains(region));
+                (is_listed && self.has_removed(region)) || self.may_be_linked(peer, region)
+            };
+            let here = (!is_finished).then(|| self.region());
+            let others = self.other_regions().filter(is_pending);
+            let pending_in: Vec<Region> = here.into_iter().chain(others).cloned().collect();
+            (!pending_in.is_empty())
+                .then(|| UnfinishedRemoval { region: region.clone(), pending_in })
+        })
+    }
+
+    /// A Region sends its revocations ahead of the report that no longer names `removed`.
+    fn may_be_linked(&self, peer: &Region, removed: &Region) -> bool {
+        let Some(report) = self.identity_report(peer) else {
+            // A restored Region needs its admission instead, which is a risk of its own.
+            let could_report = self.peer_group(peer).is_some() && !self.awaits(peer);
+            return could_report && self.has_removed(removed);
+        };
+        self.has_removed_data(removed, report.groups.get(removed).map(|group| group.began_at))
+    }
+
+    /// Returns whether removing `region` revokes the session keys. It doesn't while another Region
+    /// runs an earlier version, which would ignore the revocations.
+    #[must_use]
+    pub fn removal_revokes_session_keys(&self, region: &Region) -> bool {
+        let mut remaining = self.other_regions().filter(|peer| *peer != region);
+        let is_upgraded = |peer| self.identity_report(peer).is_some();
+        self.format() >= OWNERSHIP_FORMAT
+            && (self.identity_record().is_some() || remaining.all(is_upgraded))
+    }
+
+    /// Returns the identity home if all session keys are revoked.
+    #[must_use]
+    pub fn awaits_session_key_from(&self) -> Option<&Region> {
+        let identities = self.identities();
+        let is_waiting = identities.session_keys().next().is_none()
+            && self.revocation_table().session_cutoff() > Timestamp::default();
+        identities.regions().filter(|_| is_waiting).map(|known| &known.home)
     }
 
     /// Returns the row that begins the removal of the Region that is called `region` now.

@@ -165,33 +165,45 @@ impl Admin {
         self.node.configuration().check_removal(&self.node.state(), region).map_err(invalid)?;
         // Earlier formats can't record the removal. A Region that has just been formed or upgraded
         // is about to raise its format.
-        self.await_state(|state| state.format() >= OWNERSHIP_FORMAT).await;
+        let before = self.await_state(|state| state.format() >= OWNERSHIP_FORMAT).await;
         let committed = self.node.commit(Op::RemoveRegion { region: region.clone() }).await?;
         let CommandResult::RegionRemoved(removed) = committed.result else {
             return Err(ServiceError::outcome_unknown().into());
         };
         self.node.relink().await;
-        // The removed Region has the session keys. An attacker with its disks could still issue
-        // credentials.
-        let state = self.node.state();
-        if !removed.remaining
-            && state.identities().is_home(state.region())
-            && state.format() >= SESSION_KEY_RENEWAL_FORMAT
-        {
-            if let Some(why) = self.await_state(RegionState::owns_identities).await.home_blocker() {
-                return Err(invalid(format!(
-                    "{region} is removed, but it still has the session keys. {why} Then run this \
-                     command again."
-                ))
-                .into());
-            }
-            self.renew_session_keys().await?;
+        if !removed.remaining {
+            self.replace_session_keys_of(region, &before).await?;
         }
         Ok(Response::Removal(Removal {
             changed: removed.changed,
             remaining: removed.remaining,
             orphans: removed.orphans.len(),
         }))
+    }
+
+    /// Waits for the key that replaces the revoked ones. While a Region runs an earlier version,
+    /// nothing is revoked, and the identity home renews the keys instead.
+    async fn replace_session_keys_of(
+        &self,
+        removed: &Region,
+        before: &RegionState,
+    ) -> Result<(), Rejected> {
+        if before.removal_revokes_session_keys(removed) {
+            // If no key arrives, the status shows a risk.
+            self.await_state(|state| state.awaits_session_key_from().is_none()).await;
+        } else if before.identities().is_home(before.region())
+            && before.format() >= SESSION_KEY_RENEWAL_FORMAT
+        {
+            if let Some(why) = self.await_state(RegionState::owns_identities).await.home_blocker() {
+                return Err(invalid(format!(
+                    "{removed} is removed, but it still has the session keys. {why} Then run this \
+                     command again."
+                ))
+                .into());
+            }
+            self.renew_session_keys().await?;
+        }
+        Ok(())
     }
 }
 

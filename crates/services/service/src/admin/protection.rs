@@ -40,6 +40,7 @@ pub(super) struct Comparison {
     /// The settings in which it differs.
     other_settings: Option<String>,
     requires_signatures: bool,
+    regions: Option<BTreeSet<Region>>,
 }
 
 impl Admin {
@@ -53,7 +54,12 @@ impl Admin {
         self.regions_with(|comparison| comparison.other_settings.clone())
     }
 
-    fn regions_with(&self, find: fn(&Comparison) -> Option<String>) -> BTreeMap<Region, String> {
+    /// Returns the cluster's Regions according to each of the others.
+    pub(super) fn region_lists(&self) -> BTreeMap<Region, BTreeSet<Region>> {
+        self.regions_with(|comparison| comparison.regions.clone())
+    }
+
+    fn regions_with<T>(&self, find: fn(&Comparison) -> Option<T>) -> BTreeMap<Region, T> {
         let comparisons = self.comparisons.lock();
         let found = |(region, comparison): (&Region, _)| Some((region.clone(), find(comparison)?));
         comparisons.iter().filter_map(found).collect()
@@ -97,6 +103,7 @@ impl Admin {
                 weakness: weakness(&own, &theirs),
                 other_settings,
                 requires_signatures: theirs.requires_signatures == Some(true),
+                regions: theirs.regions,
             };
         }
         let weakness = has_rules.then(|| "no response".to_owned());

@@ -44,6 +44,7 @@ pub(super) enum Kind {
     Superseded,
     RemovedRegion,
     UnfinishedRemoval,
+    NoSessionKey,
     OutdatedNodes,
     ForeignNodes,
     DivergedNodes,
@@ -81,10 +82,11 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 37] = [
+    pub(super) const ALL: [Self; 38] = [
         Self::Superseded,
         Self::RemovedRegion,
         Self::UnfinishedRemoval,
+        Self::NoSessionKey,
         Self::OutdatedNodes,
         Self::ForeignNodes,
         Self::DivergedNodes,
@@ -127,6 +129,7 @@ impl Kind {
             Self::Superseded => "superseded",
             Self::RemovedRegion => "removed_region",
             Self::UnfinishedRemoval => "unfinished_removal",
+            Self::NoSessionKey => "no_session_key",
             Self::OutdatedNodes => "outdated_nodes",
             Self::ForeignNodes => "foreign_nodes",
             Self::DivergedNodes => "diverged_nodes",
@@ -170,6 +173,7 @@ impl Kind {
             Self::Superseded => situation.found.superseded(),
             Self::RemovedRegion => situation.found.removed_region(),
             Self::UnfinishedRemoval => situation.found.unfinished_removal(),
+            Self::NoSessionKey => situation.found.missing_session_key(),
             Self::OutdatedNodes => situation.found.outdated_nodes(),
             Self::ForeignNodes => situation.found.foreign_nodes(),
             Self::DivergedNodes => diverged_nodes(situation),

@@ -22,7 +22,9 @@ use crate::quotas::REVOCATIONS;
 use crate::records::identities::AccessKeyStatus;
 use crate::records::messages::Message;
 use crate::records::ownership::OWNERSHIP_FORMAT;
-use crate::records::revocations::{Revocation, StatusMark, name_of_session_key};
+use crate::records::revocations::{
+    Revocation, StatusMark, name_of_session_cutoff, name_of_session_key,
+};
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::rules::key_sets::resync::{self, Scope};
 use crate::tables::identities::IdentityTable;
@@ -46,6 +48,19 @@ pub(super) fn require_readers(state: &RegionState) -> Result<(), ServiceError> {
 /// Adds revocations here, and in all other Regions. Call it once per command.
 pub(super) fn revoke(draft: &mut Draft<'_>, names: impl IntoIterator<Item = AccessKeyId>) {
     spread(draft, &dated(names, draft.now), None);
+}
+
+/// Revokes the session keys that a Region may have got from this one before its removal.
+pub(crate) fn revoke_session_keys_of(draft: &mut Draft<'_>, removed: &Region) {
+    if draft.state.removal_revokes_session_keys(removed) {
+        spread(draft, &dated(session_keys_until_now(draft), draft.now), Some(removed));
+    }
+}
+
+/// The cutoff covers keys that a restore has lost. Those here are retired whatever the clocks say.
+pub(crate) fn session_keys_until_now(draft: &Draft<'_>) -> Vec<AccessKeyId> {
+    let known = draft.state.identities().session_keys().map(|key| name_of_session_key(key.id));
+    known.chain([name_of_session_cutoff(draft.now)]).collect()
 }
 
 /// Adds revocations to a backup. The other Regions get them when they admit the restored one.
@@ -139,7 +154,7 @@ pub(crate) fn send_all(draft: &mut Draft<'_>, to: &Region) {
 }
 
 /// Sends all revocations, if there are any.
-pub(super) fn send_ahead_of_copy(draft: &mut Draft<'_>, to: &Region) {
+pub(crate) fn send_ahead_of_copy(draft: &mut Draft<'_>, to: &Region) {
     let all: Vec<Revocation> = draft.state.revocations().cloned().collect();
     send(draft, to, &all);
 }
@@ -150,10 +165,10 @@ fn send(draft: &mut Draft<'_>, to: &Region, revocations: &[Revocation]) {
     }
 }
 
-fn spread(draft: &mut Draft<'_>, revocations: &[Revocation], from: Option<&Region>) {
+fn spread(draft: &mut Draft<'_>, revocations: &[Revocation], except: Option<&Region>) {
     let state = draft.state;
     let new = keep(draft, revocations);
-    for region in state.other_regions().filter(|region| Some(*region) != from) {
+    for region in state.other_regions().filter(|region| Some(*region) != except) {
         send(draft, region, &new);
     }
     if state.format() >= OWNERSHIP_FORMAT {

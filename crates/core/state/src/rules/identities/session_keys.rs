@@ -10,12 +10,11 @@ use meridian_crypto::SessionKeyId;
 use meridian_model::{ErrorCode, ServiceError};
 
 use crate::draft::{Draft, Outcome};
-use crate::records::groups::Removal;
 use crate::records::identities::SessionKeyRecord;
 use crate::records::identity_changes::NewSessionKey;
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::revocations::name_of_session_key;
-use crate::records::rows::{IdentityRow, IdentityRowId, Row};
+use crate::records::rows::{IdentityRow, IdentityRowId};
 use crate::rules::identities::revocations;
 
 /// Maximum duration of a session: 36 hours (AWS STS API Reference, GetSessionToken and
@@ -40,11 +39,8 @@ pub(super) fn add(draft: &mut Draft<'_>, new: &NewSessionKey) -> Outcome {
     replace_except(draft, new, kept)
 }
 
-/// Adds a key and removes all others, including those that removed Regions have.
+/// Adds a key and removes all others.
 pub(super) fn replace(draft: &mut Draft<'_>, new: &NewSessionKey) -> Outcome {
-    for removal in draft.state.unfinished_removals() {
-        draft.put(Row::Removal(Removal { is_finished: true, ..removal.clone() }));
-    }
     replace_except(draft, new, None)
 }
 

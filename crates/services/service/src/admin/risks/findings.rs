@@ -7,7 +7,7 @@ use meridian_api_types::admin::{Member, PlanStatus};
 use meridian_audit::ANCHOR_FILE;
 use meridian_consensus::OtherGroup;
 use meridian_model::{NodeId, Region};
-use meridian_state::records::groups::GroupId;
+use meridian_state::records::groups::{GroupId, UnfinishedRemoval};
 use meridian_state::records::promotion::{Dispute, DisputeKind};
 use meridian_state::tables::identity_home::HomeBlocker;
 
@@ -43,8 +43,8 @@ pub(in crate::admin) struct Findings {
     /// One sentence for each setting of this node that has no effect.
     pub(in crate::admin) overruled_settings: Vec<String>,
     pub(in crate::admin) exclusion: Exclusion,
-    /// A removed Region that may still have valid session keys.
-    pub(in crate::admin) half_removed_region: Option<Region>,
+    pub(in crate::admin) unfinished_removal: Option<UnfinishedRemoval>,
+    pub(in crate::admin) awaits_session_key_from: Option<Region>,
     pub(in crate::admin) blocked_links: Vec<Region>,
     /// The reason why the plan of the Region would not work now.
     pub(in crate::admin) no_takeover: Option<String>,
@@ -166,10 +166,20 @@ impl Findings {
     }
 
     pub(super) fn unfinished_removal(&self) -> Option<String> {
-        let region = self.half_removed_region.as_ref()?;
+        let UnfinishedRemoval { region, pending_in } = self.unfinished_removal.as_ref()?;
+        let places: Vec<&str> = pending_in.iter().map(Region::as_str).collect();
         Some(format!(
-            "{region} has left the cluster, but can still issue valid session tokens; run \
-             `meridian region remove {region}` in every remaining Region, and here last"
+            "{region} has left the cluster, but may still get new access keys and issue valid \
+             session tokens; run `meridian region remove {region}` in {}",
+            places.join(", ")
+        ))
+    }
+
+    pub(super) fn missing_session_key(&self) -> Option<String> {
+        let home = self.awaits_session_key_from.as_ref()?;
+        Some(format!(
+            "the session keys are revoked, so this Region issues no temporary credentials until it \
+             gets a new key from the identity home; check the status of {home}"
         ))
     }
 
