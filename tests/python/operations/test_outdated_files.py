@@ -7,8 +7,7 @@ import shutil
 import botocore.exceptions
 import pytest
 
-from aws_clients import session_key
-from edited_files import add_again, edit_configuration, remove_only_peer, remove_section
+from edited_files import add_again, edit_configuration, remove_peer, remove_section
 from local_cluster import is_ready_at
 from own_deployment import deployed, eventually, meridian, run
 from own_regions import EU, US, WEST, error_of, initialized, linked, started
@@ -158,7 +157,7 @@ def test_a_removed_region_stops_and_one_file_does_not_bring_it_back(tmp_path):
 def test_a_removed_region_stays_stopped_if_it_restarts_alone(tmp_path):
     with linked(tmp_path) as (us, eu):
         key = new_access_key(us, eu)
-        remove_only_peer(us, EU)
+        remove_peer(us, EU)
         delete_access_key(us, key)
         wait_until(eu.file("data/REMOVED_BY").exists, "the note of the removal")
         us.kill(1)
@@ -182,7 +181,7 @@ def test_the_name_of_a_removed_region_returns_but_its_data_does_not(tmp_path):
     with linked(tmp_path) as (us, eu):
         key = new_access_key(us, eu)
         eu.kill(1)
-        former = remove_only_peer(us, EU)
+        former = remove_peer(us, EU)
         delete_access_key(us, key)
         add_again(us, EU, former)
         eu.spawn(1)
@@ -196,7 +195,7 @@ def test_the_name_of_a_removed_region_returns_but_its_data_does_not(tmp_path):
 
         us.await_links()
         eu.kill(1)
-        remove_only_peer(us, EU)
+        remove_peer(us, EU)
         eu.put_back("first", 1)
         eu.file("data/REMOVED_BY").unlink(missing_ok=True)
         eu.spawn(1)
@@ -210,7 +209,7 @@ def test_a_removed_node_does_not_vouch_for_a_removed_region(tmp_path):
         lead_with(us, 1)
         us.command("member", "remove", 3, "--yes")
         us.kill(3)
-        remove_only_peer(us, EU)
+        remove_peer(us, EU)
         delete_access_key(us, key)
         us.kill(2)  # node 1 reports the removal even without a majority
         us.spawn(3)
@@ -225,7 +224,7 @@ def test_a_restore_with_an_outdated_file_does_not_undo_a_removal(tmp_path):
     with linked(tmp_path) as (us, eu):
         key = new_access_key(us, eu)
         eu.kill(1)
-        outdated = remove_only_peer(us, EU)
+        outdated = remove_peer(us, EU)
         delete_access_key(us, key)
         backup = us.backup("backup")
         us.lose(1)
@@ -256,33 +255,11 @@ def test_a_restore_removes_a_region_only_if_asked_and_then_for_good(tmp_path):
         assert us.status()["links"] == []
 
 
-def test_a_left_out_region_is_a_risk_until_its_sessions_end(tmp_path):
-    with linked(tmp_path, (US, EU, WEST)) as (us, eu, west):
-        backup = us.backup("backup")
-        session = session_key(eventually(eu.client("sts").get_session_token)["Credentials"])
-        us.lose(1)
-        for region in (us, west):
-            edit_configuration(region, rf'(?ms)^\[+peer_regions\]+\nregion = "{EU}".*?(?=^\[|\Z)', "")
-        west.command("node", "reload")
-        west.command("region", "remove", EU, "--yes")
-        us.restore(backup, f"--leave-out={US}", fails="that is this Region")
-        assert f"`meridian region remove {EU}`" in us.restore(backup, f"--leave-out={EU}")
-        us.start(1)
-        us.command("region", "remove", EU, "--yes", fails="still has the session keys")
-        us.command("region", "admit", "--yes")
-        us.command("region", "acknowledge", "--yes")
-        remedy = re.search(r"session tokens; run `meridian (.*?)`", risks(us))[1]
-        us.command(*remedy.split(), "--yes")
-        assert not us.accepts(session)
-        wait_until(lambda: not west.accepts(session), "the new session keys")
-        assert "session tokens" not in risks(us) + risks(west)
-
-
 def test_a_backup_from_before_a_name_was_reused_can_be_restored(tmp_path):
     with linked(tmp_path) as (us, eu):
         backup = us.backup("backup")
         eu.lose(1)
-        with_peer = remove_only_peer(us, EU)
+        with_peer = remove_peer(us, EU)
         add_again(us, EU, with_peer)
         eu.start(1)
         us.await_links()
@@ -328,7 +305,7 @@ def test_an_old_removal_does_not_stop_a_region_that_began_later(tmp_path):
     with contextlib.ExitStack() as running:
         running.callback(lambda: us.kill(*us.processes))
         us.start(1)
-        former = remove_only_peer(us, EU)  # it has never run
+        former = remove_peer(us, EU)  # it has never run
         backup = us.backup("backup")
         add_again(us, EU, former)
         running.enter_context(started([eu]))
@@ -436,9 +413,12 @@ def test_a_removed_node_is_not_ok_even_if_it_may_serve_stale_data(tmp_path):
         assert not is_ready_at("127.0.9.3", own.port)
 
         wait_until(own.file("data/REMOVED_BY", 3).exists, "the note of the removal")
-        own.kill(1, 3)
-        own.spawn(3)
-        own.await_output("no majority", node=3)
+        own.kill(1)
+        for on_stale in ("refuse", "serve"):
+            own.kill(3)
+            own.settings["MERIDIAN_CONSISTENCY__ON_STALE"] = on_stale
+            own.spawn(3)
+            own.await_output("no majority", node=3)
         await_refusal(own.kms(3), "not a member")
 
 

@@ -9,10 +9,10 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from edited_files import add_again, remove_only_peer, remove_section
+from edited_files import add_again, remove_peer, remove_section
 from local_cluster import free_ports
 from own_deployment import eventually, meridian
-from own_regions import EU, US, error_of, initialized, started
+from own_regions import EU, US, WEST, error_of, initialized, started
 from planned_regions import AFTER_SECONDS, PAIRING_SECONDS, WITNESS, enable, failover, planned
 from processes import wait_until
 from small_disks import filled
@@ -329,7 +329,7 @@ def test_a_plan_does_not_return_with_the_name_of_its_standby(tmp_path):
         us = cluster.regions[0]
         interrupt_plan_that_requires_its_standby(cluster)
         remove_section(us, "failover")
-        add_again(us, EU, remove_only_peer(us, EU))
+        add_again(us, EU, remove_peer(us, EU))
         eventually(lambda: us.client("iam").create_user(UserName="without-a-standby"))
 
 
@@ -341,6 +341,15 @@ def test_removing_a_standby_says_that_the_plan_ends(tmp_path):
         assert f"automatic failover relied on {EU}" in us.command("region", "remove", EU, "--yes")
         status = us.command("status")
         assert "update or delete the section" in status and f"--standby {EU}" not in status
+
+
+def test_a_region_that_has_removed_the_standby_is_an_obstacle(tmp_path):
+    with planned(tmp_path, (US, EU, WEST, "ap-south-1"), plans=False) as cluster:
+        us, _, _, south = cluster.regions
+        enable(us, EU, WEST)
+        cluster.await_protection(us)
+        remove_peer(south, EU)
+        await_obstacle(us, f"{south.region} would miss the takeover")
 
 
 def test_a_plan_that_has_not_begun_cannot_be_disabled(tmp_path):

@@ -16,11 +16,16 @@ def remove_section(own: OwnDeployment, name: str, node: int = 1) -> None:
     edit_configuration(own, rf"(?ms)^\[+{name}\b.*?(?=^\[|\Z)", "", node)
 
 
-def remove_only_peer(own: OwnRegion, peer: str) -> str:
-    """Removes the other Region as the manual says, and returns the former file of node 1."""
+def unlist_peer(own: OwnDeployment, peer: str, node: int = 1) -> None:
+    entry = rf'(?ms)^\[+peer_regions\]+\nregion = "{peer}".*?(?=^\[|\Z)'
+    edit_configuration(own, entry, "", node)
+
+
+def remove_peer(own: OwnRegion, peer: str) -> str:
+    """Removes another Region as the manual says, and returns the former file of node 1."""
     former = own.file("meridian.toml").read_text()
     for node in own.processes:
-        remove_section(own, "peer_regions", node)
+        unlist_peer(own, peer, node)
         own.command("node", "reload", node=node)
     own.command("region", "remove", peer, "--yes")
     return former

@@ -1,0 +1,193 @@
+"""A removed Region loses its access, in whichever order the other Regions remove it."""
+
+import contextlib
+import re
+import shutil
+import time
+
+from aws_clients import session_key
+from edited_files import add_again, edit_configuration, remove_peer, unlist_peer
+from own_deployment import eventually
+from own_regions import EU, US, WEST, initialized, linked, started
+from processes import wait_until
+
+
+def new_session(region):
+    return session_key(eventually(region.client("sts").get_session_token)["Credentials"])
+
+
+def pending_in(region):
+    """The Regions in which the status tells the operator to remove EU."""
+    risks = "\n".join(region.status()["risks"])
+    found = re.search(rf"session tokens; run `meridian region remove {EU}` in (.*)", risks)
+    return found[1].split(", ") if found else []
+
+
+def assert_finished(regions, revoked_session):
+    for region in regions:
+        wait_until(lambda region=region: not pending_in(region), "the end of the risk")
+        assert not region.accepts(revoked_session)
+
+    def new_sessions_work():
+        session = new_session(regions[-1])
+        return all(region.accepts(session) for region in regions)
+
+    wait_until(new_sessions_work, "a new session key")
+
+
+def test_keys_that_another_region_can_pass_on_are_revoked_too(tmp_path):
+    with linked(tmp_path, (US, EU, WEST)) as (us, eu, west):
+        remove_peer(us, EU)
+        session = new_session(us)
+        wait_until(lambda: west.accepts(session), "the new session key")
+        assert pending_in(us) == [WEST]
+        remove_peer(west, EU)
+        assert not west.accepts(session)
+        assert_finished([us, west], session)
+        eu.await_output("so it serves no requests")
+
+
+def test_the_identity_home_can_move_during_a_removal(tmp_path):
+    with linked(tmp_path, (US, EU, WEST)) as (us, eu, west):
+        remove_peer(west, EU)
+
+        def accepted_session():
+            session = new_session(eu)
+            return west.accepts(session) and session
+
+        session = wait_until(accepted_session, "the new session key in the removed Region")
+        assert pending_in(west) == [US]
+        us.command("region", "move-identities", f"--to={WEST}")
+        remove_peer(us, EU)
+        assert_finished([us, west], session)
+
+
+def test_a_removal_revokes_sessions_while_the_identity_home_is_down(tmp_path):
+    with linked(tmp_path, (US, EU, WEST)) as (us, eu, west):
+        session = new_session(eu)
+        wait_until(lambda: west.accepts(session), "the session key")
+        us.kill(1)
+        remove_peer(west, EU)
+        assert not west.accepts(session)
+        assert "issues no temporary credentials" in west.command("status")
+        west.command("region", "promote", f"--region={WEST}", "--identities", "--yes")
+        assert west.accepts(new_session(west))
+        assert "issues no temporary credentials" not in west.command("status")
+        assert pending_in(west) == [US]
+
+
+def test_a_restore_revokes_the_session_keys_of_a_region_that_it_leaves_out(tmp_path):
+    with linked(tmp_path, (US, EU, WEST)) as (us, eu, west):
+        backup = us.backup("backup")
+        first_session = new_session(eu)
+        remove_peer(west, EU)
+        wait_until(lambda: not eu.accepts(first_session), "the revocation")
+        session = new_session(eu)  # its key is newer than the backup
+        wait_until(lambda: west.accepts(session), "the new session key")
+        us.lose(1)
+        unlist_peer(us, EU)
+        us.restore(backup, f"--leave-out={US}", fails="that is this Region")
+        assert f"`meridian region remove {EU}`" in us.restore(backup, f"--leave-out={EU}")
+        us.start(1)
+        assert not us.accepts(first_session)
+        us.command("region", "admit", "--yes")
+        assert_finished([west], session)
+        wait_until(lambda: pending_in(us) == [US], "the report of the other Region")
+        us.command("region", "remove", EU, "--yes")
+        assert_finished([us, west], session)
+
+
+def test_an_old_backup_does_not_undo_a_removal_in_the_audit_trail(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        session = new_session(eu)
+        backup = us.backup("backup")
+        outdated = remove_peer(us, EU)
+        us.kill(1)
+        trail = shutil.copytree(us.file("data/audit"), tmp_path / "trail")
+        shutil.rmtree(us.file("data"))
+        us.file("meridian.toml").write_text(outdated)
+        us.restore(backup, f"--audit-trail={trail}", fails=f"{EU} was removed later")
+        unlist_peer(us, EU)
+        us.restore(backup, f"--audit-trail={trail}", f"--leave-out={EU}")
+        us.start(1)
+        assert not us.accepts(session)
+
+
+def test_a_second_restore_remembers_that_the_first_one_left_a_region_out(tmp_path):
+    with linked(tmp_path) as (us, _):
+        us.message()
+        backup = us.backup("backup")
+        outdated = us.file("meridian.toml").read_text()
+        us.lose(1)
+        unlist_peer(us, EU)
+        us.restore(backup, f"--leave-out={EU}")
+        us.file("meridian.toml").write_text(outdated)
+        us.restore(backup, "--replace-data", fails=f"{EU} was removed later")
+
+
+def test_a_repeated_removal_spares_the_region_that_got_the_name(tmp_path):
+    us, eu = initialized(tmp_path, (US, EU), 1, "")
+    with contextlib.ExitStack() as running:
+        running.callback(lambda: us.kill(*us.processes))
+        us.start(1)
+        us.message()
+        backup = us.backup("backup")
+        with_peer = remove_peer(us, EU)
+        removed_in = int(time.time())
+        add_again(us, EU, with_peer)
+        wait_until(lambda: int(time.time()) > removed_in, "the next second of the audit trail")
+        running.enter_context(started([eu]))
+        message = eu.message()
+
+        us.kill(1)
+        unlist_peer(us, EU)
+        us.restore(backup, "--replace-data", f"--leave-out={EU}")
+        us.start(1)
+        eu.await_output(f"removed from the cluster in {US}")
+        eu.assert_decrypts(message)
+
+
+def test_a_region_that_has_never_met_the_removed_one_must_remove_it_too(tmp_path):
+    us, _, west = initialized(tmp_path, (US, EU, WEST), 1, "")
+    with contextlib.ExitStack() as running:
+        for region in (us, west):
+            running.callback(region.kill, 1)
+            region.start(1)
+        session = new_session(west)
+        remove_peer(us, EU)
+        us.await_links()
+        wait_until(lambda: pending_in(us) == [WEST], "the risk")
+        remove_peer(west, EU)
+        assert_finished([us, west], session)
+
+
+def test_a_removal_that_a_restore_has_undone_is_a_risk_elsewhere(tmp_path):
+    with linked(tmp_path, (US, EU, WEST)) as (us, eu, west):
+        session = new_session(eu)
+        backup = west.backup("backup")
+        eu.kill(1)
+        outdated = remove_peer(west, EU)
+        remove_peer(us, EU)
+        assert_finished([us, west], session)
+        west.lose(1)
+        west.file("meridian.toml").write_text(outdated)
+        west.restore(backup)
+        west.start(1)
+        us.command("region", "admit", WEST, f"--ticket={west.status()['recovery']['ticket']}")
+        us.await_links()
+        assert pending_in(us) == [WEST]
+        remove_peer(west, EU)
+        assert_finished([us, west], session)
+
+
+def test_a_former_region_cannot_stop_the_one_that_removed_it(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        with_peer = remove_peer(us, EU)
+        eu.command("region", "promote", f"--region={EU}", "--identities", "--yes")
+        edit_configuration(eu, "identity_home_region = .*", "")
+        remove_peer(eu, US)
+        add_again(us, EU, with_peer)
+        us.kill(1)
+        us.start(1)  # a node asks the other Regions before it is ready
+        us.message()
+        assert not us.status()["recovery"].get("isRemoved")
