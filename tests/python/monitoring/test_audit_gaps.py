@@ -78,18 +78,23 @@ def test_a_lost_file_is_a_risk_and_alerts_go_on(tmp_path: pathlib.Path) -> None:
         assert gaps(own) and not risk(own)
 
 
-def test_a_search_names_a_gap_and_fails_until_it_is_acknowledged(tmp_path: pathlib.Path) -> None:
+def test_a_search_over_a_gap_is_incomplete(tmp_path: pathlib.Path) -> None:
     with deployed(tmp_path) as own:
         own.message()
         search = ["audit", "search", "--operation=Encrypt", own.socket()]
-        assert "Warning" not in meridian(*search)
+        assert "Encrypt" in meridian(*search)
         open_file(own).unlink()
         wait_until(lambda: risk(own), "the risk")
-        meridian(*search, fails="the result is incomplete")
-        assert "Warning" not in meridian(*search, "--since=2100-01-01")
         acknowledge(own)
-        assert "node 1 has lost audit records" in meridian(*search)
+        meridian(*search, fails="the result is incomplete; node 1 noticed a gap")
         assert list(json.loads(run(*search, "--json").stdout)["lastGaps"]) == ["1"]
+        assert "No records match" in meridian(*search, "--since=2100-01-01")
+
+        def newest_record_is_complete():
+            own.message()
+            return run(*search, "--limit=1").returncode == 0
+
+        wait_until(newest_record_is_complete, "a record from a later second than the gap")
         assert "Nothing was acknowledged" in meridian("region", "acknowledge", own.socket())
 
 

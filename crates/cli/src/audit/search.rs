@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use anyhow::{Result, ensure};
-use meridian_api_types::admin::{AuditPage, SearchAudit, calls};
+use meridian_api_types::admin::{AuditPage, SearchAudit};
 use meridian_audit::GAP_EVENT;
 use meridian_audit::record::EVENT_SOURCE_INTERNAL;
 use meridian_audit::search::{Filter, Term};
@@ -113,7 +113,7 @@ impl Arguments {
         );
         let limit = (!self.summary).then_some(self.limit as usize);
         let found = self.search(self.filter(), limit).await?;
-        let gaps = self.gaps().await?;
+        let gaps = self.gaps(&found).await?;
         let (mut value, mut text) = if self.summary { summary(&found) } else { records(&found) };
         if found.records.is_empty() && found.calls.is_empty() {
             "No records match.\n".clone_into(&mut text);
@@ -140,18 +140,20 @@ impl Arguments {
             value["lastUse"] = json!({"operation": operation, "time": time});
         }
         value["isKeyUnknown"] = found.is_key_unknown.into();
-        for (node, record) in gaps.records.iter().rev() {
-            let time = cell(&record["eventTime"]);
-            let _ = writeln!(text, "Warning: node {node} has lost audit records before {time}.");
-            value["lastGaps"][node.to_string()] = time.into();
-        }
+        let gap_time = |(node, record): &(u64, Value)| (*node, cell(&record["eventTime"]));
+        let last_gaps: BTreeMap<u64, String> = gaps.records.iter().rev().map(gap_time).collect();
+        value["lastGaps"] = json!(last_gaps);
         let output = Output::new(&value, text)?;
         let mut message = String::new();
         for (node, reason) in missing {
             let _ = write!(message, "; node {node} is missing: {reason}");
         }
-        if self.has_unacknowledged(&gaps).await? {
-            message.push_str("; `meridian status` shows an audit gap that nobody has acknowledged");
+        for (node, time) in last_gaps {
+            let _ = write!(
+                message,
+                "; node {node} noticed a gap in its audit trail at {time}, which a later --since \
+                 leaves out"
+            );
         }
         Ok(if message.is_empty() {
             output
@@ -161,9 +163,11 @@ impl Arguments {
     }
 
     /// Finds the gaps that may hide a match. Only a gap's end is known, so `--until` excludes none.
-    async fn gaps(&self) -> Result<Findings> {
+    async fn gaps(&self, found: &Findings) -> Result<Findings> {
+        let oldest = found.records.last().filter(|_| found.has_more);
+        let shown_since = oldest.and_then(|(_, record)| moment(record["eventTime"].as_str()?).ok());
         let filter = Filter {
-            since: self.since,
+            since: shown_since.or(self.since),
             terms: vec![
                 Term::EventName(GAP_EVENT.to_owned()),
                 Term::EventSource(EVENT_SOURCE_INTERNAL.to_owned()),
@@ -172,15 +176,6 @@ impl Arguments {
             ..Filter::default()
         };
         self.search(filter, Some(PAGE)).await
-    }
-
-    async fn has_unacknowledged(&self, gaps: &Findings) -> Result<bool> {
-        if gaps.records.is_empty() {
-            return Ok(false);
-        }
-        let status = self.place.call(calls::GetStatus).await?;
-        let mut reports = status.nodes.iter().filter_map(|member| member.report.as_ref());
-        Ok(reports.any(|report| report.audit_gap.is_some()))
     }
 
     /// Returns up to `limit` records, or a summary of all records if there is no limit.
