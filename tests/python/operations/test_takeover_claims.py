@@ -341,6 +341,10 @@ def test_removing_a_standby_says_that_the_plan_ends(tmp_path):
         assert f"automatic failover relied on {EU}" in us.command("region", "remove", EU, "--yes")
         status = us.command("status")
         assert "update or delete the section" in status and f"--standby {EU}" not in status
+        us.command("failover", "disable")
+        remove_section(us, "failover")
+        us.command("node", "reload")
+        assert not any("failover" in risk or "taken over" in risk for risk in us.status()["risks"])
 
 
 def test_a_region_that_has_removed_the_standby_is_an_obstacle(tmp_path):

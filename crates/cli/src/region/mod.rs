@@ -62,8 +62,9 @@ pub(crate) enum Command {
     },
     /// Remove a lost Region from the records of another Region.
     ///
-    /// Messages that wait for the lost Region are deleted. Run it in each remaining Region, and
-    /// only if the lost one will not return.
+    /// Messages that wait for the lost Region are deleted, and all temporary credentials in the
+    /// cluster become invalid. Run it in each remaining Region, and only
+    /// if the lost one will not return.
     Remove(removal::Arguments),
     /// Invalidate all temporary credentials, because a key for session tokens may have been stolen.
     RenewSessionKeys {

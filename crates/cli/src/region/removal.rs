@@ -64,23 +64,22 @@ impl Arguments {
         let status = place.call(GetStatus).await?;
         let peers: Vec<&str> = status.links.iter().map(|link| link.peer.as_str()).collect();
         if !peers.is_empty() {
-            let _ = writeln!(
-                text,
-                "{} is still linked with {}. Until this command has run there too, {lost} can get \
-                 new access keys and issue valid session tokens.",
-                status.region,
-                peers.join(", ")
-            );
+            let _ = writeln!(text, "{} is still linked with {}.", status.region, peers.join(", "));
         }
         if plan.is_some_and(|plan| plan.terms.standby == lost || plan.terms.witness == lost) {
             let _ = writeln!(
                 text,
                 "Warning: automatic failover relied on {lost}. Run `meridian failover enable` with \
-                 another standby or witness. If there is none, delete [failover] and reload."
+                 another standby or witness. If there is none, run `meridian failover disable`, \
+                 delete [failover] and reload."
             );
         }
         if status.format < Some(OWNERSHIP_FORMAT) {
             text.push_str(NOT_RECORDED);
+        }
+        // These name the Regions that have yet to remove it, and a missing session key.
+        for risk in &status.risks {
+            let _ = writeln!(text, "risk: {risk}");
         }
         Output::new(&removal, text)
     }
