@@ -255,32 +255,6 @@ def test_a_restore_removes_a_region_only_if_asked_and_then_for_good(tmp_path):
         assert us.status()["links"] == []
 
 
-def test_a_backup_from_before_a_name_was_reused_can_be_restored(tmp_path):
-    with linked(tmp_path) as (us, eu):
-        backup = us.backup("backup")
-        eu.lose(1)
-        with_peer = remove_peer(us, EU)
-        add_again(us, EU, with_peer)
-        eu.start(1)
-        us.await_links()
-        message = eu.message()
-
-        us.lose(1)
-        remove_section(us, "peer_regions")
-        us.restore(backup, f"--leave-out={EU}")
-        us.start(1)
-        us.command("region", "remove", EU, "--yes")
-        add_again(us, EU, with_peer)
-
-        def is_admitted():
-            run("region", "admit", "--yes", us.socket())
-            return us.status()["links"][0]["outgoing"]["connected"]
-
-        wait_until(is_admitted, "the link", 60)
-        new_access_key(us, eu)
-        eu.assert_decrypts(message)
-
-
 def test_a_restore_leaves_out_a_region_that_is_newer_than_its_backup(tmp_path):
     us, eu = initialized(tmp_path, (US, EU), 1, "")
     with_peer = us.file("meridian.toml").read_text()

@@ -2,13 +2,13 @@
 
 import contextlib
 import re
-import shutil
-import time
+
+import pytest
 
 from aws_clients import session_key
 from edited_files import add_again, edit_configuration, remove_peer, unlist_peer
-from own_deployment import eventually
-from own_regions import EU, US, WEST, initialized, linked, started
+from own_deployment import eventually, run
+from own_regions import EU, US, WEST, initialized, linked
 from processes import wait_until
 
 
@@ -67,9 +67,10 @@ def test_a_removal_revokes_sessions_while_the_identity_home_is_down(tmp_path):
         session = new_session(eu)
         wait_until(lambda: west.accepts(session), "the session key")
         us.kill(1)
-        remove_peer(west, EU)
+        unlist_peer(west, EU)
+        west.command("node", "reload")
+        assert "issues no temporary credentials" in west.command("region", "remove", EU, "--yes")
         assert not west.accepts(session)
-        assert "issues no temporary credentials" in west.command("status")
         west.command("region", "promote", f"--region={WEST}", "--identities", "--yes")
         assert west.accepts(new_session(west))
         assert "issues no temporary credentials" not in west.command("status")
@@ -97,18 +98,25 @@ def test_a_restore_revokes_the_session_keys_of_a_region_that_it_leaves_out(tmp_p
         assert_finished([us, west], session)
 
 
-def test_an_old_backup_does_not_undo_a_removal_in_the_audit_trail(tmp_path):
-    with linked(tmp_path) as (us, eu):
+def test_an_old_backup_does_not_undo_a_removal_in_an_audit_trail(tmp_path):
+    with linked(tmp_path, nodes=3) as (us, eu):
         session = new_session(eu)
+        eu.kill(*eu.nodes)
         backup = us.backup("backup")
-        outdated = remove_peer(us, EU)
-        us.kill(1)
-        trail = shutil.copytree(us.file("data/audit"), tmp_path / "trail")
-        shutil.rmtree(us.file("data"))
+        outdated = us.file("meridian.toml").read_text()
+        for node in us.nodes:
+            unlist_peer(us, EU, node)
+            us.command("node", "reload", node=node)
+        leader = wait_until(lambda: us.status()["leader"], "a leader")
+        follower = leader % 3 + 1
+        us.command("region", "remove", EU, "--yes", node=follower)
+        us.set_aside("former", *us.nodes)
         us.file("meridian.toml").write_text(outdated)
-        us.restore(backup, f"--audit-trail={trail}", fails=f"{EU} was removed later")
+        for node in (leader, follower):
+            trail = f"--audit-trail={us.file('former/audit', node)}"
+            us.restore(backup, trail, fails=f"{EU} was removed later")
         unlist_peer(us, EU)
-        us.restore(backup, f"--audit-trail={trail}", f"--leave-out={EU}")
+        us.restore(backup, trail, f"--leave-out={EU}")
         us.start(1)
         assert not us.accepts(session)
 
@@ -125,26 +133,57 @@ def test_a_second_restore_remembers_that_the_first_one_left_a_region_out(tmp_pat
         us.restore(backup, "--replace-data", fails=f"{EU} was removed later")
 
 
-def test_a_repeated_removal_spares_the_region_that_got_the_name(tmp_path):
+@pytest.mark.parametrize("has_met_former", [False, True])
+def test_restores_spare_the_region_that_got_the_name(tmp_path, has_met_former):
     us, eu = initialized(tmp_path, (US, EU), 1, "")
     with contextlib.ExitStack() as running:
-        running.callback(lambda: us.kill(*us.processes))
+        for region in (us, eu):
+            running.callback(lambda region=region: region.kill(*region.processes))
         us.start(1)
         us.message()
-        backup = us.backup("backup")
+        if has_met_former:
+            eu.start(1)
+            us.await_links()
+            eu.lose(1)
+        older = us.backup("older")
         with_peer = remove_peer(us, EU)
-        removed_in = int(time.time())
         add_again(us, EU, with_peer)
-        wait_until(lambda: int(time.time()) > removed_in, "the next second of the audit trail")
-        running.enter_context(started([eu]))
+        eu.start(1)
+        us.await_links()
         message = eu.message()
+        newer = us.backup("newer")
 
-        us.kill(1)
+        us.lose(1)
         unlist_peer(us, EU)
-        us.restore(backup, "--replace-data", f"--leave-out={EU}")
+        us.restore(older, f"--leave-out={EU}")
         us.start(1)
-        eu.await_output(f"removed from the cluster in {US}")
+        us.command("region", "remove", EU, "--yes")
+        add_again(us, EU, with_peer)
+
+        def is_admitted():
+            run("region", "admit", "--yes", us.socket())
+            return us.status()["links"][0]["outgoing"]["connected"]
+
+        wait_until(is_admitted, "the link", 60)
+        eventually(eu.kms().list_keys)
+        wait_until(lambda: eu.accepts(new_session(us)), "the same identities")
         eu.assert_decrypts(message)
+        eventually(lambda: us.client("iam").create_user(UserName="new"))
+        eventually(lambda: eu.client("iam").get_user(UserName="new"))
+        us.kill(1)
+        assert "RemoveRegion" in us.restore(newer, "--replace-data", "--dry-run")
+
+
+def test_a_backup_from_the_middle_of_a_removal_revives_no_session(tmp_path):
+    with linked(tmp_path, (US, EU, WEST)) as (us, _, west):
+        remove_peer(west, EU)
+        session = new_session(west)
+        backup = west.backup("backup")
+        remove_peer(us, EU)
+        west.lose(1)
+        west.restore(backup)
+        west.start(1)
+        assert not west.accepts(session)
 
 
 def test_a_region_that_has_never_met_the_removed_one_must_remove_it_too(tmp_path):
@@ -156,7 +195,11 @@ def test_a_region_that_has_never_met_the_removed_one_must_remove_it_too(tmp_path
         session = new_session(west)
         remove_peer(us, EU)
         us.await_links()
-        wait_until(lambda: pending_in(us) == [WEST], "the risk")
+        for region in (us, west):
+            region.kill(1)
+        us.start(1)
+        assert pending_in(us) == [WEST]
+        west.start(1)
         remove_peer(west, EU)
         assert_finished([us, west], session)
 
@@ -191,3 +234,10 @@ def test_a_former_region_cannot_stop_the_one_that_removed_it(tmp_path):
         us.start(1)  # a node asks the other Regions before it is ready
         us.message()
         assert not us.status()["recovery"].get("isRemoved")
+
+        # A node that was down during the removal stores this before it has caught up.
+        for region in (us, eu):
+            region.kill(1)
+        us.file("data/REMOVED_BY").write_text(EU)
+        us.start(1)
+        us.message()

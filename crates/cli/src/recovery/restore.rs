@@ -115,7 +115,7 @@ impl NodeArguments {
 
     /// Either the file or the data is outdated, and only the operator knows which.
     fn check_left_out_regions(&self, preview: &Preview) -> Result<()> {
-        for region in preview.later_removals.keys() {
+        for region in &preview.later_removals {
             ensure!(
                 self.leave_out.contains(region),
                 "the audit trail shows that {region} was removed later, and this would let it back \

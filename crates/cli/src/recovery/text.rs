@@ -68,7 +68,7 @@ fn other_regions(preview: &Preview) -> String {
         let _ = writeln!(
             text,
             "Warning: [[peer_regions]] lacks {region}, so this removes it from the cluster. If it \
-             still exists, add it to the configuration first."
+             should stay, add it to the configuration first."
         );
     }
     for region in &preview.removed_regions {

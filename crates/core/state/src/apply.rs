@@ -151,18 +151,9 @@ pub fn restore(state: &mut RegionState, plan: RestorePlan) {
 }
 
 /// Records that an operator has removed a Region that [`restore`] is about to leave out.
-/// A Region that got its name after `removed_at` can be added again.
-pub fn record_removal(
-    state: &mut RegionState,
-    region: &Region,
-    removed_at: Timestamp,
-    now: Timestamp,
-) {
-    let mut draft = Draft::new(state, now);
-    removal::leave_out(&mut draft, region, removed_at);
-    for change in draft.changes {
-        state.commit(change);
-    }
+pub fn record_removal(state: &mut RegionState, region: &Region, now: Timestamp) {
+    state.commit(Change::Put(Row::Removal(state.removal_for(region, now))));
+    state.commit(Change::Put(Row::FormerRegion(region.clone())));
 }
 
 /// Repeats a later change in the state of a backup, before [`restore`]. Returns whether the state

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use meridian_audit::changes::REMOVED_DATA;
 use meridian_audit::{Trail, TrailConfig};
 use meridian_consensus::probe;
 use meridian_model::{Clock, NodeId, NodeName, Region};
@@ -112,14 +113,17 @@ impl<'a> NewGroup<'a> {
         let mut approved =
             approved.with("repeatedChanges", plan.preview.losses.repeated.len().into());
         approved.record(own_trail(config), event).await?;
+        let log_index = plan.log_index;
+        let removed = plan.removed.clone();
+        let state = plan.into_state(SystemClock.now());
         // Another restore of the same backup must find these removals.
-        let is_new = |region: &&Region| !plan.preview.later_removals.contains_key(*region);
-        for region in plan.removed.iter().filter(is_new) {
-            approved = approved.with("lost", region.as_str().into());
+        for region in &removed {
+            let began_at = state.last_removed_data(region).unwrap_or_default();
+            approved = approved
+                .with("lost", region.as_str().into())
+                .with(REMOVED_DATA, began_at.as_millis().into());
             approved.record(own_trail(config), REMOVAL_EVENT).await?;
         }
-        let log_index = plan.log_index;
-        let state = plan.into_state(SystemClock.now());
         let former_data = node.data.start_group(&state, log_index, &config.peer.advertise).await?;
         node.owner.restore()?;
         // Incarnations count seconds, and the next restore of this node needs a later one.

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use meridian_audit::changes::{self, Change, Changes, FORWARDED_BY, KeptData};
+use meridian_audit::changes::{self, Change, Changes, FORWARDED_BY, KeptData, REMOVED_DATA};
 use meridian_model::{AccountId, Clock, Region, Timestamp, UniqueId};
 use meridian_state::RegionState;
 use meridian_state::records::identities::{AccessKeyRecord, AccessKeyStatus};
@@ -13,7 +12,7 @@ use meridian_state::tables::log_position::LogPosition;
 use meridian_system::SystemClock;
 use meridian_system::error_text::with_causes;
 use meridian_system::private_files::FileError;
-use meridian_system::time_text::{iso_seconds, parse_moment};
+use meridian_system::time_text::iso_seconds;
 use serde::Serialize;
 
 use crate::Refusal;
@@ -71,11 +70,11 @@ pub struct MissingChange {
 }
 
 impl MissingChange {
-    /// Returns the Region that this change removes, and the end of the second in which it did.
+    /// Returns the Region that this change removes, and when its data began.
     fn removal(&self) -> Option<(Region, Timestamp)> {
         let region = self.objects.get("lost").filter(|_| self.name == REMOVAL_EVENT)?;
-        let at = parse_moment(&self.time, SystemClock.now()).ok()?;
-        Some((region.parse().ok()?, at.plus(Duration::from_secs(1))))
+        let began_at = self.objects.get(REMOVED_DATA)?.parse().ok()?;
+        Some((region.parse().ok()?, Timestamp::from_millis(began_at)))
     }
 }
 
@@ -104,11 +103,15 @@ impl Losses {
         unknown.chain(unrecorded).chain(known).collect()
     }
 
-    /// Returns the Regions that would return although an operator has removed them, each with the
-    /// time of its last removal.
-    pub(crate) fn removals_missing_from(&self, state: &RegionState) -> BTreeMap<Region, Timestamp> {
+    /// Returns the Regions that would return, although an operator has removed them.
+    pub(crate) fn removals_missing_from(&self, state: &RegionState) -> Vec<Region> {
+        let would_return = |(region, began_at): &(Region, Timestamp)| {
+            let known = state.peer_group(region);
+            state.removal_of(region).is_none()
+                && known.is_none_or(|signed| signed.group.began_at <= *began_at)
+        };
         let removals = self.missing_changes.iter().filter_map(MissingChange::removal);
-        removals.filter(|(region, _)| state.removal_of(region).is_none()).collect()
+        removals.filter(would_return).map(|(region, _)| region).collect()
     }
 
     /// Reads the changes that `state` may lack, which ends at the time `since` and at `log_index`.

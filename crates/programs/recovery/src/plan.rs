@@ -11,7 +11,7 @@ use meridian_state::RegionState;
 use meridian_state::records::command::{COMMAND_FORMAT, Command, Op};
 use meridian_state::records::plans::Terms;
 use meridian_state::records::quorum::Action;
-use meridian_state::records::recovery::RestorePlan;
+use meridian_state::records::recovery::{Repetition, RestorePlan};
 use meridian_storage::Survivor;
 use meridian_system::error_text::with_causes;
 use serde::Serialize;
@@ -66,9 +66,9 @@ pub struct Preview {
     /// The configured Regions that stay out of the cluster, because an operator has removed them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removed_regions: Vec<Region>,
-    /// The Regions whose removal is in an audit trail, but not in the data, with its time.
+    /// The Regions whose removal is in an audit trail, but not in the data.
     #[serde(skip)]
-    pub later_removals: BTreeMap<Region, Timestamp>,
+    pub later_removals: Vec<Region>,
     /// The plan for automatic failover that the Region will resume.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resumed_plan: Option<Terms>,
@@ -330,8 +330,11 @@ impl Plan {
             );
         }
         for region in &removed {
-            let removed_at = preview.later_removals.get(region).copied().unwrap_or(now);
-            meridian_state::record_removal(&mut state, region, removed_at, now);
+            meridian_state::record_removal(&mut state, region, now);
+        }
+        if state.unfinished_removal().is_some() {
+            meridian_state::repeat(&mut state, &Repetition::EndSessions, now)
+                .expect("no rule refuses the end of sessions");
         }
         meridian_state::restore(&mut state, plan);
         state

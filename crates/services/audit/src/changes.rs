@@ -18,11 +18,15 @@ use crate::verify::LINE_BYTES_MAX;
 /// there has the other objects and the outcome.
 pub const FORWARDED_BY: &str = "forwardedBy";
 
+/// When a removed Region's data began, in milliseconds since 1970, or 0 if that isn't known. This
+/// tells it apart from a later Region with the same name.
+pub const REMOVED_DATA: &str = "dataBeganAtMs";
+
 /// The event that a node records while its state differs from its leader's.
 pub const DIVERGENCE: &str = "DetectDivergence";
 
 /// Members of requests and responses that name the object of a change, or its new value.
-const OBJECTS: [&str; 19] = [
+const OBJECTS: [&str; 20] = [
     "accessKeyId",
     "aliasName",
     "customKeyStoreId",
@@ -38,6 +42,7 @@ const OBJECTS: [&str; 19] = [
     "status",
     "userName",
     "lost",
+    REMOVED_DATA,
     "protectKey",
     "restored",
     "setQuorum",

@@ -17,8 +17,7 @@ const TIME_MAX: Duration = Duration::from_millis(1_500);
 pub enum Membership {
     /// It doesn't respond, or doesn't know this Region.
     Unknown,
-    /// A removed Region answers at the addresses of the one that now has its name. Nothing that it
-    /// says, or has said, counts.
+    /// Only a removed Region has answered under this name. Nothing that it has said counts.
     Void,
     /// It doesn't count this Region as a member, but that may be a mistake: a new cluster began
     /// without it, or the removal was that of an earlier Region with this name.
@@ -35,7 +34,10 @@ pub(crate) async fn ask(site: &LinkContext, link: &Link) -> Membership {
         let answer = tokio::time::timeout(TIME_MAX, ask_node(site, node)).await;
         answer.unwrap_or(Membership::Unknown)
     });
-    join_all(answers).await.into_iter().max().unwrap_or(Membership::Unknown)
+    let answers = join_all(answers).await;
+    // A node that has just caught up may remember an answer from the removed Region.
+    let void = site.local.state().knows_only_removed_data(&link.peer).then_some(Membership::Void);
+    answers.into_iter().chain(void).max().unwrap_or(Membership::Unknown)
 }
 
 async fn ask_node(site: &LinkContext, node: &PeerNode) -> Membership {

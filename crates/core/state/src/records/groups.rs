@@ -142,7 +142,8 @@ pub struct Removal {
     /// The times at which the data of the removed Regions with this name began. They tell these
     /// from a new Region.
     pub began_at: BTreeSet<Timestamp>,
-    /// If it isn't known when the removed data began, all data from before this time is removed.
+    /// If it isn't known when the removed data began, all data from before this time counts as
+    /// removed. That is a guess, so it ends when an operator adds the name again.
     pub began_before: Option<Timestamp>,
     /// False if a restore has left the Region out, and `region remove` has yet to run here.
     pub is_finished: bool,
@@ -164,6 +165,15 @@ pub struct PeerMembers {
     pub region: Region,
     /// Its nodes.
     pub members: BTreeMap<u64, PeerMember>,
+}
+
+/// The cluster's Regions according to another Region. They are stored only after a removal.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RegionList {
+    /// The Region that was asked.
+    pub region: Region,
+    /// The Regions that it lists, including those that it has never met.
+    pub listed: BTreeSet<Region>,
 }
 
 /// A node of another Region.
@@ -198,6 +208,8 @@ pub enum GroupChange {
     NameDeployment(String),
     /// Stores the partition, unless the data has one already.
     NamePartition(Partition),
+    /// Stores which Regions another one lists.
+    LearnRegions(RegionList),
 }
 
 impl GroupChange {
@@ -213,7 +225,7 @@ impl GroupChange {
             | Self::LearnMembers(..)
             | Self::ForgetExpectedNode(_) => SAFEGUARD_FORMAT,
             Self::NameDeployment(_) => LINEAGE_FORMAT,
-            Self::NamePartition(_) => OWNERSHIP_FORMAT,
+            Self::NamePartition(_) | Self::LearnRegions(_) => OWNERSHIP_FORMAT,
         }
     }
 }

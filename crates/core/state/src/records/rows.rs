@@ -15,7 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::records::command::DecodeError;
 use crate::records::grants::GrantRecord;
-use crate::records::groups::{GroupId, PeerGroup, PeerMembers, Removal, Successor, Tenure};
+use crate::records::groups::{
+    GroupId, PeerGroup, PeerMembers, RegionList, Removal, Successor, Tenure,
+};
 use crate::records::identities::{
     AccessKeyRecord, AccountAliasRecord, ClusterRegions, ForcedHome, GroupRecord,
     InstanceProfileRecord, ManagedPolicyRecord, OidcProviderRecord, PolicyVersionRecord,

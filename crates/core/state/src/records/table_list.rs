@@ -298,6 +298,10 @@ macro_rules! region_tables {
             84 Removal(Removal), version |_| 15,
                 id (region: Region) = |row| row.region.clone(),
                 in removals: OrdMap<Region, Removal>;
+            /// The Regions that another one lists.
+            85 RegionList(RegionList), version |_| 15,
+                id (region: Region) = |row| row.region.clone(),
+                in region_lists: OrdMap<Region, RegionList>;
         }
     };
 }

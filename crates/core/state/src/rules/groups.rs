@@ -41,6 +41,7 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
             let members = state.peer_members_after(region, addresses);
             draft.put(Row::PeerMembers(Arc::new(PeerMembers { region: region.clone(), members })));
         }
+        GroupChange::LearnRegions(list) => draft.put(Row::RegionList(list.clone())),
         GroupChange::ForgetExpectedNode(node) => {
             draft.changes.push(Change::Delete(RowId::ExpectedNode(*node)));
         }
@@ -107,6 +108,7 @@ pub(crate) fn remove(draft: &mut Draft<'_>, region: &Region) {
     forget(draft, region);
     if draft.state.format() >= OWNERSHIP_FORMAT {
         draft.put(Row::FormerRegion(region.clone()));
+        draft.changes.push(Change::Delete(RowId::RegionList(region.clone())));
     }
 }
 

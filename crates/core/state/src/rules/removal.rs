@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use meridian_model::{ErrorCode, KeyId, Region, ServiceError, Timestamp};
+use meridian_model::{ErrorCode, KeyId, Region, ServiceError};
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::groups::Removal;
@@ -66,13 +66,6 @@ pub(crate) fn remove(draft: &mut Draft<'_>, region: &Region) -> Outcome {
     let orphans =
         state.promotable(Some(region), None).map(|key| key.key_id).take(ORPHANS_LISTED).collect();
     Ok(CommandResult::RegionRemoved(RemovedRegion { changed: keys.len(), remaining, orphans }))
-}
-
-/// Begins the removal of `region` in the data that a restore starts from.
-pub(crate) fn leave_out(draft: &mut Draft<'_>, region: &Region, removed_at: Timestamp) {
-    draft.put(Row::Removal(draft.state.removal_for(region, removed_at)));
-    draft.put(Row::FormerRegion(region.clone()));
-    revocations::repeat(draft, revocations::session_keys_until_now(draft));
 }
 
 /// Deletes all data of the link with `region`, and removes it from the Regions that receive

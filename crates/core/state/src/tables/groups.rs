@@ -3,13 +3,14 @@
 //! Always true: messages are exchanged with one group of each Region at a time. A group stops only
 //! for a successor that its own Region has signed, or that its own nodes have met.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_model::{Partition, Region, Timestamp};
 
 use crate::records::groups::{
-    GroupId, Introduction, PeerMember, Removal, SignedGroup, Standing, Tenure, UnfinishedRemoval,
+    GroupId, Introduction, PeerMember, RegionList, Removal, SignedGroup, Standing, Tenure,
+    UnfinishedRemoval,
 };
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::recovery::Incarnation;
@@ -184,36 +185,48 @@ impl RegionState {
         !self.tables.removals.is_empty()
     }
 
-    /// Returns the removal of a Region that may still have valid session keys.
-    ///
-    /// `lists` has the cluster's Regions according to each of the others. Their reports only name
-    /// the Regions that they have met.
+    /// Returns whether `list` is new, and needed to tell when a removal is complete.
     #[must_use]
-    pub fn unfinished_removal(
-        &self,
-        lists: &BTreeMap<Region, BTreeSet<Region>>,
-    ) -> Option<UnfinishedRemoval> {
+    pub fn needs_region_list(&self, list: &RegionList) -> bool {
+        self.has_removals() && self.tables.region_lists.get(&list.region) != Some(list)
+    }
+
+    /// Returns the removal of a Region that may still have valid session keys.
+    #[must_use]
+    pub fn unfinished_removal(&self) -> Option<UnfinishedRemoval> {
         self.tables.removals.values().find_map(|Removal { region, is_finished, .. }| {
-            let is_pending = |peer: &&Region| {
-                let is_listed = lists.get(*peer).is_some_and(|list| list.contains(region));
-                (is_listed && self.has_removed(region)) || self.may_be_linked(peer, region)
-            };
             let here = (!is_finished).then(|| self.region());
-            let others = self.other_regions().filter(is_pending);
+            let others = self.other_regions().filter(|peer| self.may_be_linked(peer, region));
             let pending_in: Vec<Region> = here.into_iter().chain(others).cloned().collect();
             (!pending_in.is_empty())
                 .then(|| UnfinishedRemoval { region: region.clone(), pending_in })
         })
     }
 
-    /// A Region sends its revocations ahead of the report that no longer names `removed`.
+    /// A Region sends its revocations ahead of the report that no longer names `removed`. Reports
+    /// name only the Regions that it has met, so its list has to agree.
     fn may_be_linked(&self, peer: &Region, removed: &Region) -> bool {
-        let Some(report) = self.identity_report(peer) else {
-            // A restored Region needs its admission instead, which is a risk of its own.
-            let could_report = self.peer_group(peer).is_some() && !self.awaits(peer);
-            return could_report && self.has_removed(removed);
-        };
-        self.has_removed_data(removed, report.groups.get(removed).map(|group| group.began_at))
+        let report = self.identity_report(peer);
+        if let Some(group) = report.and_then(|report| report.groups.get(removed)) {
+            return self.has_removed_data(removed, Some(group.began_at));
+        }
+        // A restored Region gets no reports before its admission, which is a risk of its own.
+        let lacks_report = report.is_none() && !self.awaits(peer);
+        let list = self.tables.region_lists.get(peer);
+        let may_be_listed = list.is_none_or(|list| list.listed.contains(removed));
+        self.has_removed(removed) && (lacks_report || may_be_listed)
+    }
+
+    /// Returns when the data of the last removed Region with this name began, if that is known.
+    #[must_use]
+    pub fn last_removed_data(&self, region: &Region) -> Option<Timestamp> {
+        self.tables.removals.get(region)?.began_at.last().copied()
+    }
+
+    /// Returns whether every Region with this name that this one has met was removed.
+    #[must_use]
+    pub fn knows_only_removed_data(&self, region: &Region) -> bool {
+        self.tables.removals.contains_key(region) && self.peer_group(region).is_none()
     }
 
     /// Returns whether removing `region` revokes the session keys. It doesn't while another Region
@@ -254,7 +267,8 @@ impl RegionState {
     #[must_use]
     pub fn has_removed_data(&self, region: &Region, began_at: Option<Timestamp>) -> bool {
         self.tables.removals.get(region).zip(began_at).is_some_and(|(removal, at)| {
-            removal.began_at.contains(&at) || removal.began_before.is_some_and(|end| at < end)
+            let guess = removal.began_before.filter(|_| self.has_removed(region));
+            removal.began_at.contains(&at) || guess.is_some_and(|end| at < end)
         })
     }
 

@@ -14,7 +14,9 @@ use meridian_model::{
 };
 
 use crate::records::grants::GrantRecord;
-use crate::records::groups::{GroupId, PeerGroup, PeerMembers, Removal, Successor, Tenure};
+use crate::records::groups::{
+    GroupId, PeerGroup, PeerMembers, RegionList, Removal, Successor, Tenure,
+};
 use crate::records::identities::{
     AccessKeyRecord, AccountAliasRecord, ClusterRegions, ForcedHome, GroupRecord,
     InstanceProfileRecord, ManagedPolicyRecord, OidcProviderRecord, PolicyVersionRecord,

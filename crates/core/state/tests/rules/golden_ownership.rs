@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use meridian_model::{Partition, Timestamp};
 use meridian_state::records::command::Arrival;
-use meridian_state::records::groups::{GroupChange, GroupId, Removal};
+use meridian_state::records::groups::{GroupChange, GroupId, RegionList, Removal};
 use meridian_state::records::identities::ForcedHome;
 use meridian_state::records::identity_transfers::{
     HomeView, JournalEntry, PeerReport, Purpose, Report, StagedRow, Transfer,
@@ -129,4 +129,15 @@ fn a_former_region_is_read_and_written() {
     let rows = [(row.id().encode(), row.encode())];
     let state = RegionState::from_rows(region(US), Partition::Aws, rows).unwrap();
     assert_rows(&state, include_str!("../golden/former-region-rows-v15.hex"));
+}
+
+#[test]
+fn a_region_list_is_read_and_written() {
+    let list = RegionList { region: region(EU), listed: [region(US)].into() };
+    let row = Row::RegionList(list.clone());
+    let rows = [(row.id().encode(), row.encode())];
+    let state = RegionState::from_rows(region(US), Partition::Aws, rows).unwrap();
+    assert_rows(&state, include_str!("../golden/region-list-rows-v15.hex"));
+    let command = Command { at: NOW, op: GroupChange::LearnRegions(list).into() };
+    assert_commands(&[command], include_str!("../golden/region-list-commands-v15.hex"));
 }

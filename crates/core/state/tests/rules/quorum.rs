@@ -27,6 +27,7 @@ fn each_action_needs_two_different_operators_whose_approvals_have_not_expired() 
     }
     let key_id = world.create_single(US);
     world.run(US, Op::Quorum(QuorumChange::Protect(key_id))).unwrap();
+    world.hold(SOUTH, US); // its removal ends this link
     for (action, op) in [
         ("set-quorum:2".to_owned(), Op::Quorum(QuorumChange::SetSize(2))),
         ("promote".to_owned(), promotion(&[world.key_id])),

@@ -173,6 +173,7 @@ impl Admin {
         self.node.relink().await;
         if !removed.remaining {
             self.replace_session_keys_of(region, &before).await?;
+            self.compare_protection().await;
         }
         Ok(Response::Removal(Removal {
             changed: removed.changed,

@@ -35,6 +35,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_api_types::admin::{Administration, Leader, Operator, Response};
+use meridian_audit::changes::REMOVED_DATA;
 use meridian_audit::{JsonText, UserIdentity};
 use meridian_consensus::{Effects, TransferError};
 use meridian_model::{ErrorCode, NodeId, NodeName, Region, ServiceError};
@@ -305,6 +306,10 @@ impl Admin {
             let identity =
                 UserIdentity { principal_id: Some(&operator.name), ..UserIdentity::default() };
             self.node.record_forwarded(from, request.event_name(), &identity, None);
+            if let Administration::RemoveRegion { .. } = request {
+                // A restore needs the details even if only this trail survives. A failure is logged.
+                let _ = self.record_administration(operator, request, None).await;
+            }
         }
         to_leader_reply(reply)
     }
@@ -360,7 +365,14 @@ impl Admin {
         request: &Administration,
         error: Option<&ServiceError>,
     ) -> Result<(), ServiceError> {
-        let parameters = request.audited_parameters().map(|value| JsonText::from_value(&value));
+        let mut parameters = request.audited_parameters();
+        if let Administration::RemoveRegion { lost } = request
+            && let Some(parameters) = &mut parameters
+        {
+            let began_at = self.node.state().last_removed_data(lost).unwrap_or_default();
+            parameters[REMOVED_DATA] = began_at.as_millis().into();
+        }
+        let parameters = parameters.as_ref().map(JsonText::from_value);
         self.record_operator(
             operator,
             request.event_name(),

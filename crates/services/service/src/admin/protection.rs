@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use meridian_model::{KeyId, Region};
 use meridian_state::RegionState;
+use meridian_state::records::groups::{GroupChange, RegionList};
 use serde::{Deserialize, Serialize};
 
 use crate::admin::Admin;
@@ -17,6 +18,8 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 /// So many key IDs fit into one request.
 const KEYS_MAX: usize = 10_000;
+/// More Regions than any cluster has. It keeps a stored list within the size of a row.
+const REGIONS_MAX: usize = 256;
 
 /// The rules and settings of a Region. Version 0.3.0 sends only the first two fields.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -40,7 +43,6 @@ pub(super) struct Comparison {
     /// The settings in which it differs.
     other_settings: Option<String>,
     requires_signatures: bool,
-    regions: Option<BTreeSet<Region>>,
 }
 
 impl Admin {
@@ -54,12 +56,7 @@ impl Admin {
         self.regions_with(|comparison| comparison.other_settings.clone())
     }
 
-    /// Returns the cluster's Regions according to each of the others.
-    pub(super) fn region_lists(&self) -> BTreeMap<Region, BTreeSet<Region>> {
-        self.regions_with(|comparison| comparison.regions.clone())
-    }
-
-    fn regions_with<T>(&self, find: fn(&Comparison) -> Option<T>) -> BTreeMap<Region, T> {
+    fn regions_with(&self, find: fn(&Comparison) -> Option<String>) -> BTreeMap<Region, String> {
         let comparisons = self.comparisons.lock();
         let found = |(region, comparison): (&Region, _)| Some((region.clone(), find(comparison)?));
         comparisons.iter().filter_map(found).collect()
@@ -99,16 +96,25 @@ impl Admin {
         if let Some(theirs) = answer.ok().and_then(|json| serde_json::from_slice(&json).ok()) {
             let own = self.protection_of(&[]);
             let other_settings = other_settings(&own, &theirs);
+            self.store_region_list(region, &theirs).await;
             return Comparison {
                 weakness: weakness(&own, &theirs),
                 other_settings,
                 requires_signatures: theirs.requires_signatures == Some(true),
-                regions: theirs.regions,
             };
         }
         let weakness = has_rules.then(|| "no response".to_owned());
         let last = self.comparisons.lock().get(region).cloned();
         last.unwrap_or(Comparison { weakness, ..Comparison::default() })
+    }
+
+    async fn store_region_list(&self, region: &Region, theirs: &Protection) {
+        let Some(listed) = theirs.regions.clone() else { return };
+        let list = RegionList { region: region.clone(), listed };
+        if list.listed.len() <= REGIONS_MAX && self.node.state().needs_region_list(&list) {
+            // If this fails, the next comparison stores the list.
+            let _ = self.node.commit(GroupChange::LearnRegions(list).into()).await;
+        }
     }
 
     pub(super) fn protection_of(&self, keys: &[KeyId]) -> Protection {

@@ -163,7 +163,7 @@ impl Admin {
             other_region_settings: self.regions_with_other_settings(),
             overruled_settings: self.node.overruled_settings(),
             exclusion: self.node.exclusion(),
-            unfinished_removal: state.unfinished_removal(&self.region_lists()),
+            unfinished_removal: state.unfinished_removal(),
             awaits_session_key_from: state.awaits_session_key_from().cloned(),
             other_recovery_key: if are_files_equal { Vec::new() } else { with_unknown_key },
             no_takeover: self.plan_blocker(),
