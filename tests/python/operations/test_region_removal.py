@@ -12,6 +12,16 @@ from own_regions import EU, US, WEST, initialized, linked
 from processes import wait_until
 
 
+@contextlib.contextmanager
+def unstarted(folder, names):
+    regions = initialized(folder, names, 1, "")
+    try:
+        yield regions
+    finally:
+        for region in regions:
+            region.kill(*region.processes)
+
+
 def new_session(region):
     return session_key(eventually(region.client("sts").get_session_token)["Credentials"])
 
@@ -121,24 +131,26 @@ def test_an_old_backup_does_not_undo_a_removal_in_an_audit_trail(tmp_path):
         assert not us.accepts(session)
 
 
-def test_a_second_restore_remembers_that_the_first_one_left_a_region_out(tmp_path):
-    with linked(tmp_path) as (us, _):
+@pytest.mark.parametrize("first_backup", ["older", "newer"])
+def test_a_second_restore_remembers_that_the_first_one_left_a_region_out(tmp_path, first_backup):
+    with unstarted(tmp_path, (US, EU)) as (us, eu):
+        us.start(1)
         us.message()
-        backup = us.backup("backup")
+        backups = {"older": us.backup("older")}
+        eu.start(1)
+        us.await_links()
+        backups["newer"] = us.backup("newer")
         outdated = us.file("meridian.toml").read_text()
         us.lose(1)
         unlist_peer(us, EU)
-        us.restore(backup, f"--leave-out={EU}")
+        us.restore(backups[first_backup], f"--leave-out={EU}")
         us.file("meridian.toml").write_text(outdated)
-        us.restore(backup, "--replace-data", fails=f"{EU} was removed later")
+        us.restore(backups["newer"], "--replace-data", fails=f"{EU} was removed later")
 
 
 @pytest.mark.parametrize("has_met_former", [False, True])
 def test_restores_spare_the_region_that_got_the_name(tmp_path, has_met_former):
-    us, eu = initialized(tmp_path, (US, EU), 1, "")
-    with contextlib.ExitStack() as running:
-        for region in (us, eu):
-            running.callback(lambda region=region: region.kill(*region.processes))
+    with unstarted(tmp_path, (US, EU)) as (us, eu):
         us.start(1)
         us.message()
         if has_met_former:
@@ -174,6 +186,30 @@ def test_restores_spare_the_region_that_got_the_name(tmp_path, has_met_former):
         assert "RemoveRegion" in us.restore(newer, "--replace-data", "--dry-run")
 
 
+def test_a_restore_learns_which_data_was_removed_from_the_audit_trail(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        us.message()
+        eu.lose(1)
+        with_peer = remove_peer(us, EU)
+        backup = us.backup("backup")
+        add_again(us, EU, with_peer)
+        eu.start(1)
+        us.await_links()
+        session = new_session(eu)
+        eu.kill(1)
+        remove_peer(us, EU)
+
+        us.kill(1)
+        us.restore(backup, "--replace-data", fails=f"{EU} was removed later")
+        us.restore(backup, "--replace-data", f"--leave-out={EU}")
+        us.start(1)
+        assert not us.accepts(session)
+        us.command("region", "remove", EU, "--yes")
+        add_again(us, EU, with_peer)
+        eu.spawn(1)
+        eu.await_output("so it serves no requests")
+
+
 def test_a_backup_from_the_middle_of_a_removal_revives_no_session(tmp_path):
     with linked(tmp_path, (US, EU, WEST)) as (us, _, west):
         remove_peer(west, EU)
@@ -187,10 +223,8 @@ def test_a_backup_from_the_middle_of_a_removal_revives_no_session(tmp_path):
 
 
 def test_a_region_that_has_never_met_the_removed_one_must_remove_it_too(tmp_path):
-    us, _, west = initialized(tmp_path, (US, EU, WEST), 1, "")
-    with contextlib.ExitStack() as running:
+    with unstarted(tmp_path, (US, EU, WEST)) as (us, _, west):
         for region in (us, west):
-            running.callback(region.kill, 1)
             region.start(1)
         session = new_session(west)
         remove_peer(us, EU)

@@ -115,7 +115,7 @@ impl NodeArguments {
 
     /// Either the file or the data is outdated, and only the operator knows which.
     fn check_left_out_regions(&self, preview: &Preview) -> Result<()> {
-        for region in &preview.later_removals {
+        for region in preview.later_removals.keys() {
             ensure!(
                 self.leave_out.contains(region),
                 "the audit trail shows that {region} was removed later, and this would let it back \
@@ -251,8 +251,9 @@ async fn start(
     for region in &arguments.leave_out {
         let _ = writeln!(
             text,
-            "Finally, run `meridian region remove {region}` in every remaining Region. Until \
-             then, the cluster may accept session tokens from {region}."
+            "Finally, run `meridian region remove {region}` here, and in each Region that has never \
+             removed it. Until then, the cluster may accept session tokens from {region}. If a new \
+             Region has that name now, run the command only here."
         );
     }
     Output::new(&Report { started: Some(&started), ..planned }, text)

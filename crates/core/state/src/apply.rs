@@ -151,8 +151,14 @@ pub fn restore(state: &mut RegionState, plan: RestorePlan) {
 }
 
 /// Records that an operator has removed a Region that [`restore`] is about to leave out.
-pub fn record_removal(state: &mut RegionState, region: &Region, now: Timestamp) {
-    state.commit(Change::Put(Row::Removal(state.removal_for(region, now))));
+/// `began_at` names any removed data that the audit trails know of.
+pub fn record_removal(
+    state: &mut RegionState,
+    region: &Region,
+    began_at: &[Timestamp],
+    now: Timestamp,
+) {
+    state.commit(Change::Put(Row::Removal(state.removal_for(region, began_at, now))));
     state.commit(Change::Put(Row::FormerRegion(region.clone())));
 }
 

@@ -71,10 +71,10 @@ pub struct MissingChange {
 
 impl MissingChange {
     /// Returns the Region that this change removes, and when its data began.
-    fn removal(&self) -> Option<(Region, Timestamp)> {
+    fn removal(&self) -> Option<(Region, Option<Timestamp>)> {
         let region = self.objects.get("lost").filter(|_| self.name == REMOVAL_EVENT)?;
-        let began_at = self.objects.get(REMOVED_DATA)?.parse().ok()?;
-        Some((region.parse().ok()?, Timestamp::from_millis(began_at)))
+        let millis: u64 = self.objects.get(REMOVED_DATA)?.parse().ok()?;
+        Some((region.parse().ok()?, (millis > 0).then(|| Timestamp::from_millis(millis))))
     }
 }
 
@@ -103,15 +103,19 @@ impl Losses {
         unknown.chain(unrecorded).chain(known).collect()
     }
 
-    /// Returns the Regions that would return, although an operator has removed them.
-    pub(crate) fn removals_missing_from(&self, state: &RegionState) -> Vec<Region> {
-        let would_return = |(region, began_at): &(Region, Timestamp)| {
-            let known = state.peer_group(region);
-            state.removal_of(region).is_none()
-                && known.is_none_or(|signed| signed.group.began_at <= *began_at)
-        };
-        let removals = self.missing_changes.iter().filter_map(MissingChange::removal);
-        removals.filter(would_return).map(|(region, _)| region).collect()
+    /// Returns the Regions whose removal `state` lacks, each with the times at which the removed
+    /// data is known to have begun.
+    pub(crate) fn removals_missing_from(
+        &self,
+        state: &RegionState,
+    ) -> BTreeMap<Region, Vec<Timestamp>> {
+        let mut missing: BTreeMap<Region, Vec<Timestamp>> = BTreeMap::new();
+        for (region, began_at) in self.missing_changes.iter().filter_map(MissingChange::removal) {
+            if state.would_undo_removal(&region, began_at) {
+                missing.entry(region).or_default().extend(began_at);
+            }
+        }
+        missing
     }
 
     /// Reads the changes that `state` may lack, which ends at the time `since` and at `log_index`.

@@ -66,9 +66,10 @@ pub struct Preview {
     /// The configured Regions that stay out of the cluster, because an operator has removed them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removed_regions: Vec<Region>,
-    /// The Regions whose removal is in an audit trail, but not in the data.
+    /// The Regions whose removal is in an audit trail, but not in the data, with the times at which
+    /// their own data began.
     #[serde(skip)]
-    pub later_removals: Vec<Region>,
+    pub later_removals: BTreeMap<Region, Vec<Timestamp>>,
     /// The plan for automatic failover that the Region will resume.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resumed_plan: Option<Terms>,
@@ -330,7 +331,8 @@ impl Plan {
             );
         }
         for region in &removed {
-            meridian_state::record_removal(&mut state, region, now);
+            let began_at = preview.later_removals.get(region).map_or(&[][..], Vec::as_slice);
+            meridian_state::record_removal(&mut state, region, began_at, now);
         }
         if state.unfinished_removal().is_some() {
             meridian_state::repeat(&mut state, &Repetition::EndSessions, now)

@@ -179,7 +179,8 @@ impl Findings {
         let home = self.awaits_session_key_from.as_ref()?;
         Some(format!(
             "the session keys are revoked, so this Region issues no temporary credentials until it \
-             gets a new key from the identity home; check the status of {home}"
+             gets a new key from the identity home; check the status of {home}, and run `meridian \
+             region renew-session-keys` there if it still runs 0.3.0"
         ))
     }
 
