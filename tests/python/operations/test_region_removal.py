@@ -1,6 +1,7 @@
 """A removed Region loses its access, in whichever order the other Regions remove it."""
 
 import contextlib
+import os
 import re
 
 import pytest
@@ -9,7 +10,7 @@ from aws_clients import session_key
 from edited_files import add_again, edit_configuration, remove_peer, unlist_peer
 from own_deployment import eventually, run
 from own_regions import EU, US, WEST, initialized, linked
-from processes import wait_until
+from processes import binary, wait_until
 
 
 @contextlib.contextmanager
@@ -275,3 +276,31 @@ def test_a_former_region_cannot_stop_the_one_that_removed_it(tmp_path):
         us.file("data/REMOVED_BY").write_text(EU)
         us.start(1)
         us.message()
+
+
+@pytest.mark.released
+@pytest.mark.parametrize("upgraded_first", [US, WEST])
+def test_a_removal_during_an_upgrade(tmp_path, monkeypatch, upgraded_first):
+    def upgrade(region):
+        region.kill(1)
+        region.start(1)
+        region.await_format(15)
+
+    current = binary()
+    monkeypatch.setenv("MERIDIAN_BIN", os.environ["MERIDIAN_CHAOS_RELEASED"])
+    with linked(tmp_path, (US, EU, WEST)) as (us, eu, west):
+        monkeypatch.setenv("MERIDIAN_BIN", current)
+        first, second = (us, west) if upgraded_first == US else (west, us)
+        session = new_session(eu)
+        upgrade(first)
+        remove_peer(west, EU)
+        remove_peer(us, EU)
+        wait_until(lambda: not west.accepts(session), "the renewal")
+        assert us.accepts(new_session(west))
+        assert not us.accepts(session)
+        assert pending_in(first) == [second.region]
+
+        upgrade(second)
+        for region in (west, us):
+            region.command("region", "remove", EU, "--yes")
+        assert_finished([us, west], session)
