@@ -1,5 +1,6 @@
 """Audit files that another program removes, rotates or truncates."""
 
+import functools
 import json
 import os
 import pathlib
@@ -8,6 +9,8 @@ import urllib.request
 
 import pytest
 
+from console_requests import Visitor
+from kms_checks import refused
 from monitored_accounts import API_CALL, Account
 from own_deployment import OwnDeployment, deployed, eventually, meridian, run
 from processes import stop, wait_until
@@ -78,24 +81,45 @@ def test_a_lost_file_is_a_risk_and_alerts_go_on(tmp_path: pathlib.Path) -> None:
         assert gaps(own) and not risk(own)
 
 
-def test_a_search_over_a_gap_is_incomplete(tmp_path: pathlib.Path) -> None:
-    with deployed(tmp_path) as own:
-        own.message()
+def test_every_search_that_reaches_a_gap_says_so(tmp_path: pathlib.Path) -> None:
+    with deployed(tmp_path, nodes=3) as own:
+        key = own.message(node=2)["KeyId"].split("/")[1]
         search = ["audit", "search", "--operation=Encrypt", own.socket()]
-        assert "Encrypt" in meridian(*search)
-        open_file(own).unlink()
+        uses = [{"AttributeKey": "EventName", "AttributeValue": "Encrypt"}]
+        look_up = functools.partial(
+            own.node_client("cloudtrail").lookup_events, LookupAttributes=uses
+        )
+        visitor = Visitor(own.url())
+        visitor.sign_in(own.access_key)
+        lost = open_file(own, node=2)
+        lost.rename(tmp_path / "lost")
         wait_until(lambda: risk(own), "the risk")
         acknowledge(own)
-        meridian(*search, fails="the result is incomplete; node 1 noticed a gap")
-        assert list(json.loads(run(*search, "--json").stdout)["lastGaps"]) == ["1"]
-        assert "No records match" in meridian(*search, "--since=2100-01-01")
-
-        def newest_record_is_complete():
-            own.message()
-            return run(*search, "--limit=1").returncode == 0
-
-        wait_until(newest_record_is_complete, "a record from a later second than the gap")
         assert "Nothing was acknowledged" in meridian("region", "acknowledge", own.socket())
+
+        warning = "node 2 has lost audit records before"
+        meridian(*search, fails=f"the result is incomplete; {warning}")
+        [gap] = json.loads(run(*search, "--json").stdout)["gaps"]
+        with refused("InvalidTimeRangeException") as caught:
+            look_up()
+        assert f"StartTime of {gap['before']}" in caught.value.response["Error"]["Message"]
+        for page in ("audit", f"keys/{key}/delete"):
+            wait_until(lambda page=page: warning in visitor.send(page).text, f"a warning in {page}")
+
+        def has_two_later_uses() -> bool:
+            own.kms(3).encrypt(KeyId=key, Plaintext=b"x")
+            return len(look_up(StartTime=gap["before"])["Events"]) >= 2
+
+        wait_until(has_two_later_uses, "records after the gap")
+        assert "Encrypt" in meridian(*search, f"--since={gap['before']}")
+        # Node 2 has no matches, but must still speak up on a later page.
+        token = look_up(MaxResults=1)["NextToken"]
+        with refused("InvalidTimeRangeException"):
+            look_up(NextToken=token)
+
+        (tmp_path / "lost").rename(lost)
+        assert key in look_up()["Events"][-1]["CloudTrailEvent"]
+        meridian(*search)
 
 
 @pytest.mark.timed

@@ -5,12 +5,10 @@ use std::fmt::Write as _;
 
 use anyhow::{Result, ensure};
 use meridian_api_types::admin::{AuditPage, SearchAudit};
-use meridian_audit::GAP_EVENT;
-use meridian_audit::record::EVENT_SOURCE_INTERNAL;
-use meridian_audit::search::{Filter, Term};
+use meridian_audit::search::{Filter, GapPeriod, Term};
 use meridian_model::{AccountId, Clock as _, Timestamp};
 use meridian_system::SystemClock;
-use meridian_system::time_text::parse_moment;
+use meridian_system::time_text::{iso_seconds, parse_moment};
 use serde_json::{Value, json};
 
 use crate::connection::RegionConnection;
@@ -73,6 +71,7 @@ struct Findings {
     /// Number and last time, by principal, operation and error.
     calls: BTreeMap<[String; 3], (u64, String)>,
     missing: BTreeMap<u64, String>,
+    gaps: BTreeMap<u64, GapPeriod>,
     has_more: bool,
     is_key_unknown: bool,
     last_use: Option<(String, Timestamp)>,
@@ -111,9 +110,7 @@ impl Arguments {
             self.since.zip(self.until).is_none_or(|(since, until)| since <= until),
             "--since is after --until"
         );
-        let limit = (!self.summary).then_some(self.limit as usize);
-        let found = self.search(self.filter(), limit).await?;
-        let gaps = self.gaps(&found).await?;
+        let found = self.search().await?;
         let (mut value, mut text) = if self.summary { summary(&found) } else { records(&found) };
         if found.records.is_empty() && found.calls.is_empty() {
             "No records match.\n".clone_into(&mut text);
@@ -129,10 +126,9 @@ impl Arguments {
                 "This Region does not have the key. It is deleted, or in another Region.\n",
             );
         }
-        let missing: BTreeMap<_, _> = gaps.missing.iter().chain(&found.missing).collect();
-        value["missingNodes"] = json!(missing);
+        value["missingNodes"] = json!(found.missing);
         if let Some((operation, at)) = &found.last_use {
-            let time = meridian_system::time_text::iso_seconds(*at);
+            let time = iso_seconds(*at);
             let _ = writeln!(
                 text,
                 "Last use of the key, also if its record is lost: {operation} at {time}"
@@ -140,20 +136,14 @@ impl Arguments {
             value["lastUse"] = json!({"operation": operation, "time": time});
         }
         value["isKeyUnknown"] = found.is_key_unknown.into();
-        let gap_time = |(node, record): &(u64, Value)| (*node, cell(&record["eventTime"]));
-        let last_gaps: BTreeMap<u64, String> = gaps.records.iter().rev().map(gap_time).collect();
-        value["lastGaps"] = json!(last_gaps);
+        value["gaps"] = found.gaps.iter().map(|(node, gap)| gap_json(*node, *gap)).collect();
         let output = Output::new(&value, text)?;
         let mut message = String::new();
-        for (node, reason) in missing {
+        for (node, reason) in &found.missing {
             let _ = write!(message, "; node {node} is missing: {reason}");
         }
-        for (node, time) in last_gaps {
-            let _ = write!(
-                message,
-                "; node {node} noticed a gap in its audit trail at {time}, which a later --since \
-                 leaves out"
-            );
+        for (node, gap) in &found.gaps {
+            let _ = write!(message, "; node {node} has lost audit records {gap}");
         }
         Ok(if message.is_empty() {
             output
@@ -162,39 +152,24 @@ impl Arguments {
         })
     }
 
-    /// Finds the gaps that may hide a match. Only a gap's end is known, so `--until` excludes none.
-    async fn gaps(&self, found: &Findings) -> Result<Findings> {
-        let oldest = found.records.last().filter(|_| found.has_more);
-        let shown_since = oldest.and_then(|(_, record)| moment(record["eventTime"].as_str()?).ok());
-        let filter = Filter {
-            since: shown_since.or(self.since),
-            terms: vec![
-                Term::EventName(GAP_EVENT.to_owned()),
-                Term::EventSource(EVENT_SOURCE_INTERNAL.to_owned()),
-            ],
-            includes_internal: true,
-            ..Filter::default()
-        };
-        self.search(filter, Some(PAGE)).await
-    }
-
-    /// Returns up to `limit` records, or a summary of all records if there is no limit.
-    async fn search(&self, filter: Filter, limit: Option<usize>) -> Result<Findings> {
+    async fn search(&self) -> Result<Findings> {
         let mut found = Findings::default();
         let (mut positions, mut count, mut counter) = (None, 0, Counter::new());
         loop {
-            let wanted = limit.map_or(PAGE, |limit| limit - found.records.len());
-            let search = SearchAudit { filter: filter.clone(), positions, limit: wanted.min(PAGE) };
+            let wanted =
+                if self.summary { PAGE } else { self.limit as usize - found.records.len() };
+            let search = SearchAudit { filter: self.filter(), positions, limit: wanted.min(PAGE) };
             let page: AuditPage = self.place.call(search).await?;
             count += page.records.len();
             for (node, record) in page.records {
-                found.add(node, serde_json::from_str(&record)?, limit.is_none());
+                found.add(node, serde_json::from_str(&record)?, self.summary);
             }
             found.missing.extend(page.missing);
+            found.gaps.extend(page.gaps);
             found.is_key_unknown = page.is_key_unknown;
             found.last_use = page.last_use;
             found.has_more = !page.positions.is_empty();
-            if !found.has_more || limit.is_some_and(|limit| found.records.len() >= limit) {
+            if !found.has_more || found.records.len() >= self.limit as usize {
                 return Ok(found);
             }
             positions = Some(page.positions);
@@ -213,6 +188,10 @@ impl Findings {
         *count += 1;
         *last = cell(&record["eventTime"]).max(std::mem::take(last));
     }
+}
+
+fn gap_json(node: u64, gap: GapPeriod) -> Value {
+    json!({"node": node, "after": gap.after.map(iso_seconds), "before": iso_seconds(gap.before)})
 }
 
 /// Returns a text of a record without the characters that control a terminal.

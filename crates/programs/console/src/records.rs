@@ -61,7 +61,7 @@ impl Record {
     }
 }
 
-/// Returns the warning that the records of some nodes are missing; nothing if none are.
+/// Returns a warning for each node whose records are missing or have gaps.
 pub(crate) fn incomplete(page: &AuditPage) -> Markup {
     html! {
         @for (node, reason) in &page.missing {
@@ -69,6 +69,14 @@ pub(crate) fn incomplete(page: &AuditPage) -> Markup {
                 crate::ui::Tone::Warn,
                 &format!("The records of node {node} are missing:"),
                 &format!("{reason}."),
+                None,
+            ))
+        }
+        @for (node, gap) in &page.gaps {
+            (crate::ui::notice(
+                crate::ui::Tone::Warn,
+                "Some calls may be missing:",
+                &format!("node {node} has lost audit records {gap}."),
                 None,
             ))
         }

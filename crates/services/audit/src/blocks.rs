@@ -57,10 +57,12 @@ pub(crate) enum Check {
 }
 
 /// The readable records of a block, in ascending order.
-pub(crate) struct Records<'a> {
+pub(crate) struct Parsed<'a> {
     pub(crate) records: Vec<Record<'a>>,
     /// False if a line is unreadable, changed, missing or in the wrong place.
     pub(crate) is_intact: bool,
+    /// The time of the last record before any such line.
+    pub(crate) intact_until: Option<Timestamp>,
 }
 
 /// One readable record.
@@ -96,9 +98,10 @@ impl Block {
     }
 
     /// Splits `content`, the bytes of this block, into records.
-    pub(crate) fn records<'a>(&self, content: &'a [u8], check: Check) -> Records<'a> {
+    pub(crate) fn records<'a>(&self, content: &'a [u8], check: Check) -> Parsed<'a> {
         let mut records = Vec::with_capacity(content.len() / LINE_BYTES_TYPICAL);
         let mut is_intact = true;
+        let mut intact_until = None;
         let mut head = self.start.head;
         let mut start = 0;
         for end in memchr::memchr_iter(b'\n', content) {
@@ -113,6 +116,9 @@ impl Block {
             match self.record(line, end_offset, &mut head, check) {
                 Some((record, follows)) => {
                     is_intact &= follows;
+                    if is_intact {
+                        intact_until = Some(record.time);
+                    }
                     records.push(record);
                 }
                 None => is_intact = false,
@@ -123,7 +129,7 @@ impl Block {
             records.sort_by_key(|record| record.sequence);
             records.dedup_by_key(|record| record.sequence);
         }
-        Records { records, is_intact }
+        Parsed { records, is_intact, intact_until }
     }
 
     /// Reads one line and moves `head` to it. Also returns whether the line continues the chain.

@@ -7,7 +7,11 @@
 use std::io;
 use std::path::Path;
 
+use meridian_model::Timestamp;
+use meridian_system::time_text::iso_seconds;
+
 use crate::chain::Head;
+use crate::fields::Fields;
 use crate::files::{Companion, closed_extents, file_name};
 use crate::json::JsonText;
 use crate::own_records;
@@ -16,7 +20,7 @@ use crate::trail::TrailConfig;
 use crate::verify::{FileReader, NextLine};
 
 /// The name of the event that reports a gap.
-pub const EVENT_NAME: &str = "DetectAuditGap";
+pub(crate) const EVENT_NAME: &str = "DetectAuditGap";
 
 /// What happened to the newest file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,17 +56,30 @@ pub struct GapReport {
 impl GapReport {
     /// Returns the report at the beginning of the file `path`, if it has one.
     pub(crate) fn read(path: &Path) -> Option<Self> {
+        Opening::read(path)?.report
+    }
+}
+
+/// The first record of a file.
+pub(crate) struct Opening {
+    pub(crate) time: Timestamp,
+    /// The gap that the record reports, if it does.
+    pub(crate) report: Option<GapReport>,
+}
+
+impl Opening {
+    /// Returns `None` unless the file `path` begins with an intact record.
+    pub(crate) fn read(path: &Path) -> Option<Self> {
         let mut reader = FileReader::open(path).ok()?;
         let resumes_after = reader.read_header().ok()??.previous;
         let NextLine::Record(line) = reader.next(resumes_after).ok()? else { return None };
-        let record = own_records::parse(line.record, EVENT_NAME)?;
-        let printable =
-            |text: &serde_json::Value| Some(text.as_str()?.replace(char::is_control, " "));
-        Some(Self {
-            resumes_after,
-            time: printable(&record["eventTime"])?,
-            cause: printable(&record["serviceEventDetails"]["cause"])?,
-        })
+        let time = Fields::parse(str::from_utf8(line.record).ok()?)?.time()?;
+        let report = own_records::parse(line.record, EVENT_NAME).and_then(|record| {
+            let cause = record["serviceEventDetails"]["cause"].as_str()?;
+            let cause = cause.replace(char::is_control, " ");
+            Some(GapReport { resumes_after, time: iso_seconds(time), cause })
+        });
+        Some(Self { time, report })
     }
 }
 

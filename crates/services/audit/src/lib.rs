@@ -39,7 +39,7 @@ mod writer;
 pub use anchor::{ANCHOR_FILE, noted_end};
 pub use chain::{Head, Line};
 pub use elements::response_elements;
-pub use gaps::{EVENT_NAME as GAP_EVENT, GapReport};
+pub use gaps::GapReport;
 pub use json::JsonText;
 pub use parameters::{MATERIAL_TAG, request_parameters};
 pub use record::{

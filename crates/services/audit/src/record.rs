@@ -360,7 +360,7 @@ pub const EVENT_SOURCE_KMS: &str = "kms.amazonaws.com";
 /// The event source of AWS IAM.
 pub const EVENT_SOURCE_IAM: &str = "iam.amazonaws.com";
 /// The source of events that do not exist in AWS. The commands of operators have it as well.
-pub const EVENT_SOURCE_INTERNAL: &str = "meridian.internal";
+pub(crate) const EVENT_SOURCE_INTERNAL: &str = "meridian.internal";
 /// The resource type of keys. Aliases have the same type, as in CloudTrail.
 pub const RESOURCE_KEY: &str = "AWS::KMS::Key";
 /// The resource type of roles.

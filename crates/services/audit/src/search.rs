@@ -2,13 +2,14 @@
 //!
 //! [`TrailReader`] reads one trail, and [`merge()`] combines the pages of several nodes.
 //!
-//! Always true: an answer is complete, or says where it ends, or is an error. The only exception is
-//! a file `audit-<number>.jsonl` beside which an `audit-<number>.damaged` exists: its unreadable
-//! and missing lines are skipped. The trail creates this mark when it continues after a damaged
-//! file or a gap, and an operator can create it to accept any other damage.
+//! Always true: a search is complete, or says where it ends and which [`GapPeriod`]s it has, or is an
+//! error. Damage is a gap instead of an error if `audit-<number>.damaged` exists beside the file.
+//! The trail creates this mark when it continues after a damaged or lost file, and an operator can
+//! create it for any other damage.
 
 mod filter;
 mod following;
+mod gaps;
 mod merge;
 mod newest_first;
 mod reader;
@@ -19,9 +20,10 @@ use std::io;
 use std::path::PathBuf;
 
 use meridian_model::Timestamp;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 pub use self::filter::{Filter, Term};
+pub use self::gaps::GapPeriod;
 pub use self::merge::{Merged, merge};
 pub(crate) use self::reader::Cursors;
 pub use self::reader::TrailReader;
@@ -53,6 +55,15 @@ pub struct Page {
     pub found: Vec<Found>,
     /// The part of the trail that was not searched; `None` if the search is complete.
     pub rest: Option<Rest>,
+    /// The gaps in the filter's whole time range, including those that this page doesn't reach.
+    #[serde(deserialize_with = "gaps_if_present")]
+    pub gaps: Vec<GapPeriod>,
+}
+
+/// Nodes send pages in a format without field names, and those of version 0.3.0 end early.
+#[expect(clippy::unnecessary_wraps, reason = "serde requires this signature")]
+fn gaps_if_present<'de, D: Deserializer<'de>>(rest: D) -> Result<Vec<GapPeriod>, D::Error> {
+    Ok(Vec::deserialize(rest).unwrap_or_default())
 }
 
 /// The place at which a search has stopped.

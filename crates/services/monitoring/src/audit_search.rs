@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use meridian_audit::search::{Filter, Found, Merged, Summary, Term};
+use meridian_audit::search::{Filter, Found, GapPeriod, Merged, Summary, Term};
 use meridian_aws_protocol::documents::Time;
 use meridian_model::{ErrorCode, ServiceError};
+use meridian_system::time_text::iso_seconds;
 use serde_json::Value;
 
 use crate::Result;
@@ -32,12 +33,27 @@ pub struct Lookup {
 
 impl Lookup {
     /// Returns the response with the result of the search.
-    #[must_use]
-    pub fn response(&self, result: &Merged) -> Value {
+    ///
+    /// # Errors
+    /// If the page reaches a gap, because the response has no place for a warning.
+    pub fn response(&self, result: &Merged) -> Result<Value> {
+        if let Some(gap) = result.gaps.values().copied().reduce(GapPeriod::union) {
+            return Err(incomplete(gap));
+        }
         let events = result.found.iter().filter_map(|(_, found)| event(found)).collect();
         let token = (!result.positions.is_empty()).then(|| self.pages.token(&result.positions));
-        to_value(EventList { events, next_token: token })
+        Ok(to_value(EventList { events, next_token: token }))
     }
+}
+
+/// A retry wouldn't help, so the status is 400.
+fn incomplete(gap: GapPeriod) -> ServiceError {
+    let message = format!(
+        "The events would be incomplete, because audit records were lost {gap}. Use a StartTime \
+         of {} or later. The console and `meridian audit search` show the records that are left.",
+        iso_seconds(gap.before)
+    );
+    ServiceError::new(ErrorCode::InvalidTimeRange, message)
 }
 
 fn event(found: &Found) -> Option<Event> {

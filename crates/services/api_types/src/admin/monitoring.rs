@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use meridian_audit::search::Filter;
+use meridian_audit::search::{Filter, GapPeriod};
 use meridian_audit::witness::Statement;
 use meridian_model::{AccountId, NodeName, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -30,6 +30,9 @@ pub struct AuditPage {
     pub positions: BTreeMap<u64, u64>,
     /// The reason for each node whose records are missing.
     pub missing: BTreeMap<u64, String>,
+    /// The period in which a node has lost records, as far as the search has come.
+    #[serde(default)]
+    pub gaps: BTreeMap<u64, GapPeriod>,
     /// True if the search is for a key that the Region does not have.
     pub is_key_unknown: bool,
     /// Operation and time of the last use of that key. The Region knows it without the trails.

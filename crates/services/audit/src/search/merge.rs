@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use meridian_model::Timestamp;
 
-use super::{Found, Page, Rest};
+use super::{Found, GapPeriod, Page, Rest};
 
 /// One page of a search of several nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,6 +17,9 @@ pub struct Merged {
     /// The `before` for each node that has more records. Other nodes are finished and must not be
     /// asked again; an empty map is the end of the search.
     pub positions: BTreeMap<u64, u64>,
+    /// For each node, the period that contains all gaps that this page or an earlier one has
+    /// reached.
+    pub gaps: BTreeMap<u64, GapPeriod>,
 }
 
 /// Merges `pages` by descending time, node and sequence number into at most `limit` records. A
@@ -29,17 +32,25 @@ pub struct Merged {
 pub fn merge(pages: BTreeMap<u64, Page>, positions: &BTreeMap<u64, u64>, limit: usize) -> Merged {
     let mut queues: Vec<Queue> = pages
         .into_iter()
-        .map(|(node, page)| Queue { node, found: page.found.into(), rest: page.rest })
+        .map(|(node, Page { found, rest, gaps })| Queue { node, found: found.into(), rest, gaps })
         .collect();
-    let mut merged = Merged { found: Vec::new(), positions: positions.clone() };
+    let mut merged = Merged { positions: positions.clone(), ..Merged::default() };
     while merged.found.len() < limit.max(1)
         && let Some(newest) = queues.iter_mut().max_by_key(|queue| (queue.time(), queue.node))
         && let Some(found) = newest.found.pop_front()
     {
         merged.found.push((newest.node, found));
     }
+    let next_time = queues.iter().filter_map(Queue::time).max();
+    let oldest_shown = merged.found.iter().map(|(_, found)| found.time).min();
+    // `None` if the search is complete, so that it has passed every gap.
+    let stops_at = next_time.map(|next_time| oldest_shown.unwrap_or(next_time));
     for queue in queues {
-        match queue.position() {
+        let reached = queue.gaps.iter().filter(|gap| stops_at.is_none_or(|end| end < gap.before));
+        merged.gaps.extend(reached.copied().reduce(GapPeriod::union).map(|gap| (queue.node, gap)));
+        // A node without further records must still tell later pages about its gaps.
+        let is_needed = stops_at.is_some() && !queue.gaps.is_empty();
+        match queue.position().or(is_needed.then_some(BEFORE_ALL_RECORDS)) {
             Some(before) => merged.positions.insert(queue.node, before),
             None => merged.positions.remove(&queue.node),
         };
@@ -47,11 +58,15 @@ pub fn merge(pages: BTreeMap<u64, Page>, positions: &BTreeMap<u64, u64>, limit: 
     merged
 }
 
+/// Sequence numbers begin with 1.
+const BEFORE_ALL_RECORDS: u64 = 1;
+
 /// The part of a page that has not been taken.
 struct Queue {
     node: u64,
     found: VecDeque<Found>,
     rest: Option<Rest>,
+    gaps: Vec<GapPeriod>,
 }
 
 impl Queue {
@@ -151,12 +166,29 @@ mod tests {
     fn an_unfinished_node_holds_back_older_records_and_a_silent_one_keeps_its_position() {
         let rest = Some(Rest { before: 40, time: Timestamp::from_millis(5) });
         let pages = BTreeMap::from([
-            (1, Page { found: vec![found(9, 6), found(7, 4)], rest: None }),
-            (2, Page { found: Vec::new(), rest }),
+            (1, Page { found: vec![found(9, 6), found(7, 4)], ..Page::default() }),
+            (2, Page { rest, ..Page::default() }),
             (3, Page::default()),
         ]);
         let merged = merge(pages, &BTreeMap::from([(1, 10), (2, 90), (3, 5), (4, 77)]), 50);
         assert_eq!(merged.found, [(1, found(9, 6))]);
         assert_eq!(merged.positions, BTreeMap::from([(1, 8), (2, 40), (4, 77)]));
+    }
+
+    #[test]
+    fn a_gap_is_reported_from_the_page_that_reaches_it() {
+        let gap = GapPeriod { after: None, before: Timestamp::from_millis(20) };
+        let page = |found: &[Found], limit| {
+            let pages = BTreeMap::from([
+                (1, Page { found: found.to_vec(), ..Page::default() }),
+                (2, Page { gaps: vec![gap], ..Page::default() }),
+            ]);
+            let Merged { positions, gaps, .. } = merge(pages, &BTreeMap::new(), limit);
+            (positions.contains_key(&2), gaps.get(&2).copied())
+        };
+        let records = [found(3, 20), found(2, 19), found(1, 5)];
+        assert_eq!(page(&records, 1), (true, None));
+        assert_eq!(page(&records, 2), (true, Some(gap)));
+        assert_eq!(page(&records[..1], 2), (false, Some(gap)), "the end of the search");
     }
 }

@@ -41,8 +41,12 @@ impl TrailReader {
             filter_bytes: 0,
             rest: Rest { before: before.unwrap_or(u64::MAX), time: Timestamp::default() },
         };
-        let has_rest = search.run()?.is_break() && search.rest.before > 1;
-        Ok(Page { found: search.found, rest: has_rest.then_some(search.rest) })
+        let mut current = self.open_current()?;
+        let closed = self.closed_before(&current)?;
+        let has_rest = search.run(&mut current, &closed)?.is_break() && search.rest.before > 1;
+        let mut gaps = self.gaps(&closed, current.extent)?;
+        gaps.retain(|gap| gap.overlaps(search.query.times));
+        Ok(Page { found: search.found, rest: has_rest.then_some(search.rest), gaps })
     }
 }
 
@@ -61,13 +65,12 @@ struct Search<'a> {
 type Flow = Result<ControlFlow<()>, SearchError>;
 
 impl Search<'_> {
-    fn run(&mut self) -> Flow {
+    fn run(&mut self, current: &mut Source, closed: &[Extent]) -> Flow {
         let reader = self.reader;
-        let mut current = reader.open_current()?;
-        if self.file(&mut current)?.is_break() {
+        if self.file(current)?.is_break() {
             return Ok(ControlFlow::Break(()));
         }
-        for extent in reader.closed_before(&current)?.into_iter().rev() {
+        for &extent in closed.iter().rev() {
             if !self.needs(extent) {
                 continue;
             }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use meridian_audit::record::{EVENT_SOURCE_KMS, RESOURCE_KEY};
-use meridian_audit::search::{Filter, SearchError, Term};
+use meridian_audit::search::{Filter, GapPeriod, SearchError, Term};
 use meridian_audit::{
     AuditRecord, EventType, IdentityType, JsonText, RecordedError, Resource, SourceAddress, Trail,
     TrailConfig, TrailReader, UserIdentity,
@@ -135,6 +135,13 @@ pub(crate) fn find(
         assert!(before.is_none_or(|before| rest.before < before), "no progress");
         before = Some(rest.before);
     }
+}
+
+/// The bounds, in seconds, of the gaps that a search with `filter` reports.
+pub(crate) fn gap_bounds(reader: &TrailReader, filter: &Filter) -> Vec<(Option<u64>, u64)> {
+    let second = |time: Timestamp| time.as_millis() / 1000;
+    let bounds = |gap: GapPeriod| (gap.after.map(second), second(gap.before));
+    reader.search(filter, None, 1).unwrap().gaps.into_iter().map(bounds).collect()
 }
 
 /// The sequence numbers of all records after `sequence`.

@@ -3,8 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use meridian_audit::search::Filter;
 use meridian_audit::{Fault, OpenError, Trail, TrailConfig, verify, verify_from};
 
+use crate::events::gap_bounds;
 use crate::support::{config, fault, files, record, wait_for};
 
 const SECOND_FILE: &str = "audit-00000000000000000003.jsonl";
@@ -64,6 +66,7 @@ async fn an_open_trail_records_the_gap_and_readers_go_on() {
         let found = trail.reader().read_after(1, 1 << 20).unwrap();
         assert!(found.last().unwrap().record.contains("later"));
         assert_eq!(gaps(&config.directory), [(0, 2)]);
+        assert!(matches!(gap_bounds(&trail.reader(), &Filter::default())[..], [(None, _)]));
         assert_eq!(fault(&config.directory, None), (1, Fault::RecordedGap { after: 0 }));
         assert!(matches!(Trail::open(config), Err(OpenError::InUse { .. })));
     }
@@ -98,6 +101,7 @@ async fn a_file_that_is_put_back_closes_the_gap() {
     wait_for("the gap is noticed", || trail.head().sequence > 2);
     fs::rename(&away, &file).unwrap();
     assert_eq!(verify(&config.directory, None).unwrap().records, 3);
+    assert_eq!(gap_bounds(&trail.reader(), &Filter::default()), []);
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use meridian_audit::{Trail, TrailConfig};
 use meridian_model::Timestamp;
 
 use crate::events::{
-    Event, find, follow, maintained, of_key, wait_for_compression, wait_for_indexes,
+    Event, find, follow, gap_bounds, maintained, of_key, wait_for_compression, wait_for_indexes,
 };
 use crate::support::{config, files, wait_for};
 
@@ -166,6 +166,7 @@ async fn damage_of_closed_files_is_an_error_until_it_is_accepted() {
         let Err(SearchError::Damaged { mark, .. }) = result else { panic!("{result:?}") };
         fs::write(mark, "").unwrap();
         assert_eq!(find(&trail.reader(), &of_key("one"), 9).unwrap(), [4, 3, 1]);
+        assert_eq!(gap_bounds(&trail.reader(), &of_key("other")).len(), 1);
     }
 }
 
@@ -185,6 +186,34 @@ async fn only_unreadable_lines_are_skipped_after_a_recovery() {
     wait_for_compression(directory.path(), 1);
     assert_eq!(find(&trail.reader(), &of_key("one"), 9).unwrap(), [5, 4, 3, 1]);
     assert_eq!(follow(&trail.reader(), 0, 1), [1, 3, 4, 5]);
+    assert_eq!(gap_bounds(&trail.reader(), &Filter::default()), [(Some(999), 1_001)]);
+}
+
+#[tokio::test]
+async fn a_gap_lies_between_the_records_around_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = TrailConfig { compress: true, ..maintained(directory.path(), FILE_BYTES) };
+    let trail = Trail::open(config.clone()).unwrap();
+    write_blocks(&trail).await;
+    wait_for_compression(directory.path(), 1);
+    trail.close().await.unwrap();
+    let trail = Trail::open(TrailConfig { rotate_bytes: 0, ..config }).unwrap();
+    Event { second: 20, ..Event::using("later") }.write(&trail).await;
+    wait_for_compression(directory.path(), 2);
+    trail.close().await.unwrap();
+    fs::remove_file(&files(directory.path(), ".gz")[1]).unwrap(); // the twelfth record
+    let result = find(&trail.reader(), &of_key("rare"), 9);
+    let Err(SearchError::Damaged { mark, .. }) = result else { panic!("{result:?}") };
+    fs::write(mark, "").unwrap();
+
+    let gaps_within = |since: u64, until: u64| {
+        let time = |second: u64| Some(Timestamp::from_millis(second * 1000));
+        let filter = Filter { since: time(since), until: time(until), ..of_key("rare") };
+        gap_bounds(&trail.reader(), &filter)
+    };
+    assert_eq!(gaps_within(15, 16), [(Some(10), 21)]);
+    assert_eq!(gaps_within(0, 10), []);
+    assert_eq!(gaps_within(21, 99), []);
 }
 
 #[tokio::test]

@@ -32,6 +32,7 @@ impl Admin {
             records,
             positions: merged.positions,
             missing,
+            gaps: merged.gaps,
             is_key_unknown,
             last_use,
         }))

@@ -219,6 +219,7 @@ impl ConsoleBackend {
             records: merged.found.into_iter().map(|(node, found)| (node, found.record)).collect(),
             positions: merged.positions,
             missing: missing.into_keys().map(|node| (node, reason())).collect(),
+            gaps: merged.gaps,
             is_key_unknown: false,
             last_use: None,
         })

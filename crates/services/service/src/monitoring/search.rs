@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use meridian_audit::search::{Filter, Merged, Page, Term, merge};
-use meridian_model::{AccountId, ErrorCode, KeyId, ServiceError};
+use meridian_model::{AccountId, ErrorCode, KeyId, NodeId, ServiceError};
 use meridian_monitoring::audit_search::Lookup;
 use meridian_state::RegionState;
 use serde_json::Value;
@@ -21,12 +21,12 @@ const RECORDS_MAX: usize = 1_000;
 
 impl Monitoring {
     /// Returns one page of `LookupEvents`. An incomplete answer could make somebody delete a key
-    /// that is in use, so all nodes must answer.
+    /// that is in use, so all nodes must answer, and the page must not reach a gap.
     pub(super) async fn look_up_events(&self, lookup: &Lookup) -> Result<Value, ServiceError> {
         let (merged, missing) =
             self.search_trails(&lookup.filter, lookup.positions.as_ref(), lookup.limit, None).await;
         if missing.is_empty() {
-            return Ok(lookup.response(&merged));
+            return lookup.response(&merged);
         }
         let nodes: Vec<String> = missing.keys().map(|node| format!("node {node}")).collect();
         let message = format!(
@@ -58,19 +58,15 @@ impl Monitoring {
         time_for_others: Option<Duration>,
     ) -> (Merged, BTreeMap<u64, String>) {
         let limit = limit.clamp(1, RECORDS_MAX);
-        let members =
-            self.node.group().other_members().into_iter().chain([self.node.group().name().node]);
-        let asked = members.filter(|node| positions.is_none_or(|it| it.contains_key(&node.0))).map(
-            |node| {
-                let before = positions.and_then(|positions| positions.get(&node.0)).copied();
-                let question = Question::Search { filter: filter.clone(), before, limit };
-                let time = time_for_others.filter(|_| node != self.node.group().name().node);
- let time = time.unwrap_or(SEARCH_TIME);
- async move {
-                    (node.0, self.ask::<Result<Page, String>>(node, question, time).await)
-                }
-            },
-        );
+        let own = self.node.group().name().node;
+        let members = self.node.group().other_members().into_iter().chain([own]);
+        let has_more = |node: &NodeId| positions.is_none_or(|known| known.contains_key(&node.0));
+        let asked = members.filter(has_more).map(|node| {
+            let before = positions.and_then(|positions| positions.get(&node.0)).copied();
+            let question = Question::Search { filter: filter.clone(), before, limit };
+            let time = time_for_others.filter(|_| node != own).unwrap_or(SEARCH_TIME);
+            async move { (node.0, self.ask::<Result<Page, String>>(node, question, time).await) }
+        });
         let (mut pages, mut missing) = (BTreeMap::new(), BTreeMap::new());
         for (node, answer) in join_all(asked).await {
             match answer

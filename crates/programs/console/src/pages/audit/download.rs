@@ -32,7 +32,8 @@ pub(super) fn action(context: &RequestContext) -> Action {
         }
         p {
             "If there may be more, its name ends with " code { "-truncated" } "; set \"Until\" to "
-            "get the older ones. The name also lists the nodes whose records are missing."
+            "get the older ones. The name also lists the nodes whose records are missing, and has "
+            code { "-with-gaps" } " if some records were lost."
         }
     };
     Action::new(context, "download", "Download records", plan)
@@ -47,6 +48,7 @@ struct File {
     content: Vec<u8>,
     records: usize,
     missing_nodes: Vec<u64>,
+    has_gaps: bool,
     has_more: bool,
 }
 
@@ -54,6 +56,7 @@ impl File {
     /// Adds the records of a page. Returns false if the file is full.
     fn add(&mut self, page: &AuditPage) -> bool {
         self.missing_nodes.extend(page.missing.keys());
+        self.has_gaps |= !page.gaps.is_empty();
         self.has_more = !page.positions.is_empty();
         for (_, record) in &page.records {
             if self.records == RECORDS_MAX || self.content.len() + record.len() >= BYTES_MAX {
@@ -69,6 +72,7 @@ impl File {
     fn named(self, start: &str) -> Download {
         let mut parts = vec![start.to_owned()];
         parts.extend(self.missing_nodes.iter().map(|node| format!("without-node-{node}")));
+        parts.extend(self.has_gaps.then(|| "with-gaps".to_owned()));
         parts.extend(self.has_more.then(|| "truncated".to_owned()));
         Download { name: parts.join("-") + ".jsonl", content: self.content }
     }
@@ -99,6 +103,7 @@ mod tests {
             records: vec![(1, record.to_owned()); count],
             positions: BTreeMap::new(),
             missing: missing.iter().map(|node| (*node, String::new())).collect(),
+            gaps: BTreeMap::new(),
             is_key_unknown: false,
             last_use: None,
         });

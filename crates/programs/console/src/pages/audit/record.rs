@@ -60,6 +60,10 @@ fn absence(page: &AuditPage) -> Failure {
         let message = format!("The record may be in the trail of {nodes}, which gave no answer.");
         return Failure::new(Kind::Unavailable, message);
     }
+    if let Some((node, gap)) = page.gaps.first_key_value() {
+        let message = format!("The record may be among those that node {node} has lost {gap}.");
+        return Failure::new(Kind::NotFound, message);
+    }
     let message = if page.positions.is_empty() {
         "This account has no such record in the last 90 days."
     } else {

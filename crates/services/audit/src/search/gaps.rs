@@ -1,0 +1,135 @@
+//! The periods for which a trail has lost records.
+//!
+//! Damage normally makes a search fail. A gap is a loss that searches pass over: it is in or after
+//! a file that is marked as damaged, or before an oldest file whose first record reports it. The
+//! files themselves decide, so a gap closes when somebody puts the lost file back.
+
+use std::fmt;
+
+use meridian_model::{Clock, Timestamp};
+use meridian_system::SystemClock;
+use meridian_system::time_text::iso_seconds;
+use serde::{Deserialize, Serialize};
+
+use super::reader::at;
+use super::{SearchError, TrailReader};
+use crate::blocks::Check;
+use crate::files::{Companion, Extent, file_name};
+use crate::gaps::Opening;
+use crate::index::{Entry, Times};
+use crate::source::Source;
+
+/// A period for which records are missing or damaged. Its bounds are whole seconds that lie outside
+/// it, so a search that ends or begins exactly there is complete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GapPeriod {
+    /// The lost records are later than this; `None` if no earlier record is left.
+    pub after: Option<Timestamp>,
+    /// The lost records are earlier than this.
+    pub before: Timestamp,
+}
+
+impl GapPeriod {
+    /// Returns the gap between two records with these times.
+    fn between(previous: Option<Timestamp>, next: Timestamp) -> Self {
+        let second = |time: Timestamp| time.as_millis() / 1_000;
+        let time = |second: u64| Timestamp::from_millis(second * 1_000);
+        // The clock may have been set back in between.
+        let earliest = previous.map(|previous| previous.min(next));
+        let latest = previous.map_or(next, |previous| previous.max(next));
+        let after = earliest.and_then(|earliest| second(earliest).checked_sub(1));
+        Self { after: after.map(time), before: time(second(latest) + 1) }
+    }
+
+    /// Returns the shortest period that contains both gaps.
+    #[must_use]
+    pub fn union(self, other: Self) -> Self {
+        Self { after: self.after.min(other.after), before: self.before.max(other.before) }
+    }
+
+    pub(super) fn overlaps(self, times: Times) -> bool {
+        times.lowest < self.before && self.after.is_none_or(|after| after < times.highest)
+    }
+}
+
+impl fmt::Display for GapPeriod {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let before = iso_seconds(self.before);
+        match self.after {
+            Some(after) => write!(f, "between {} and {before}", iso_seconds(after)),
+            None => write!(f, "before {before}"),
+        }
+    }
+}
+
+/// What a block or a whole file shows about its damage.
+#[derive(Clone, Copy, Debug, Default)]
+struct Condition {
+    is_damaged: bool,
+    /// The time of the last record before any damage.
+    intact_until: Option<Timestamp>,
+    /// The time of its final record, unless that record is lost.
+    ends_at: Option<Timestamp>,
+}
+
+impl Condition {
+    fn followed_by(self, next: Self) -> Self {
+        let intact_until = next.intact_until.filter(|_| !self.is_damaged).or(self.intact_until);
+        Self { is_damaged: self.is_damaged || next.is_damaged, intact_until, ends_at: next.ends_at }
+    }
+}
+
+impl TrailReader {
+    /// Returns the gaps in the trail that has these files, oldest first.
+    pub(super) fn gaps(
+        &self,
+        closed: &[Extent],
+        current: Extent,
+    ) -> Result<Vec<GapPeriod>, SearchError> {
+        let opening = |file: &Extent| Opening::read(&self.directory.join(file_name(file.first)));
+        let mut gaps = Vec::new();
+        let oldest = closed.first().unwrap_or(&current);
+        if oldest.first > 1
+            && let Some(opening) = opening(oldest).filter(|opening| opening.report.is_some())
+        {
+            gaps.push(GapPeriod::between(None, opening.time));
+        }
+        for (position, file) in closed.iter().enumerate() {
+            if !Companion::Damaged.exists(&self.directory, file.first) {
+                continue;
+            }
+            let condition = self.with_closed(*file, |source| self.file_condition(source))?;
+            let Some(damaged) = condition.filter(|file| file.is_damaged) else { continue };
+            let mut later_files = closed[position + 1..].iter().chain([&current]);
+            let resumed_at = || later_files.find_map(opening).map(|opening| opening.time);
+            let next = damaged.ends_at.or_else(resumed_at).unwrap_or_else(|| SystemClock.now());
+            gaps.push(GapPeriod::between(damaged.intact_until, next));
+        }
+        Ok(gaps)
+    }
+
+    fn file_condition(&self, mut source: Source) -> Result<Condition, SearchError> {
+        let mut condition = Condition::default();
+        for entry in self.entries(&mut source, None)? {
+            condition = condition.followed_by(block_condition(&mut source, &entry)?);
+        }
+        Ok(condition)
+    }
+}
+
+fn block_condition(source: &mut Source, entry: &Entry) -> Result<Condition, SearchError> {
+    let Entry { block, digest } = entry;
+    if let Some(digest) = digest {
+        let end = Some(digest.times.highest);
+        return Ok(Condition { is_damaged: false, intact_until: end, ends_at: end });
+    }
+    let mut content = Vec::new();
+    source.read(block, &mut content).map_err(at(&source.path))?;
+    let read = block.records(&content, Check::Chain);
+    let last = read.records.last().filter(|record| record.sequence == block.last());
+    Ok(Condition {
+        is_damaged: !read.is_intact,
+        intact_until: read.intact_until,
+        ends_at: last.map(|record| record.time),
+    })
+}
