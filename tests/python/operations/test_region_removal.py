@@ -304,3 +304,23 @@ def test_a_removal_during_an_upgrade(tmp_path, monkeypatch, upgraded_first):
         for region in (west, us):
             region.command("region", "remove", EU, "--yes")
         assert_finished([us, west], session)
+
+
+@pytest.mark.released
+def test_a_restore_does_not_undo_a_removal_by_the_released_version(tmp_path, monkeypatch):
+    current = binary()
+    monkeypatch.setenv("MERIDIAN_BIN", os.environ["MERIDIAN_CHAOS_RELEASED"])
+    with linked(tmp_path) as (us, eu):
+        session = new_session(eu)
+        us.message()
+        backup = us.backup("backup")
+        outdated = remove_peer(us, EU)
+        us.kill(1)
+
+        monkeypatch.setenv("MERIDIAN_BIN", current)
+        us.file("meridian.toml").write_text(outdated)
+        us.restore(backup, "--replace-data", fails=f"{EU} was removed later")
+        unlist_peer(us, EU)
+        us.restore(backup, "--replace-data", f"--leave-out={EU}")
+        us.start(1)
+        assert not us.accepts(session)

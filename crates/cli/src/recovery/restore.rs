@@ -119,7 +119,9 @@ impl NodeArguments {
             ensure!(
                 self.leave_out.contains(region),
                 "the audit trail shows that {region} was removed later, and this would let it back \
-                 in. Pass --leave-out {region}, and make sure that [[peer_regions]] doesn't list it"
+                 in. Pass --leave-out {region}, and make sure that [[peer_regions]] doesn't list it. \
+                 If the cluster has a Region with that name again, first read \"Using the name \
+                 again\" in the manual"
             );
         }
         for region in &preview.left_out_regions {

@@ -70,11 +70,13 @@ pub struct MissingChange {
 }
 
 impl MissingChange {
-    /// Returns the Region that this change removes, and when its data began.
+    /// Returns the Region that this change removes, and when its data began if the record says so.
+    /// Records of version 0.3.0 never do.
     fn removal(&self) -> Option<(Region, Option<Timestamp>)> {
         let region = self.objects.get("lost").filter(|_| self.name == REMOVAL_EVENT)?;
-        let millis: u64 = self.objects.get(REMOVED_DATA)?.parse().ok()?;
-        Some((region.parse().ok()?, (millis > 0).then(|| Timestamp::from_millis(millis))))
+        let millis = self.objects.get(REMOVED_DATA).and_then(|text| text.parse().ok());
+        let began_at = millis.filter(|millis| *millis > 0).map(Timestamp::from_millis);
+        Some((region.parse().ok()?, began_at))
     }
 }
 
@@ -362,6 +364,20 @@ mod tests {
         }
         let names = listed(vec![change(2, "DisableKey")], vec![change(1, "EnableKey")]);
         assert_eq!(names, ["EnableKey", "DisableKey"]);
+    }
+
+    #[test]
+    fn a_removal_counts_even_if_its_record_does_not_identify_the_data() {
+        let removal = |began_at: Option<&str>| {
+            let members = [("lost", Some("eu-west-1")), (REMOVED_DATA, began_at)].into_iter();
+            let objects = members.filter_map(|(name, value)| Some((name, value?.to_owned())));
+            let recorded = Change { objects: objects.collect(), ..change(1, REMOVAL_EVENT) };
+            missing(Vec::new(), &BTreeSet::new(), vec![recorded])[0].removal()
+        };
+        let region: Region = "eu-west-1".parse().unwrap();
+        assert_eq!(removal(Some("7")), Some((region.clone(), Some(Timestamp::from_millis(7)))));
+        assert_eq!(removal(Some("0")), Some((region.clone(), None)));
+        assert_eq!(removal(None), Some((region, None)));
     }
 
     #[test]
