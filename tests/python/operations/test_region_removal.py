@@ -27,11 +27,26 @@ def new_session(region):
     return session_key(eventually(region.client("sts").get_session_token)["Credentials"])
 
 
-def pending_in(region):
-    """The Regions in which the status tells the operator to remove EU."""
-    risks = "\n".join(region.status()["risks"])
-    found = re.search(rf"session tokens; run `meridian region remove {EU}` in (.*)", risks)
+def regions_after(region, words):
+    found = re.search(rf"{words} ([\w, -]+)", "\n".join(region.status()["risks"]))
     return found[1].split(", ") if found else []
+
+
+def advised_in(region):
+    """The Regions in which the status tells the operator to remove EU."""
+    return regions_after(region, f"session tokens; run `meridian region remove {EU}` in")
+
+
+def pending_in(region):
+    return advised_in(region) + regions_after(region, "the removal is unconfirmed in")
+
+
+def await_admission(restored):
+    def is_admitted():
+        run("region", "admit", "--yes", restored.socket())
+        return all(link["outgoing"]["connected"] for link in restored.status()["links"])
+
+    wait_until(is_admitted, "the links", 60)
 
 
 def assert_finished(regions, revoked_session):
@@ -51,7 +66,7 @@ def test_keys_that_another_region_can_pass_on_are_revoked_too(tmp_path):
         remove_peer(us, EU)
         session = new_session(us)
         wait_until(lambda: west.accepts(session), "the new session key")
-        assert pending_in(us) == [WEST]
+        wait_until(lambda: advised_in(us) == [WEST], "the advice")
         remove_peer(west, EU)
         assert not west.accepts(session)
         assert_finished([us, west], session)
@@ -172,12 +187,7 @@ def test_restores_spare_the_region_that_got_the_name(tmp_path, has_met_former):
         us.start(1)
         us.command("region", "remove", EU, "--yes")
         add_again(us, EU, with_peer)
-
-        def is_admitted():
-            run("region", "admit", "--yes", us.socket())
-            return us.status()["links"][0]["outgoing"]["connected"]
-
-        wait_until(is_admitted, "the link", 60)
+        await_admission(us)
         eventually(eu.kms().list_keys)
         wait_until(lambda: eu.accepts(new_session(us)), "the same identities")
         eu.assert_decrypts(message)
@@ -185,6 +195,36 @@ def test_restores_spare_the_region_that_got_the_name(tmp_path, has_met_former):
         eventually(lambda: eu.client("iam").get_user(UserName="new"))
         us.kill(1)
         assert "RemoveRegion" in us.restore(newer, "--replace-data", "--dry-run")
+
+
+def test_the_status_does_not_advise_removing_a_region_that_it_has_never_met(tmp_path):
+    with unstarted(tmp_path, (US, EU, WEST)) as (us, eu, west):
+        for region in (us, west):
+            region.start(1)
+        new_session(west)
+        backup = us.backup("backup")
+        with_peer = {region: remove_peer(region, EU) for region in (west, us)}
+        for region, file in with_peer.items():
+            region.file("meridian.toml").write_text(file)
+            region.command("node", "reload")
+            region.command("approval", "sign", f"add-region:{EU}", f"--operator={us.files}/admin")
+        eu.start(1)
+        eu.await_links()
+        message = eu.message()
+
+        us.lose(1)
+        unlist_peer(us, EU)
+        us.restore(backup, f"--leave-out={EU}")
+        us.start(1)
+        us.command("region", "admit", "--yes")
+        us.command("region", "remove", EU, "--yes")
+        wait_until(lambda: pending_in(us) == [WEST], "the report of the other Region")
+        assert not advised_in(us)
+
+        add_again(us, EU, with_peer[us])
+        wait_until(lambda: not pending_in(us), "the end of the risk")
+        await_admission(us)
+        eu.assert_decrypts(message)
 
 
 def test_a_restore_learns_which_data_was_removed_from_the_audit_trail(tmp_path):

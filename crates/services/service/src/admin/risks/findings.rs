@@ -166,13 +166,27 @@ impl Findings {
     }
 
     pub(super) fn unfinished_removal(&self) -> Option<String> {
-        let UnfinishedRemoval { region, pending_in } = self.unfinished_removal.as_ref()?;
-        let places: Vec<&str> = pending_in.iter().map(Region::as_str).collect();
-        Some(format!(
+        let UnfinishedRemoval { region, pending_in, unconfirmed_by } =
+            self.unfinished_removal.as_ref()?;
+        let names = |regions: &[Region]| {
+            let names: Vec<&str> = regions.iter().map(Region::as_str).collect();
+            (!names.is_empty()).then(|| names.join(", "))
+        };
+        let risk = format!(
             "{region} has left the cluster, but may still get new access keys and issue valid \
-             session tokens; run `meridian region remove {region}` in {}",
-            places.join(", ")
-        ))
+             session tokens"
+        );
+        let remedy = names(pending_in)
+            .map(|places| format!("run `meridian region remove {region}` in {places}"));
+        let doubt = names(unconfirmed_by).map(|places| {
+            format!(
+                "the removal is unconfirmed in {places}. If a new Region has taken the name, keep \
+                 it there and see \"Using the name again\" in the manual. Otherwise remove \
+                 {region} there too"
+            )
+        });
+        let parts: Vec<String> = [Some(risk), remedy, doubt].into_iter().flatten().collect();
+        Some(parts.join("; "))
     }
 
     pub(super) fn missing_session_key(&self) -> Option<String> {
