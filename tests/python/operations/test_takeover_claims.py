@@ -9,7 +9,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from edited_files import add_again, remove_peer, remove_section
+from edited_files import add_again, remove_peer, remove_section, unlist_peer
 from local_cluster import free_ports
 from own_deployment import eventually, meridian
 from own_regions import EU, US, WEST, error_of, initialized, started
@@ -310,6 +310,23 @@ def test_a_restore_lists_a_plan_that_is_newer_than_its_backup(tmp_path):
         assert "EnableFailover" in status
         assert "ChangeFailoverState" not in status
         assert "risk: a restore has lost the listed changes" in status
+
+
+def test_a_restore_does_not_promise_a_plan_whose_witness_it_leaves_out(tmp_path):
+    with planned(tmp_path, plans=False) as cluster:
+        us, _, west = cluster.regions
+        us.message()
+        enable(us, EU, WEST)
+        backup = us.backup("backup")
+        west.kill(1)
+        us.kill(1)
+        assert "resumes after" in us.restore(backup, "--replace-data", "--dry-run")
+        unlist_peer(us, WEST)
+        assert "resumes after" not in us.restore(backup, "--replace-data", f"--leave-out={WEST}")
+        us.start(1)
+        await_obstacle(us, f"its plan can't resume, because the witness {WEST} has left")
+        us.command("failover", "disable")
+        assert not any("its plan" in risk for risk in us.status()["risks"])
 
 
 def interrupt_plan_that_requires_its_standby(cluster):

@@ -260,6 +260,9 @@ impl Plan {
             .partition(|peer| state.removal_of(peer).is_some());
         let plan = state.active_plan().map(|own| &own.plan).or(state.interrupted_plan());
         let is_left_out = |region: &&Region| config.is_some() && !peers.contains(*region);
+        let is_gone = |region: &Region| {
+            state.has_removed(region) || state.is_region(region) && is_left_out(&region)
+        };
         let preview = Preview {
             region: state.region().clone(),
             backup,
@@ -275,7 +278,7 @@ impl Plan {
             removed_regions: removed.into_iter().collect(),
             resumed_plan: plan
                 .map(|plan| plan.terms.clone())
-                .filter(|terms| peers.contains(&terms.standby)),
+                .filter(|terms| peers.contains(&terms.standby) && !is_gone(&terms.witness)),
         };
         let hours = config.map_or(DEFAULT_GRACE_HOURS, |it| it.consistency.deletion_grace_hours);
         let grace = Duration::from_hours(hours);

@@ -81,8 +81,8 @@ impl Failover {
         let reason = refusal.as_ref().map(|reason| format!(". {reason}")).unwrap_or_default();
         let Some(own) = state.active_plan() else {
             return Some(match state.own_plan() {
-                Some(_) if state.interrupted_plan().is_some() => {
-                    format!("its plan was interrupted, and resumes by itself{reason}")
+                Some(own) if state.interrupted_plan().is_some() => {
+                    interruption(&state, &own.plan.terms, &reason)
                 }
                 Some(own) if own.phase == Phase::Restored => {
                     "its restore has ended its plan".into()
@@ -200,6 +200,18 @@ impl Failover {
             }
         }
     }
+}
+
+/// Says what becomes of an interrupted plan. `reason` is why the last try to resume it has failed.
+fn interruption(state: &RegionState, terms: &Terms, reason: &str) -> String {
+    let witness = &terms.witness;
+    if state.has_removed(witness) {
+        return format!(
+            "its plan can't resume, because the witness {witness} has left the cluster; run \
+             `meridian failover enable` with another witness, or `meridian failover disable`"
+        );
+    }
+    format!("its plan was interrupted, and resumes by itself{reason}")
 }
 
 /// A Region that has removed the standby, or hasn't admitted it, gets none of its changes.
