@@ -33,7 +33,7 @@ pub(crate) fn allows_start(through: Option<Head>, start: Head) -> bool {
     through.is_some_and(|through| through == start || through.sequence > start.sequence)
 }
 
-const EVENT_NAME: &str = "DeleteAuditFiles";
+pub(crate) const EVENT_NAME: &str = "DeleteAuditFiles";
 const THROUGH: &str = "deletedThrough";
 
 #[cfg(test)]

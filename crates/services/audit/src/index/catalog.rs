@@ -21,6 +21,8 @@ struct Content {
     indexed: BTreeMap<Extent, Option<Times>>,
     /// Retention deletes the files before this one.
     first_kept: u64,
+    /// An oldest file whose predecessors are missing, although retention hasn't deleted them.
+    unexplained_start: Option<u64>,
 }
 
 impl Catalog {
@@ -73,16 +75,24 @@ impl Catalog {
         self.content().indexed.get(&extent).copied().flatten()
     }
 
-    /// Notes that retention is about to delete the files before `first`.
+    /// Notes that retention has deleted the files before `first`, or is about to.
     pub(crate) fn expire_before(&self, first: u64) {
         let mut content = self.content();
-        content.first_kept = first;
+        content.first_kept = first.max(content.first_kept);
         content.indexed.retain(|extent, _| extent.first >= first);
     }
 
     /// Returns whether retention has deleted the file `first`, or is about to.
     pub(crate) fn is_expired(&self, first: u64) -> bool {
         first < self.content().first_kept
+    }
+
+    pub(crate) fn note_unexplained_start(&self, first: u64) {
+        self.content().unexplained_start = Some(first);
+    }
+
+    pub(crate) fn is_unexplained_start(&self, first: u64) -> bool {
+        self.content().unexplained_start == Some(first)
     }
 
     fn content(&self) -> MutexGuard<'_, Content> {

@@ -1,7 +1,7 @@
 //! The periods for which a trail has lost records.
 //!
 //! Damage normally makes a search fail. A gap is a loss that searches pass over: it is in or after
-//! a file that is marked as damaged, or before an oldest file whose first record reports it. The
+//! a file that is marked as damaged, or before the oldest file and not the work of retention. The
 //! files themselves decide, so a gap closes when somebody puts the lost file back.
 
 use std::fmt;
@@ -11,12 +11,15 @@ use meridian_system::SystemClock;
 use meridian_system::time_text::iso_seconds;
 use serde::{Deserialize, Serialize};
 
-use super::reader::at;
-use super::{SearchError, TrailReader};
+use super::filter::Query;
+use super::reader::{Files, at};
+use super::{Filter, SearchError, Term, TrailReader};
 use crate::blocks::Check;
 use crate::files::{Companion, Extent, file_name};
 use crate::gaps::Opening;
 use crate::index::{Entry, Times};
+use crate::record::EVENT_SOURCE_INTERNAL;
+use crate::retention;
 use crate::source::Source;
 
 /// A period for which records are missing or damaged. Its bounds are whole seconds that lie outside
@@ -47,7 +50,7 @@ impl GapPeriod {
         Self { after: self.after.min(other.after), before: self.before.max(other.before) }
     }
 
-    pub(super) fn overlaps(self, times: Times) -> bool {
+    fn overlaps(self, times: Times) -> bool {
         times.lowest < self.before && self.after.is_none_or(|after| after < times.highest)
     }
 }
@@ -80,32 +83,82 @@ impl Condition {
 }
 
 impl TrailReader {
-    /// Returns the gaps in the trail that has these files, oldest first.
+    /// Returns the gaps that overlap `times`, oldest first.
     pub(super) fn gaps(
         &self,
-        closed: &[Extent],
-        current: Extent,
+        files: &mut Files,
+        times: Times,
     ) -> Result<Vec<GapPeriod>, SearchError> {
-        let opening = |file: &Extent| Opening::read(&self.directory.join(file_name(file.first)));
-        let mut gaps = Vec::new();
-        let oldest = closed.first().unwrap_or(&current);
-        if oldest.first > 1
-            && let Some(opening) = opening(oldest).filter(|opening| opening.report.is_some())
-        {
-            gaps.push(GapPeriod::between(None, opening.time));
-        }
-        for (position, file) in closed.iter().enumerate() {
+        let all: Vec<Extent> = files.closed.iter().copied().chain([files.current.extent]).collect();
+        let mut gaps = Vec::from_iter(self.lost_beginning(files, &all, times));
+        for (position, file) in files.closed.iter().enumerate() {
             if !Companion::Damaged.exists(&self.directory, file.first) {
                 continue;
             }
             let condition = self.with_closed(*file, |source| self.file_condition(source))?;
             let Some(damaged) = condition.filter(|file| file.is_damaged) else { continue };
-            let mut later_files = closed[position + 1..].iter().chain([&current]);
-            let resumed_at = || later_files.find_map(opening).map(|opening| opening.time);
-            let next = damaged.ends_at.or_else(resumed_at).unwrap_or_else(|| SystemClock.now());
+            let next = damaged.ends_at.unwrap_or_else(|| self.first_time(&all[position + 1..]));
             gaps.push(GapPeriod::between(damaged.intact_until, next));
         }
+        gaps.retain(|gap| gap.overlaps(times));
         Ok(gaps)
+    }
+
+    /// Returns the gap before the oldest file, unless retention alone has deleted those records.
+    fn lost_beginning(&self, files: &mut Files, all: &[Extent], times: Times) -> Option<GapPeriod> {
+        let oldest = all.first().filter(|oldest| oldest.first > 1)?;
+        let gap = GapPeriod::between(None, self.first_time(all));
+        let reports_gap = || self.opening(oldest).is_some_and(|opening| opening.report.is_some());
+        let is_lost =
+            gap.overlaps(times) && (reports_gap() || !self.has_expired_before(files, oldest.first));
+        is_lost.then_some(gap)
+    }
+
+    /// Returns whether retention has deleted the records before the number `first`. Finding that
+    /// out can take a search of the whole trail, so the answer is kept.
+    fn has_expired_before(&self, files: &mut Files, first: u64) -> bool {
+        let catalog = &self.shared.catalog;
+        if !catalog.is_expired(first - 1) && !catalog.is_unexplained_start(first) {
+            match self.last_deleted_record(files) {
+                Ok(last) if last >= first - 1 => catalog.expire_before(first),
+                Ok(_) => catalog.note_unexplained_start(first),
+                Err(_) => {} // the search reports this error when it gets that far
+            }
+        }
+        catalog.is_expired(first - 1)
+    }
+
+    /// Returns the number up to which retention has deleted records; 0 if it never has.
+    fn last_deleted_record(&self, files: &mut Files) -> Result<u64, SearchError> {
+        let filter = Filter {
+            terms: vec![
+                Term::EventName(retention::EVENT_NAME.to_owned()),
+                Term::EventSource(EVENT_SOURCE_INTERNAL.to_owned()),
+            ],
+            includes_internal: true,
+            ..Filter::default()
+        };
+        let query = Query::new(&filter);
+        let mut before = None;
+        loop {
+            let page = self.search_files(files, &query, before, 1)?;
+            let newest = page.found.first().map(|found| found.record.as_bytes());
+            match (newest.and_then(retention::deleted_through), page.rest) {
+                (Some(through), _) => return Ok(through.sequence),
+                (None, Some(rest)) => before = Some(rest.before),
+                (None, None) => return Ok(0),
+            }
+        }
+    }
+
+    fn opening(&self, file: &Extent) -> Option<Opening> {
+        Opening::read(&self.directory.join(file_name(file.first)))
+    }
+
+    /// Returns a time that is no earlier than the records before `files`.
+    fn first_time(&self, files: &[Extent]) -> Timestamp {
+        let first = files.iter().find_map(|file| self.opening(file));
+        first.map_or_else(|| SystemClock.now(), |opening| opening.time)
     }
 
     fn file_condition(&self, mut source: Source) -> Result<Condition, SearchError> {

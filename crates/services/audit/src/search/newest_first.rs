@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use meridian_model::Timestamp;
 
 use super::filter::Query;
-use super::reader::at;
+use super::reader::{Files, at};
 use super::{Filter, Found, Page, Rest, SearchError, TrailReader};
 use crate::blocks::{Block, Record};
 use crate::files::Extent;
@@ -31,9 +31,23 @@ impl TrailReader {
         before: Option<u64>,
         limit: usize,
     ) -> Result<Page, SearchError> {
+        let mut files = self.open_files()?;
+        let query = Query::new(filter);
+        let page = self.search_files(&mut files, &query, before, limit)?;
+        Ok(Page { gaps: self.gaps(&mut files, query.times)?, ..page })
+    }
+
+    /// Searches like [`Self::search`], but doesn't look for gaps.
+    pub(super) fn search_files(
+        &self,
+        files: &mut Files,
+        query: &Query<'_>,
+        before: Option<u64>,
+        limit: usize,
+    ) -> Result<Page, SearchError> {
         let mut search = Search {
             reader: self,
-            query: Query::new(filter),
+            query,
             limit,
             found: Vec::new(),
             found_bytes: 0,
@@ -41,19 +55,15 @@ impl TrailReader {
             filter_bytes: 0,
             rest: Rest { before: before.unwrap_or(u64::MAX), time: Timestamp::default() },
         };
-        let mut current = self.open_current()?;
-        let closed = self.closed_before(&current)?;
-        let has_rest = search.run(&mut current, &closed)?.is_break() && search.rest.before > 1;
-        let mut gaps = self.gaps(&closed, current.extent)?;
-        gaps.retain(|gap| gap.overlaps(search.query.times));
-        Ok(Page { found: search.found, rest: has_rest.then_some(search.rest), gaps })
+        let has_rest = search.run(files)?.is_break() && search.rest.before > 1;
+        Ok(Page { found: search.found, rest: has_rest.then_some(search.rest), gaps: Vec::new() })
     }
 }
 
 /// One call of a search. Its methods return a break when a limit is reached.
 struct Search<'a> {
     reader: &'a TrailReader,
-    query: Query<'a>,
+    query: &'a Query<'a>,
     limit: usize,
     found: Vec<Found>,
     found_bytes: usize,
@@ -65,7 +75,7 @@ struct Search<'a> {
 type Flow = Result<ControlFlow<()>, SearchError>;
 
 impl Search<'_> {
-    fn run(&mut self, current: &mut Source, closed: &[Extent]) -> Flow {
+    fn run(&mut self, Files { closed, current }: &mut Files) -> Flow {
         let reader = self.reader;
         if self.file(current)?.is_break() {
             return Ok(ControlFlow::Break(()));

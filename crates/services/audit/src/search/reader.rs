@@ -29,6 +29,13 @@ impl std::fmt::Debug for TrailReader {
     }
 }
 
+/// The files of a trail at one moment.
+pub(super) struct Files {
+    /// Oldest first.
+    pub(super) closed: Vec<Extent>,
+    pub(super) current: Source,
+}
+
 impl TrailReader {
     pub(crate) fn new(config: &TrailConfig, shared: Arc<Shared>) -> Self {
         Self { directory: config.directory.as_path().into(), compress: config.compress, shared }
@@ -50,6 +57,11 @@ impl TrailReader {
                 return opened.map_err(at(&self.directory.join(file_name(end.file))));
             }
         }
+    }
+
+    pub(super) fn open_files(&self) -> Result<Files, SearchError> {
+        let current = self.open_current()?;
+        Ok(Files { closed: self.closed_before(&current)?, current })
     }
 
     /// The closed files before `current`, oldest first.

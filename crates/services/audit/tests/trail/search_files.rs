@@ -217,6 +217,31 @@ async fn a_gap_lies_between_the_records_around_it() {
 }
 
 #[tokio::test]
+async fn a_missing_beginning_is_a_gap_unless_retention_has_deleted_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = TrailConfig { rotate_bytes: 0, ..config(directory.path()) };
+    let gaps_after_restart = async || {
+        let trail = Trail::open(config.clone()).unwrap();
+        let gaps = gap_bounds(&trail.reader(), &of_key("one"));
+        assert_eq!(gap_bounds(&trail.reader(), &of_key("one")), gaps, "the kept answer");
+        trail.close().await.unwrap();
+        gaps
+    };
+    let remove_oldest = || fs::remove_file(&files(directory.path(), ".jsonl")[0]).unwrap();
+    write_short(config.clone(), 20).await;
+    remove_oldest();
+    assert_eq!(gaps_after_restart().await, [(None, 1_001)]);
+
+    let retention_bytes_max = Some(8_000);
+    let expiring = TrailConfig { retention_bytes_max, ..maintained(directory.path(), 0) };
+    let trail = Trail::open(expiring).unwrap();
+    wait_for("retention has deleted files", || files(directory.path(), ".jsonl").len() < 15);
+    assert_eq!(gap_bounds(&trail.reader(), &of_key("one")), []);
+    trail.close().await.unwrap();
+    assert_eq!(gaps_after_restart().await, []);
+}
+
+#[tokio::test]
 async fn following_the_end_reads_only_new_lines() {
     let directory = tempfile::tempdir().unwrap();
     let trail = Trail::open(config(directory.path())).unwrap();
