@@ -97,7 +97,7 @@ def test_every_search_that_reaches_a_gap_says_so(tmp_path: pathlib.Path) -> None
         acknowledge(own)
         assert "Nothing was acknowledged" in meridian("region", "acknowledge", own.socket())
 
-        warning = "node 2 has lost audit records before"
+        warning = "node 2 has lost audit records from before"
         meridian(*search, fails=f"the result is incomplete; {warning}")
         [gap] = json.loads(run(*search, "--json").stdout)["gaps"]
         with refused("InvalidTimeRangeException") as caught:

@@ -145,6 +145,13 @@ impl Arguments {
         for (node, gap) in &found.gaps {
             let _ = write!(message, "; node {node} has lost audit records {gap}");
         }
+        if let Some(end) = found.gaps.values().map(|gap| gap.before).max() {
+            let _ = write!(
+                message,
+                ". Pass --since {}, or see \"Deleted or rotated files\" in the manual",
+                iso_seconds(end)
+            );
+        }
         Ok(if message.is_empty() {
             output
         } else {

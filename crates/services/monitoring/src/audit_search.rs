@@ -48,10 +48,13 @@ impl Lookup {
 
 /// A retry wouldn't help, so the status is 400.
 fn incomplete(gap: GapPeriod) -> ServiceError {
+    let earlier =
+        gap.after.map(|end| format!(", or an EndTime of {} or earlier", iso_seconds(end)));
     let message = format!(
-        "The events would be incomplete, because audit records were lost {gap}. Use a StartTime \
-         of {} or later. The console and `meridian audit search` show the records that are left.",
-        iso_seconds(gap.before)
+        "The results would be incomplete, because audit records {gap} are missing. Use a \
+         StartTime of {} or later{}. The console and `meridian audit search` show the records that are left.",
+        iso_seconds(gap.before),
+        earlier.unwrap_or_default()
     );
     ServiceError::new(ErrorCode::InvalidTimeRange, message)
 }

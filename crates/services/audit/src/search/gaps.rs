@@ -59,8 +59,8 @@ impl fmt::Display for GapPeriod {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let before = iso_seconds(self.before);
         match self.after {
-            Some(after) => write!(f, "between {} and {before}", iso_seconds(after)),
-            None => write!(f, "before {before}"),
+            Some(after) => write!(f, "from between {} and {before}", iso_seconds(after)),
+            None => write!(f, "from before {before}"),
         }
     }
 }

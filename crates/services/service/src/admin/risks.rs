@@ -279,7 +279,7 @@ fn audit_gap(situation: &Situation<'_>) -> Option<String> {
     Some(format!(
         "audit files of {nodes} were deleted, moved or damaged. Run `meridian audit verify \
          --audit-trail DIRECTORY` there to see which records are missing, remove the cause (such \
-         as logrotate), and run `meridian region acknowledge`"
+         as logrotate), put any renamed files back, and run `meridian region acknowledge`"
     ))
 }
 

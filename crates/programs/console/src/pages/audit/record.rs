@@ -61,7 +61,7 @@ fn absence(page: &AuditPage) -> Failure {
         return Failure::new(Kind::Unavailable, message);
     }
     if let Some((node, gap)) = page.gaps.first_key_value() {
-        let message = format!("The record may be among those that node {node} has lost {gap}.");
+        let message = format!("Node {node} has lost records {gap}, and this may be one of them.");
         return Failure::new(Kind::NotFound, message);
     }
     let message = if page.positions.is_empty() {
