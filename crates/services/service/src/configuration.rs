@@ -137,9 +137,9 @@ impl Configuration {
         });
         let removed = self.removed_peers(state).map(|region| {
             format!(
-                "[[peer_regions]] lists {region}, which was removed, so delete the entry. To give \
-                 the name to a new, empty Region, run `meridian approval sign \
-                 add-region:{region}` with --operator"
+                "[[peer_regions]] lists {region}, which was removed. If this is a new Region with \
+                 that name, run `meridian approval sign add-region:{region}` with --operator. \
+                 Otherwise, delete the entry"
             )
         });
         let is_looser = state.requires_signed_promotions() && !self.requires_signed_promotions;

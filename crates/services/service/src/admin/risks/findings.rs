@@ -159,7 +159,8 @@ impl Findings {
         (!regions.is_empty()).then(|| {
             format!(
                 "this Region was removed from the cluster in {}, {effect}. Stop its nodes, or see \
-                 \"Removing a Region\" in the manual if that was a mistake",
+                 \"Removing a Region\" in the manual if that was a mistake or this is a new Region \
+                 with an old name",
                 regions.join(", ")
             )
         })
@@ -180,9 +181,9 @@ impl Findings {
             .map(|places| format!("run `meridian region remove {region}` in {places}"));
         let doubt = names(unconfirmed_by).map(|places| {
             format!(
-                "the removal is unconfirmed in {places}. If a new Region has taken the name, keep \
-                 it there and see \"Using the name again\" in the manual. Otherwise remove \
-                 {region} there too"
+                "the removal is unconfirmed in {places}. If {region} is now a new Region, don't \
+                 remove it, and see \"Using the name again\" in the manual. Otherwise, run \
+                 `meridian region remove {region}` there"
             )
         });
         let parts: Vec<String> = [Some(risk), remedy, doubt].into_iter().flatten().collect();
