@@ -19,6 +19,8 @@ from small_disks import filled
 
 pytestmark = pytest.mark.slow
 
+DATA_LOSS = "risk: this Region has lost data that it exchanged with"
+
 
 def await_obstacle(region, text):
     wait_until(lambda: text in (failover(region)["obstacle"] or ""), text, 60)
@@ -248,11 +250,15 @@ def test_a_standby_on_a_snapshot_does_not_take_over(tmp_path, informant):
             await_obstacle(us, "does not respond")
             us.kill(1)
             roll_back(eu)
+            eu.await_output(DATA_LOSS)
+            cluster.witness.kill()  # it forgets what the owner has told it
+            cluster.witness.start()
         else:
             us.kill(1)
             west.kill(1)  # as the witness, it now forgets what the owner has told it
             west.start(1)
             roll_back(eu)
+            eu.await_output(DATA_LOSS)
         assert_no_takeover(eu)
 
         us.start(1)
@@ -262,6 +268,22 @@ def test_a_standby_on_a_snapshot_does_not_take_over(tmp_path, informant):
         eu.command("region", "admit", "--yes")
         cluster.await_rest()
         eu.client("iam").get_user(UserName="acknowledged")
+        assert DATA_LOSS not in eu.command("status")
+
+
+def test_a_region_on_a_snapshot_knows_that_without_a_plan(tmp_path):
+    with planned(tmp_path, (US, EU), plans=False) as cluster:
+        us, eu = cluster.regions
+        take_snapshot(cluster, eu)
+        us.client("iam").create_user(UserName="acknowledged")
+        us.await_links()
+        roll_back(eu)
+        eu.await_output(DATA_LOSS)
+        us.await_output(f"revocations are not exchanged with {EU}")
+        us.kill(1)
+        eu.kill(1)
+        eu.start(1)
+        assert DATA_LOSS in eu.command("status")
 
 
 @pytest.mark.parametrize("disks", ["empty", "with data"])

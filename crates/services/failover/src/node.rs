@@ -1,6 +1,6 @@
 //! Automatic failover on one node of a Region.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -35,9 +35,6 @@ pub struct Failover {
     pub(crate) failure_detector: FailureDetector,
     /// For each of them, the contact with its witness.
     witnesses: Mutex<BTreeMap<Region, Contact<WitnessView>>>,
-    /// The Regions whose links have shown that this one has lost data, until they connect again.
-    /// A link forgets that as soon as the other Region is down.
-    pub(crate) proofs_of_data_loss: Mutex<BTreeSet<Region>>,
     peer_status: Mutex<PeerStatus>,
     /// Wakes the calls of the witness, for a change that waits.
     pub(crate) impatience: Notify,
@@ -81,7 +78,6 @@ impl Failover {
             links,
             failure_detector: FailureDetector::default(),
             witnesses: Mutex::default(),
-            proofs_of_data_loss: Mutex::default(),
             peer_status: Mutex::new(PeerStatus::new(0, Instant::now())),
             impatience: Notify::new(),
             releases: RwLock::default(),

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use meridian_model::{Clock, ErrorCode, KeyId, Region, ServiceError};
 use meridian_replication::LinkProblem;
+use meridian_state::records::groups::GroupChange;
 use meridian_state::records::plans::{
     Plan, PlanChange, PlanId, StandbyChange, Verdict, Watch, WatchPhase,
 };
@@ -174,23 +175,21 @@ impl Failover {
     }
 
     /// Returns whether a link, or the witness of `owner`, has shown that this Region runs on older
-    /// data than it once had.
+    /// data than it once had. The newest proofs may not be stored yet.
     fn has_lost_data(&self, owner: &Region) -> bool {
+        let link_shows_loss = |peer: &Region| {
+            self.links.watch_outgoing(peer).is_some_and(|link| {
+                link.borrow().problem.as_ref().is_some_and(LinkProblem::shows_own_data_loss)
+            })
+        };
+        !self.group.state().data_losses().is_empty()
+            || self.witness_shows_loss(owner)
+            || self.links.peers().iter().any(link_shows_loss)
+    }
+
+    fn witness_shows_loss(&self, owner: &Region) -> bool {
         let acknowledged = self.view_of_witness(owner).and_then(|view| view.acknowledged);
-        let lacks_messages = acknowledged > Some(self.group.state().cursor(owner).last_applied);
-        let peers = self.links.peers();
-        let mut proofs = self.proofs_of_data_loss.lock();
-        proofs.retain(|peer| peers.contains(peer));
-        for peer in peers {
-            let Some(link) = self.links.watch_outgoing(&peer) else { continue };
-            let link = link.borrow();
-            if link.problem.as_ref().is_some_and(LinkProblem::shows_own_data_loss) {
-                proofs.insert(peer);
-            } else if link.connected {
-                proofs.remove(&peer);
-            }
-        }
-        lacks_messages || !proofs.is_empty()
+        acknowledged > Some(self.group.state().cursor(owner).last_applied)
     }
 
     /// Waits for the messages, which the link delivers meanwhile.
@@ -238,9 +237,15 @@ impl Failover {
 
     async fn watch_owner(&self, watch: &Watch) {
         let terms = &watch.plan.terms;
-        let has_lost_data = self.has_lost_data(&terms.owner);
+        // The witness keeps its proof only in memory. A new leader may just be behind its own log.
+        if self.group.is_established_leader()
+            && self.witness_shows_loss(&terms.owner)
+            && self.group.state().needs_data_loss_note(&terms.owner)
+        {
+            note_delay(commit(&self.group, GroupChange::NoteDataLoss(terms.owner.clone())).await);
+        }
         let wants_decision = watch.phase == WatchPhase::Joined
-            && !has_lost_data
+            && !self.has_lost_data(&terms.owner)
             // Only an earlier answer of the witness can show that messages are missing here.
             && self.view_of_witness(&terms.owner).is_some()
             && self.failure_detector.silence(&terms.owner) >= terms.after()

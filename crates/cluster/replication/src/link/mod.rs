@@ -4,6 +4,7 @@
 pub(crate) mod backoff;
 pub(crate) mod config;
 pub(crate) mod context;
+mod data_loss;
 pub(crate) mod dialer;
 pub(crate) mod fault_gate;
 pub(crate) mod fencing;

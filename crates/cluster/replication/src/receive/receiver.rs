@@ -185,6 +185,9 @@ async fn accept_session<'a>(
     link.wakeup.notify_one();
     let cursor = site.local.state().cursor(&peer.region);
     let last_applied = cursor.last_applied;
+    if hello.acknowledged > Some(last_applied) {
+        site.note_data_loss(&peer.region).await;
+    }
     let route = site.route_from(&peer.region);
     let version = hello.version_max.min(wire::VERSION_MAX);
     let keys = TransportKeys::new(version, site.timing.transport_keys, std::time::Instant::now())

@@ -242,7 +242,9 @@ impl<'a> ReceiverSession<'a> {
             self.theirs = Some(new);
         }
         let theirs = self.theirs.as_ref().filter(|_| self.site.local.state().has_safeguards());
-        for op in theirs.map(|theirs| self.site.news_in(theirs)).unwrap_or_default() {
+        let mut news = theirs.map(|theirs| self.site.news_in(theirs)).unwrap_or_default();
+        news.extend(self.site.end_of_data_loss(self.link));
+        for op in news {
             // After a failure, the next heartbeat finds the same news.
             let proposed = self.site.local.propose(Command { at: self.site.clock.now(), op });
             self.pipeline.push_back(proposed.map(|_| ReceiveStep::Stored).boxed());

@@ -89,7 +89,8 @@ pub(super) fn check_welcome(
 }
 
 /// Checks that this Region has sent all messages up to `applied`, the last one that the other
-/// Region has applied. Otherwise this Region has lost state.
+/// Region has applied. Otherwise this Region has lost state. Also checks that the other Region
+/// still has the messages that it has acknowledged.
 pub(super) async fn check_cursor(
     site: &LinkContext,
     route: &Route,
@@ -100,6 +101,9 @@ pub(super) async fn check_cursor(
     let base = state.incarnation().sequence_base();
     if applied < base && last_sent >= base {
         return Err(LinkProblem::NotAdmitted);
+    }
+    if let Some(acknowledged) = state.acknowledged_by(&route.to).filter(|last| applied < *last) {
+        return Err(LinkProblem::PeerLostState { applied, oldest: acknowledged + 1 });
     }
     if last_sent >= applied {
         return Ok(());

@@ -104,6 +104,9 @@ impl LinkTask<'_> {
                 SessionEnd::Problem { problem, was_connected } => {
                     link.leader_hint.set(None);
                     failed_node = Some(node.node);
+                    if problem.shows_own_data_loss() {
+                        self.stop.run_until_cancelled(site.note_data_loss(&link.peer)).await;
+                    }
                     if was_connected {
                         self.backoff.reset();
                         hints_followed = 0;

@@ -162,6 +162,7 @@ impl<'a> SenderSession<'a> {
             region_certificate: identity.certificate.clone(),
             message_format: MESSAGE_FORMAT.into(),
             introduction: site.introduce(&link.peer),
+            acknowledged: site.local.state().acknowledged_by(&link.peer),
         });
         out.try_send(hello).map_err(|_| LinkProblem::Disconnected)?;
         let gated = crate::link::fault_gate::pass_through_gate(

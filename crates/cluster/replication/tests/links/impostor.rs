@@ -61,6 +61,7 @@ impl Impostor {
             region_certificate: self.identity.cert_pem.clone().into(),
             message_format: 0,
             introduction: None,
+            acknowledged: None,
         }
     }
 

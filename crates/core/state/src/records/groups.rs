@@ -212,6 +212,10 @@ pub enum GroupChange {
     NamePartition(Partition),
     /// Stores which Regions another one lists.
     LearnRegions(RegionList),
+    /// Notes that this Region has seen data of this group which the group no longer has.
+    NoteDataLoss(Region),
+    /// Drops that note, because messages flow in both directions again.
+    ForgetDataLoss(Region),
 }
 
 impl GroupChange {
@@ -227,7 +231,10 @@ impl GroupChange {
             | Self::LearnMembers(..)
             | Self::ForgetExpectedNode(_) => SAFEGUARD_FORMAT,
             Self::NameDeployment(_) => LINEAGE_FORMAT,
-            Self::NamePartition(_) | Self::LearnRegions(_) => OWNERSHIP_FORMAT,
+            Self::NamePartition(_)
+            | Self::LearnRegions(_)
+            | Self::NoteDataLoss(_)
+            | Self::ForgetDataLoss(_) => OWNERSHIP_FORMAT,
         }
     }
 }

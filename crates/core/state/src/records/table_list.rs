@@ -302,6 +302,10 @@ macro_rules! region_tables {
             85 RegionList(RegionList), version |_| 15,
                 id (region: Region) = |row| row.region.clone(),
                 in region_lists: OrdMap<Region, RegionList>;
+            /// A Region that has seen data of this group which the group no longer has.
+            86 DataLoss(Region), version |_| 15,
+                id (region: Region) = Region::clone,
+                in data_losses: OrdSet<Region>;
         }
     };
 }

@@ -42,6 +42,12 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
             draft.put(Row::PeerMembers(Arc::new(PeerMembers { region: region.clone(), members })));
         }
         GroupChange::LearnRegions(list) => draft.put(Row::RegionList(list.clone())),
+        GroupChange::NoteDataLoss(peer) => {
+            if state.needs_data_loss_note(peer) {
+                draft.put(Row::DataLoss(peer.clone()));
+            }
+        }
+        GroupChange::ForgetDataLoss(peer) => forget_data_loss(draft, peer),
         GroupChange::ForgetExpectedNode(node) => {
             draft.changes.push(Change::Delete(RowId::ExpectedNode(*node)));
         }
@@ -106,9 +112,16 @@ pub(crate) fn forget(draft: &mut Draft<'_>, region: &Region) {
 /// Forgets the group of a Region that leaves the cluster, and notes that it has left.
 pub(crate) fn remove(draft: &mut Draft<'_>, region: &Region) {
     forget(draft, region);
+    forget_data_loss(draft, region);
     if draft.state.format() >= OWNERSHIP_FORMAT {
         draft.put(Row::FormerRegion(region.clone()));
         draft.changes.push(Change::Delete(RowId::RegionList(region.clone())));
+    }
+}
+
+pub(crate) fn forget_data_loss(draft: &mut Draft<'_>, peer: &Region) {
+    if draft.state.data_losses().contains(peer) {
+        draft.changes.push(Change::Delete(RowId::DataLoss(peer.clone())));
     }
 }
 

@@ -52,6 +52,7 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
         if plan.peers.contains(region) {
             receiving::forget(draft, region);
             survey::forget(draft, region);
+            groups::forget_data_loss(draft, region);
             let last_sent = incarnation.sequence_base();
             draft.put_cursor(region, LinkCursor { last_sent, ..state.cursor(region) });
         } else {

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use imbl::OrdSet;
 use meridian_model::{Partition, Region, Timestamp};
 
 use crate::records::groups::{
@@ -175,6 +176,22 @@ impl RegionState {
         let mut reported = reports.filter_map(|report| report.groups.get(peer));
         self.peer_group(peer)
             .is_some_and(|known| reported.any(|group| group.supersedes(known.group)))
+    }
+
+    /// Returns the Regions that have shown that this group runs on older data than it once had.
+    #[must_use]
+    pub const fn data_losses(&self) -> &OrdSet<Region> {
+        &self.tables.data_losses
+    }
+
+    /// Returns whether such a proof from `peer` is new, and can be stored. A restored group is
+    /// expected to lack data until `peer` has admitted it.
+    #[must_use]
+    pub fn needs_data_loss_note(&self, peer: &Region) -> bool {
+        self.format() >= OWNERSHIP_FORMAT
+            && self.is_region(peer)
+            && !self.awaits(peer)
+            && !self.data_losses().contains(peer)
     }
 
     /// Returns whether `region` has left the cluster. Any other Region that isn't configured here

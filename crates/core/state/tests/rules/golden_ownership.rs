@@ -141,3 +141,14 @@ fn a_region_list_is_read_and_written() {
     let command = Command { at: NOW, op: GroupChange::LearnRegions(list).into() };
     assert_commands(&[command], include_str!("../golden/region-list-commands-v15.hex"));
 }
+
+#[test]
+fn a_data_loss_is_read_and_written() {
+    let row = Row::DataLoss(region(EU));
+    let rows = [(row.id().encode(), row.encode())];
+    let state = RegionState::from_rows(region(US), Partition::Aws, rows).unwrap();
+    assert_rows(&state, include_str!("../golden/data-loss-rows-v15.hex"));
+    let changes = [GroupChange::NoteDataLoss(region(EU)), GroupChange::ForgetDataLoss(region(EU))];
+    let commands = changes.map(|change| Command { at: NOW, op: change.into() });
+    assert_commands(&commands, include_str!("../golden/data-loss-commands-v15.hex"));
+}

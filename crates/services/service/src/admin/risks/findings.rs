@@ -46,6 +46,8 @@ pub(in crate::admin) struct Findings {
     pub(in crate::admin) unfinished_removal: Option<UnfinishedRemoval>,
     pub(in crate::admin) awaits_session_key_from: Option<Region>,
     pub(in crate::admin) blocked_links: Vec<Region>,
+    /// The Regions that have seen data of this one which it no longer has.
+    pub(in crate::admin) data_losses: Vec<Region>,
     /// The reason why the plan of the Region would not work now.
     pub(in crate::admin) no_takeover: Option<String>,
     pub(in crate::admin) plan: Option<PlanStatus>,
@@ -244,6 +246,18 @@ impl Findings {
             format!(
                 "shared keys and revocations are not exchanged with {} until an operator repairs \
                  the link",
+                regions.join(", ")
+            )
+        })
+    }
+
+    pub(super) fn data_loss(&self) -> Option<String> {
+        let regions: Vec<&str> = self.data_losses.iter().map(Region::as_str).collect();
+        (!regions.is_empty() && self.successor.is_none()).then(|| {
+            format!(
+                "this Region has lost data that it exchanged with {}, so it may accept access keys \
+                 that were revoked. If its disks were rolled back, stop all its nodes, run \
+                 `meridian node recover` on one, reset the others, and run `meridian region admit`",
                 regions.join(", ")
             )
         })
