@@ -9,10 +9,11 @@ import os
 import random
 import signal
 import time
+import uuid
 
 import pytest
 
-from own_deployment import meridian, run
+from own_deployment import eventually, meridian, run
 from own_regions import EU, US, WEST
 from planned_regions import AFTER_SECONDS, enable, failover, planned
 from processes import wait_until
@@ -228,12 +229,16 @@ def lose_a_protected_region(cluster, workload, chance):
     for direction in cuts:
         cluster.faults.add("partition", between=direction, oneWay=True, duration="5m")
     let_the_time_of_a_takeover_pass()
-    is_promised = failover(home)["isProtected"]
+    claim = failover(home)
+    is_promised = claim["isProtected"]
     print("cuts", cuts, "promise of", home.region, is_promised, flush=True)
     if is_promised:
         with killed(home):
             wait_until(lambda: standby.status()["identityHome"] == standby.region, "the identities")
             wait_until(lambda: all(standby.primary(key) == standby.region for key in keys), "the keys")
+            if not claim["plan"]["standbyWouldRefuseChanges"]:
+                iam = standby.client("iam")
+                eventually(lambda: iam.create_group(GroupName=f"after-{uuid.uuid4()}"))
 
 
 @pytest.mark.slow

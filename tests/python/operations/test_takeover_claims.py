@@ -19,6 +19,7 @@ from small_disks import filled
 
 pytestmark = pytest.mark.slow
 
+SOUTH = "ap-south-1"
 DATA_LOSS = "risk: this Region has lost data that it exchanged with"
 
 
@@ -194,6 +195,20 @@ def test_a_standby_whose_own_plan_requires_the_lost_region(tmp_path):
         assert error_of(lambda: eu.client("iam").create_user(UserName="blocked"))
         eu.command("failover", "disable")
         await_takeover(eu, key_id)
+
+
+def test_a_standby_that_was_itself_replaced_protects_only_partly(tmp_path):
+    with planned(tmp_path, (US, EU, WEST, SOUTH), plans=False) as cluster:
+        us, eu, west, _ = cluster.regions
+        enable(us, EU, SOUTH)
+        enable(eu, WEST, SOUTH)
+        cluster.await_protection(us, eu)
+        eu.kill(1)
+        wait_until(lambda: failover(west)["standbyFor"][0]["takeovers"], "the takeover", 60)
+        west.kill(1)
+        eu.start(1)
+        us.await_output(f"partly: {EU} takes over")
+        assert failover(eu)["plan"]["state"] == "replaced"
 
 
 def test_the_first_yes_after_a_move_covers_the_identities(tmp_path):

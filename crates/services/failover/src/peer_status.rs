@@ -143,6 +143,9 @@ impl PeerStatus {
         own: &OwnPlan,
         now: Instant,
     ) -> bool {
+        if own.is_replaced() {
+            return true;
+        }
         // Otherwise each retry of a client would commit its change again.
         let is_stuck = self.overdue.is_some_and(|overdue| overdue.pairing == own.pairing);
         let lacks_standby = is_stuck
@@ -381,6 +384,7 @@ mod tests {
         assert!(!peer_status.is_cut_off(&paired, start), "a new leader has not asked yet");
         assert!(peer_status.is_cut_off(&paired, later));
         assert!(!peer_status.is_cut_off(&own(Phase::Alone, 2), later));
+        assert!(peer_status.is_cut_off(&own(Phase::Replaced, 2), start));
         peer_status.witness.record(later, Some(None));
         assert!(!peer_status.is_cut_off(&paired, later));
         let mut strict = paired;
