@@ -124,6 +124,19 @@ def test_outdated_issuer_keys_and_a_forgotten_administrator_are_risks(tmp_path):
         await_risk(own, "node 3 (administrator)")
 
 
+def test_a_retired_issuer_key_in_another_region_is_a_risk(tmp_path):
+    url = "https://issuer.example"
+    old, new = (TokenIssuer(url, RsaKey(name)) for name in ("old", "new"))
+    regions = initialized(tmp_path, (US, EU), 1, "")
+    for region, issuer in zip(regions, (new, old), strict=True):
+        issuer.write_keys(region.file("keys.json"))
+        region.configure(f'[[openid_issuers]]\nurl = "{url}"\nkeys_file = "keys.json"')
+    with started(regions) as (us, eu):
+        await_risk(us, f"{EU} (openid_issuers.keys_file)")
+        new.write_keys(eu.file("keys.json"))
+        wait_until(lambda: "differ" not in risks(us), "the end of the risk")
+
+
 def test_a_removed_region_stops_and_one_file_does_not_bring_it_back(tmp_path):
     with linked(tmp_path, nodes=3) as (us, eu):
         key = new_access_key(us, eu)

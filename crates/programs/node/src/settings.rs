@@ -33,11 +33,13 @@ const RELOADED: [&str; 13] = [
 const API_CERTIFICATE: [&str; 2] = ["api.tls_certificate", "api.tls_key"];
 
 /// The settings that decide who can use a shared key or identity.
-const SAME_IN_CLUSTER: [&str; 6] = [
+const SAME_IN_CLUSTER: [&str; 8] = [
     "api.danger_allow_faults",
     "api.danger_allow_test_credentials",
     "attestation",
     "credentials",
+    "openid_issuers.ca",
+    "openid_issuers.keys_url",
     "openid_issuers.url",
     "tls.ca",
 ];
@@ -45,7 +47,9 @@ const SAME_IN_CLUSTER: [&str; 6] = [
 const SAME_IN_REGION: [&str; 19] = [
     REQUIRE_APPROVALS,
     "api.trusted_gateways",
+    "audit.retention_bytes_max",
     "audit.retention_days",
+    "backup.with_root_key",
     "consistency",
     "console.cluster_accounts",
     "failover",
@@ -54,8 +58,6 @@ const SAME_IN_REGION: [&str; 19] = [
     "node.partition",
     "notifications.allowed_urls",
     "notifications.ca",
-    "openid_issuers.ca",
-    "openid_issuers.keys_url",
     "peer_regions.region",
     "quotas.enforce_rates",
     "vpc_endpoints.account",

@@ -73,6 +73,15 @@ impl Configuration {
         }
     }
 
+    /// Returns `cluster_settings` together with the present keys of OpenID issuers. Reads files.
+    pub(crate) fn current_cluster_settings(&self) -> SettingDigests {
+        let files = self.issuer_key_files.values();
+        let keys: String = files.map(|file| comparable_content(file)).collect();
+        let mut settings = self.cluster_settings.clone();
+        settings.insert("openid_issuers.keys_file".into(), setting_digest(&keys));
+        settings
+    }
+
     /// Returns the Regions of the cluster, including that of `state`.
     pub(crate) fn regions(&self, state: &RegionState) -> BTreeSet<Region> {
         let is_added =

@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::configuration::{Configuration, SettingDigests, comparable_content, setting_digest};
+use crate::configuration::{Configuration, SettingDigests, setting_digest};
 use crate::exclusion::Exclusion;
 use crate::issuer_keys::{IssuerKeys, NoIssuers};
 use crate::key_ring::KeyRing;
@@ -440,8 +440,6 @@ impl NodeContext {
     /// a reload. Reads files.
     pub(crate) fn compared_settings(&self) -> SettingDigests {
         let configuration = self.configuration();
-        let files = configuration.issuer_key_files.values();
-        let keys: String = files.map(|file| comparable_content(file)).collect();
         // Once its account has a user, the section has no effect, and may be missing.
         let is_due = |first: &&FirstAdministrator| self.state().lacks_administrator(first.account);
         let administrator = self
@@ -449,7 +447,7 @@ impl NodeContext {
             .filter(is_due)
             .map(|first| format!("{} {} {}", first.account, first.user, first.access_key_id));
         let mut settings = configuration.region_settings.clone();
-        settings.insert("openid_issuers.keys_file".into(), setting_digest(&keys));
+        settings.extend(configuration.current_cluster_settings());
         settings.insert("administrator".into(), setting_digest(&administrator.unwrap_or_default()));
         settings
     }

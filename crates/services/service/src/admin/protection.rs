@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
-use meridian_model::{KeyId, Region};
+use meridian_model::{KeyId, Region, ServiceError};
 use meridian_state::RegionState;
 use meridian_state::records::groups::{GroupChange, RegionList};
 use serde::{Deserialize, Serialize};
@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::admin::Admin;
 use crate::admin::relay::Question;
 use crate::configuration::{SettingDigests, differences};
+use crate::node::NodeContext;
 
 const INTERVAL: Duration = Duration::from_secs(5);
 const ANSWER_TIME: Duration = Duration::from_secs(1);
@@ -93,8 +94,9 @@ impl Admin {
         let keys = protected_keys_shared_with(state, region);
         let has_rules = !keys.is_empty() || state.quorum() > 0;
         let answer = self.ask_for_operator(region, &Question::Protection(keys), ANSWER_TIME).await;
-        if let Some(theirs) = answer.ok().and_then(|json| serde_json::from_slice(&json).ok()) {
-            let own = self.protection_of(&[]);
+        if let Some(theirs) = answer.ok().and_then(|json| serde_json::from_slice(&json).ok())
+            && let Ok(own) = self.protection_of(&[]).await
+        {
             let other_settings = other_settings(&own, &theirs);
             self.store_region_list(region, &theirs).await;
             return Comparison {
@@ -117,16 +119,18 @@ impl Admin {
         }
     }
 
-    pub(super) fn protection_of(&self, keys: &[KeyId]) -> Protection {
+    pub(super) async fn protection_of(&self, keys: &[KeyId]) -> Result<Protection, ServiceError> {
+        let read = |node: &NodeContext| node.configuration().current_cluster_settings();
+        let settings = self.node.blocking(&self.node, read).await?;
         let state = self.node.state();
         let is_unprotected = |id: &KeyId| state.key(*id).is_some() && !state.is_protected(*id);
-        Protection {
+        Ok(Protection {
             quorum: state.quorum(),
             unprotected: keys.iter().copied().filter(is_unprotected).collect(),
             requires_signatures: Some(state.requires_signed_promotions()),
             regions: state.identities().regions().map(|known| known.regions.clone()),
-            settings: self.node.configuration().cluster_settings.clone(),
-        }
+            settings,
+        })
     }
 }
 
