@@ -3,6 +3,7 @@
 import datetime
 import shutil
 import signal
+import ssl
 
 import pytest
 from cryptography import x509
@@ -10,6 +11,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from edited_files import add_again, remove_peer, remove_section, unlist_peer
+from gateway_process import http
 from local_cluster import free_ports
 from own_deployment import eventually, meridian
 from own_regions import EU, US, WEST, error_of, initialized, started
@@ -134,6 +136,14 @@ def expired_issuer(region):
     return signed.public_bytes(serialization.Encoding.PEM).decode()
 
 
+def readiness_code(region):
+    """Like a Kubernetes probe, this doesn't verify the certificate."""
+    context = ssl.create_default_context()
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return http(region.url().replace("http:", "https:") + "/readyz", context=context)[0]
+
+
 def test_expired_api_certificates_of_standby_and_owner(tmp_path):
     with planned(tmp_path, (US, EU)) as cluster:
         us, eu = cluster.regions
@@ -151,11 +161,13 @@ def test_expired_api_certificates_of_standby_and_owner(tmp_path):
         restart_with_expired_certificate(eu)
         await_obstacle(us, f"{EU} can't take over: its API certificate has expired")
         assert "Warning: the API certificate has expired" in eu.command("node", "reload")
+        assert readiness_code(eu) == 503
 
         expired = eu.file("api.pem").read_text()
         eu.file("api.pem").write_text(eu.file("node.pem").read_text() + expired)
         eu.command("node", "reload")
         cluster.await_protection(us)  # clients ignore the part of a chain that they don't need
+        wait_until(lambda: readiness_code(eu) == 200, "readiness")
         us.await_output(f"unknown: {EU} takes over, but clients may refuse its expired chain")
         eu.await_output("risk: a certificate of node 1 has expired")
         eu.file("api.pem").write_text(eu.file("node.pem").read_text() + expired_issuer(eu))

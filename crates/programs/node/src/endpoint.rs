@@ -233,13 +233,14 @@ pub fn readiness(name: &NodeName, services: &Services) -> NodeReadiness {
     let (home_moves, home_hand_overs) = term.unwrap_or_default();
     NodeReadiness {
         node: name.to_string(),
-        ready: readiness.is_ready(),
+        ready: readiness.is_ready_for_clients(),
         sealed: readiness.is_sealed,
         leader_known: readiness.has_leader,
         fresh: readiness.is_fresh,
         recording: readiness.can_record,
         superseded: readiness.is_superseded,
         removed: readiness.is_removed,
+        certificate_expired: readiness.has_expired_certificate,
         greeted: readiness.has_greeted,
         leader: services.node.is_leading(),
         identity_home,

@@ -108,6 +108,9 @@ pub struct NodeReadiness {
     /// True if the node or its Region has been removed from the cluster.
     #[serde(default)]
     pub removed: bool,
+    /// True if the node's API certificate has expired.
+    #[serde(default)]
+    pub certificate_expired: bool,
     /// True if the node has tried to reach the other Regions since its start.
     pub greeted: bool,
     /// True if the node leads its Region.

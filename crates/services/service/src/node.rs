@@ -181,10 +181,18 @@ pub struct Readiness {
     pub is_removed: bool,
     /// The node has tried to get the changes that other Regions made while it was down.
     pub has_greeted: bool,
+    /// Clients would refuse the node's API certificate.
+    pub has_expired_certificate: bool,
 }
 
 impl Readiness {
-    /// Returns whether the node can handle every kind of request.
+    /// Returns whether load balancers should send requests to the node.
+    #[must_use]
+    pub const fn is_ready_for_clients(self) -> bool {
+        self.is_ready() && !self.has_expired_certificate
+    }
+
+    /// Returns whether the node can handle every kind of request that reaches it.
     #[must_use]
     pub const fn is_ready(self) -> bool {
         !self.is_sealed
@@ -328,6 +336,7 @@ impl NodeContext {
             is_superseded: self.0.group.successor().is_some(),
             is_removed: self.is_removed(),
             has_greeted: *self.0.has_greeted.borrow(),
+            has_expired_certificate: self.0.group.own_report().facts.has_expired_api_certificate,
         }
     }
 

@@ -376,6 +376,7 @@ async fn readiness_follows_the_nodes() {
         "node": "eu-west-1/1", "ready": false, "sealed": true, "leaderKnown": true, "fresh": true,
         "recording": true, "greeted": true, "superseded": false, "removed": false,
         "leader": false, "identityHome": null, "homeMoves": 0, "homeHandOvers": 0,
+        "certificateExpired": false,
     });
     assert_eq!(region["nodes"][0], expected);
 }

@@ -131,7 +131,7 @@ impl Collector for Monitor {
 fn encode_node(encoder: &mut DescriptorEncoder<'_>, admin: &Admin) -> fmt::Result {
     let readiness = admin.node.readiness();
     for (name, help, value) in [
-        ("ready", "1 while the node can serve every request", readiness.is_ready()),
+        ("ready", "1 while the node can serve every request", readiness.is_ready_for_clients()),
         ("sealed", "1 while the node has no root key", readiness.is_sealed),
         ("leader_known", "1 while the node knows the leader of its Region", readiness.has_leader),
         (
