@@ -63,6 +63,8 @@ pub(crate) struct Parsed<'a> {
     pub(crate) is_intact: bool,
     /// The time of the last record before any such line.
     pub(crate) intact_until: Option<Timestamp>,
+    /// The time of the first record after all such lines; `None` if the damage reaches the end.
+    pub(crate) resumes_at: Option<Timestamp>,
 }
 
 /// One readable record.
@@ -102,6 +104,7 @@ impl Block {
         let mut records = Vec::with_capacity(content.len() / LINE_BYTES_TYPICAL);
         let mut is_intact = true;
         let mut intact_until = None;
+        let mut resumes_at = None;
         let mut head = self.start.head;
         let mut start = 0;
         for end in memchr::memchr_iter(b'\n', content) {
@@ -119,17 +122,24 @@ impl Block {
                     if is_intact {
                         intact_until = Some(record.time);
                     }
+                    resumes_at = resumes_at.filter(|_| follows).or(Some(record.time));
                     records.push(record);
                 }
-                None => is_intact = false,
+                None => {
+                    is_intact = false;
+                    resumes_at = None;
+                }
             }
         }
-        is_intact &= start as u64 == self.bytes() && head.sequence == self.last();
+        if start as u64 != self.bytes() || head.sequence != self.last() {
+            is_intact = false;
+            resumes_at = None;
+        }
         if !is_intact {
             records.sort_by_key(|record| record.sequence);
             records.dedup_by_key(|record| record.sequence);
         }
-        Parsed { records, is_intact, intact_until }
+        Parsed { records, is_intact, intact_until, resumes_at }
     }
 
     /// Reads one line and moves `head` to it. Also returns whether the line continues the chain.

@@ -11,7 +11,9 @@ use std::time::UNIX_EPOCH;
 use flate2::bufread::GzDecoder;
 
 use crate::blocks::{BLOCK_BYTES, Block, Cut, Member, read_to_cut};
-use crate::files::{Extent, file_name, is_compressed, is_damaged_compression, open_stored};
+use crate::files::{
+    Companion, Extent, file_name, is_compressed, is_damaged_compression, open_stored,
+};
 use crate::trail::End;
 
 /// An opened file of a trail.
@@ -22,6 +24,8 @@ pub(crate) struct Source {
     pub(crate) bytes: u64,
     /// The time of the last write in nanoseconds since the Unix epoch; `None` for the current file.
     pub(crate) closed_at: Option<u64>,
+    /// True if the file is marked as damaged.
+    pub(crate) is_marked: bool,
     /// The number of bytes of content that have been read or decompressed.
     pub(crate) read_bytes: u64,
     file: File,
@@ -37,7 +41,17 @@ impl Source {
         let modified = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
         let closed_at = Some(u64::try_from(modified.as_nanos()).unwrap_or(u64::MAX));
         let bytes = metadata.len();
-        Ok(Self { path, extent, bytes, closed_at, read_bytes: 0, file, decompressor: None })
+        let is_marked = Companion::Damaged.exists(directory, extent.first);
+        Ok(Self {
+            path,
+            extent,
+            bytes,
+            closed_at,
+            is_marked,
+            read_bytes: 0,
+            file,
+            decompressor: None,
+        })
     }
 
     /// Opens the current file as far as `end`.
@@ -49,6 +63,7 @@ impl Source {
             extent: Extent { first: end.file, last: end.head.sequence },
             bytes: end.bytes,
             closed_at: None,
+            is_marked: Companion::Damaged.exists(directory, end.file),
             read_bytes: 0,
             decompressor: None,
         })

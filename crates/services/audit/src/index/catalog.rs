@@ -1,10 +1,11 @@
 //! The part of the index that is in memory: the entries of the current file, and a few numbers for
 //! each closed file. The maintenance thread fills it, and searches read it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
 
 use super::{Entry, Index, Times};
+use crate::blocks::Block;
 use crate::files::Extent;
 use crate::source::Source;
 
@@ -23,6 +24,8 @@ struct Content {
     first_kept: u64,
     /// An oldest file whose predecessors are missing, although retention hasn't deleted them.
     unexplained_start: Option<u64>,
+    /// The first records of the blocks that a reader has found damaged, whatever their index says.
+    damaged_blocks: BTreeSet<u64>,
 }
 
 impl Catalog {
@@ -50,7 +53,9 @@ impl Catalog {
     /// The entries of the first blocks of the uncompressed file `source`, if it is followed.
     pub(crate) fn entries(&self, source: &Source) -> Vec<Entry> {
         let content = self.content();
-        let is_followed = content.followed_file == source.extent.first;
+        // After a gap, the file with this name may be another one.
+        let may_be_replaced = source.is_marked && source.closed_at.is_some();
+        let is_followed = content.followed_file == source.extent.first && !may_be_replaced;
         let is_within = |entry: &&Entry| is_followed && entry.block.end.offset <= source.bytes;
         content.entries.iter().take_while(is_within).cloned().collect()
     }
@@ -85,6 +90,14 @@ impl Catalog {
     /// Returns whether retention has deleted the file `first`, or is about to.
     pub(crate) fn is_expired(&self, first: u64) -> bool {
         first < self.content().first_kept
+    }
+
+    pub(crate) fn note_damage(&self, block: &Block) {
+        self.content().damaged_blocks.insert(block.first());
+    }
+
+    pub(crate) fn has_seen_damage(&self, block: &Block) -> bool {
+        self.content().damaged_blocks.contains(&block.first())
     }
 
     pub(crate) fn note_unexplained_start(&self, first: u64) {

@@ -109,6 +109,7 @@ impl Indexer {
         verified_below: u64,
         proceed: Proceed<'_>,
     ) -> io::Result<Index> {
+        let verified_below = if source.is_marked { VERIFY_ALL } else { verified_below };
         let mut entries = Vec::new();
         if source.is_compressed() {
             source.for_each_compressed_block(|block, content| {

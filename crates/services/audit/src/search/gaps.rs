@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::filter::Query;
 use super::reader::{Files, at};
 use super::{Filter, SearchError, Term, TrailReader};
-use crate::blocks::Check;
+use crate::blocks::{Check, Parsed};
 use crate::files::{Companion, Extent, file_name};
 use crate::gaps::Opening;
 use crate::index::{Entry, Times};
@@ -71,14 +71,17 @@ struct Condition {
     is_damaged: bool,
     /// The time of the last record before any damage.
     intact_until: Option<Timestamp>,
-    /// The time of its final record, unless that record is lost.
-    ends_at: Option<Timestamp>,
+    /// The time of the first record after all damage; `None` if the damage reaches the end.
+    resumes_at: Option<Timestamp>,
 }
 
 impl Condition {
     fn followed_by(self, next: Self) -> Self {
-        let intact_until = next.intact_until.filter(|_| !self.is_damaged).or(self.intact_until);
-        Self { is_damaged: self.is_damaged || next.is_damaged, intact_until, ends_at: next.ends_at }
+        Self {
+            is_damaged: self.is_damaged || next.is_damaged,
+            intact_until: next.intact_until.filter(|_| !self.is_damaged).or(self.intact_until),
+            resumes_at: self.resumes_at.filter(|_| !next.is_damaged).or(next.resumes_at),
+        }
     }
 }
 
@@ -91,14 +94,15 @@ impl TrailReader {
     ) -> Result<Vec<GapPeriod>, SearchError> {
         let all: Vec<Extent> = files.closed.iter().copied().chain([files.current.extent]).collect();
         let mut gaps = Vec::from_iter(self.lost_beginning(files, &all, times));
-        for (position, file) in files.closed.iter().enumerate() {
-            if !Companion::Damaged.exists(&self.directory, file.first) {
-                continue;
-            }
-            let condition = self.with_closed(*file, |source| self.file_condition(source))?;
+        for (position, file) in all.iter().enumerate() {
+            let condition = self.condition_if_marked(*file, &mut files.current)?;
             let Some(damaged) = condition.filter(|file| file.is_damaged) else { continue };
-            let next = damaged.ends_at.unwrap_or_else(|| self.first_time(&all[position + 1..]));
-            gaps.push(GapPeriod::between(damaged.intact_until, next));
+            let end_of_previous_file = || {
+                let previous = all[..position].last()?;
+                Some(self.shared.catalog.times(*previous)?.highest)
+            };
+            let next = damaged.resumes_at.unwrap_or_else(|| self.first_time(&all[position + 1..]));
+            gaps.push(GapPeriod::between(damaged.intact_until.or_else(end_of_previous_file), next));
         }
         gaps.retain(|gap| gap.overlaps(times));
         Ok(gaps)
@@ -161,28 +165,49 @@ impl TrailReader {
         first.map_or_else(|| SystemClock.now(), |opening| opening.time)
     }
 
-    fn file_condition(&self, mut source: Source) -> Result<Condition, SearchError> {
+    fn condition_if_marked(
+        &self,
+        file: Extent,
+        current: &mut Source,
+    ) -> Result<Option<Condition>, SearchError> {
+        if !Companion::Damaged.exists(&self.directory, file.first) {
+            Ok(None)
+        } else if file == current.extent {
+            self.file_condition(current).map(Some)
+        } else {
+            self.with_closed(file, |mut source| self.file_condition(&mut source))
+        }
+    }
+
+    fn file_condition(&self, source: &mut Source) -> Result<Condition, SearchError> {
         let mut condition = Condition::default();
-        for entry in self.entries(&mut source, None)? {
-            condition = condition.followed_by(block_condition(&mut source, &entry)?);
+        for entry in self.entries(source, None)? {
+            condition = condition.followed_by(self.block_condition(source, &entry)?);
         }
         Ok(condition)
     }
-}
 
-fn block_condition(source: &mut Source, entry: &Entry) -> Result<Condition, SearchError> {
-    let Entry { block, digest } = entry;
-    if let Some(digest) = digest {
-        let end = Some(digest.times.highest);
-        return Ok(Condition { is_damaged: false, intact_until: end, ends_at: end });
+    /// A digest describes a block as it was. If the block was damaged since, a search that could
+    /// have a match there reads it and notes the damage, and any other search has lost nothing.
+    fn block_condition(
+        &self,
+        source: &mut Source,
+        entry: &Entry,
+    ) -> Result<Condition, SearchError> {
+        let Entry { block, digest } = entry;
+        if let Some(digest) =
+            digest.as_ref().filter(|_| !self.shared.catalog.has_seen_damage(block))
+        {
+            return Ok(Condition {
+                is_damaged: false,
+                intact_until: Some(digest.times.highest),
+                resumes_at: Some(digest.first_time),
+            });
+        }
+        let mut content = Vec::new();
+        source.read(block, &mut content).map_err(at(&source.path))?;
+        let Parsed { is_intact, intact_until, resumes_at, .. } =
+            block.records(&content, Check::Chain);
+        Ok(Condition { is_damaged: !is_intact, intact_until, resumes_at })
     }
-    let mut content = Vec::new();
-    source.read(block, &mut content).map_err(at(&source.path))?;
-    let read = block.records(&content, Check::Chain);
-    let last = read.records.last().filter(|record| record.sequence == block.last());
-    Ok(Condition {
-        is_damaged: !read.is_intact,
-        intact_until: read.intact_until,
-        ends_at: last.map(|record| record.time),
-    })
 }

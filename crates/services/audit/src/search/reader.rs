@@ -131,7 +131,11 @@ impl TrailReader {
         content: &'a [u8],
     ) -> Result<Vec<Record<'a>>, SearchError> {
         let read = block.records(content, Check::Chain);
-        if read.is_intact || Companion::Damaged.exists(&self.directory, source.extent.first) {
+        if read.is_intact {
+            return Ok(read.records);
+        }
+        self.shared.catalog.note_damage(block);
+        if source.is_marked {
             return Ok(read.records);
         }
         Err(SearchError::Damaged {

@@ -202,9 +202,7 @@ async fn a_gap_lies_between_the_records_around_it() {
     wait_for_compression(directory.path(), 2);
     trail.close().await.unwrap();
     fs::remove_file(&files(directory.path(), ".gz")[1]).unwrap(); // the twelfth record
-    let result = find(&trail.reader(), &of_key("rare"), 9);
-    let Err(SearchError::Damaged { mark, .. }) = result else { panic!("{result:?}") };
-    fs::write(mark, "").unwrap();
+    accept_damage(&trail, &of_key("rare"));
 
     let gaps_within = |since: u64, until: u64| {
         let time = |second: u64| Some(Timestamp::from_millis(second * 1000));
@@ -214,6 +212,75 @@ async fn a_gap_lies_between_the_records_around_it() {
     assert_eq!(gaps_within(15, 16), [(Some(10), 21)]);
     assert_eq!(gaps_within(0, 10), []);
     assert_eq!(gaps_within(21, 99), []);
+}
+
+/// Creates the mark that the error of a search names.
+fn accept_damage(trail: &Trail, filter: &Filter) {
+    let result = find(&trail.reader(), filter, 99);
+    let Err(SearchError::Damaged { mark, .. }) = result else { panic!("{result:?}") };
+    fs::write(mark, "").unwrap();
+}
+
+/// Reads all records, and returns the gaps that are known afterwards.
+fn gaps_after_reading(trail: &Trail) -> Vec<(Option<u64>, u64)> {
+    find(&trail.reader(), &Filter::default(), 99).unwrap();
+    gap_bounds(&trail.reader(), &Filter::default())
+}
+
+#[tokio::test]
+async fn damage_that_the_index_does_not_know_is_a_gap_in_closed_and_open_files() {
+    for file_bytes in [FILE_BYTES, 1 << 30] {
+        let directory = tempfile::tempdir().unwrap();
+        let trail = Trail::open(maintained(directory.path(), file_bytes)).unwrap();
+        write_blocks(&trail).await;
+        wait_for_indexes(directory.path(), files(directory.path(), ".jsonl").len() - 1);
+        let file = files(directory.path(), ".jsonl").remove(0);
+        let modified = file.metadata().unwrap().modified().unwrap();
+        let offset = fs::read_to_string(&file).unwrap().find("request-6").unwrap();
+        overwrite(&file, offset as u64, &[0; 5]);
+        File::options().write(true).open(&file).unwrap().set_modified(modified).unwrap();
+        accept_damage(&trail, &Filter::default());
+        assert_eq!(gaps_after_reading(&trail), [(Some(4), 8)]);
+    }
+}
+
+#[tokio::test]
+async fn a_replacement_does_not_inherit_the_index_of_the_open_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let trail = Trail::open(maintained(directory.path(), 1 << 30)).unwrap();
+    write_blocks(&trail).await;
+    let file = files(directory.path(), ".jsonl").remove(0);
+    let text = fs::read_to_string(&file).unwrap();
+    let kept: String =
+        text.split_inclusive('\n').filter(|line| !line.contains("request-3")).collect();
+    let edited = directory.path().join("edited");
+    fs::write(&edited, kept).unwrap();
+    fs::rename(edited, file).unwrap();
+    wait_for("the gap is noticed", || trail.head().sequence > 12);
+    wait_for_indexes(directory.path(), 1);
+    assert_eq!(gap_bounds(&trail.reader(), &of_key("other")), [(Some(1), 5)]);
+    let found = find(&trail.reader(), &of_key("common"), 99).unwrap();
+    assert_eq!(found, [12, 10, 9, 8, 7, 6, 5, 4, 1]);
+}
+
+#[tokio::test]
+async fn records_whose_numbers_were_used_again_are_within_the_gap() {
+    let directory = tempfile::tempdir().unwrap();
+    let away = tempfile::tempdir().unwrap();
+    let write = async |config: TrailConfig, seconds: &[u64]| {
+        let trail = Trail::open(config).unwrap();
+        for second in seconds {
+            Event { second: *second, ..Event::using("one") }.write(&trail).await;
+        }
+        trail.close().await.unwrap();
+    };
+    write(config(away.path()), &[10, 20, 30]).await;
+    write(TrailConfig { rotate_bytes: 0, ..config(directory.path()) }, &[10, 40]).await;
+    let first_file = |directory: &Path| files(directory, ".jsonl").remove(0);
+    fs::copy(first_file(away.path()), first_file(directory.path())).unwrap();
+    let trail = Trail::open(config(directory.path())).unwrap();
+    accept_damage(&trail, &Filter::default());
+    assert_eq!(gaps_after_reading(&trail), [(Some(9), 41)]);
 }
 
 #[tokio::test]
