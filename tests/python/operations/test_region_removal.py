@@ -27,18 +27,12 @@ def new_session(region):
     return session_key(eventually(region.client("sts").get_session_token)["Credentials"])
 
 
-def regions_after(region, words):
-    found = re.search(rf"{words} ([\w, -]+)", "\n".join(region.status()["risks"]))
-    return found[1].split(", ") if found else []
-
-
-def advised_in(region):
-    """The Regions in which the status tells the operator to remove EU."""
-    return regions_after(region, f"session tokens; run `meridian region remove {EU}` in")
-
-
 def pending_in(region):
-    return advised_in(region) + regions_after(region, "the removal is unconfirmed in")
+    """The Regions in which the status tells the operator to remove EU, unless it is a new one."""
+    risks = "\n".join(region.status()["risks"])
+    found = re.search(rf"session tokens; run `meridian region remove {EU}` in ([^.\n]*)(.*)", risks)
+    assert not found or "Skip any Region where you have since added a new Region" in found[2]
+    return found[1].split(", ") if found else []
 
 
 def await_admission(restored):
@@ -66,7 +60,7 @@ def test_keys_that_another_region_can_pass_on_are_revoked_too(tmp_path):
         remove_peer(us, EU)
         session = new_session(us)
         wait_until(lambda: west.accepts(session), "the new session key")
-        wait_until(lambda: advised_in(us) == [WEST], "the advice")
+        assert pending_in(us) == [WEST]
         remove_peer(west, EU)
         assert not west.accepts(session)
         assert_finished([us, west], session)
@@ -197,7 +191,7 @@ def test_restores_spare_the_region_that_got_the_name(tmp_path, has_met_former):
         assert "RemoveRegion" in us.restore(newer, "--replace-data", "--dry-run")
 
 
-def test_the_status_does_not_advise_removing_a_region_that_it_has_never_met(tmp_path):
+def test_the_status_spares_a_new_region_that_a_restored_one_has_never_met(tmp_path):
     with unstarted(tmp_path, (US, EU, WEST)) as (us, eu, west):
         for region in (us, west):
             region.start(1)
@@ -219,7 +213,6 @@ def test_the_status_does_not_advise_removing_a_region_that_it_has_never_met(tmp_
         us.command("region", "admit", "--yes")
         us.command("region", "remove", EU, "--yes")
         wait_until(lambda: pending_in(us) == [WEST], "the report of the other Region")
-        assert not advised_in(us)
 
         add_again(us, EU, with_peer[us])
         wait_until(lambda: not pending_in(us), "the end of the risk")

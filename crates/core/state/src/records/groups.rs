@@ -154,10 +154,8 @@ pub struct Removal {
 pub struct UnfinishedRemoval {
     /// The removed Region.
     pub region: Region,
-    /// The Regions that still have to remove it, which may include this one.
+    /// The Regions that have not confirmed the removal, which may include this one.
     pub pending_in: Vec<Region>,
-    /// The Regions that may know either the removed Region or a new one by this name.
-    pub unconfirmed_by: Vec<Region>,
 }
 
 /// The nodes that another Region has reported, by their numbers.

@@ -18,15 +18,6 @@ use crate::records::recovery::Incarnation;
 use crate::records::signed_promotions::Role;
 use crate::tables::region_state::RegionState;
 
-/// What this Region knows about the link between another Region and a removed one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum LinkToRemoved {
-    Ended,
-    Remains,
-    /// There may be a link under that name, but it could lead to a new Region.
-    Unknown,
-}
-
 impl RegionState {
     /// Returns the name of this group; `None` while it has nodes of an earlier version.
     #[must_use]
@@ -221,43 +212,26 @@ impl RegionState {
     #[must_use]
     pub fn unfinished_removal(&self) -> Option<UnfinishedRemoval> {
         self.tables.removals.values().find_map(|Removal { region, is_finished, .. }| {
-            let others_with = |link: LinkToRemoved| {
-                let others = self.other_regions();
-                others.filter(move |peer| self.link_to_removed(peer, region) == link).cloned()
-            };
-            let here = (!is_finished).then(|| self.region().clone());
-            let removal = UnfinishedRemoval {
-                region: region.clone(),
-                pending_in: here.into_iter().chain(others_with(LinkToRemoved::Remains)).collect(),
-                unconfirmed_by: others_with(LinkToRemoved::Unknown).collect(),
-            };
-            let is_complete = removal.pending_in.is_empty() && removal.unconfirmed_by.is_empty();
-            (!is_complete).then_some(removal)
+            let here = (!is_finished).then(|| self.region());
+            let others = self.other_regions().filter(|peer| self.may_be_linked(peer, region));
+            let pending_in: Vec<Region> = here.into_iter().chain(others).cloned().collect();
+            (!pending_in.is_empty())
+                .then(|| UnfinishedRemoval { region: region.clone(), pending_in })
         })
     }
 
     /// A Region sends its revocations ahead of the report that no longer names `removed`. Reports
     /// name only the Regions that it has met, so its list has to agree.
-    fn link_to_removed(&self, peer: &Region, removed: &Region) -> LinkToRemoved {
+    fn may_be_linked(&self, peer: &Region, removed: &Region) -> bool {
         let report = self.identity_report(peer);
-        let may_be_linked = match report.and_then(|report| report.groups.get(removed)) {
-            Some(group) if self.is_known_as_removed(removed, group.began_at) => {
-                return LinkToRemoved::Remains;
-            }
-            Some(group) => self.has_removed_data(removed, Some(group.began_at)),
-            None => {
-                // A restored Region gets no reports before its admission, which is a risk too.
-                let lacks_report = report.is_none() && !self.awaits(peer);
-                let list = self.tables.region_lists.get(peer);
-                let may_be_listed = list.is_none_or(|list| list.listed.contains(removed));
-                self.has_removed(removed) && (lacks_report || may_be_listed)
-            }
-        };
-        if may_be_linked { LinkToRemoved::Unknown } else { LinkToRemoved::Ended }
-    }
-
-    fn is_known_as_removed(&self, region: &Region, began_at: Timestamp) -> bool {
-        self.tables.removals.get(region).is_some_and(|removal| removal.began_at.contains(&began_at))
+        if let Some(group) = report.and_then(|report| report.groups.get(removed)) {
+            return self.has_removed_data(removed, Some(group.began_at));
+        }
+        // A restored Region gets no reports before its admission, which is a risk of its own.
+        let lacks_report = report.is_none() && !self.awaits(peer);
+        let list = self.tables.region_lists.get(peer);
+        let may_be_listed = list.is_none_or(|list| list.listed.contains(removed));
+        self.has_removed(removed) && (lacks_report || may_be_listed)
     }
 
     /// Returns when the data of the last removed Region with this name began, if that is known.
@@ -330,9 +304,9 @@ impl RegionState {
     /// has missed revocations, so it stays out even if a new Region gets its name.
     #[must_use]
     pub fn has_removed_data(&self, region: &Region, began_at: Option<Timestamp>) -> bool {
-        let guess = self.removal_of(region).and_then(|removal| removal.began_before);
-        began_at.is_some_and(|at| {
-            self.is_known_as_removed(region, at) || guess.is_some_and(|end| at < end)
+        self.tables.removals.get(region).zip(began_at).is_some_and(|(removal, at)| {
+            let guess = removal.began_before.filter(|_| self.has_removed(region));
+            removal.began_at.contains(&at) || guess.is_some_and(|end| at < end)
         })
     }
 

@@ -168,28 +168,18 @@ impl Findings {
         })
     }
 
+    /// Only the operator knows for sure which Region has that name elsewhere. This one may never
+    /// have met the removed Region, or its reports may be old.
     pub(super) fn unfinished_removal(&self) -> Option<String> {
-        let UnfinishedRemoval { region, pending_in, unconfirmed_by } =
-            self.unfinished_removal.as_ref()?;
-        let names = |regions: &[Region]| {
-            let names: Vec<&str> = regions.iter().map(Region::as_str).collect();
-            (!names.is_empty()).then(|| names.join(", "))
-        };
-        let risk = format!(
+        let UnfinishedRemoval { region, pending_in } = self.unfinished_removal.as_ref()?;
+        let places: Vec<&str> = pending_in.iter().map(Region::as_str).collect();
+        Some(format!(
             "{region} has left the cluster, but may still get new access keys and issue valid \
-             session tokens"
-        );
-        let remedy = names(pending_in)
-            .map(|places| format!("run `meridian region remove {region}` in {places}"));
-        let doubt = names(unconfirmed_by).map(|places| {
-            format!(
-                "the removal is unconfirmed in {places}. If {region} is now a new Region, don't \
-                 remove it, and see \"Using the name again\" in the manual. Otherwise, run \
-                 `meridian region remove {region}` there"
-            )
-        });
-        let parts: Vec<String> = [Some(risk), remedy, doubt].into_iter().flatten().collect();
-        Some(parts.join("; "))
+             session tokens; run `meridian region remove {region}` in {}. Skip any Region where \
+             you have since added a new Region with that name, and see \"Using the name again\" in \
+             the manual",
+            places.join(", ")
+        ))
     }
 
     pub(super) fn missing_session_key(&self) -> Option<String> {
