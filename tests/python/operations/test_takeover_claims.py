@@ -14,7 +14,7 @@ from edited_files import add_again, remove_peer, remove_section, unlist_peer
 from gateway_process import http
 from local_cluster import free_ports
 from own_deployment import eventually, meridian
-from own_regions import EU, US, WEST, error_of, initialized, started
+from own_regions import EU, US, WEST, error_of, initialized, linked, started
 from planned_regions import AFTER_SECONDS, PAIRING_SECONDS, WITNESS, enable, failover, planned
 from processes import wait_until
 from small_disks import filled
@@ -212,11 +212,12 @@ def test_a_standby_whose_own_plan_requires_the_lost_region(tmp_path):
 def test_a_standby_that_was_itself_replaced_protects_only_partly(tmp_path):
     with planned(tmp_path, (US, EU, WEST, SOUTH), plans=False) as cluster:
         us, eu, west, _ = cluster.regions
+        key_id = eu.share_key(west)
         enable(us, EU, SOUTH)
         enable(eu, WEST, SOUTH)
         cluster.await_protection(us, eu)
         eu.kill(1)
-        wait_until(lambda: failover(west)["standbyFor"][0]["takeovers"], "the takeover", 60)
+        eventually(lambda: west.kms().enable_key_rotation(KeyId=key_id))
         west.kill(1)
         eu.start(1)
         us.await_output(f"partly: {EU} takes over")
@@ -234,8 +235,7 @@ def test_the_first_yes_after_a_move_covers_the_identities(tmp_path):
         eventually(lambda: eu.client("iam").create_user(UserName="after-the-takeover"))
 
 
-def take_snapshot(cluster, region):
-    cluster.await_rest()
+def take_snapshot(region):
     region.processes[1].send_signal(signal.SIGSTOP)
     shutil.copytree(region.file("data"), region.file("snapshot"))
     region.processes[1].send_signal(signal.SIGCONT)
@@ -261,7 +261,8 @@ def assert_no_takeover(standby):
 def test_a_standby_on_a_snapshot_does_not_take_over(tmp_path, informant):
     with planned(tmp_path) as cluster:
         us, eu, west = cluster.regions
-        take_snapshot(cluster, eu)
+        cluster.await_rest()
+        take_snapshot(eu)
         us.client("iam").create_user(UserName="acknowledged")
         if informant == "third Region":
             eu.share_key(west)
@@ -299,9 +300,8 @@ def test_a_standby_on_a_snapshot_does_not_take_over(tmp_path, informant):
 
 
 def test_a_region_on_a_snapshot_knows_that_without_a_plan(tmp_path):
-    with planned(tmp_path, (US, EU), plans=False) as cluster:
-        us, eu = cluster.regions
-        take_snapshot(cluster, eu)
+    with linked(tmp_path) as (us, eu):
+        take_snapshot(eu)
         us.client("iam").create_user(UserName="acknowledged")
         us.await_links()
         roll_back(eu)
