@@ -63,7 +63,7 @@ pub(crate) struct Parsed<'a> {
     pub(crate) is_intact: bool,
     /// The time of the last record before any such line.
     pub(crate) intact_until: Option<Timestamp>,
-    /// The time of the first record after all such lines; `None` if the damage reaches the end.
+    /// The time of the first intact record after all such lines; `None` if the damage reaches the end.
     pub(crate) resumes_at: Option<Timestamp>,
 }
 
@@ -116,20 +116,17 @@ impl Block {
                 continue;
             }
             let end_offset = self.start.offset + start as u64;
-            match self.record(line, end_offset, &mut head, check) {
-                Some((record, follows)) => {
-                    is_intact &= follows;
-                    if is_intact {
-                        intact_until = Some(record.time);
-                    }
-                    resumes_at = resumes_at.filter(|_| follows).or(Some(record.time));
-                    records.push(record);
-                }
-                None => {
-                    is_intact = false;
-                    resumes_at = None;
-                }
+            let Some((record, follows)) = self.record(line, end_offset, &mut head, check) else {
+                is_intact = false;
+                resumes_at = None;
+                continue;
+            };
+            is_intact &= follows;
+            if is_intact {
+                intact_until = Some(record.time);
             }
+            resumes_at = resumes_at.or(Some(record.time)).filter(|_| follows);
+            records.push(record);
         }
         if start as u64 != self.bytes() || head.sequence != self.last() {
             is_intact = false;

@@ -245,6 +245,20 @@ async fn damage_that_the_index_does_not_know_is_a_gap_in_closed_and_open_files()
 }
 
 #[tokio::test]
+async fn a_damaged_time_does_not_bound_its_gap() {
+    let directory = tempfile::tempdir().unwrap();
+    let trail = Trail::open(config(directory.path())).unwrap();
+    for second in [10, 20, 30] {
+        Event { second, ..Event::using("one") }.write(&trail).await;
+    }
+    let file = files(directory.path(), ".jsonl").remove(0);
+    let offset = fs::read_to_string(&file).unwrap().find("T00:00:20Z").unwrap();
+    overwrite(&file, offset as u64, b"T00:00:10Z");
+    accept_damage(&trail, &Filter::default());
+    assert_eq!(gaps_after_reading(&trail), [(Some(9), 31)]);
+}
+
+#[tokio::test]
 async fn a_replacement_does_not_inherit_the_index_of_the_open_file() {
     let directory = tempfile::tempdir().unwrap();
     let trail = Trail::open(maintained(directory.path(), 1 << 30)).unwrap();
@@ -258,7 +272,7 @@ async fn a_replacement_does_not_inherit_the_index_of_the_open_file() {
     fs::rename(edited, file).unwrap();
     wait_for("the gap is noticed", || trail.head().sequence > 12);
     wait_for_indexes(directory.path(), 1);
-    assert_eq!(gap_bounds(&trail.reader(), &of_key("other")), [(Some(1), 5)]);
+    assert_eq!(gap_bounds(&trail.reader(), &of_key("other")), [(Some(1), 6)]);
     let found = find(&trail.reader(), &of_key("common"), 99).unwrap();
     assert_eq!(found, [12, 10, 9, 8, 7, 6, 5, 4, 1]);
 }
