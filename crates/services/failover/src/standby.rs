@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use meridian_model::{Clock, ErrorCode, KeyId, Region, ServiceError};
 use meridian_replication::LinkProblem;
-use meridian_state::records::groups::GroupChange;
+use meridian_state::records::groups::{DataLoss, GroupChange};
 use meridian_state::records::plans::{
     Plan, PlanChange, PlanId, StandbyChange, Verdict, Watch, WatchPhase,
 };
@@ -179,10 +179,10 @@ impl Failover {
     fn has_lost_data(&self, owner: &Region) -> bool {
         let link_shows_loss = |peer: &Region| {
             self.links.watch_outgoing(peer).is_some_and(|link| {
-                link.borrow().problem.as_ref().is_some_and(LinkProblem::shows_own_data_loss)
+                link.borrow().problem.as_ref().and_then(LinkProblem::own_data_loss).is_some()
             })
         };
-        !self.group.state().data_losses().is_empty()
+        self.group.state().data_losses().next().is_some()
             || self.witness_shows_loss(owner)
             || self.links.peers().iter().any(link_shows_loss)
     }
@@ -240,9 +240,10 @@ impl Failover {
         // The witness keeps its proof only in memory. A new leader may just be behind its own log.
         if self.group.is_established_leader()
             && self.witness_shows_loss(&terms.owner)
-            && self.group.state().needs_data_loss_note(&terms.owner)
+            && self.group.state().needs_data_loss_note(&terms.owner, DataLoss::Behind)
         {
-            note_delay(commit(&self.group, GroupChange::NoteDataLoss(terms.owner.clone())).await);
+            let note = GroupChange::NoteDataLoss(terms.owner.clone(), DataLoss::Behind);
+            note_delay(commit(&self.group, note).await);
         }
         let wants_decision = watch.phase == WatchPhase::Joined
             && !self.has_lost_data(&terms.owner)

@@ -8,6 +8,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use meridian_model::{NodeId, Region, Timestamp};
+use meridian_state::records::groups::DataLoss;
 use meridian_state::{LinkCursor, RegionState};
 use tokio::sync::watch;
 
@@ -217,10 +218,15 @@ pub(crate) struct LinkStatusWatch {
 }
 
 impl LinkProblem {
-    /// Returns whether the other Region has seen data of this Region that it no longer has.
+    /// Returns the loss if the other Region has seen data of this Region that it no longer has.
     #[must_use]
-    pub const fn shows_own_data_loss(&self) -> bool {
-        matches!(self, Self::LostState { .. } | Self::RolledBack | Self::Replaced)
+    pub const fn own_data_loss(&self) -> Option<DataLoss> {
+        match self {
+            Self::LostState { .. } | Self::RolledBack => Some(DataLoss::Forked),
+            // This also happens to a new Region while the other one still knows its predecessor.
+            Self::Replaced => Some(DataLoss::Behind),
+            _ => None,
+        }
     }
 
     /// Returns whether an operator has to solve the problem.

@@ -10,6 +10,7 @@ use meridian_crypto::random::RandomError;
 use meridian_model::NodeName;
 use meridian_pki::Authority;
 use meridian_pki::tls::PeerIdentity;
+use meridian_state::records::groups::DataLoss;
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -186,7 +187,7 @@ async fn accept_session<'a>(
     let cursor = site.local.state().cursor(&peer.region);
     let last_applied = cursor.last_applied;
     if hello.acknowledged > Some(last_applied) {
-        site.note_data_loss(&peer.region).await;
+        site.note_data_loss(&peer.region, DataLoss::Behind).await;
     }
     let route = site.route_from(&peer.region);
     let version = hello.version_max.min(wire::VERSION_MAX);

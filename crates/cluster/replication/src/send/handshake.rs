@@ -5,6 +5,7 @@ use std::time::Instant;
 use meridian_crypto::RegionVerifier;
 use meridian_pki::Authority;
 use meridian_state::RegionState;
+use meridian_state::records::groups::DataLoss;
 
 use crate::envelope::Route;
 use crate::envelope::transport_keys::OfferedKey;
@@ -97,6 +98,9 @@ pub(super) async fn check_cursor(
     applied: u64,
 ) -> Result<(), LinkProblem> {
     let state = site.local.state();
+    if state.data_loss(&route.to) == Some(DataLoss::Forked) {
+        return Err(LinkProblem::RolledBack);
+    }
     let last_sent = state.cursor(&route.to).last_sent;
     let base = state.incarnation().sequence_base();
     if applied < base && last_sent >= base {

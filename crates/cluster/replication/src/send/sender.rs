@@ -104,8 +104,8 @@ impl LinkTask<'_> {
                 SessionEnd::Problem { problem, was_connected } => {
                     link.leader_hint.set(None);
                     failed_node = Some(node.node);
-                    if problem.shows_own_data_loss() {
-                        self.stop.run_until_cancelled(site.note_data_loss(&link.peer)).await;
+                    if let Some(loss) = problem.own_data_loss() {
+                        self.stop.run_until_cancelled(site.note_data_loss(&link.peer, loss)).await;
                     }
                     if was_connected {
                         self.backoff.reset();

@@ -176,6 +176,16 @@ pub struct RegionList {
     pub listed: BTreeSet<Region>,
 }
 
+/// What another Region has shown about data that this group has lost. The worse case is greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum DataLoss {
+    /// This group lacks something that the link can bring back.
+    Behind,
+    /// That Region has applied messages that this group no longer knows. Whatever this group sent
+    /// now could undo them, so it sends nothing there until it is recovered.
+    Forked,
+}
+
 /// A node of another Region.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerMember {
@@ -211,8 +221,8 @@ pub enum GroupChange {
     /// Stores which Regions another one lists.
     LearnRegions(RegionList),
     /// Notes that this Region has seen data of this group which the group no longer has.
-    NoteDataLoss(Region),
-    /// Drops that note, because messages flow in both directions again.
+    NoteDataLoss(Region, DataLoss),
+    /// Drops a note of [`DataLoss::Behind`], because messages flow in both directions again.
     ForgetDataLoss(Region),
 }
 
@@ -231,7 +241,7 @@ impl GroupChange {
             Self::NameDeployment(_) => LINEAGE_FORMAT,
             Self::NamePartition(_)
             | Self::LearnRegions(_)
-            | Self::NoteDataLoss(_)
+            | Self::NoteDataLoss(..)
             | Self::ForgetDataLoss(_) => OWNERSHIP_FORMAT,
         }
     }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::records::command::DecodeError;
 use crate::records::grants::GrantRecord;
 use crate::records::groups::{
-    GroupId, PeerGroup, PeerMembers, RegionList, Removal, Successor, Tenure,
+    DataLoss, GroupId, PeerGroup, PeerMembers, RegionList, Removal, Successor, Tenure,
 };
 use crate::records::identities::{
     AccessKeyRecord, AccountAliasRecord, ClusterRegions, ForcedHome, GroupRecord,

@@ -303,9 +303,9 @@ macro_rules! region_tables {
                 id (region: Region) = |row| row.region.clone(),
                 in region_lists: OrdMap<Region, RegionList>;
             /// A Region that has seen data of this group which the group no longer has.
-            86 DataLoss(Region), version |_| 15,
-                id (region: Region) = Region::clone,
-                in data_losses: OrdSet<Region>;
+            86 DataLoss((Region, DataLoss)), version |_| 15,
+                id (region: Region) = |row| row.0.clone(),
+                in data_losses: OrdMap<Region, (Region, DataLoss)>;
         }
     };
 }

@@ -8,7 +8,7 @@ use meridian_model::{ErrorCode, Region, ServiceError, Timestamp};
 use crate::RegionState;
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::groups::{
-    GroupChange, GroupId, Introduction, LINEAGE_FORMAT, PeerGroup, PeerMembers, Standing,
+    DataLoss, GroupChange, GroupId, Introduction, LINEAGE_FORMAT, PeerGroup, PeerMembers, Standing,
     Successor, TENURES_MAX, Tenure,
 };
 use crate::records::links::LinkCursor;
@@ -42,12 +42,16 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
             draft.put(Row::PeerMembers(Arc::new(PeerMembers { region: region.clone(), members })));
         }
         GroupChange::LearnRegions(list) => draft.put(Row::RegionList(list.clone())),
-        GroupChange::NoteDataLoss(peer) => {
-            if state.needs_data_loss_note(peer) {
-                draft.put(Row::DataLoss(peer.clone()));
+        GroupChange::NoteDataLoss(peer, loss) => {
+            if state.needs_data_loss_note(peer, *loss) {
+                draft.put(Row::DataLoss((peer.clone(), *loss)));
             }
         }
-        GroupChange::ForgetDataLoss(peer) => forget_data_loss(draft, peer),
+        GroupChange::ForgetDataLoss(peer) => {
+            if state.data_loss(peer) == Some(DataLoss::Behind) {
+                forget_data_loss(draft, peer);
+            }
+        }
         GroupChange::ForgetExpectedNode(node) => {
             draft.changes.push(Change::Delete(RowId::ExpectedNode(*node)));
         }
@@ -120,7 +124,7 @@ pub(crate) fn remove(draft: &mut Draft<'_>, region: &Region) {
 }
 
 pub(crate) fn forget_data_loss(draft: &mut Draft<'_>, peer: &Region) {
-    if draft.state.data_losses().contains(peer) {
+    if draft.state.data_loss(peer).is_some() {
         draft.changes.push(Change::Delete(RowId::DataLoss(peer.clone())));
     }
 }

@@ -6,12 +6,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use imbl::OrdSet;
 use meridian_model::{Partition, Region, Timestamp};
 
 use crate::records::groups::{
-    GroupId, Introduction, PeerMember, RegionList, Removal, SignedGroup, Standing, Tenure,
-    UnfinishedRemoval,
+    DataLoss, GroupId, Introduction, PeerMember, RegionList, Removal, SignedGroup, Standing,
+    Tenure, UnfinishedRemoval,
 };
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::recovery::Incarnation;
@@ -170,19 +169,24 @@ impl RegionState {
     }
 
     /// Returns the Regions that have shown that this group runs on older data than it once had.
+    pub fn data_losses(&self) -> impl Iterator<Item = &Region> {
+        self.tables.data_losses.keys()
+    }
+
+    /// Returns what `peer` has shown in that way.
     #[must_use]
-    pub const fn data_losses(&self) -> &OrdSet<Region> {
-        &self.tables.data_losses
+    pub fn data_loss(&self, peer: &Region) -> Option<DataLoss> {
+        self.tables.data_losses.get(peer).map(|(_, loss)| *loss)
     }
 
     /// Returns whether such a proof from `peer` is new, and can be stored. A restored group is
     /// expected to lack data until `peer` has admitted it.
     #[must_use]
-    pub fn needs_data_loss_note(&self, peer: &Region) -> bool {
+    pub fn needs_data_loss_note(&self, peer: &Region, loss: DataLoss) -> bool {
         self.format() >= OWNERSHIP_FORMAT
             && self.is_region(peer)
             && !self.awaits(peer)
-            && !self.data_losses().contains(peer)
+            && self.data_loss(peer) < Some(loss)
     }
 
     /// Returns whether `region` has left the cluster. Any other Region that isn't configured here

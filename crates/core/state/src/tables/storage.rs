@@ -15,7 +15,7 @@ use meridian_model::{
 
 use crate::records::grants::GrantRecord;
 use crate::records::groups::{
-    GroupId, PeerGroup, PeerMembers, RegionList, Removal, Successor, Tenure,
+    DataLoss, GroupId, PeerGroup, PeerMembers, RegionList, Removal, Successor, Tenure,
 };
 use crate::records::identities::{
     AccessKeyRecord, AccountAliasRecord, ClusterRegions, ForcedHome, GroupRecord,

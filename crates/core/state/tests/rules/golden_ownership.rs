@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use meridian_model::{Partition, Timestamp};
 use meridian_state::records::command::Arrival;
-use meridian_state::records::groups::{GroupChange, GroupId, RegionList, Removal};
+use meridian_state::records::groups::{DataLoss, GroupChange, GroupId, RegionList, Removal};
 use meridian_state::records::identities::ForcedHome;
 use meridian_state::records::identity_transfers::{
     HomeView, JournalEntry, PeerReport, Purpose, Report, StagedRow, Transfer,
@@ -144,11 +144,14 @@ fn a_region_list_is_read_and_written() {
 
 #[test]
 fn a_data_loss_is_read_and_written() {
-    let row = Row::DataLoss(region(EU));
+    let row = Row::DataLoss((region(EU), DataLoss::Forked));
     let rows = [(row.id().encode(), row.encode())];
     let state = RegionState::from_rows(region(US), Partition::Aws, rows).unwrap();
     assert_rows(&state, include_str!("../golden/data-loss-rows-v15.hex"));
-    let changes = [GroupChange::NoteDataLoss(region(EU)), GroupChange::ForgetDataLoss(region(EU))];
+    let changes = [
+        GroupChange::NoteDataLoss(region(EU), DataLoss::Behind),
+        GroupChange::ForgetDataLoss(region(EU)),
+    ];
     let commands = changes.map(|change| Command { at: NOW, op: change.into() });
     assert_commands(&commands, include_str!("../golden/data-loss-commands-v15.hex"));
 }

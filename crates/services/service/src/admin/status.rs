@@ -169,7 +169,7 @@ impl Admin {
             no_takeover: self.plan_blocker(),
             plan: self.node.failover().ok().and_then(|own| own.status(Gaps::default()).plan),
             blocked_links: links.into_iter().filter(is_blocked).map(|link| link.peer).collect(),
-            data_losses: state.data_losses().iter().cloned().collect(),
+            data_losses: state.data_losses().cloned().collect(),
         }
     }
 
