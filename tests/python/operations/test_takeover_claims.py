@@ -22,7 +22,7 @@ from small_disks import filled
 pytestmark = pytest.mark.slow
 
 SOUTH = "ap-south-1"
-DATA_LOSS = "risk: this Region has lost data that it exchanged with"
+DATA_LOSS = "this Region has lost data that it exchanged with"
 
 
 def await_obstacle(region, text):

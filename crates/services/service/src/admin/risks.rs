@@ -190,9 +190,7 @@ impl Kind {
             Self::OtherSettings => situation.found.other_settings(),
             Self::OtherRegionSettings => situation.found.other_region_settings(),
             Self::OverruledSettings => situation.found.overruled_settings(situation.node),
-            Self::BlockedLinks => {
-                situation.found.data_loss().or_else(|| situation.found.blocked_links())
-            }
+            Self::BlockedLinks => situation.found.broken_exchange(),
             Self::NoTakeover => situation.found.no_takeover(),
             Self::OneNode => (situation.voters() == 1)
                 .then(|| "the Region has one node; without its disk, only a backup remains".into()),

@@ -230,7 +230,13 @@ impl Findings {
         })
     }
 
-    pub(super) fn blocked_links(&self) -> Option<String> {
+    /// A data loss blocks links, but is still a risk while the other Region is down.
+    pub(super) fn broken_exchange(&self) -> Option<String> {
+        let findings = self.blocked_links().into_iter().chain(self.data_loss());
+        findings.reduce(|links, loss| format!("{links}; {loss}"))
+    }
+
+    fn blocked_links(&self) -> Option<String> {
         let regions: Vec<&str> = self.blocked_links.iter().map(Region::as_str).collect();
         (!regions.is_empty() && self.successor.is_none()).then(|| {
             format!(
@@ -241,7 +247,7 @@ impl Findings {
         })
     }
 
-    pub(super) fn data_loss(&self) -> Option<String> {
+    fn data_loss(&self) -> Option<String> {
         let regions: Vec<&str> = self.data_losses.iter().map(Region::as_str).collect();
         (!regions.is_empty() && self.successor.is_none()).then(|| {
             format!(
