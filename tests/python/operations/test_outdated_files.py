@@ -137,6 +137,14 @@ def test_a_retired_issuer_key_in_another_region_is_a_risk(tmp_path):
         wait_until(lambda: "differ" not in risks(us), "the end of the risk")
 
 
+def test_a_region_in_another_partition_is_a_risk(tmp_path):
+    """Shared policies name ARNs, so a Deny wouldn't apply there."""
+    regions = initialized(tmp_path, (US, EU), 1, "")
+    regions[1].settings["MERIDIAN_NODE__PARTITION"] = "aws-us-gov"
+    with started(regions) as (us, _):
+        await_risk(us, f"{EU} (node.partition)")
+
+
 def test_a_removed_region_stops_and_one_file_does_not_bring_it_back(tmp_path):
     with linked(tmp_path, nodes=3) as (us, eu):
         key = new_access_key(us, eu)

@@ -33,18 +33,19 @@ const RELOADED: [&str; 13] = [
 const API_CERTIFICATE: [&str; 2] = ["api.tls_certificate", "api.tls_key"];
 
 /// The settings that decide who can use a shared key or identity.
-const SAME_IN_CLUSTER: [&str; 8] = [
+const SAME_IN_CLUSTER: [&str; 9] = [
     "api.danger_allow_faults",
     "api.danger_allow_test_credentials",
     "attestation",
     "credentials",
+    "node.partition",
     "openid_issuers.ca",
     "openid_issuers.keys_url",
     "openid_issuers.url",
     "tls.ca",
 ];
 /// The other settings that must not depend on which node leads or gets a request.
-const SAME_IN_REGION: [&str; 19] = [
+const SAME_IN_REGION: [&str; 18] = [
     REQUIRE_APPROVALS,
     "api.trusted_gateways",
     "audit.retention_bytes_max",
@@ -55,7 +56,6 @@ const SAME_IN_REGION: [&str; 19] = [
     "failover",
     "key_stores.hsm_clusters",
     "key_stores.xks_proxies",
-    "node.partition",
     "notifications.allowed_urls",
     "notifications.ca",
     "peer_regions.region",
