@@ -313,7 +313,8 @@ def test_a_region_on_a_snapshot_knows_that_without_a_plan(tmp_path):
         assert DATA_LOSS in eu.command("status")
 
 
-def test_a_resynchronization_does_not_hide_that_the_sender_was_rolled_back(tmp_path):
+@pytest.mark.parametrize("noticed", ["before", "afterwards"])
+def test_a_resynchronization_does_not_hide_that_the_sender_was_rolled_back(tmp_path, noticed):
     with linked(tmp_path) as (us, eu):
         iam = us.client("iam")
         created = iam.create_access_key(UserName="admin")["AccessKey"]
@@ -321,19 +322,22 @@ def test_a_resynchronization_does_not_hide_that_the_sender_was_rolled_back(tmp_p
         take_snapshot(us)
         iam.update_access_key(UserName="admin", AccessKeyId=key[0], Status="Inactive")
         us.await_links()
+        if noticed == "afterwards":
+            eu.kill(1)
         roll_back(us)
-        us.await_output(DATA_LOSS)
+        if noticed == "before":
+            us.await_output(DATA_LOSS)
+            eu.kill(1)
         for number in range(10):  # the old history now has more changes than the right one
             eventually(lambda number=number: iam.create_user(UserName=f"user-{number}"))
 
         # Like an outbox that is trimmed, an admission replaces all waiting messages.
-        eu.kill(1)
         meridian("node", "recover", eu.config(), "--yes")
         eu.start(1)
         us.command("region", "admit", EU, f"--ticket={eu.status()['recovery']['ticket']}")
         wait_until(lambda: us.status()["links"][0]["incoming"]["connected"], "the admitted link")
         us.await_output("this Region runs on a copy of older data")
-        assert DATA_LOSS in us.command("status")
+        us.await_output(DATA_LOSS)
         assert not eu.accepts(key)
 
 

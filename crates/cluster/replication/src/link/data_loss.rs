@@ -2,7 +2,7 @@
 //!
 //! The proof comes from another Region, which may be lost a moment later. So the note is in the
 //! Raft state. It stays until this Region is recovered, or the link works in both directions again.
-//! The note of a fork blocks the link itself, because trimming the outbox would erase the proof.
+//! The note of a fork blocks the link itself, even if the other Region later loses the proof.
 
 use meridian_model::Region;
 use meridian_state::records::groups::{DataLoss, GroupChange};

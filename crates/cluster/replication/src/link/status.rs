@@ -200,8 +200,7 @@ pub enum LinkProblem {
          admit`"
     )]
     Replaced,
-
-    /// The other Region has applied another message with the number of a waiting one.
+    /// The other Region has applied a message that differs from the one with its number here.
     #[error("this Region runs on a copy of older data; recover it with `meridian node recover`")]
     RolledBack,
     /// This node cannot sign or generate random bytes.

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use meridian_crypto::RegionVerifier;
+use meridian_model::Timestamp;
 use meridian_pki::Authority;
 use meridian_state::RegionState;
 use meridian_state::records::groups::DataLoss;
@@ -119,18 +120,17 @@ pub(super) async fn check_cursor(
 }
 
 /// Checks that the last message that the receiver has applied is the one with its number here.
-/// Otherwise the waiting messages up to that number would count as delivered.
+/// Otherwise the waiting messages up to that number would count as delivered, or a
+/// resynchronization would undo the receiver's newer data.
 pub(super) fn check_last_applied(
     state: &RegionState,
     route: &Route,
     welcome: &wire::Welcome,
 ) -> Result<(), LinkProblem> {
-    let row = state.outbox_after(&route.to, welcome.last_applied.saturating_sub(1)).next();
-    let own = row
-        .filter(|row| row.sequence == welcome.last_applied)
-        .map(|row| row.committed_at.as_millis());
-    match own.zip(welcome.last_applied_committed_at_ms) {
-        Some((own, theirs)) if own != theirs => Err(LinkProblem::RolledBack),
-        Some(_) | None => Ok(()),
+    let time = welcome.last_applied_committed_at_ms.map(Timestamp::from_millis);
+    if state.may_have_sent(&route.to, welcome.last_applied, time) {
+        Ok(())
+    } else {
+        Err(LinkProblem::RolledBack)
     }
 }

@@ -262,7 +262,7 @@ impl<'a> SenderSession<'a> {
         let state = self.site.local.state();
         // After the state was read: an admission makes these rows those for another group.
         self.site.check_same_group(&self.route.to, self.theirs.as_ref())?;
-        for row in state.outbox_after(&self.route.to, self.last_sent) {
+        for row in state.sendable_after(&self.route.to, self.last_sent) {
             if !has_room(self.in_flight.len(), self.in_flight_bytes) {
                 break;
             }
@@ -522,9 +522,13 @@ impl<'a> SenderSession<'a> {
     }
 
     /// Returns the time at which acknowledged rows are removed from the outbox; `None` if there are
-    /// none.
+    /// none. After the outbox was dropped, the same command allows sending again.
     fn next_outbox_removal(&self) -> Option<tokio::time::Instant> {
-        let oldest = self.site.local.state().outbox_for(&self.route.to).next()?.sequence;
+        let state = self.site.local.state();
+        if state.awaits_position_of(&self.route.to) {
+            return Some(self.acknowledge_at);
+        }
+        let oldest = state.outbox_for(&self.route.to).next()?.sequence;
         match (self.last_acked + 1).saturating_sub(oldest) {
             0 => None,
             ACKNOWLEDGE_AT_ONCE.. if self.acknowledge_at_once => Some(tokio::time::Instant::now()),

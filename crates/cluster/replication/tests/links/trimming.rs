@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
-use meridian_model::{KeyId, KeyState};
+use meridian_model::{Clock, KeyId, KeyState};
+use meridian_replication::LinkProblem;
 use meridian_replication::wire::{Envelope, LinkFrame, Reason};
 use meridian_state::Op;
 use meridian_state::records::messages::Message;
+use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 
 use crate::delivery::{replicate, until_connected};
 use crate::forgery::RelayedCluster;
 use crate::impostor::encoded;
-use crate::regions::{Plan, region};
+use crate::regions::{Cluster, Plan, RegionOfNodes, SystemClock, WAIT_MAX, region};
 
 const EAST: &str = "us-east-1";
 const WEST: &str = "us-west-2";
@@ -53,16 +55,73 @@ async fn the_outbox_of_an_unreachable_region_is_trimmed_and_a_resync_follows() {
     east.reserve(new, WEST);
     let state = west.until_enabled(new).await;
     assert_eq!(west.keeper.material(&state, new)[0].expose(), material.expose());
-    let is_current = |state: &meridian_state::RegionState| {
-        let automatic = state.rotation(shared).and_then(|rotation| rotation.automatic);
-        automatic.is_some_and(|automatic| automatic.period_days == 119)
-    };
-    west.log.until("the newest rotation", is_current).await;
+    until_period(west, shared, 119).await;
     replicate(&cluster, 1).await; // the link works as before
     let cursor = (east.log.state().cursor(&region(WEST)), west.log.state().cursor(&region(EAST)));
     assert_eq!(cursor.0.last_sent, cursor.1.last_applied);
     assert_eq!(west.log.state().key(shared).map(|key| key.state), Some(KeyState::Enabled));
     cluster.shutdown().await;
+}
+
+/// Returns linked Regions in the newest format, and a key that they share.
+async fn quickly_trimmed() -> (Cluster, KeyId) {
+    let mut plan = Plan::of(&[(EAST, 1), (WEST, 1)]);
+    plan.timing.outbox_max = 20;
+    plan.timing.stalled_after = Duration::from_millis(200);
+    let cluster = plan.start().await;
+    let (east, west) = (cluster.region(EAST), cluster.region(WEST));
+    let (key_id, _) = east.create_key();
+    east.reserve(key_id, WEST);
+    west.until_enabled(key_id).await;
+    for here in [east, west] {
+        here.log.commit(Op::RaiseFormat(OWNERSHIP_FORMAT)).expect("newer");
+    }
+    west.until_delivered(EAST).await;
+    east.until_delivered(WEST).await;
+    (cluster, key_id)
+}
+
+async fn until_period(here: &RegionOfNodes, key_id: KeyId, days: u32) {
+    let has_period = |state: &meridian_state::RegionState| {
+        let automatic = state.rotation(key_id).and_then(|rotation| rotation.automatic);
+        automatic.is_some_and(|automatic| automatic.period_days == days)
+    };
+    here.log.until("the rotation period", has_period).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trim_tells_a_rollback_from_a_lost_acknowledgement() {
+    for is_rollback in [false, true] {
+        let (cluster, key_id) = quickly_trimmed().await;
+        let (east, west) = (cluster.region(EAST), cluster.region(WEST));
+        let set_period = |period_days| {
+            east.log.commit(Op::EnableKeyRotation { key_id, period_days }).expect("enabled");
+        };
+        let before_change = east.log.state();
+        east.log.held.send_replace(true); // the acknowledged message stays in the outbox
+        set_period(365);
+        let after_change = east.log.state();
+        until_period(west, key_id, 365).await;
+        cluster.gate.cut_both_ways(EAST, WEST);
+        until_connected(east, WEST, false).await;
+        east.log.held.send_replace(false);
+        let changed_at = after_change.clock();
+        east.log.restore(if is_rollback { before_change } else { after_change });
+        while SystemClock.now() <= changed_at {
+            tokio::task::yield_now().await; // only commit times tell the two histories apart
+        }
+
+        (90..120).for_each(set_period);
+        east.log.until("a trim", |state| state.link_health(&region(WEST)).trims == 1).await;
+        cluster.gate.heal();
+        if is_rollback {
+            let mut status = east.replicator().watch_outgoing(&region(WEST)).expect("linked");
+            let blocked = status.wait_for(|status| status.problem == Some(LinkProblem::RolledBack));
+            tokio::time::timeout(WAIT_MAX, blocked).await.expect("in time").expect("it exists");
+        }
+        until_period(west, key_id, if is_rollback { 365 } else { 119 }).await;
+        cluster.shutdown().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

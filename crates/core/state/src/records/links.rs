@@ -34,6 +34,22 @@ pub struct OutboxRow {
     pub message: Message,
 }
 
+/// Only this many of the oldest messages in an outbox may be sent. It is several times a session's
+/// window, so a link reaches the limit only if it can't remove acknowledged messages.
+pub const SENDABLE_MAX: usize = 1_024;
+
+/// What is left of a dropped outbox until the receiver has reported its position. Nothing is sent
+/// meanwhile, so a receiver that has applied any other message has it from a lost history.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DroppedMessages {
+    /// The receiving Region.
+    pub to: Region,
+    /// Sequence number of the oldest message that wasn't acknowledged.
+    pub first: u64,
+    /// Commit times of that message and the following ones, as far as they may have been sent.
+    pub commit_times: Vec<Timestamp>,
+}
+
 /// Positions of the link with another Region, in both directions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkCursor {

@@ -306,6 +306,10 @@ macro_rules! region_tables {
             86 DataLoss((Region, DataLoss)), version |_| 15,
                 id (region: Region) = |row| row.0.clone(),
                 in data_losses: OrdMap<Region, (Region, DataLoss)>;
+            /// The dropped messages that another Region may have applied.
+            87 DroppedMessages(Arc<DroppedMessages>), version |_| 15,
+                id (to: Region) = |row| row.to.clone(),
+                in dropped_messages: OrdMap<Region, Arc<DroppedMessages>>;
         }
     };
 }

@@ -47,7 +47,7 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
     let state = draft.state;
     let incarnation = state.newest_incarnation().next(plan.now);
     for region in state.linked_regions().chain(&plan.peers) {
-        resync::drop_outbox(draft, region);
+        resync::forget_outbox(draft, region);
         draft.changes.push(Change::Delete(RowId::Resync(region.clone())));
         if plan.peers.contains(region) {
             receiving::forget(draft, region);

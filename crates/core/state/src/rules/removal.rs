@@ -20,7 +20,7 @@ use crate::records::promotion::RemovedRegion;
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::rules::identities::revocations;
 use crate::rules::key_sets::primary::give_up_member;
-use crate::rules::key_sets::resync::stop_awaiting;
+use crate::rules::key_sets::resync::{forget_outbox, stop_awaiting};
 use crate::rules::key_sets::survey;
 use crate::rules::{groups, plans};
 
@@ -72,10 +72,8 @@ pub(crate) fn remove(draft: &mut Draft<'_>, region: &Region) -> Outcome {
 /// identities.
 fn forget(draft: &mut Draft<'_>, region: &Region, known: Option<&Arc<ClusterRegions>>) {
     let state = draft.state;
-    let waiting = state.outbox_for(region).map(|row| RowId::Outbox(region.clone(), row.sequence));
-    let mut rows: Vec<RowId> = waiting.collect();
-    rows.push(RowId::Cursor(region.clone()));
-    rows.push(RowId::LinkHealth(region.clone()));
+    forget_outbox(draft, region);
+    let mut rows = vec![RowId::Cursor(region.clone()), RowId::LinkHealth(region.clone())];
     rows.extend(state.resync(region).map(|_| RowId::Resync(region.clone())));
     draft.changes.extend(rows.into_iter().map(Change::Delete));
     groups::remove(draft, region);

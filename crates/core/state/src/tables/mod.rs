@@ -13,6 +13,7 @@ mod key_stores;
 mod keys;
 pub mod log_position;
 pub mod monitoring;
+mod outbox;
 pub mod plans;
 pub(crate) mod promotion;
 mod quorum;

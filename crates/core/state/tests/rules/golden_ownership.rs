@@ -9,6 +9,7 @@ use meridian_state::records::identities::ForcedHome;
 use meridian_state::records::identity_transfers::{
     HomeView, JournalEntry, PeerReport, Purpose, Report, StagedRow, Transfer,
 };
+use meridian_state::records::links::DroppedMessages;
 use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::records::ownership::{Groups, Owner, Record};
 use meridian_state::records::plans::{Consent, OwnerChange, Plan, Terms};
@@ -154,4 +155,13 @@ fn a_data_loss_is_read_and_written() {
     ];
     let commands = changes.map(|change| Command { at: NOW, op: change.into() });
     assert_commands(&commands, include_str!("../golden/data-loss-commands-v15.hex"));
+}
+
+#[test]
+fn dropped_messages_are_read_and_written() {
+    let dropped = DroppedMessages { to: region(EU), first: 7, commit_times: vec![NOW, NOW] };
+    let row = Row::DroppedMessages(Arc::new(dropped));
+    let rows = [(row.id().encode(), row.encode())];
+    let state = RegionState::from_rows(region(US), Partition::Aws, rows).unwrap();
+    assert_rows(&state, include_str!("../golden/dropped-messages-rows-v15.hex"));
 }

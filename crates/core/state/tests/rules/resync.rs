@@ -1,6 +1,7 @@
 //! Resynchronization after messages were dropped, and digests that find and repair differences.
 
-use meridian_model::{KeyState, Partition};
+use meridian_model::{KeyState, Partition, Timestamp};
+use meridian_state::records::links::SENDABLE_MAX;
 use meridian_state::records::messages::Message;
 use meridian_state::{Op, RegionState};
 
@@ -31,12 +32,44 @@ fn everything_is_sent_again_after_a_gap() {
 }
 
 #[test]
+fn a_trimmed_outbox_still_tells_which_messages_were_sent() {
+    let mut world = World::with_set(&[US, EU]);
+    let (key_id, eu) = (world.key_id, region(EU));
+    let acknowledged = world.state(US).cursor(&eu).last_sent;
+    let last_sendable = acknowledged + SENDABLE_MAX as u64;
+    for period_days in (90..).take(SENDABLE_MAX + 1) {
+        world.run(US, Op::EnableKeyRotation { key_id, period_days }).expect("enabled");
+    }
+    let waiting: Vec<_> = world.state(US).outbox_for(&eu).cloned().collect();
+    let sendable = world.state(US).sendable_after(&eu, acknowledged + 5).last();
+    assert_eq!(sendable.map(|row| row.sequence), Some(last_sendable));
+
+    let other_time = Some(Timestamp::from_millis(1));
+    for _ in 0..2 {
+        world.trim(US, EU);
+        let state = world.state(US);
+        assert_eq!(state.sendable_after(&eu, 0).count(), 0);
+        assert!(state.may_have_sent(&eu, acknowledged, other_time));
+        for row in &waiting {
+            let was_sendable = row.sequence <= last_sendable;
+            for time in [Some(row.committed_at), None] {
+                assert_eq!(state.may_have_sent(&eu, row.sequence, time), was_sendable);
+            }
+            assert!(!state.may_have_sent(&eu, row.sequence, other_time));
+        }
+    }
+    world.acknowledge(US, EU);
+    let first = world.state(US).sendable_after(&eu, acknowledged).next().expect("it may be sent");
+    assert_eq!(first.message, Message::Resync { page: 0 });
+}
+
+#[test]
 fn only_a_resync_may_come_behind_a_gap() {
     let mut world = World::with_set(&[US, EU]);
     let late = |message, sequence| Op::ApplyMessage {
         from: region(US),
         sequence,
-        committed_at: meridian_model::Timestamp::from_millis(1),
+        committed_at: Timestamp::from_millis(1),
         message: meridian_state::records::messages::Delivered::Plain(message),
     };
     let before = world.state(EU).cursor(&region(US)).last_applied;

@@ -118,8 +118,18 @@ impl World {
 
     pub(crate) fn next_envelope(&mut self, from: usize, to: usize) -> Option<Envelope> {
         let sender = self.region(from);
-        let applied = self.groups[to].cursor(&sender).last_applied;
-        let row = self.groups[from].outbox_after(self.groups[to].region(), applied).next()?.clone();
+        let receiver = self.region(to);
+        let cursor = self.groups[to].cursor(&sender);
+        let applied = cursor.last_applied;
+        if self.groups[from].awaits_position_of(&receiver) {
+            let time = Some(cursor.last_applied_committed_at);
+            assert!(
+                self.groups[from].may_have_sent(&receiver, applied, time),
+                "{sender} takes the position of {receiver} for proof of a rollback"
+            );
+            self.commit(from, Op::AcknowledgeOutbox { to: receiver.clone(), through: applied });
+        }
+        let row = self.groups[from].sendable_after(&receiver, applied).next()?.clone();
         let OutboxRow { sequence, committed_at, .. } = *row;
         let message = self.delivered(from, to, &row);
         let arrival = Arrival { from: sender, sequence, committed_at, message };

@@ -133,7 +133,8 @@ fn receive(draft: &mut Draft<'_>, from: &Region, message: &Message) {
     }
 }
 
-/// Removes the messages for `to` up to number `through` from the outbox.
+/// Removes the messages for `to` up to number `through` from the outbox. The session that proposes
+/// this has checked the position of `to`.
 pub(crate) fn acknowledge_outbox(
     draft: &mut Draft<'_>,
     to: &Region,
@@ -146,6 +147,7 @@ pub(crate) fn acknowledge_outbox(
         .map(|row| RowId::Outbox(to.clone(), row.sequence))
         .collect();
     draft.changes.extend(done.into_iter().map(Change::Delete));
+    resync::forget_dropped(draft, to);
     resync::send_next_page(draft, to, through);
     CommandResult::Nothing
 }

@@ -17,8 +17,9 @@ use meridian_model::Region;
 
 use crate::draft::{CommandResult, Draft};
 use crate::records::identity_messages::IdentityMessage;
-use crate::records::links::{LinkHealth, OutboxRow};
+use crate::records::links::{DroppedMessages, LinkHealth, OutboxRow};
 use crate::records::messages::Message;
+use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::plans::PLAN_FORMAT;
 use crate::records::recovery::RECOVERY_FORMAT;
 use crate::records::resync::{IdentityPart, RemainingKeys, ResyncProgress};
@@ -74,10 +75,34 @@ fn holds_last_identities(state: &RegionState, to: &Region) -> bool {
     state.format() >= PLAN_FORMAT && is_handed_over && state.outbox_for(to).any(is_change)
 }
 
+/// Drops all messages for `to`, but keeps what the next handshake needs to detect a rollback.
 pub(crate) fn drop_outbox(draft: &mut Draft<'_>, to: &Region) {
-    let dropped: Vec<RowId> =
-        draft.state.outbox_for(to).map(|row| RowId::Outbox(to.clone(), row.sequence)).collect();
-    draft.changes.extend(dropped.into_iter().map(Change::Delete));
+    let state = draft.state;
+    if state.format() >= OWNERSHIP_FORMAT && !state.awaits_position_of(to) {
+        let oldest = state.outbox_for(to).next().map(|row| row.sequence);
+        let first = oldest.unwrap_or(draft.cursor(to).last_sent + 1);
+        let commit_times = state.sendable_after(to, 0).map(|row| row.committed_at).collect();
+        let dropped = DroppedMessages { to: to.clone(), first, commit_times };
+        draft.put(Row::DroppedMessages(Arc::new(dropped)));
+    }
+    delete_messages(draft, to);
+}
+
+/// Drops all messages for `to` without a trace, because their numbers won't be used again.
+pub(crate) fn forget_outbox(draft: &mut Draft<'_>, to: &Region) {
+    delete_messages(draft, to);
+    forget_dropped(draft, to);
+}
+
+pub(super) fn forget_dropped(draft: &mut Draft<'_>, to: &Region) {
+    if draft.state.awaits_position_of(to) {
+        draft.changes.push(Change::Delete(RowId::DroppedMessages(to.clone())));
+    }
+}
+
+fn delete_messages(draft: &mut Draft<'_>, to: &Region) {
+    let rows = draft.state.outbox_for(to).map(|row| RowId::Outbox(to.clone(), row.sequence));
+    draft.changes.extend(rows.map(Change::Delete));
 }
 
 /// Drops all messages for `to`, and starts a resynchronization, with `first` before the state.

@@ -1,0 +1,44 @@
+//! Which messages a link may send, and which ones its receiver can therefore have.
+
+use std::sync::Arc;
+
+use meridian_model::{Region, Timestamp};
+
+use crate::records::links::{OutboxRow, SENDABLE_MAX};
+use crate::tables::region_state::RegionState;
+
+impl RegionState {
+    /// Returns whether the outbox for `to` was dropped, and no session has reported the position of
+    /// `to` since then.
+    #[must_use]
+    pub fn awaits_position_of(&self, to: &Region) -> bool {
+        self.tables.dropped_messages.contains_key(to)
+    }
+
+    /// Returns the messages with a number above `after` that may be sent now, oldest first.
+    pub fn sendable_after(
+        &self,
+        to: &Region,
+        after: u64,
+    ) -> impl Iterator<Item = &Arc<OutboxRow>> + '_ {
+        let oldest = self.outbox_for(to).next().filter(|_| !self.awaits_position_of(to));
+        let end = oldest.map_or(0, |row| row.sequence + SENDABLE_MAX as u64);
+        self.outbox_after(to, after).take_while(move |row| row.sequence < end)
+    }
+
+    /// Returns whether `to` can have got message number `sequence` from the history that led to
+    /// this state. Regions on version 0.3.0 don't report the commit time.
+    #[must_use]
+    pub fn may_have_sent(&self, to: &Region, sequence: u64, time: Option<Timestamp>) -> bool {
+        let matches = |own: Timestamp| time.is_none_or(|theirs| theirs == own);
+        if let Some(waiting) = self.tables.outbox.get(&(to.clone(), sequence)) {
+            return matches(waiting.committed_at);
+        }
+        let dropped = self.tables.dropped_messages.get(to);
+        let Some(dropped) = dropped.filter(|dropped| sequence >= dropped.first) else {
+            return true; // it was acknowledged
+        };
+        let mut sent = (dropped.first..).zip(&dropped.commit_times);
+        sent.any(|(number, own)| number == sequence && matches(*own))
+    }
+}
