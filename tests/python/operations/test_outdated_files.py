@@ -143,6 +143,9 @@ def test_a_region_in_another_partition_is_a_risk(tmp_path):
     regions[1].settings["MERIDIAN_NODE__PARTITION"] = "aws-us-gov"
     with started(regions) as (us, _):
         await_risk(us, f"{EU} (node.partition)")
+        edit_configuration(us, r"\[node\]", '[node]\npartition = "aws-us-gov"')
+        reloaded = us.command("node", "reload")
+        assert 'set it back to "aws"' in reloaded and "until the node restarts" not in reloaded
 
 
 def test_a_removed_region_stops_and_one_file_does_not_bring_it_back(tmp_path):

@@ -22,7 +22,7 @@ use crate::certificates::{self, CertificateWatch};
 use crate::config::NodeConfig;
 use crate::node::{Node, Termination, WRONG_ROOT_KEY, certified, credentials, read};
 use crate::region_identity;
-use crate::settings::RunningSettings;
+use crate::settings::{PARTITION, RunningSettings};
 
 /// Reloads the configuration of a running node.
 pub(crate) struct Reloader<'a> {
@@ -130,9 +130,16 @@ impl Reloader<'_> {
         self.certificates.report_to(node.group());
         self.credentials.set(credentials);
         let has_new_keys = self.settings.differs_in_credentials(&settings);
-        let waiting = self.settings.reload(&settings, has_api_certificate);
+        let mut waiting = self.settings.reload(&settings, has_api_certificate);
         let changed = self.reload_cluster(&config).await?;
-        let overruled = node.services().node.overruled_settings();
+        let mut overruled = node.services().node.overruled_settings();
+        if config.node.partition != partition {
+            waiting.retain(|name| name != PARTITION);
+            overruled.push(format!(
+                "[node] partition can't be changed, so set it back to \"{partition}\" before the \
+                 node restarts"
+            ));
+        }
         let mut text = summary(&changed, has_new_keys, &waiting, &overruled);
         if node.group().own_report().facts.has_expired_api_certificate {
             text.push_str(" Warning: the API certificate has expired.");

@@ -32,13 +32,16 @@ const RELOADED: [&str; 13] = [
 /// A reload applies these too, unless it would turn TLS on or off.
 const API_CERTIFICATE: [&str; 2] = ["api.tls_certificate", "api.tls_key"];
 
+/// No restart applies a change to this setting.
+pub(crate) const PARTITION: &str = "node.partition";
+
 /// The settings that decide who can use a shared key or identity.
 const SAME_IN_CLUSTER: [&str; 9] = [
     "api.danger_allow_faults",
     "api.danger_allow_test_credentials",
     "attestation",
     "credentials",
-    "node.partition",
+    PARTITION,
     "openid_issuers.ca",
     "openid_issuers.keys_url",
     "openid_issuers.url",
