@@ -82,7 +82,7 @@ def test_a_recovery_lists_the_earlier_changes_of_the_other_history(tmp_path):
             "a node that records its divergence and tells clients and operators",
         )
         own.kill(1, 2, 3)
-        assert "the audit trails show a second history" in meridian(*recover, "--yes")
+        assert "this Region has had a second history" in meridian(*recover, "--yes")
         own.start(2)
         own.assert_decrypts(newest, 2)
         own.await_output(f"DisableKey {shared[0]}", 2)

@@ -103,7 +103,7 @@ fn losses(losses: &Losses) -> String {
     let mut text = String::new();
     if losses.has_other_history {
         text.push_str(
-            "Warning: the audit trails show a second history, so earlier changes may be missing \
+            "Warning: this Region has had a second history, so earlier changes may be missing \
              too. Those are listed, but never repeated. If a disk was rolled back, it lost audit \
              records, and the list may be incomplete. Keep a copy of every node's data.\n",
         );

@@ -69,7 +69,9 @@ impl Arguments {
                     "no other Region waits for an admission; {region} is not available: {reason}"
                 );
             }
-            return Output::new(&plan, "No Region waits for its admission.\n");
+            let text = "No Region waits for its admission. If `meridian status` says that a \
+                        Region has lost data, recover or restore that Region first.\n";
+            return Output::new(&plan, text);
         }
         let mut text: String = plan.iter().map(|step| line(step, true)).collect();
         text.extend(cluster.compare_identities(None).as_ref().map(super::identities::describe));

@@ -28,7 +28,7 @@ pub(crate) enum Command {
     /// makes to these keys are lost when it returns; `meridian region lost-changes` lists them
     /// there.
     Promote(promotion::Arguments),
-    /// List the changes of a Region that promotions in other Regions have overridden.
+    /// List the shared changes that a promotion or an admission has undone in a Region.
     LostChanges(RegionConnection),
     /// Link a Region that was restored or recovered with all others again.
     ///

@@ -46,8 +46,8 @@ pub struct Losses {
     pub without_access_key: BTreeSet<String>,
     /// The nodes whose changes are unknown, because no trail of the whole time was read.
     pub nodes_without_trail: BTreeSet<u64>,
-    /// True if the trails show a second history. A rolled-back disk has then lost audit records
-    /// too, so the list of missing changes may be incomplete.
+    /// True if the trails or another Region show a second history. A rolled-back disk has then lost
+    /// audit records too, so the list of missing changes may be incomplete.
     pub has_other_history: bool,
     /// The reason why the node's own trail was not read.
     pub own_trail_problem: Option<String>,
@@ -153,7 +153,8 @@ impl Losses {
         for node in read.iter().filter(|trail| trail.is_complete).filter_map(node_of) {
             losses.nodes_without_trail.remove(&node);
         }
-        losses.has_other_history = read.iter().any(|trail| trail.shows_other_history);
+        losses.has_other_history = state.data_losses().next().is_some()
+            || read.iter().any(|trail| trail.shows_other_history);
         let changes = without_known_forwards(read, &region);
         let (repeatable, only_listed) = split_repeatable(changes, since, losses.has_other_history);
         let settled = losses.repeat(&repeatable, state, since);
