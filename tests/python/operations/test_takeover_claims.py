@@ -313,23 +313,33 @@ def test_a_region_on_a_snapshot_knows_that_without_a_plan(tmp_path):
         assert DATA_LOSS in eu.command("status")
 
 
+def roll_back_past_a_deactivation(us, eu):
+    """Leaves `eu` stopped, so the old history can grow unnoticed. Returns the access key."""
+    iam = us.client("iam")
+    created = iam.create_access_key(UserName="admin")["AccessKey"]
+    take_snapshot(us)
+    iam.update_access_key(UserName="admin", AccessKeyId=created["AccessKeyId"], Status="Inactive")
+    us.await_links()
+    eu.kill(1)
+    roll_back(us)
+    return created["AccessKeyId"], created["SecretAccessKey"]
+
+
+def outnumber_the_lost_changes(region):
+    iam = region.client("iam")
+    for number in range(10):
+        eventually(lambda number=number: iam.create_user(UserName=f"user-{number}"))
+
+
 @pytest.mark.parametrize("noticed", ["before", "afterwards"])
 def test_a_resynchronization_does_not_hide_that_the_sender_was_rolled_back(tmp_path, noticed):
     with linked(tmp_path) as (us, eu):
-        iam = us.client("iam")
-        created = iam.create_access_key(UserName="admin")["AccessKey"]
-        key = created["AccessKeyId"], created["SecretAccessKey"]
-        take_snapshot(us)
-        iam.update_access_key(UserName="admin", AccessKeyId=key[0], Status="Inactive")
-        us.await_links()
-        if noticed == "afterwards":
-            eu.kill(1)
-        roll_back(us)
+        key = roll_back_past_a_deactivation(us, eu)
+        outnumber_the_lost_changes(us)
         if noticed == "before":
+            eu.start(1)
             us.await_output(DATA_LOSS)
             eu.kill(1)
-        for number in range(10):  # the old history now has more changes than the right one
-            eventually(lambda number=number: iam.create_user(UserName=f"user-{number}"))
 
         # Like an outbox that is trimmed, an admission replaces all waiting messages.
         meridian("node", "recover", eu.config(), "--yes")
@@ -339,6 +349,32 @@ def test_a_resynchronization_does_not_hide_that_the_sender_was_rolled_back(tmp_p
         us.await_output("this Region runs on a copy of older data")
         us.await_output(DATA_LOSS)
         assert not eu.accepts(key)
+
+
+@pytest.mark.parametrize("was_changed", [False, True])
+def test_the_remedy_for_a_rollback_keeps_a_deactivation(tmp_path, was_changed):
+    with linked(tmp_path) as (us, eu):
+        key_id = us.share_key(eu)
+        key = roll_back_past_a_deactivation(us, eu)
+        if was_changed:
+            outnumber_the_lost_changes(us)
+        eu.start(1)
+        us.await_output(DATA_LOSS)
+        assert error_of(lambda: us.client("iam").create_user(UserName="on-old-data"))
+        assert error_of(lambda: us.kms().enable_key_rotation(KeyId=key_id))
+
+        us.kill(1)
+        if was_changed:
+            selection = [f"--region={EU}", f"--from={US}", "--identities", "--yes"]
+            eu.command("region", "promote", *selection)
+        assert "second history" in meridian("node", "recover", us.config(), "--yes")
+        us.start(1)
+        us.command("region", "admit", "--yes")
+        wait_until(lambda: not us.accepts(key), "the deactivation")
+        assert not eu.accepts(key)
+        home = eu if was_changed else us
+        eventually(lambda: home.client("iam").create_user(UserName="on-new-data"))
+        eventually(lambda: home.kms().enable_key_rotation(KeyId=key_id))
 
 
 @pytest.mark.parametrize("disks", ["empty", "with data"])

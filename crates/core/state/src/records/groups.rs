@@ -182,7 +182,8 @@ pub enum DataLoss {
     /// This group lacks something that the link can bring back.
     Behind,
     /// That Region has applied messages that this group no longer knows. Whatever this group sent
-    /// now could undo them, so it sends nothing there until it is recovered.
+    /// now could undo them, so it sends nothing there and refuses shared changes until it is
+    /// recovered.
     Forked,
 }
 

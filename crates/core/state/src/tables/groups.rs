@@ -179,6 +179,11 @@ impl RegionState {
         self.tables.data_losses.get(peer).map(|(_, loss)| *loss)
     }
 
+    /// Returns whether another Region has applied messages that this group no longer knows.
+    pub(crate) fn has_forked(&self) -> bool {
+        self.tables.data_losses.values().any(|(_, loss)| *loss == DataLoss::Forked)
+    }
+
     /// Returns whether such a proof from `peer` is new, and can be stored. A restored group is
     /// expected to lack data until `peer` has admitted it.
     #[must_use]

@@ -34,6 +34,12 @@ pub enum HomeBlocker {
          {0} is reachable, and any `meridian region admit` has finished there."
     )]
     PossiblyReplaced(Region),
+    /// The Region's disks were rolled back. A change could make its old copy outrank the newer one.
+    #[error(
+        "This Region runs on a copy of older data. Identities can be changed after it has been \
+         recovered. See `meridian status`."
+    )]
+    RolledBack,
 }
 
 impl RegionState {
@@ -85,6 +91,9 @@ impl RegionState {
     pub fn home_blocker(&self) -> Option<HomeBlocker> {
         if self.format() < OWNERSHIP_FORMAT {
             return None;
+        }
+        if self.has_forked() {
+            return Some(HomeBlocker::RolledBack);
         }
         let Some(record) = self.identity_record() else { return self.blocker_without_record() };
         if Some(record.owner().group) != self.group() {

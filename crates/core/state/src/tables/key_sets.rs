@@ -35,6 +35,12 @@ pub enum SetBlocker {
     /// That Region has reported a copy which replaces this one.
     #[error("{0} has a newer copy of this key's shared properties. See `meridian status`.")]
     Behind(Region),
+    /// The Region's disks were rolled back. A change could make its old copy outrank the newer one.
+    #[error(
+        "This Region runs on a copy of older data. Shared properties of multi-Region keys can be \
+         changed after it has been recovered. See `meridian status`."
+    )]
+    RolledBack,
 }
 
 impl RegionState {
@@ -95,6 +101,9 @@ impl RegionState {
     }
 
     pub(crate) fn blocker_of(&self, copy: &SetCopy, open: &OpenQuestions) -> Option<SetBlocker> {
+        if self.has_forked() {
+            return Some(SetBlocker::RolledBack);
+        }
         // An operator's promotion ends the doubt about whatever came before it.
         let generation = copy.record.generation();
         let may_be_replaced = match self.set_doubt() {

@@ -142,7 +142,8 @@ impl Findings {
                 format!("{region} may have newer ones")
             }
             // These have risks of their own.
-            Some(HomeBlocker::Restored | HomeBlocker::Rival(_)) | None => return None,
+            Some(HomeBlocker::Restored | HomeBlocker::Rival(_) | HomeBlocker::RolledBack)
+            | None => return None,
         };
         Some(format!(
             "identities cannot be changed, because {cause}; run `meridian region admit` after a \
@@ -253,7 +254,9 @@ impl Findings {
             format!(
                 "this Region has lost data that it exchanged with {}, so it may accept access keys \
                  that were revoked. If its disks were rolled back, stop all its nodes, run \
-                 `meridian node recover` on one, reset the others, and run `meridian region admit`",
+                 `meridian node recover` on one, reset the others, start them all, and run \
+                 `meridian region admit`. If it has accepted shared changes since the rollback, \
+                 promote another Region first, or they may replace newer ones",
                 regions.join(", ")
             )
         })
