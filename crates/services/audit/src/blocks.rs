@@ -47,15 +47,6 @@ pub(crate) struct Block {
     pub(crate) member: Member,
 }
 
-/// The way in which the lines of a block are checked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Check {
-    /// Format and sequence numbers.
-    Format,
-    /// The hashes as well.
-    Chain,
-}
-
 /// The readable records of a block, in ascending order.
 pub(crate) struct Parsed<'a> {
     pub(crate) records: Vec<Record<'a>>,
@@ -100,7 +91,7 @@ impl Block {
     }
 
     /// Splits `content`, the bytes of this block, into records.
-    pub(crate) fn records<'a>(&self, content: &'a [u8], check: Check) -> Parsed<'a> {
+    pub(crate) fn records<'a>(&self, content: &'a [u8]) -> Parsed<'a> {
         let mut records = Vec::with_capacity(content.len() / LINE_BYTES_TYPICAL);
         let mut is_intact = true;
         let mut intact_until = None;
@@ -116,7 +107,7 @@ impl Block {
                 continue;
             }
             let end_offset = self.start.offset + start as u64;
-            let Some((record, follows)) = self.record(line, end_offset, &mut head, check) else {
+            let Some((record, follows)) = self.record(line, end_offset, &mut head) else {
                 is_intact = false;
                 resumes_at = None;
                 continue;
@@ -145,7 +136,6 @@ impl Block {
         line: &'a [u8],
         end_offset: u64,
         head: &mut Head,
-        check: Check,
     ) -> Option<(Record<'a>, bool)> {
         let (sequence, _, bytes) = split_line(line)?;
         if !(self.first()..=self.last()).contains(&sequence) {
@@ -153,13 +143,8 @@ impl Block {
         }
         let previous = *head;
         head.sequence = sequence;
-        let follows = match check {
-            Check::Format => sequence - 1 == previous.sequence,
-            Check::Chain => {
-                *head = Line::parse(line)?.head;
-                *head == previous.next(bytes)
-            }
-        };
+        *head = Line::parse(line)?.head;
+        let follows = *head == previous.next(bytes);
         let text = str::from_utf8(bytes).ok()?;
         let fields = if follows { Fields::of(text) } else { Fields::parse(text) }?;
         Some((Record { sequence, time: fields.time()?, text, fields, line, end_offset }, follows))
@@ -232,7 +217,7 @@ mod tests {
                 end: Cut::without_hash(1 + content.len() as u64, 3),
                 member: Member::default(),
             };
-            let read = block.records(content.as_bytes(), Check::Chain);
+            let read = block.records(content.as_bytes());
             let sequences: Vec<u64> = read.records.iter().map(|record| record.sequence).collect();
             assert_eq!((read.is_intact, sequences), (is_intact, expected), "{content}");
         }

@@ -1,8 +1,6 @@
 //! Builds indexes in the maintenance thread.
 //!
-//! Lines that this process has just written are read from the page cache, and their hashes are not
-//! checked: that would take longer than indexing them. All other lines are verified, so that an
-//! index of changed content cannot hide a record.
+//! Every line is verified first, so that an index of changed content cannot hide a record.
 
 use std::io;
 use std::path::PathBuf;
@@ -10,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::{Digest, Entry, Index};
-use crate::blocks::{BLOCK_BYTES, Block, Check};
+use crate::blocks::{BLOCK_BYTES, Block};
 use crate::files::{Companion, Extent, closed_extents};
 use crate::source::Source;
 use crate::trail::{End, Shared};
@@ -22,16 +20,13 @@ pub(crate) type Proceed<'a> = &'a dyn Fn() -> io::Result<()>;
 pub(crate) struct Indexer {
     directory: PathBuf,
     shared: Arc<Shared>,
-    /// The number of the first record that this process writes.
-    first_own: u64,
 }
 
 impl Indexer {
     /// Must be called before the first record is written.
     pub(crate) fn new(directory: PathBuf, shared: Arc<Shared>) -> Self {
-        let end = shared.end();
-        shared.catalog.follow(end.file);
-        Self { directory, shared, first_own: end.head.sequence + 1 }
+        shared.catalog.follow(shared.end().file);
+        Self { directory, shared }
     }
 
     /// Indexes the records that were written since the last call, except for an incomplete block.
@@ -41,7 +36,7 @@ impl Indexer {
         if followed != end.file {
             let stored = closed_extents(&self.directory, end.file).and_then(|extents| {
                 let mut new = extents.into_iter().filter(|extent| extent.first >= followed);
-                new.try_for_each(|extent| self.store(extent, self.first_own, proceed))
+                new.try_for_each(|extent| self.store(extent, proceed))
             });
             // After a failure, `repair` stores the missing indexes.
             self.shared.catalog.follow(end.file);
@@ -60,7 +55,7 @@ impl Indexer {
     pub(crate) fn repair(&self, extent: Extent, proceed: Proceed<'_>) -> io::Result<()> {
         let source = Source::closed(&self.directory, extent)?;
         let Some(index) = Index::load(&self.directory, &source) else {
-            return self.store(extent, VERIFY_ALL, proceed);
+            return self.store(extent, proceed);
         };
         self.shared.catalog.note(&index);
         Ok(())
@@ -68,8 +63,7 @@ impl Indexer {
 
     /// Returns the index of a closed file. Builds one in memory if none is stored.
     pub(crate) fn index_of(&self, source: &mut Source, proceed: Proceed<'_>) -> io::Result<Index> {
-        Index::load(&self.directory, source)
-            .map_or_else(|| self.build(source, VERIFY_ALL, proceed), Ok)
+        Index::load(&self.directory, source).map_or_else(|| self.build(source, proceed), Ok)
     }
 
     /// Adds the complete blocks of the current file to the catalog.
@@ -86,34 +80,28 @@ impl Indexer {
         for block in blocks {
             proceed()?;
             source.read(&block, &mut content)?;
-            catalog.push(entry(block, &content, self.first_own));
+            catalog.push(entry(block, &content));
         }
         Ok(())
     }
 
     /// Builds and stores the index of a closed file, unless it would use the reserve of the disk.
-    fn store(&self, extent: Extent, verified_below: u64, proceed: Proceed<'_>) -> io::Result<()> {
+    fn store(&self, extent: Extent, proceed: Proceed<'_>) -> io::Result<()> {
         if self.shared.is_space_low.load(Ordering::Relaxed) {
             return Ok(());
         }
         let mut source = Source::closed(&self.directory, extent)?;
-        let index = self.build(&mut source, verified_below, proceed)?;
+        let index = self.build(&mut source, proceed)?;
         index.save(&self.directory)?;
         self.shared.catalog.note(&index);
         Ok(())
     }
 
-    fn build(
-        &self,
-        source: &mut Source,
-        verified_below: u64,
-        proceed: Proceed<'_>,
-    ) -> io::Result<Index> {
-        let verified_below = if source.is_marked { VERIFY_ALL } else { verified_below };
+    fn build(&self, source: &mut Source, proceed: Proceed<'_>) -> io::Result<Index> {
         let mut entries = Vec::new();
         if source.is_compressed() {
             source.for_each_compressed_block(|block, content| {
-                entries.push(entry(block, content, verified_below));
+                entries.push(entry(block, content));
                 proceed()
             })?;
         } else {
@@ -123,7 +111,7 @@ impl Indexer {
             for block in source.plain_blocks(start)? {
                 proceed()?;
                 source.read(&block, &mut content)?;
-                entries.push(entry(block, &content, verified_below));
+                entries.push(entry(block, &content));
             }
         }
         Ok(Index {
@@ -135,12 +123,9 @@ impl Indexer {
     }
 }
 
-/// Indexes one block. Its hashes are checked if it begins below the record `verified_below`.
-fn entry(block: Block, content: &[u8], verified_below: u64) -> Entry {
-    let check = if block.first() < verified_below { Check::Chain } else { Check::Format };
-    let read = block.records(content, check);
+/// Indexes one block. A damaged block gets no digest, so every search reads it.
+fn entry(block: Block, content: &[u8]) -> Entry {
+    let read = block.records(content);
     let digest = read.is_intact.then(|| Digest::of(&read.records)).flatten();
     Entry { block, digest: digest.map(Arc::new) }
 }
-
-const VERIFY_ALL: u64 = u64::MAX;

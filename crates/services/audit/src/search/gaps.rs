@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::filter::Query;
 use super::reader::{Files, at};
 use super::{Filter, SearchError, Term, TrailReader};
-use crate::blocks::{Check, Parsed};
+use crate::blocks::Parsed;
 use crate::files::{Companion, Extent, file_name};
 use crate::gaps::Opening;
 use crate::index::{Entry, Times};
@@ -206,8 +206,7 @@ impl TrailReader {
         }
         let mut content = Vec::new();
         source.read(block, &mut content).map_err(at(&source.path))?;
-        let Parsed { is_intact, intact_until, resumes_at, .. } =
-            block.records(&content, Check::Chain);
+        let Parsed { is_intact, intact_until, resumes_at, .. } = block.records(&content);
         Ok(Condition { is_damaged: !is_intact, intact_until, resumes_at })
     }
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use super::SearchError;
-use crate::blocks::{Block, Check, Cut, Record};
+use crate::blocks::{Block, Cut, Record};
 use crate::files::{Companion, Extent, closed_extents, file_name};
 use crate::index::{Entry, Index};
 use crate::source::Source;
@@ -130,7 +130,7 @@ impl TrailReader {
         block: &Block,
         content: &'a [u8],
     ) -> Result<Vec<Record<'a>>, SearchError> {
-        let read = block.records(content, Check::Chain);
+        let read = block.records(content);
         if read.is_intact {
             return Ok(read.records);
         }

@@ -133,6 +133,19 @@ async fn blocks_of_the_open_file_are_skipped_by_value_and_by_time() {
 }
 
 #[tokio::test]
+async fn a_record_that_is_changed_before_it_is_indexed_is_not_skipped() {
+    let directory = tempfile::tempdir().unwrap();
+    let trail = Trail::open(maintained(directory.path(), FILE_BYTES)).unwrap();
+    Event::using("one").write(&trail).await;
+    let file = files(directory.path(), ".jsonl").remove(0);
+    let changed = fs::read_to_string(&file).unwrap().replace("key/one", "key/two");
+    overwrite(&file, 0, changed.as_bytes());
+    write_blocks(&trail).await;
+    wait_for_indexes(directory.path(), 1);
+    assert!(is_damaged(&find(&trail.reader(), &of_key("one"), 9)));
+}
+
+#[tokio::test]
 async fn damage_of_closed_files_is_an_error_until_it_is_accepted() {
     let change_key: fn(&Path) = |path| {
         fs::write(path, fs::read_to_string(path).unwrap().replace("key/one", "key/two")).unwrap();
