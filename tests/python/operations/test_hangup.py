@@ -8,7 +8,7 @@ from cryptography import x509
 from aws_clients import client
 from gateway_process import gateway_process, http
 from local_cluster import free_ports
-from own_deployment import OwnDeployment, eventually, meridian
+from own_deployment import OwnDeployment, deployed, eventually, meridian
 from own_regions import US, error_of
 from processes import binary, running, wait_until
 from tls_files import certificate
@@ -67,6 +67,26 @@ def test_a_gateway_follows_the_replacement_of_the_api_ca(tmp_path, monkeypatch):
             assert error_of(kms.list_keys) == "ServiceUnavailableException"
     finally:
         us.kill(*us.processes)
+
+
+def test_a_gateway_is_not_ready_while_its_certificate_has_expired(tmp_path):
+    unverified = ssl.create_default_context()  # like a Kubernetes probe
+    unverified.check_hostname = False
+    unverified.verify_mode = ssl.CERT_NONE
+    pem = tmp_path / "gateway.pem"
+    certificate(pem, "localhost", days=-1)
+    options = [f"--tls-certificate={pem}", f"--tls-key={pem.with_suffix('.key')}"]
+    with deployed(tmp_path, start=False) as us:
+        us.settings["MERIDIAN_API__TRUSTED_GATEWAYS"] = "[127.0.0.1]"
+        us.start(1)
+        nodes = {US: [us.url()]}
+        with gateway_process(tmp_path, nodes, *options, context=unverified) as (url, process):
+            for path in ("/readyz", "/readyz/any", "/readyz/home"):
+                code, body = http(url + path, context=unverified)[:2]
+                assert code == 503 and '"certificateExpired":true' in body
+            certificate(pem, "localhost")
+            hang_up(process, tmp_path / "gateway.log", "the certificates were reloaded")
+            wait_until(lambda: http(f"{url}/readyz", context=unverified)[0] == 200, "readiness")
 
 
 def test_the_xks_proxy_reloads_its_certificate(tmp_path):

@@ -1,5 +1,6 @@
 //! Handles the HTTP requests of one port of a gateway.
 
+use std::convert::identity;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,8 +14,9 @@ use meridian_server::answer::{Answer, error_for, refuse_faults};
 use meridian_server::body::{self, BodyMemory, BodySource};
 use meridian_server::health::{self, Readiness};
 use meridian_server::other_services::{is_for_kms, refusal_with_advice};
-use meridian_server::{AllowedPages, Connection, Handler, Limits, is_about_faults};
+use meridian_server::{AllowedPages, Connection, Handler, Limits, is_about_faults, tls};
 use meridian_system::metrics::{Metrics, Reader};
+use prometheus_client::metrics::gauge::Gauge;
 
 use crate::call::{Destination, RoutingFacts};
 use crate::control::Control;
@@ -45,6 +47,8 @@ pub struct Gateway<N> {
     settings: Settings<N>,
     body_memory: BodyMemory,
     pub(crate) counters: Counters,
+    /// When the gateway's certificate expires, in seconds since 1970; 0 without TLS.
+    pub(crate) certificate_expiry: Gauge,
 }
 
 impl<N: Node> Gateway<N> {
@@ -56,7 +60,12 @@ impl<N: Node> Gateway<N> {
     pub fn new(settings: Settings<N>) -> Self {
         assert!(!settings.regions.0.is_empty(), "a gateway needs a Region");
         let body_memory = BodyMemory::new(&settings.limits);
-        Self { settings, body_memory, counters: Counters::default() }
+        Self {
+            settings,
+            body_memory,
+            counters: Counters::default(),
+            certificate_expiry: Gauge::default(),
+        }
     }
 
     async fn respond(
@@ -97,15 +106,24 @@ impl<N: Node> Gateway<N> {
         }
         match parts.uri.path() {
             "/healthz" => Some(health::healthz()),
-            "/readyz" => Some(self.readiness(&self.faults()).answer()),
-            "/readyz/any" => Some(self.readiness(&self.faults()).of_any().answer()),
-            "/readyz/home" => Some(self.readiness(&self.faults()).of_home().answer()),
+            "/readyz" => Some(self.readiness_page(identity)),
+            "/readyz/any" => Some(self.readiness_page(Readiness::of_any)),
+            "/readyz/home" => Some(self.readiness_page(Readiness::of_home)),
             "/metrics" => Some(health::metrics(&self.settings.metrics, Reader::Public)),
             upstream::HEALTH_PATH if self.settings.control.is_some() => {
                 Some(upstream::health::page(&[]))
             }
             _ => None,
         }
+    }
+
+    /// Probes rarely verify the certificate, but clients do.
+    fn readiness_page(&self, select: fn(Readiness) -> Readiness) -> Answer {
+        let nodes = select(self.readiness(&self.faults()));
+        let expires_at = self.certificate_expiry.get();
+        let certificate_expired = expires_at != 0 && tls::has_expired(expires_at);
+        let ready = nodes.ready && !certificate_expired;
+        Readiness { ready, certificate_expired, ..nodes }.answer()
     }
 
     async fn forward(&self, call: &RoutingFacts, request: Request<'_>) -> Option<Answer> {

@@ -190,9 +190,9 @@ pub async fn run(
         metrics: metrics.clone(),
         allowed_pages: if control.is_some() { AllowedPages::Local } else { AllowedPages::All },
     }));
-    let expiry = Gauge::default();
+    let expiry = gateway.certificate_expiry.clone();
     expiry.set(arguments.certificate_expiry()?);
-    let ready = register(&metrics, &gateway, expiry.clone());
+    let ready = register(&metrics, &gateway);
     join_all(regions.nodes().map(RemoteNode::check_once)).await;
     tracing::info!(address = %socket.local_addr()?, "serving");
     let gateway = Arc::new(WithConsole::new(gateway, arguments.console()));
@@ -231,8 +231,9 @@ async fn watch(node: &RemoteNode, ready: &NodeGauges) {
     }
 }
 
-fn register(metrics: &Metrics, gateway: &Gateway<RemoteNode>, expiry: Gauge) -> NodeGauges {
+fn register(metrics: &Metrics, gateway: &Gateway<RemoteNode>) -> NodeGauges {
     let Counters { repeated, unanswered } = gateway.counters.clone();
+    let expiry = gateway.certificate_expiry.clone();
     let ready = NodeGauges::default();
     metrics.register(|registry| {
         let registry = registry.sub_registry_with_prefix("gateway");

@@ -41,9 +41,13 @@ pub fn metrics(metrics: &Metrics, reader: Reader) -> Answer {
 
 /// The body of `/readyz`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Readiness {
     /// True if every Region has a node that is ready.
     pub ready: bool,
+    /// True if a gateway answers, and its own certificate has expired. It isn't ready then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub certificate_expired: bool,
     /// The Regions that are served.
     pub regions: Vec<RegionReadiness>,
 }
@@ -67,7 +71,8 @@ impl FromIterator<(Region, Vec<NodeReadiness>)> for Readiness {
             nodes,
         };
         let regions: Vec<_> = regions.into_iter().map(of_region).collect();
-        Self { ready: regions.iter().all(|region| region.ready), regions }
+        let ready = regions.iter().all(|region| region.ready);
+        Self { ready, certificate_expired: false, regions }
     }
 }
 

@@ -111,11 +111,13 @@ fn chain_expiry(pem: &[u8]) -> Option<i64> {
 /// # Errors
 /// [`TlsError::Expired`], and those of [`expiry`].
 pub fn require_unexpired(certificates: &Path) -> Result<(), TlsError> {
-    if expiry(certificates)? > ASN1Time::now().timestamp() {
-        Ok(())
-    } else {
-        Err(TlsError::Expired)
-    }
+    if has_expired(expiry(certificates)?) { Err(TlsError::Expired) } else { Ok(()) }
+}
+
+/// Returns whether a time from [`expiry`] has passed.
+#[must_use]
+pub fn has_expired(expiry: i64) -> bool {
+    expiry <= ASN1Time::now().timestamp()
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
