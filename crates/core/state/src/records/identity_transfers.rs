@@ -79,7 +79,8 @@ pub enum Transfer {
     Since(Rank),
     /// All rows.
     Whole {
-        /// The ranks of the newest changes, for [`Rank::contradicts`].
+        /// The ranks of the newest changes, and of those up to the receiver's last reported rank.
+        /// They are for [`Rank::contradicts`].
         recent: Vec<Rank>,
     },
 }

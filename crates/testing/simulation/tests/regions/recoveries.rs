@@ -183,7 +183,8 @@ fn an_interrupted_transfer_changes_nothing() {
 
 #[test]
 fn a_home_that_reuses_positions_after_a_rollback_causes_no_silent_loss() {
-    for (changes, winner, losses) in [(1, EU, [1, 0]), (2, US, [0, 2]), (3, US, [0, 2])] {
+    // After 250 changes, the newest ranks alone don't reach back to the fork.
+    for (changes, winner, losses) in [(1, EU, [1, 0]), (2, US, [0, 2]), (250, US, [0, 2])] {
         let mut world = cluster(2, false);
         let disks = world.save(US);
         work(&mut world, US);

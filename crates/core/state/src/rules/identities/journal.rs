@@ -5,6 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use meridian_model::Region;
+
 use crate::draft::Draft;
 use crate::quotas::LOST_CHANGES;
 use crate::records::identity_messages::IdentityMessage;
@@ -15,8 +17,10 @@ use crate::records::signed_promotions::Role;
 use crate::rules::identities::lost;
 use crate::tables::region_state::RegionState;
 
+/// A whole copy comes with this many of the newest ranks, and as many up to the receiver's rank.
+const RANKS_PER_RANGE: usize = 200;
 /// The number of ranks that accompany a whole copy.
-pub(super) const RECENT_MAX: usize = 200;
+pub(super) const RECENT_MAX: usize = 2 * RANKS_PER_RANGE;
 
 /// New contents by row; `None` deletes the row.
 pub(super) type NewRows = BTreeMap<IdentityRowId, Option<IdentityRow>>;
@@ -36,10 +40,38 @@ pub(super) fn append(
     }
 }
 
-pub(super) fn recent_ranks(state: &RegionState) -> Vec<Rank> {
+/// Returns the ranks from which `to` can tell whether this copy continues its own history.
+pub(super) fn recent_ranks(state: &RegionState, to: &Region) -> Vec<Rank> {
     let mut ranks: Vec<&Rank> = state.identity_journal().rev().map(|entry| &entry.rank).collect();
     ranks.dedup();
-    ranks.into_iter().take(RECENT_MAX).cloned().collect()
+    let (newest, older) = ranks.split_at(ranks.len().min(RANKS_PER_RANGE));
+    let theirs = state.reported_record(to);
+    let reached = older.iter().filter(|rank| theirs.is_some_and(|record| record.covers(rank)));
+    newest.iter().chain(reached.take(RANKS_PER_RANGE)).copied().cloned().collect()
+}
+
+/// What the ranks that came with a copy say about the changes in this Region's journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Descent<'a> {
+    /// Nothing suggests that the owner has used a position twice.
+    Plausible,
+    /// The copy is too far ahead to tell.
+    Unknown,
+    /// The owner was rolled back. The copy lacks the changes after this rank, or perhaps all.
+    ForkedAfter(Option<&'a Rank>),
+}
+
+impl<'a> Descent<'a> {
+    fn of(own: &[&'a Rank], recent: &[Rank]) -> Self {
+        let own = || own.iter().copied();
+        let fork = own().filter(|rank| recent.iter().any(|it| it.contradicts(rank))).min();
+        if let Some(fork) = fork {
+            let common = own().filter(|rank| *rank < fork && recent.contains(rank));
+            return Self::ForkedAfter(common.max());
+        }
+        let is_confirmed = own().max().is_none_or(|newest| recent.contains(newest));
+        if is_confirmed || recent.len() < RANKS_PER_RANGE { Self::Plausible } else { Self::Unknown }
+    }
 }
 
 fn set_rank(draft: &mut Draft<'_>, entry: &JournalEntry, rank: &Rank) {
@@ -88,21 +120,23 @@ fn discarded_rows(
 ) -> BTreeSet<IdentityRowId> {
     let state = draft.state;
     let Some(own) = state.identity_record() else {
-        let undone = differing.iter().filter(|(id, row)| {
-            lost::undoes_access_key(state.identities().row(id).as_ref(), row.as_ref())
-        });
-        let undone = undone.map(|(id, _)| id.clone());
-        return undone.chain(discarded_without_record(state, new, differing)).collect();
+        let mut ids = undone_access_keys(state, differing);
+        ids.extend(discarded_without_record(state, new, differing));
+        return ids;
     };
-    let ranks = || state.identity_journal().map(|entry| &entry.rank);
-    let fork = ranks().find(|rank| recent.iter().any(|theirs| theirs.contradicts(rank)));
+    let ranks: Vec<&Rank> = state.identity_journal().map(|entry| &entry.rank).collect();
+    let (fork, doubtful) = match Descent::of(&ranks, recent) {
+        Descent::Plausible => (None, BTreeSet::new()),
+        Descent::Unknown => (None, undone_access_keys(state, differing)),
+        Descent::ForkedAfter(common) => (Some(common), BTreeSet::new()),
+    };
     if fork.is_none() && new.covers(&own.rank) {
-        return BTreeSet::new();
+        return doubtful;
     }
     let is_discarded = |entry: &JournalEntry| {
-        !new.covers(&entry.rank) || fork.is_some_and(|fork| entry.rank >= *fork)
+        !new.covers(&entry.rank) || fork.is_some_and(|common| Some(&entry.rank) > common)
     };
-    let mut ids = BTreeSet::new();
+    let mut ids = doubtful.clone();
     for entry in state.identity_journal().filter(|entry| is_discarded(entry)) {
         set_rank(draft, entry, &new.rank);
         ids.insert(entry.id.clone());
@@ -110,13 +144,20 @@ fn discarded_rows(
     // Rows from before the first record are in no journal.
     let has_foreign_rows = !new.is_related_to(own) && state.has_had_identities();
     if !has_foreign_rows && fork.is_none() && own.changes_missing_from(new) == 0 {
-        return BTreeSet::new(); // the rows came with a term in which nothing was changed
+        return doubtful; // the rows came with a term in which nothing was changed
     }
     let oldest = state.identity_journal().next();
     if has_foreign_rows || oldest.is_some_and(|oldest| oldest.number > 1 && is_discarded(oldest)) {
         ids.extend(differing.keys().cloned()); // the journal doesn't reach back far enough
     }
     ids
+}
+
+fn undone_access_keys(state: &RegionState, differing: &NewRows) -> BTreeSet<IdentityRowId> {
+    let undone = differing.iter().filter(|(id, row)| {
+        lost::undoes_access_key(state.identities().row(id).as_ref(), row.as_ref())
+    });
+    undone.map(|(id, _)| id.clone()).collect()
 }
 
 /// A Region without a record has no journal. It can have changes of its own only if it acted as the
@@ -149,4 +190,41 @@ fn discarded_without_record(
 /// Compares rows without their secrets, which are sealed anew on every delivery.
 fn is_same(one: Option<&IdentityRow>, other: Option<&IdentityRow>) -> bool {
     one.map(IdentityMessage::about) == other.map(IdentityMessage::about)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use meridian_model::Timestamp;
+
+    use super::*;
+    use crate::records::groups::GroupId;
+    use crate::records::ownership::Owner;
+
+    /// Returns the ranks of an owner whose changes from position `fork` on have other times.
+    fn ranks(positions: Range<u64>, fork: u64) -> Vec<Rank> {
+        let owner = Owner { region: "us-east-1".parse().unwrap(), group: GroupId::default() };
+        let term = Record::first(0, owner, Timestamp::default()).rank.term;
+        let rank = |position| {
+            let changed_at = Timestamp::from_millis(position + u64::from(position >= fork));
+            Rank { term: term.clone(), position, changed_at }
+        };
+        positions.map(rank).collect()
+    }
+
+    #[test]
+    fn a_fork_begins_after_the_last_common_rank() {
+        const NEVER: u64 = u64::MAX;
+        let journal = ranks(0..500, NEVER);
+        let own: Vec<&Rank> = journal.iter().collect();
+        for (recent, expected) in [
+            (ranks(400..600, NEVER), Descent::Plausible),
+            (ranks(400..600, 450), Descent::ForkedAfter(Some(&journal[449]))),
+            (ranks(400..600, 100), Descent::ForkedAfter(None)),
+            (ranks(500..700, 450), Descent::Unknown),
+        ] {
+            assert_eq!(Descent::of(&own, &recent), expected);
+        }
+    }
 }

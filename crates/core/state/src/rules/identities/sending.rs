@@ -116,7 +116,7 @@ pub(super) fn end_change(draft: &mut Draft<'_>) {
 /// Sends the record with all rows.
 pub(crate) fn send_copy(draft: &mut Draft<'_>, to: &Region) {
     revocations::send_ahead_of_copy(draft, to);
-    let recent = journal::recent_ranks(draft.state);
+    let recent = journal::recent_ranks(draft.state, to);
     report(draft, to, Purpose::Transfer(Transfer::Whole { recent }));
     for row in draft.state.identities().shared_rows() {
         draft.send_identity(to, IdentityMessage::about(&row));
