@@ -4,13 +4,14 @@ import datetime
 import shutil
 import signal
 import ssl
+from functools import partial
 
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from edited_files import add_again, remove_peer, remove_section, unlist_peer
+from edited_files import add_again, edit_configuration, remove_peer, remove_section, unlist_peer
 from gateway_process import http
 from local_cluster import free_ports
 from own_deployment import eventually, meridian
@@ -338,7 +339,7 @@ def test_a_resynchronization_does_not_hide_that_the_sender_was_rolled_back(tmp_p
         outnumber_the_lost_changes(us)
         if noticed == "before":
             eu.start(1)
-            us.await_output(DATA_LOSS)
+            wait_until(lambda: not us.status()["identities"]["acceptsChanges"], "the note")
             eu.kill(1)
 
         # Like an outbox that is trimmed, an admission replaces all waiting messages.
@@ -359,7 +360,7 @@ def test_the_remedy_for_a_rollback_keeps_a_deactivation(tmp_path, was_changed):
         if was_changed:
             outnumber_the_lost_changes(us)
         eu.start(1)
-        us.await_output(DATA_LOSS)
+        wait_until(lambda: not us.status()["identities"]["acceptsChanges"], "the rollback's note")
         assert error_of(lambda: us.client("iam").create_user(UserName="on-old-data"))
         assert error_of(lambda: us.kms().enable_key_rotation(KeyId=key_id))
 
@@ -375,6 +376,25 @@ def test_the_remedy_for_a_rollback_keeps_a_deactivation(tmp_path, was_changed):
         home = eu if was_changed else us
         eventually(lambda: home.client("iam").create_user(UserName="on-new-data"))
         eventually(lambda: home.kms().enable_key_rotation(KeyId=key_id))
+
+
+def test_a_rolled_back_region_is_promoted_only_after_the_other_is_removed(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        key_id = eu.share_key(us)
+        take_snapshot(eu)
+        eu.share_key(us)
+        roll_back(eu)
+        eu.await_output(DATA_LOSS)
+        rotate = partial(eu.kms().enable_key_rotation, KeyId=key_id)
+        wait_until(lambda: error_of(rotate) == "KMSInvalidStateException", "a refused change")
+        us.kill(1)
+        promote = ["region", "promote", f"--region={EU}", "--identities", "--yes"]
+        eu.command(*promote, fails="runs on a copy of older data")
+
+        edit_configuration(eu, r"identity_home_region = .*", f'identity_home_region = "{EU}"')
+        remove_peer(eu, US)
+        eu.command(*promote)
+        eventually(lambda: eu.client("iam").create_user(UserName="on-the-only-copy"))
 
 
 @pytest.mark.parametrize("disks", ["empty", "with data"])

@@ -189,6 +189,16 @@ pub(crate) fn require_current(state: &RegionState, key_id: KeyId) -> Result<(), 
         .map_or(Ok(()), |why| Err(ServiceError::new(ErrorCode::KmsInvalidState, why.to_string())))
 }
 
+/// Refuses a promotion in a rolled-back Region, whose old data would then outrank all other copies.
+pub(crate) fn require_no_fork(state: &RegionState) -> Result<(), ServiceError> {
+    if !state.has_forked() {
+        return Ok(());
+    }
+    let message = "This Region runs on a copy of older data, so it can't be promoted. Promote \
+                   another Region. If all others are lost for good, remove them first.";
+    Err(ServiceError::new(ErrorCode::Validation, message))
+}
+
 /// Admits a restored Region that does not name its group, because it has nodes of an earlier
 /// version. Repeating the command changes nothing.
 pub(crate) fn admit(draft: &mut Draft<'_>, region: &Region, incarnation: Incarnation) -> Outcome {

@@ -37,7 +37,8 @@ pub(crate) fn remove(draft: &mut Draft<'_>, region: &Region) -> Outcome {
         return Err(ServiceError::new(ErrorCode::Validation, format!("{region} is this Region.")));
     }
     let known = state.identities().regions();
-    if known.is_some_and(|known| &known.home == region) {
+    // A rolled-back Region can be promoted only after the removal.
+    if known.is_some_and(|known| &known.home == region) && !state.has_forked() {
         let message =
             format!("{region} is the home of identities: make another Region the home first.");
         return Err(ServiceError::new(ErrorCode::Validation, message));

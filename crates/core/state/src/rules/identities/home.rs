@@ -13,6 +13,7 @@ use crate::records::plans::Watch;
 use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::records::signed_promotions::Role;
 use crate::rules::identities::{legacy, regions, sending};
+use crate::rules::recovery::require_no_fork;
 use crate::tables::region_state::RegionState;
 
 /// Makes this Region the home by force. It begins a new generation even if it is the home already,
@@ -25,6 +26,7 @@ pub(crate) fn promote(draft: &mut Draft<'_>, to: &Region) -> Outcome {
             state.region()
         )));
     }
+    require_no_fork(state)?;
     if state.format() >= OWNERSHIP_FORMAT {
         require_identities(state)?;
     }

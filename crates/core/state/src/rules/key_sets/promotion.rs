@@ -15,9 +15,11 @@ use crate::records::rows::{Change, Row, RowId};
 use crate::records::signed_promotions::Role;
 use crate::rules::key_sets::legacy;
 use crate::rules::key_sets::set::KeySet;
+use crate::rules::recovery::require_no_fork;
 
 /// Promotes keys for an operator. Each key can be refused on its own.
 pub(crate) fn promote(draft: &mut Draft<'_>, promote: &Promote) -> Outcome {
+    require_no_fork(draft.state)?;
     let keys: BTreeSet<KeyId> = promote.keys.iter().copied().collect();
     if keys.len() > PROMOTIONS_PER_COMMAND {
         let message = format!("At most {PROMOTIONS_PER_COMMAND} keys are promoted at once.");
