@@ -397,6 +397,25 @@ def test_a_rolled_back_region_is_promoted_only_after_the_other_is_removed(tmp_pa
         eventually(lambda: eu.client("iam").create_user(UserName="on-the-only-copy"))
 
 
+def test_a_discarded_rotation_period_of_the_old_history_is_listed(tmp_path):
+    with linked(tmp_path) as (us, eu):
+        key_id = us.share_key(eu)
+        take_snapshot(us)
+        for days in (100, 101, 102):
+            us.kms().enable_key_rotation(KeyId=key_id, RotationPeriodInDays=days)
+        us.await_links()
+        eu.kill(1)
+        roll_back(us)
+        eventually(lambda: us.kms().enable_key_rotation(KeyId=key_id, RotationPeriodInDays=200))
+        us.kill(1)
+        eu.start(1)
+        meridian("node", "recover", us.config(), "--yes")
+        us.start(1)
+        us.command("region", "admit", "--yes")
+        wait_until(lambda: key_id in us.command("region", "lost-changes"), "the listed period")
+        assert us.kms().get_key_rotation_status(KeyId=key_id)["RotationPeriodInDays"] == 102
+
+
 @pytest.mark.parametrize("disks", ["empty", "with data"])
 def test_a_region_is_restored_with_ten_commands_and_all_plans_resume(tmp_path, monkeypatch, disks):
     with planned(tmp_path, (US, EU), nodes=3) as cluster:

@@ -10,6 +10,7 @@ use crate::records::key_sets::SetCopy;
 use crate::records::keys::KeyRecord;
 use crate::records::lost_changes::{LostChange, LostChangeKind, PrimacyNote};
 use crate::records::messages::Message;
+use crate::records::ownership::Rank;
 use crate::records::rows::{Change, Row, RowId};
 use crate::rules::import::state_without_deletion;
 use crate::rules::key_sets::set::KeySet;
@@ -77,7 +78,13 @@ impl KeySet<'_> {
                 && (is_replaced || self.state.primacy_note(self.key.key_id).fenced.is_some());
         };
         let is_covered = new.record.covers(&own.record.rank) || new.record.covers(set_in);
-        let is_overwritten = new.period_set.as_ref().is_some_and(|later| later > set_in);
+        // If this Region was rolled back, a higher position in its term can hold an earlier change.
+        let is_from_other_history = |theirs: &Rank| {
+            let is_own_term = set_in.term.owner.region == *self.state.region();
+            is_own_term && theirs.term == set_in.term && theirs.changed_at < set_in.changed_at
+        };
+        let later = new.period_set.as_ref().filter(|theirs| !is_from_other_history(theirs));
+        let is_overwritten = later.is_some_and(|later| later > set_in);
         !(is_covered && is_overwritten)
     }
 }
