@@ -378,6 +378,37 @@ def test_the_remedy_for_a_rollback_keeps_a_deactivation(tmp_path, was_changed):
         eventually(lambda: home.kms().enable_key_rotation(KeyId=key_id))
 
 
+def test_a_third_region_that_passes_on_the_old_history_does_not_undo_a_deactivation(tmp_path):
+    with linked(tmp_path, (US, EU, WEST)) as (us, eu, west):
+        iam = us.client("iam")
+        created = iam.create_access_key(UserName="admin")["AccessKey"]
+        key = created["AccessKeyId"], created["SecretAccessKey"]
+        us.await_links()
+        west.kill(1)
+        take_snapshot(us)
+        iam.update_access_key(UserName="admin", AccessKeyId=key[0], Status="Inactive")
+        iam.create_user(UserName="discarded")
+        eventually(lambda: eu.client("iam").get_user(UserName="discarded"))
+        eu.kill(1)
+        roll_back(us)
+        outnumber_the_lost_changes(us)
+
+        # After an admission, the third Region gets the old history as a whole copy.
+        meridian("node", "recover", west.config(), "--yes")
+        west.start(1)
+        admit = ["region", "admit", WEST, f"--ticket={west.status()['recovery']['ticket']}"]
+        us.command(*admit)
+        eventually(lambda: west.client("iam").get_user(UserName="user-9"))
+        us.kill(1)
+        eu.start(1)
+        eu.command(*admit)
+        eu.command("region", "promote", f"--region={EU}", f"--from={US}", "--identities", "--yes")
+        eventually(lambda: eu.client("iam").get_user(UserName="user-9"))
+        assert not eu.accepts(key)
+        wait_until(lambda: not west.accepts(key), "the deactivation")
+        assert "user/discarded" in eu.command("region", "lost-changes")
+
+
 def test_a_rolled_back_region_is_promoted_only_after_the_other_is_removed(tmp_path):
     with linked(tmp_path) as (us, eu):
         key_id = eu.share_key(us)

@@ -9,7 +9,7 @@
 //! | a user's or role's unique ID | The user or role is deleted. |
 //! | `SESSIONKEY`, ID | The session key is retired. |
 //! | `SESSIONSBEFORE`, time | All older session keys are retired. |
-//! | `STATUS`, ID, time, `I` | A restore has repeated the access key's deactivation. |
+//! | `STATUS`, ID, time, `I` | The access key's deactivation was repeated after a loss. |
 //! | `STATUS`, ID, time, `A` | The access key was activated, which lifts earlier deactivations. |
 
 use meridian_crypto::SessionKeyId;

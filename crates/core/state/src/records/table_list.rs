@@ -310,6 +310,9 @@ macro_rules! region_tables {
             87 DroppedMessages(Arc<DroppedMessages>), version |_| 15,
                 id (to: Region) = |row| row.to.clone(),
                 in dropped_messages: OrdMap<Region, Arc<DroppedMessages>>;
+            /// The ranks that came with the last whole copy of the identities.
+            88 InheritedRanks(Arc<Vec<Rank>>), version |_| 15,
+                in inherited_ranks: Option<Arc<Vec<Rank>>>;
         }
     };
 }

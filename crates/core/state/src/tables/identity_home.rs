@@ -8,7 +8,9 @@ use crate::records::identities::{ClusterRegions, ForcedHome};
 use crate::records::identity_transfers::{
     HomeView, JournalEntry, PeerReport, Report, StagedRow, Transfer,
 };
-use crate::records::ownership::{Groups, OWNERSHIP_FORMAT, Owner, Record, promotion_generation};
+use crate::records::ownership::{
+    Groups, OWNERSHIP_FORMAT, Owner, Rank, Record, promotion_generation,
+};
 use crate::records::rows::IdentityRowId;
 use crate::records::signed_promotions::Role;
 use crate::tables::region_state::RegionState;
@@ -396,5 +398,10 @@ impl RegionState {
     /// Returns the newest changes to identities, oldest first.
     pub(crate) fn identity_journal(&self) -> impl DoubleEndedIterator<Item = &JournalEntry> {
         self.tables.identity_journal.values().map(Arc::as_ref)
+    }
+
+    /// Returns the ranks that came with the last whole copy. The journal has no entries for them.
+    pub(crate) fn inherited_ranks(&self) -> &[Rank] {
+        self.tables.inherited_ranks.as_deref().map_or(&[], Vec::as_slice)
     }
 }

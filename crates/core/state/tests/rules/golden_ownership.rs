@@ -165,3 +165,12 @@ fn dropped_messages_are_read_and_written() {
     let state = RegionState::from_rows(region(US), Partition::Aws, rows).unwrap();
     assert_rows(&state, include_str!("../golden/dropped-messages-rows-v15.hex"));
 }
+
+#[test]
+fn inherited_ranks_are_read_and_written() {
+    let owner = Owner { region: region(EU), group: GroupId::default() };
+    let row = Row::InheritedRanks(Arc::new(vec![Record::first(2, owner, NOW).changed(NOW).rank]));
+    let rows = [(row.id().encode(), row.encode())];
+    let state = RegionState::from_rows(region(US), Partition::Aws, rows).unwrap();
+    assert_rows(&state, include_str!("../golden/inherited-ranks-rows-v15.hex"));
+}

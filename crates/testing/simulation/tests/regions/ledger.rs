@@ -46,7 +46,7 @@ const SESSION_KEY: &str = "session key";
 pub(crate) const PROMOTION_GAP: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Event {
+pub(crate) enum Event {
     Created,
     Tagged(String),
     Deactivated,
@@ -57,7 +57,7 @@ enum Event {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Fact {
     row: String,
-    event: Event,
+    pub(crate) event: Event,
 }
 
 impl Fact {

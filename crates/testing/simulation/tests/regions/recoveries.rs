@@ -12,7 +12,7 @@ use meridian_state::records::recovery::Repetition;
 use meridian_state::{IdentityChange, Op};
 
 use crate::clocks::{Fault, NODES};
-use crate::ledger::facts_of;
+use crate::ledger::{Event, facts_of};
 use crate::users::account;
 use crate::world::{Kind, World};
 
@@ -184,7 +184,7 @@ fn an_interrupted_transfer_changes_nothing() {
 #[test]
 fn a_home_that_reuses_positions_after_a_rollback_causes_no_silent_loss() {
     // After 250 changes, the newest ranks alone don't reach back to the fork.
-    for (changes, winner, losses) in [(1, EU, [1, 0]), (2, US, [0, 2]), (250, US, [0, 2])] {
+    for (changes, winner, losses) in [(1, EU, [1, 0]), (2, US, [0, 1]), (250, US, [0, 1])] {
         let mut world = cluster(2, false);
         let disks = world.save(US);
         work(&mut world, US);
@@ -196,7 +196,14 @@ fn a_home_that_reuses_positions_after_a_rollback_causes_no_silent_loss() {
         world.replace_session_keys(US);
         assert!((0..changes).all(|_| world.create_user(US)));
         world.recover(US, 0);
-        assert_eq!(finish_with_rows_of(&mut world, winner), losses);
+        // Whichever history wins, the access key stays inactive.
+        let mut expected = facts_of(&world.groups[winner]);
+        let inactive = facts_of(&world.groups[EU]).into_iter();
+        expected.extend(inactive.filter(|fact| fact.event == Event::Deactivated));
+        world.finish().unwrap();
+        assert_eq!(facts_of(&world.groups[US]), expected);
+        assert_eq!(access_key(&world, US).1, AccessKeyStatus::Inactive);
+        assert_eq!([US, EU].map(|at| world.groups[at].lost_identities().count()), losses);
     }
 }
 

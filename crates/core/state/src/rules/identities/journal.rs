@@ -5,13 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use meridian_model::Region;
+use meridian_model::{AccessKeyId, Region};
 
 use crate::draft::Draft;
 use crate::quotas::LOST_CHANGES;
 use crate::records::identity_messages::IdentityMessage;
 use crate::records::identity_transfers::JournalEntry;
 use crate::records::ownership::{Rank, Record};
+use crate::records::revocations::StatusMark;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::records::signed_promotions::Role;
 use crate::rules::identities::lost;
@@ -42,7 +43,9 @@ pub(super) fn append(
 
 /// Returns the ranks from which `to` can tell whether this copy continues its own history.
 pub(super) fn recent_ranks(state: &RegionState, to: &Region) -> Vec<Rank> {
-    let mut ranks: Vec<&Rank> = state.identity_journal().rev().map(|entry| &entry.rank).collect();
+    let journal = state.identity_journal().map(|entry| &entry.rank);
+    let mut ranks: Vec<&Rank> = state.inherited_ranks().iter().chain(journal).collect();
+    ranks.sort_unstable_by(|one, other| other.cmp(one));
     ranks.dedup();
     let (newest, older) = ranks.split_at(ranks.len().min(RANKS_PER_RANGE));
     let theirs = state.reported_record(to);
@@ -74,6 +77,30 @@ impl<'a> Descent<'a> {
     }
 }
 
+fn descent<'a>(state: &'a RegionState, recent: &[Rank]) -> Descent<'a> {
+    let ranks: Vec<&Rank> = state.identity_journal().map(|entry| &entry.rank).collect();
+    Descent::of(&ranks, recent)
+}
+
+/// Returns the revocations for the deactivations that a copy lacks because its owner was rolled
+/// back. No operator has chosen to give those up, so they hold unless an activation came later.
+pub(super) fn forked_deactivations(state: &RegionState, recent: &[Rank]) -> Vec<AccessKeyId> {
+    let Descent::ForkedAfter(common) = descent(state, recent) else { return Vec::new() };
+    let forked = state.identity_journal().filter(|entry| Some(&entry.rank) > common);
+    let deactivation = |entry: &JournalEntry| {
+        let IdentityRow::AccessKey(key) = state.identities().row(&entry.id)? else { return None };
+        let mark = StatusMark { at: entry.rank.changed_at, status: key.status };
+        mark.deactivates().then(|| mark.name(&key.id))
+    };
+    forked.filter_map(deactivation).collect()
+}
+
+fn was_activated_after(state: &RegionState, id: &IdentityRowId, rank: &Rank) -> bool {
+    let IdentityRowId::AccessKey(key) = id else { return false };
+    let last = state.revocation_table().last_mark(key);
+    last.is_some_and(|mark| !mark.deactivates() && mark.at > rank.changed_at)
+}
+
 fn set_rank(draft: &mut Draft<'_>, entry: &JournalEntry, rank: &Rank) {
     let entry = JournalEntry { rank: rank.clone(), ..entry.clone() };
     draft.put(Row::JournalEntry(Arc::new(entry)));
@@ -87,6 +114,7 @@ pub(super) fn replace_copy(
     mut rows: NewRows,
 ) -> NewRows {
     let state = draft.state;
+    draft.put(Row::InheritedRanks(Arc::new(recent.to_vec())));
     rows.retain(|id, row| !is_same(state.identities().row(id).as_ref(), row.as_ref()));
     let discarded = discarded_rows(draft, new, recent, &rows);
     let mut lost_rows: BTreeSet<IdentityRowId> =
@@ -124,10 +152,13 @@ fn discarded_rows(
         ids.extend(discarded_without_record(state, new, differing));
         return ids;
     };
-    let ranks: Vec<&Rank> = state.identity_journal().map(|entry| &entry.rank).collect();
-    let (fork, doubtful) = match Descent::of(&ranks, recent) {
+    let (fork, doubtful) = match descent(state, recent) {
         Descent::Plausible => (None, BTreeSet::new()),
-        Descent::Unknown => (None, undone_access_keys(state, differing)),
+        Descent::Unknown => {
+            let mut undone = undone_access_keys(state, differing);
+            undone.retain(|id| !was_activated_after(state, id, &own.rank));
+            (None, undone)
+        }
         Descent::ForkedAfter(common) => (Some(common), BTreeSet::new()),
     };
     if fork.is_none() && new.covers(&own.rank) {

@@ -13,6 +13,7 @@ use crate::records::identities::AccessKeyRecord;
 use crate::records::identity_messages::{IdentityMessage, SecretReference};
 use crate::records::identity_transfers::{PeerReport, Purpose, Report, StagedRow, Transfer};
 use crate::records::ownership::Record;
+use crate::records::revocations::Revocation;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::records::signed_promotions::Role;
 use crate::rules::identities::journal::{self, NewRows};
@@ -205,11 +206,13 @@ pub(crate) fn complete(draft: &mut Draft<'_>, from: &Region) {
     let accepted = announced.view.record().filter(|record| accepts(state, from, record, transfer));
     let Some(record) = accepted else { return abandon(draft, from) };
 
-    revocations::name_retired(
-        draft,
-        state.staged_rows(from).filter_map(|staged| staged.row.as_ref()),
-    );
-    let mut rows = staged_rows(state, from);
+    let sent = state.staged_rows(from).filter_map(|staged| staged.row.as_ref());
+    let mut revoked = revocations::retired_names(state, sent);
+    if let Transfer::Whole { recent } = transfer {
+        revoked.extend(journal::forked_deactivations(state, recent));
+    }
+    let mut rows = staged_rows(state, from, &revocations::dated(revoked.clone(), draft.now));
+    revocations::revoke(draft, revoked);
     if let Transfer::Whole { recent } = transfer {
         for row in state.identities().shared_rows() {
             rows.entry(row.id()).or_insert(None);
@@ -227,7 +230,8 @@ pub(crate) fn complete(draft: &mut Draft<'_>, from: &Region) {
 }
 
 /// Revocations merge in any order, so no copy undoes one.
-fn staged_rows(state: &RegionState, from: &Region) -> NewRows {
-    let restricted = |staged: &StagedRow| state.restrict(staged.row.clone()?);
+fn staged_rows(state: &RegionState, from: &Region, new: &[Revocation]) -> NewRows {
+    let revocations = state.revocation_table().with(new);
+    let restricted = |staged: &StagedRow| revocations.restrict(staged.row.clone()?);
     state.staged_rows(from).map(|staged| (staged.id.clone(), restricted(staged))).collect()
 }

@@ -83,7 +83,10 @@ pub(super) fn lift_deactivations(draft: &mut Draft<'_>, key: &AccessKeyId) {
     revoke(draft, [StatusMark { at, status: AccessKeyStatus::Active }.name(key)]);
 }
 
-fn dated(names: impl IntoIterator<Item = AccessKeyId>, at: Timestamp) -> Vec<Revocation> {
+pub(super) fn dated(
+    names: impl IntoIterator<Item = AccessKeyId>,
+    at: Timestamp,
+) -> Vec<Revocation> {
     names.into_iter().map(|id| Revocation { at, id }).collect()
 }
 
@@ -95,7 +98,7 @@ pub(crate) fn enforce_all(draft: &mut Draft<'_>) {
 fn enforce_new(draft: &mut Draft<'_>, new: &[Revocation]) {
     let identities = draft.state.identities();
     let names = new.iter().map(|revocation| &revocation.id);
-    // A mark may have a shortened ID. Only restores deactivate, so this scan is rare.
+    // A mark may have a shortened ID. Only restores and rollbacks deactivate, so this scan is rare.
     if names.clone().filter_map(StatusMark::from_name).any(StatusMark::deactivates) {
         return enforce(draft, new, identities.shared_rows());
     }
@@ -218,14 +221,17 @@ fn latest_plausible_time(draft: &Draft<'_>) -> Timestamp {
     keys.map(|key| key.created_at.plus(Duration::from_millis(1))).fold(draft.now, Timestamp::max)
 }
 
-/// Revokes by name the session keys that a cutoff has retired here, but not in the sender.
-pub(super) fn name_retired<'a>(draft: &mut Draft<'_>, sent: impl Iterator<Item = &'a IdentityRow>) {
-    let cutoff = draft.state.revocation_table().session_cutoff();
+/// Returns the names of the session keys that a cutoff has retired here, but not in the sender.
+pub(super) fn retired_names<'a>(
+    state: &RegionState,
+    sent: impl Iterator<Item = &'a IdentityRow>,
+) -> Vec<AccessKeyId> {
+    let cutoff = state.revocation_table().session_cutoff();
     let retired = sent.filter_map(|row| {
         let IdentityRow::SessionKey(key) = row else { return None };
         (key.created_at < cutoff).then(|| name_of_session_key(key.id))
     });
-    revoke(draft, retired);
+    retired.collect()
 }
 
 /// Refuses the session tokens that were issued until `until`.
