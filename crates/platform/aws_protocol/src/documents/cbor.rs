@@ -4,12 +4,15 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ciborium::Value as Cbor;
+use meridian_model::Timestamp;
 use serde_json::Value;
 
+use crate::documents::limits::Size;
 use crate::documents::output::Object;
 use crate::documents::{DEPTH_MAX, Result, malformed};
 
 const UNSIGNED: u8 = 0;
+const BYTES: u8 = 2;
 const TEXT: u8 = 3;
 const ARRAY: u8 = 4;
 const MAP: u8 = 5;
@@ -18,13 +21,35 @@ const FALSE: u8 = 0xf4;
 const TRUE: u8 = 0xf5;
 const NULL: u8 = 0xf6;
 const DOUBLE: u8 = 0xfb;
+/// Ends an item of indefinite length.
+const BREAK: u8 = 0xff;
 /// The tag of seconds since 1970.
 const EPOCH: u64 = 1;
 
 pub(super) fn decode(mut body: &[u8]) -> Result<Value> {
+    measure(body).check()?;
     let value = ciborium::de::from_reader_with_recursion_limit(&mut body, DEPTH_MAX).ok();
     let value = value.filter(|_| body.is_empty()).and_then(to_json);
     value.ok_or_else(|| malformed("it is not CBOR of this protocol, or is nested too deeply"))
+}
+
+/// Counts the data items. It stops where the body is cut off, which the decoder then reports.
+fn measure(mut body: &[u8]) -> Size {
+    let mut size = Size::default();
+    while let Some((&first, rest)) = body.split_first() {
+        let (major, minor) = (first >> 5, first & 0x1f);
+        let width = if (24..28).contains(&minor) { 1 << (minor - 24) } else { 0 };
+        let Some((argument, rest)) = rest.split_at_checked(width) else { break };
+        let content_bytes = match major {
+            BYTES | TEXT if minor < 24 => minor.into(),
+            BYTES | TEXT => argument.iter().fold(0, |all, byte| all << 8 | usize::from(*byte)),
+            _ => 0,
+        };
+        size.containers += usize::from(matches!(major, ARRAY | MAP));
+        size.items += usize::from(first != BREAK);
+        body = rest.get(content_bytes..).unwrap_or_default();
+    }
+    size
 }
 
 fn to_json(value: Cbor) -> Option<Value> {
@@ -69,9 +94,12 @@ fn write(out: &mut Vec<u8>, value: &Value) {
             }
         }
         Value::Object(members) => match Object::of(members) {
-            Object::Time(at) => {
-                write_head(out, TAG, EPOCH);
-                write_double(out, at.as_epoch_seconds());
+            Object::Time(at) => write_time(out, at),
+            Object::Times(times) => {
+                write_head(out, ARRAY, times.len() as u64);
+                for at in times {
+                    write_time(out, at);
+                }
             }
             Object::Map(entries) => write_map(out, entries.iter()),
             Object::Structure(members) => write_map(out, members.into_iter()),
@@ -88,6 +116,11 @@ fn write_map<'a>(
         write_text(out, key);
         write(out, value);
     }
+}
+
+fn write_time(out: &mut Vec<u8>, at: Timestamp) {
+    write_head(out, TAG, EPOCH);
+    write_double(out, at.as_epoch_seconds());
 }
 
 fn write_text(out: &mut Vec<u8>, text: &str) {
@@ -115,7 +148,6 @@ fn write_head(out: &mut Vec<u8>, major: u8, argument: u64) {
 
 #[cfg(test)]
 mod tests {
-    use meridian_model::Timestamp;
     use serde_json::json;
 
     use super::*;

@@ -3,6 +3,7 @@
 
 mod cbor;
 mod errors;
+mod limits;
 mod output;
 mod query;
 mod services;
@@ -17,7 +18,8 @@ use meridian_model::{ErrorCode, ServiceError};
 use serde_json::{Map, Value, json};
 
 pub use self::errors::code_in_records;
-pub use self::output::{Entries, Time, to_json};
+pub use self::limits::parse_json;
+pub use self::output::{Entries, Time, serialize_times, to_json};
 pub use self::services::Description;
 use crate::query::answer::{xml_body, xml_error};
 use crate::sigv4::{MonitoringService, Service, TARGET, claimed_scope};
@@ -96,9 +98,7 @@ impl Protocol {
         let parameters = match self.encoding {
             _ if body.is_empty() => Value::Object(Map::new()),
             Encoding::Cbor => cbor::decode(&body)?,
-            Encoding::Json | Encoding::Query => {
-                serde_json::from_slice(&body).map_err(|_| malformed("it is not JSON"))?
-            }
+            Encoding::Json | Encoding::Query => parse_json(&body, DEPTH_MAX)?,
         };
         let Value::Object(parameters) = parameters else {
             return Err(malformed("it is not a structure"));

@@ -4,6 +4,7 @@ use meridian_model::{ErrorCode, ServiceError};
 use meridian_system::time_text::iso_millis;
 use serde_json::{Map, Value};
 
+use crate::documents::limits::Size;
 use crate::documents::output::Object;
 use crate::documents::{DEPTH_MAX, Result, malformed};
 use crate::query::{ActionOutput, Form, Members, Value as Tree};
@@ -16,8 +17,11 @@ pub(super) fn decode(query: &str, body: &[u8]) -> Result<(String, Map<String, Va
     let form = Form::parse_at_most(&[query.as_bytes(), body], PARAMETERS_MAX)
         .map_err(|error| ServiceError::new(ErrorCode::Serialization, error.message))?;
     let mut tree = Map::new();
+    let mut size = Size::default();
     for (name, value) in form.parameters() {
-        insert(&mut tree, name, value).ok_or_else(|| malformed("a name is not valid"))?;
+        insert(&mut tree, name, value, &mut size)
+            .ok_or_else(|| malformed("a name is not valid"))?;
+        size.check()?;
     }
     let parameters =
         with_containers(tree).ok_or_else(|| malformed("a list or map is not valid"))?;
@@ -25,10 +29,16 @@ pub(super) fn decode(query: &str, body: &[u8]) -> Result<(String, Map<String, Va
 }
 
 /// Adds a parameter such as `Tags.member.1.Key`, with one level for each part of its name.
-fn insert(mut level: &mut Map<String, Value>, name: &str, value: &str) -> Option<()> {
+fn insert(
+    mut level: &mut Map<String, Value>,
+    name: &str,
+    value: &str,
+    size: &mut Size,
+) -> Option<()> {
     let parts: Vec<&str> = name.splitn(DEPTH_MAX + 1, '.').collect();
     let (last, enclosing) = parts.split_last().filter(|_| parts.len() <= DEPTH_MAX)?;
     for part in enclosing {
+        size.containers += usize::from(!level.contains_key(*part));
         level = level.entry(*part).or_insert_with(|| Map::new().into()).as_object_mut()?;
     }
     level.insert((*last).to_owned(), value.into()).is_none().then_some(())
@@ -81,6 +91,9 @@ fn to_tree(value: &Value) -> Tree {
         Value::Array(items) => Tree::List(items.iter().map(to_tree).collect()),
         Value::Object(members) => match Object::of(members) {
             Object::Time(at) => Tree::Text(iso_millis(at, "Z")),
+            Object::Times(times) => {
+                Tree::List(times.into_iter().map(|at| Tree::Text(iso_millis(at, "Z"))).collect())
+            }
             Object::Map(entries) => {
                 let entry = |all: Members, (key, value): (&String, &Value)| {
                     all.nested(
