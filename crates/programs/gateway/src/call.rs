@@ -1,4 +1,7 @@
 //! The facts about a request that decide where it goes, and whether it may be repeated.
+//!
+//! Nobody is authenticated yet, so bodies are only skimmed. A request whose action can't be found
+//! that way counts as a change.
 
 use http::request::Parts;
 use meridian_aws_protocol::documents::Protocol;
@@ -44,11 +47,10 @@ impl RoutingFacts {
             return Self { destination, operation: None, is_repeatable: true };
         }
         if let Some(protocol) = Protocol::of(parts) {
-            let operation = meridian_monitoring::MonitoringCall::decode(protocol, parts, body)
-                .ok()
-                .map(|call| call.operation);
-            let is_change =
-                operation.is_some_and(|it| it.work == meridian_monitoring::Work::Change);
+            let is_change = protocol.claimed_operation(parts, body).is_none_or(|name| {
+                meridian_monitoring::operations::Operation::find(protocol.service(), &name)
+                    .is_some_and(|operation| operation.work == meridian_monitoring::Work::Change)
+            });
             // Faults of requests and their records are about keys and identities.
             return Self { destination: signed_for, operation: None, is_repeatable: !is_change };
         }
@@ -56,16 +58,18 @@ impl RoutingFacts {
             return Self::to_kms(signed_for, requested_operation(&parts.headers), body);
         }
         let service = scope.service.unwrap_or(Service::Sts);
-        let form = Form::parse(&[parts.uri.query().unwrap_or_default().as_bytes(), body]);
-        let form = form.ok();
-        let action = form.as_ref().and_then(|form| known_action(service, form));
+        let pieces = [parts.uri.query().unwrap_or_default().as_bytes(), body];
+        let form = Form::skim(&pieces, "Action");
+        let action = known_action(service, &form);
         if service == Service::Iam {
-            let call = Self::to_iam(action);
-            let of_key = form.as_ref().and_then(region_of_simulated_key);
-            return Self {
-                destination: of_key.map_or(call.destination, Destination::Region),
-                ..call
-            };
+            let mut call = Self::to_iam(action);
+            call.is_repeatable &= !form.action().is_empty();
+            if action == Some("SimulatePrincipalPolicy")
+                && let Some(region) = region_of_simulated_key(&pieces)
+            {
+                call.destination = Destination::Region(region);
+            }
+            return call;
         }
         // Sessions are in their tokens, so STS stores nothing.
         let operation = action.map(|action| (action, Work::Reads));
@@ -90,10 +94,9 @@ impl RoutingFacts {
 }
 
 /// Returns the Region of the first key of a simulation. Only that one knows its policy and grants.
-fn region_of_simulated_key(form: &Form) -> Option<Region> {
-    let parameters = form.parameters().filter(|_| form.action() == "SimulatePrincipalPolicy");
-    let mut resources = parameters.filter(|(name, _)| name.starts_with("ResourceArns."));
-    resources.find_map(|(_, arn)| match arn.split(':').collect::<Vec<_>>()[..] {
+fn region_of_simulated_key(pieces: &[&[u8]]) -> Option<Region> {
+    let resources = Form::skim(pieces, "ResourceArns.");
+    resources.parameters().find_map(|(_, arn)| match arn.split(':').collect::<Vec<_>>()[..] {
         ["arn", _, "kms", region, ..] => region.parse().ok(),
         _ => None,
     })
@@ -129,6 +132,10 @@ mod tests {
     use super::*;
 
     fn call(service: &str, target: &str, body: &str) -> RoutingFacts {
+        RoutingFacts::of(&head(service, target), body.as_bytes())
+    }
+
+    fn head(service: &str, target: &str) -> Parts {
         let mut request = http::Request::post("/");
         if !service.is_empty() {
             let signature = format!(
@@ -141,7 +148,7 @@ mod tests {
             "" => request.header("content-type", "application/x-www-form-urlencoded"),
             target => request.header("x-amz-target", format!("TrentService.{target}")),
         };
-        RoutingFacts::of(&request.body(()).unwrap().into_parts().0, body.as_bytes())
+        request.body(()).unwrap().into_parts().0
     }
 
     #[test]
@@ -153,6 +160,8 @@ mod tests {
             ("kms", "CreateKey", "{}", signed(), false),
             ("kms", "Unknown", "{}", signed(), true),
             ("sts", "", "Action=AssumeRole", signed(), true),
+            ("sns", "", "Action=ListTopics", signed(), true),
+            ("sns", "", "Action=Publish&Message=%ff", signed(), false),
             ("iam", "", "Action=ListUsers", Destination::HomeFirst, true),
             ("iam", "", "Action=CreateUser", Destination::Home, false),
             ("iam", "", "x=Action%3DGetUser&%41ction=CreateUser", Destination::Home, false),
@@ -173,5 +182,18 @@ mod tests {
         let work = |body| call("kms", "RotateKeyOnDemand", body).operation.unwrap().1;
         assert_eq!(work(r#"{"KeyId":"mrk-1"}"#), Work::SharedChanges);
         assert_eq!(work(r#"{"KeyId":"1"}"#), Work::Changes);
+    }
+
+    #[test]
+    fn a_request_that_hides_its_action_is_not_retried() {
+        assert!(!call("iam", "", &("&".repeat(5_000) + "Action=CreateUser")).is_repeatable);
+        let mut parts = head("monitoring", "");
+        parts.headers.insert("content-encoding", "gzip".parse().unwrap());
+        assert!(!RoutingFacts::of(&parts, b"&Action=ListMetrics&").is_repeatable);
+        for (name, is_repeatable) in [("ListMetrics", true), ("DeleteAlarms", false)] {
+            let target = format!("GraniteServiceVersion20100801.{name}");
+            parts.headers.insert("x-amz-target", target.parse().unwrap());
+            assert_eq!(RoutingFacts::of(&parts, b"never read").is_repeatable, is_repeatable);
+        }
     }
 }

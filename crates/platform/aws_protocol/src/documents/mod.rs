@@ -21,6 +21,7 @@ pub use self::errors::code_in_records;
 pub use self::limits::parse_json;
 pub use self::output::{Entries, Time, serialize_times, to_json};
 pub use self::services::Description;
+use crate::query::Form;
 use crate::query::answer::{xml_body, xml_error};
 use crate::sigv4::{MonitoringService, Service, TARGET, claimed_scope};
 
@@ -104,6 +105,18 @@ impl Protocol {
             return Err(malformed("it is not a structure"));
         };
         Ok((operation, parameters))
+    }
+
+    /// Returns the name of the requested operation, if it can be found without decoding the body.
+    #[must_use]
+    pub fn claimed_operation(self, parts: &Parts, body: &[u8]) -> Option<String> {
+        if self.encoding != Encoding::Query {
+            return self.name_in(parts).map(str::to_owned);
+        }
+        // The bytes of a compressed body could spell another action than its content does.
+        let body = if parts.headers.contains_key(CONTENT_ENCODING) { &[] } else { body };
+        let form = Form::skim(&[parts.uri.query().unwrap_or_default().as_bytes(), body], "Action");
+        Some(form.action().to_owned()).filter(|action| !action.is_empty())
     }
 
     /// Returns the name of the operation in the path or in the header of a request.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
 
-use percent_encoding::percent_decode_str;
+use percent_encoding::{percent_decode, percent_decode_str};
 use serde::{Deserialize, Serialize};
 
 use crate::query::constraints::{TAG_KEY, TAG_VALUE, TAGS_MAX, Text};
@@ -15,6 +15,8 @@ use crate::query::error::{QueryCode, QueryError};
 /// The maximum number of parameters of a request. `CreateRole` with all tags has about a hundred.
 pub(crate) const PARAMETERS_MAX: usize = 1000;
 
+/// Enough for any action name, even if every letter is escaped.
+const SKIMMED_BYTES_MAX: usize = 256;
 /// The maximum number of violations that a message describes. Further ones are only counted.
 const VIOLATIONS_SPELLED_OUT_MAX: usize = 32;
 
@@ -92,6 +94,25 @@ impl Form {
             ));
         }
         Ok(form)
+    }
+
+    /// Picks the parameters whose names begin with `prefix` from an unauthenticated request. It
+    /// validates nothing, cuts long values short, and looks only at the first 1,000 parameters.
+    #[must_use]
+    pub fn skim(pieces: &[&[u8]], prefix: &str) -> Self {
+        let decode = |text: &[u8]| {
+            let start = &text[..text.len().min(SKIMMED_BYTES_MAX)];
+            percent_decode(start).decode_utf8_lossy().into_owned()
+        };
+        let all = pieces.iter().flat_map(|piece| piece.split(|byte| *byte == b'&'));
+        let wanted = all
+            .take(PARAMETERS_MAX)
+            .filter(|parameter| percent_decode(parameter).take(prefix.len()).eq(prefix.bytes()));
+        let pairs = wanted.filter_map(|parameter| {
+            let mut sides = parameter.splitn(2, |byte| *byte == b'=').map(decode);
+            sides.next().zip(sides.next())
+        });
+        Self(pairs.collect())
     }
 
     /// The name of the requested action.
