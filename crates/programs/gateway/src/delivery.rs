@@ -36,8 +36,9 @@ pub(crate) struct Delivery<'a, N> {
 }
 
 /// The result of one attempt at each node, if none is final.
-#[derive(Default)]
-struct Round<'a> {
+struct Round<'a, N> {
+    /// The node that got the request and gave no response. The request may have crashed it.
+    lost_at: Option<&'a N>,
     attempts: u32,
     /// The last server error.
     error: Option<Answer>,
@@ -49,7 +50,8 @@ struct Round<'a> {
 
 impl<'a, N: Node> Delivery<'a, N> {
     pub(crate) async fn run(&self) -> Answer {
-        let mut round = Round::default();
+        let mut round =
+            Round { lost_at: None, attempts: 0, error: None, lacks_node: false, freeze: None };
         let mut deadline = None;
         loop {
             if let Some(answer) = self.try_nodes(&mut round).await {
@@ -70,13 +72,19 @@ impl<'a, N: Node> Delivery<'a, N> {
     }
 
     /// Returns the response for the client, if there is one already.
-    async fn try_nodes(&self, round: &mut Round<'a>) -> Option<Answer> {
+    async fn try_nodes(&self, round: &mut Round<'a, N>) -> Option<Answer> {
         for node in self.region.candidates() {
             if let Some(halt) = halting(self.faults, node) {
                 halt.hit();
                 round.lacks_node = true;
                 round.freeze =
                     round.freeze.or((halt.fault.kind == FaultKind::Freeze).then_some(halt));
+                continue;
+            }
+            // One more loss ends the request, so don't spend it on a node that is probably down.
+            let is_down =
+                |lost_at: &N| std::ptr::eq(lost_at, node) || node.condition() == Condition::Silent;
+            if round.lost_at.is_some_and(is_down) {
                 continue;
             }
             if round.attempts > 0 {
@@ -93,7 +101,13 @@ impl<'a, N: Node> Delivery<'a, N> {
                         self.unanswered("has not answered, and may have made the change."),
                     );
                 }
-                Err(Undelivered::NotSent | Undelivered::NoResponse) => round.lacks_node = true,
+                Err(Undelivered::NoResponse) => {
+                    if round.lost_at.replace(node).is_some() {
+                        return Some(self.unanswered("has not answered on two nodes. Try again."));
+                    }
+                    round.lacks_node = true;
+                }
+                Err(Undelivered::NotSent) => round.lacks_node = true,
             }
         }
         round.lacks_node |= self.region.has_node(Condition::Unusable);

@@ -246,6 +246,12 @@ impl Node for RemoteNode {
                 self.note_response();
                 Ok(relayed(response))
             }
+            // A pooled connection was closed before the request was written to it.
+            Err(TransportError::Transport(error))
+                if request.is_repeatable && (error.is_canceled() || error.is_closed()) =>
+            {
+                Err(Undelivered::NotSent)
+            }
             Err(error) => {
                 self.warn_of_failure(&with_causes(&error));
                 let is_sent = is_sent.load(Ordering::Relaxed);
