@@ -35,7 +35,9 @@ class MockNode(http.server.BaseHTTPRequestHandler):
 
 
 def readiness(number):
-    node = {"node": f"us-east-1/{number}", "ready": True, "leader": number == 1}
+    node = {"node": f"us-east-1/{number}", "leader": number == 1, "homeMoves": 0}
+    node |= dict.fromkeys(["ready", "leaderKnown", "fresh", "recording", "greeted"], True)
+    node |= {"sealed": False, "superseded": False}
     region = {"region": "us-east-1", "ready": True, "nodes": [node]}
     return json.dumps({"ready": True, "regions": [region]}).encode()
 
@@ -69,3 +71,8 @@ def test_a_request_outlasts_the_election_after_its_node_was_lost(play):
     status, _, [lost, *others] = play(None, *[(503, b"")] * 5, (200, b""))
     assert status == 200
     assert lost not in others
+
+
+def test_a_large_download_is_relayed(play):
+    status, body, asked = play(*[(200, b"x" * (17 << 20))] * 3)
+    assert (status, len(body), len(asked)) == (200, 17 << 20, 1)

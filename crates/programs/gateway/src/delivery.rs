@@ -107,6 +107,10 @@ impl<'a, N: Node> Delivery<'a, N> {
                     }
                     round.lacks_node = true;
                 }
+                Err(Undelivered::NoMemory) => {
+                    let reason = "has answered, but the gateway has no memory for the response.";
+                    return Some(self.unanswered(reason));
+                }
                 Err(Undelivered::NotSent) => round.lacks_node = true,
             }
         }

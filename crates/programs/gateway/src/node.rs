@@ -44,6 +44,8 @@ pub enum Undelivered {
     NotSent,
     /// The node may have executed it.
     NoResponse,
+    /// The node has executed it, but the gateway has no memory for the response.
+    NoMemory,
 }
 
 /// A node behind a gateway.

@@ -12,7 +12,7 @@ use http::header::{AUTHORIZATION, CONNECTION, HOST, UPGRADE};
 use http::request::Parts;
 use http::{HeaderValue, Method, Uri};
 use meridian_client::{
-    ANSWER_BYTES_MAX, Endpoint, HttpResponse, LastingConnection, OutgoingRequest, Pool,
+    Endpoint, HttpResponse, LastingConnection, OutgoingRequest, Pool, ResponseMemory,
     TransportError,
 };
 use meridian_faults::api::{Failover, ListedFault};
@@ -44,6 +44,10 @@ const SILENCE_FOR_CHANGES: Duration = Duration::from_secs(10);
 /// Time limit of a request to a node that answers other requests.
 const REQUEST_LIMIT: Duration = Duration::from_mins(1);
 
+/// More than any response that a node sends.
+const RESPONSE_BYTES_MAX: usize = 128 << 20;
+/// The memory for large responses from all nodes.
+pub(crate) const RESPONSE_MEMORY_BYTES: usize = 2 * RESPONSE_BYTES_MAX;
 /// The usual reasons why a node has never answered.
 const FIRST_CONTACT: &str = "; check http or https, the port of [api], and that --ca has the \
                              authority of the API, such as api-ca.pem";
@@ -73,11 +77,16 @@ struct State {
 }
 
 impl RemoteNode {
-    pub(crate) fn new(url: String, region: Region, endpoint: Endpoint) -> Self {
+    pub(crate) fn new(
+        url: String,
+        region: Region,
+        endpoint: Endpoint,
+        memory: ResponseMemory,
+    ) -> Self {
         Self {
             url,
             region,
-            pool: Pool::new(vec![endpoint.clone()], ANSWER_BYTES_MAX),
+            pool: Pool::new(vec![endpoint.clone()], RESPONSE_BYTES_MAX).with_memory(memory),
             endpoint,
             origin: Instant::now(),
             answered_ms: AtomicU64::new(0),
@@ -246,6 +255,7 @@ impl Node for RemoteNode {
                 self.note_response();
                 Ok(relayed(response))
             }
+            Err(TransportError::NoMemory) => Err(Undelivered::NoMemory),
             // A pooled connection was closed before the request was written to it.
             Err(TransportError::Transport(error))
                 if request.is_repeatable && (error.is_canceled() || error.is_closed()) =>
