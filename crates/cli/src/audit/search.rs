@@ -169,7 +169,8 @@ impl Arguments {
             let page: AuditPage = self.place.call(search).await?;
             count += page.records.len();
             for (node, record) in page.records {
-                found.add(node, serde_json::from_str(&record)?, self.summary);
+                let parsed = meridian_audit::parse_record(record.as_bytes());
+                found.add(node, parsed.unwrap_or(Value::String(record)), self.summary);
             }
             found.missing.extend(page.missing);
             found.gaps.extend(page.gaps);

@@ -17,7 +17,7 @@ impl Record {
     pub(crate) fn all(page: &AuditPage) -> Vec<Self> {
         page.records
             .iter()
-            .filter_map(|(_, json)| serde_json::from_str(json).ok())
+            .filter_map(|(_, json)| meridian_audit::parse_record(json.as_bytes()))
             .map(Self)
             .collect()
     }

@@ -12,6 +12,7 @@ use serde_json::Value;
 use crate::chain::{Head, Header, Line};
 use crate::files::{list_files, open_content};
 use crate::gaps;
+use crate::stored::parse_record;
 use crate::verify::LINE_BYTES_MAX;
 
 /// The object of a change that the leader has executed for another node or Region. Only the trail
@@ -255,7 +256,7 @@ fn beginning(content: impl Read) -> (Option<String>, Option<String>) {
 }
 
 fn time_of(line: &[u8]) -> Option<String> {
-    text(&serde_json::from_slice::<Value>(line).ok()?["record"]["eventTime"])
+    text(&parse_record(line)?["record"]["eventTime"])
 }
 
 fn is_closed_before(file: &Path, since: Timestamp) -> bool {
@@ -269,7 +270,7 @@ fn is_closed_before(file: &Path, since: Timestamp) -> bool {
 fn parse(line: &[u8], region: &Region) -> Option<Change> {
     // Nearly all records are of cryptographic operations, and need not be parsed.
     let line = str::from_utf8(line).ok().filter(|line| line.contains(r#""readOnly":false"#))?;
-    let record = &serde_json::from_str::<Value>(line).ok()?["record"];
+    let record = &parse_record(line.as_bytes())?["record"];
     let is_forwarded = record["eventName"] == "AcceptForwardedRequest";
     let named = if is_forwarded { &record["requestParameters"] } else { record };
     let name = text(&named["eventName"])?;
@@ -455,5 +456,11 @@ mod tests {
         assert_eq!(change("DisableKey", &json!({"awsRegion": "eu-west-1"})), None);
         assert_eq!(change("Decrypt", &json!({"readOnly": true})), None);
         assert_eq!(change("RecordBackup", &json!({})), None);
+    }
+
+    #[test]
+    fn deeply_nested_parameters_do_not_hide_a_change() {
+        let deep = (0..130).fold(json!([]), |inner, _| json!([inner]));
+        assert!(change("DeleteAlarms", &json!({"requestParameters": {"a": deep}})).is_some());
     }
 }

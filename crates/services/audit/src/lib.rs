@@ -31,6 +31,7 @@ mod retention;
 pub mod search;
 mod source;
 mod space;
+mod stored;
 mod trail;
 pub mod verify;
 pub mod witness;
@@ -48,5 +49,6 @@ pub use record::{
 };
 pub use recovery::{Damage, Recovery};
 pub use search::TrailReader;
+pub use stored::parse_record;
 pub use trail::{OpenError, Trail, TrailConfig, TrailError};
 pub use verify::{ChainBreak, Fault, Gap, Verified, VerifyError, verify, verify_from};

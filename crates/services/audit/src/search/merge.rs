@@ -35,10 +35,14 @@ pub fn merge(pages: BTreeMap<u64, Page>, positions: &BTreeMap<u64, u64>, limit: 
         .map(|(node, Page { found, rest, gaps })| Queue { node, found: found.into(), rest, gaps })
         .collect();
     let mut merged = Merged { positions: positions.clone(), ..Merged::default() };
+    let mut bytes = 0;
     while merged.found.len() < limit.max(1)
         && let Some(newest) = queues.iter_mut().max_by_key(|queue| (queue.time(), queue.node))
-        && let Some(found) = newest.found.pop_front()
+        && let Some(found) = newest
+            .found
+            .pop_front_if(|next| bytes == 0 || bytes + next.record.len() <= PAGE_BYTES_MAX)
     {
+        bytes += found.record.len();
         merged.found.push((newest.node, found));
     }
     let next_time = queues.iter().filter_map(Queue::time).max();
@@ -58,6 +62,8 @@ pub fn merge(pages: BTreeMap<u64, Page>, positions: &BTreeMap<u64, u64>, limit: 
     merged
 }
 
+/// Only a single record may exceed this size, so that every page fits into a response.
+const PAGE_BYTES_MAX: usize = 1 << 20;
 /// Sequence numbers begin with 1.
 const BEFORE_ALL_RECORDS: u64 = 1;
 
@@ -190,5 +196,14 @@ mod tests {
         assert_eq!(page(&records, 1), (true, None));
         assert_eq!(page(&records, 2), (true, Some(gap)));
         assert_eq!(page(&records[..1], 2), (false, Some(gap)), "the end of the search");
+    }
+
+    #[test]
+    fn large_records_end_a_page_early() {
+        let large =
+            |sequence| Found { record: "x".repeat(PAGE_BYTES_MAX + 1), ..found(sequence, 0) };
+        let page = Page { found: vec![large(2), large(1)], ..Page::default() };
+        let merged = merge([(1, page)].into(), &BTreeMap::new(), 50);
+        assert_eq!((merged.found.len(), merged.positions), (1, [(1, 2)].into()));
     }
 }
