@@ -89,3 +89,8 @@ def test_limits_and_markers_of_pages(kms, key):
         kms.list_resource_tags(KeyId=key["KeyId"], Limit=0)
     with refused("InvalidMarkerException", "Invalid NextMarker: no marker of ours"):
         kms.list_resource_tags(KeyId=key["KeyId"], Marker="no marker of ours")
+
+
+def test_a_removal_must_fit_into_its_audit_record(kms, key):
+    with refused("ValidationException"):
+        kms.untag_resource(KeyId=key["Arn"], TagKeys=["a"] * 1001)

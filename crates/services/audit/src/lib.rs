@@ -42,6 +42,7 @@ pub use chain::{Head, Line};
 pub use elements::response_elements;
 pub use gaps::GapReport;
 pub use json::JsonText;
+pub use limits::truncate_text_at;
 pub use parameters::{MATERIAL_TAG, request_parameters};
 pub use record::{
     AuditRecord, EventType, IdentityType, RecordedError, Resource, SessionContext, SessionIssuer,

@@ -15,7 +15,9 @@ pub(crate) fn truncate_text(text: &str) -> Cow<'_, str> {
     truncate_text_at(text, TEXT_BYTES_MAX)
 }
 
-fn truncate_text_at(text: &str, limit: usize) -> Cow<'_, str> {
+/// Returns `text`, or its first `limit` bytes and a mark with the original length.
+#[must_use]
+pub fn truncate_text_at(text: &str, limit: usize) -> Cow<'_, str> {
     if text.len() <= limit {
         return text.into();
     }

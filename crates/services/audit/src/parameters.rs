@@ -7,7 +7,7 @@
 //! them, with the defaults that AWS CloudTrail fills in as well. Source: AWS KMS Developer Guide,
 //! "Examples of AWS KMS log entries".
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use meridian_model::{
@@ -334,7 +334,10 @@ fn create_grant(object: &mut Object<'_>, request: &CreateGrantRequest) {
     object.optional("granteeServicePrincipal", request.grantee_service_principal.as_deref());
     object.optional("retiringPrincipal", request.retiring_principal.as_deref());
     object.optional("retiringServicePrincipal", request.retiring_service_principal.as_deref());
-    object.strings("operations", request.operations.iter().map(|operation| operation.as_str()));
+    // The API allows any number of repetitions, which could make the record too long to write.
+    let mut seen = BTreeSet::new();
+    let operations = request.operations.iter().map(|operation| operation.as_str());
+    object.strings("operations", operations.filter(|name| seen.insert(*name)));
     if let Some(constraints) = &request.constraints {
         object.nested("constraints", |inner| grant_constraints(inner, constraints));
     }

@@ -135,7 +135,15 @@ impl AuditRecord<'_> {
     /// Returns data that the caller chose: all of it, or a limited part if the request was refused.
     fn truncate_if_refused<'t>(&self, members: Option<&'t JsonText>) -> Option<Cow<'t, JsonText>> {
         members.map(|members| {
-            if self.error.is_some() { truncate_members(members) } else { Cow::Borrowed(members) }
+            let may_have_run = |error: RecordedError<'_>| {
+                members.as_bytes().len() <= EXECUTED_BYTES_MAX
+                    && error.message == ServiceError::outcome_unknown().message
+            };
+            if self.error.is_some_and(|error| !may_have_run(error)) {
+                truncate_members(members)
+            } else {
+                Cow::Borrowed(members)
+            }
         })
     }
 }
@@ -354,6 +362,8 @@ impl EventType {
 
 /// The name of the service as the origin of its internal actions.
 pub const AWS_INTERNAL: &str = "AWS Internal";
+/// No valid change has longer parameters.
+const EXECUTED_BYTES_MAX: usize = 1 << 20;
 const EVENT_VERSION: &str = "1.11";
 /// The event source of AWS KMS.
 pub const EVENT_SOURCE_KMS: &str = "kms.amazonaws.com";
@@ -517,6 +527,9 @@ mod tests {
             ..internal(&identity, &region)
         };
         assert_eq!(parsed(&accepted)["requestParameters"]["policy"], *long);
+        let unknown = ServiceError::outcome_unknown();
+        let uncertain = AuditRecord { error: Some((&unknown).into()), ..accepted };
+        assert_eq!(parsed(&uncertain)["requestParameters"]["policy"], *long);
         let error = RecordedError { code: "AccessDenied", message: &long };
         let refused = AuditRecord { error: Some(error), ..accepted };
         let value = parsed(&refused);

@@ -80,6 +80,23 @@ pub fn known_action(service: Service, form: &Form) -> Option<&'static str> {
     }
 }
 
+/// Returns the parameters that the requested action reads, whether or not their values are valid.
+/// The values of all others have no effect.
+#[must_use]
+pub fn used_parameters(service: Service, form: &Form) -> Vec<(&str, &str)> {
+    fn used<'a, T>(rows: &[ActionRow<T>], form: &'a Form) -> Vec<(&'a str, &'a str)> {
+        let mut reader = form::Reader::new(form, false);
+        if let Some((.., parse)) = rows.iter().find(|(name, ..)| *name == form.action()) {
+            parse(&mut reader);
+        }
+        reader.into_used()
+    }
+    match service {
+        Service::Iam => used(iam::ACTIONS, form),
+        Service::Sts | Service::Kms | Service::Monitoring(_) => used(sts::ACTIONS, form),
+    }
+}
+
 /// Returns the effect of an action of IAM; `None` if it is not supported.
 #[must_use]
 pub fn iam_effect(action: &str) -> Option<Effect> {

@@ -9,8 +9,12 @@ use std::collections::BTreeMap;
 
 use meridian_audit::{
     AuditRecord, EventType, JsonText, RecordedError, Resource, SourceAddress, ids, record,
+    truncate_text_at,
 };
-use meridian_aws_protocol::query::{ActionOutput, Form, Members, QueryCode, QueryError, Value};
+use meridian_aws_protocol::query::{
+    ActionOutput, Form, Members, QueryCode, QueryError, Value, used_parameters,
+};
+use meridian_aws_protocol::sigv4::Service;
 use meridian_identity::{CallContext, VpcEndpoint};
 use meridian_model::{AccountId, ServiceError};
 use meridian_system::time_text::long_date;
@@ -25,7 +29,7 @@ impl Iam {
     pub(super) async fn record_query(
         &self,
         context: &CallContext,
-        service: meridian_aws_protocol::sigv4::Service,
+        service: Service,
         form: &Form,
         outcome: &Result<ActionOutput, QueryError>,
     ) -> Result<(), ServiceError> {
@@ -36,7 +40,7 @@ impl Iam {
         let caller = context.caller.account;
         let state = self.node.state();
         let read_only = is_read_only(action);
-        let parameters = parameters(form).map(|value| limit_size(JsonText::from_value(&value)));
+        let parameters = parameters(service, form);
         let elements = match outcome {
             Ok(Some(members)) if records_response(action) => {
                 Some(JsonText::from_value(&elements(members)))
@@ -84,18 +88,11 @@ impl Iam {
     }
 }
 
-/// Returns `parameters`, or a note if they are longer than those of any valid request. Without this
-/// limit, the record might not fit into the audit trail, and the request could not be answered.
-fn limit_size(parameters: JsonText) -> JsonText {
-    if parameters.as_str().len() <= PARAMETERS_RECORDED_MAX {
-        return parameters;
-    }
-    JsonText::from_value(&json!({"omitted": "too long to be recorded"}))
-}
-
-/// Maximum size of the parameters in a record, in bytes. The longest document that IAM accepts has
-/// 131,072 characters.
+/// Maximum size of the parameters in a record, in bytes. Among valid requests, only a simulation
+/// with several large policies exceeds it.
 const PARAMETERS_RECORDED_MAX: usize = 1 << 20;
+/// The length to which such a request's values are cut. A form has at most 1,000 of them.
+const SHORTENED_VALUE_BYTES: usize = 512;
 
 /// Returns the error code in CloudTrail records. Errors that the API model declares end in
 /// `Exception` there.
@@ -129,57 +126,45 @@ fn records_response(action: &str) -> bool {
         || action.starts_with("AssumeRole")
 }
 
-/// Converts the parameters into a tree: `Tags.member.1.Key` becomes `{"tags": [{"key": ...}]}`.
-/// Returns `None` if there are none.
-fn parameters(form: &Form) -> Option<Json> {
-    let mut root = Node::default();
-    let is_secret = |name: &str| matches!(name, "TokenCode" | "WebIdentityToken");
-    for (name, value) in form.parameters().filter(|(name, _)| !is_secret(name) && is_of_api(name)) {
-        let node = name
-            .split('.')
-            .take(DEPTH_MAX)
-            .fold(&mut root, |node, step| node.children.entry(step).or_default());
-        node.value = Some(value);
+/// Returns the parameters that the action has read; `None` if there are none.
+fn parameters(service: Service, form: &Form) -> Option<JsonText> {
+    let mut used = used_parameters(service, form);
+    used.retain(|(name, _)| !matches!(*name, "TokenCode" | "WebIdentityToken"));
+    if used.is_empty() {
+        return None;
     }
-    (!root.children.is_empty()).then(|| root.members())
+    let whole = tree(&used, usize::MAX);
+    let fits = whole.as_str().len() <= PARAMETERS_RECORDED_MAX;
+    Some(if fits { whole } else { tree(&used, SHORTENED_VALUE_BYTES) })
 }
 
-/// Returns false for a name that no action reads, and that could take the place of one in the
-/// record: `accessKeyId` that of `AccessKeyId`.
-fn is_of_api(name: &str) -> bool {
-    name.split('.').all(|step| step == "member" || !step.starts_with(|it: char| it.is_lowercase()))
+/// Converts parameters into a tree: `Tags.member.1.Key` becomes `{"tags": [{"key": ...}]}`.
+fn tree(parameters: &[(&str, &str)], value_bytes_max: usize) -> JsonText {
+    let mut root = Node::default();
+    for (name, value) in parameters {
+        let node =
+            name.split('.').fold(&mut root, |node, step| node.children.entry(step).or_default());
+        node.value = Some(scalar(name, &truncate_text_at(value, value_bytes_max)));
+    }
+    JsonText::from_value(&root.into_json())
 }
-
-/// Maximum depth of the tree. No parameter of an API has more than five levels.
-const DEPTH_MAX: usize = 8;
 
 #[derive(Default)]
 struct Node<'a> {
-    value: Option<&'a str>,
+    value: Option<Json>,
     children: BTreeMap<&'a str, Node<'a>>,
 }
 
 impl Node<'_> {
-    /// Returns the value of the member `name`. A request can give one name both a text and members.
-    /// Both are returned then, so that neither hides the one that the action has read.
-    fn values(&self, name: &str) -> impl Iterator<Item = Json> {
-        let text = self.value.filter(|text| !text.is_empty() || self.children.is_empty());
-        let members = (!self.children.is_empty()).then(|| self.members());
-        text.map(|text| scalar(name, text)).into_iter().chain(members)
-    }
-
-    fn members(&self) -> Json {
-        if let Some(items) = self.children.get("member").filter(|_| self.children.len() == 1) {
-            let mut numbered: Vec<_> = items.children.iter().collect();
-            numbered.sort_by_key(|(at, _)| at.parse::<u32>().unwrap_or(u32::MAX));
-            return numbered.into_iter().flat_map(|(_, item)| item.values("")).collect();
+    fn into_json(mut self) -> Json {
+        if let Some(items) = self.children.remove("member") {
+            let mut numbered: Vec<_> = items.children.into_iter().collect();
+            numbered.sort_by_key(|(at, _)| at.parse::<u32>().ok());
+            return numbered.into_iter().map(|(_, item)| item.into_json()).collect();
         }
-        let mut members = Map::new();
-        for (name, child) in &self.children {
-            let own = lower_first(name);
-            members.extend([own.clone(), own + "."].into_iter().zip(child.values(name)));
-        }
-        members.into()
+        let fields =
+            self.children.into_iter().map(|(name, child)| (lower_first(name), child.into_json()));
+        self.value.unwrap_or_else(|| fields.collect())
     }
 }
 
@@ -241,31 +226,39 @@ fn role_resource(account: AccountId, arn: &str) -> Resource<'_> {
 mod tests {
     use super::*;
 
+    fn recorded(service: Service, body: &str) -> Option<Json> {
+        let form = Form::parse(&[body.as_bytes()]).expect("a form");
+        parameters(service, &form).map(|text| text.as_str().parse().expect("JSON"))
+    }
+
     #[test]
     fn parameters_are_recorded_as_a_tree() {
         let body = "Action=AssumeRole&Version=x&RoleArn=arn:aws:iam::111122223333:role/r\
                     &DurationSeconds=900&TokenCode=123456&WebIdentityToken=e.y.J\
                     &Tags.member.2.Key=b&Tags.member.2.Value=2\
                     &Tags.member.1.Key=a&Tags.member.1.Value=true\
+                    &PolicyArns.member.1.arn=p\
                     &TransitiveTagKeys.member.10=j&TransitiveTagKeys.member.9=i";
-        let form = Form::parse(&[body.as_bytes()]).expect("a form");
         let expected = json!({
             "roleArn": "arn:aws:iam::111122223333:role/r",
             "durationSeconds": 900,
+            "policyArns": [{"arn": "p"}],
             "tags": [{"key": "a", "value": "true"}, {"key": "b", "value": "2"}],
             "transitiveTagKeys": ["i", "j"],
         });
-        assert_eq!(parameters(&form), Some(expected));
-        let form = Form::parse(&[b"Action=GetCallerIdentity&Version=x"]).expect("a form");
-        assert_eq!(parameters(&form), None);
+        assert_eq!(recorded(Service::Sts, body), Some(expected));
+        assert_eq!(
+            recorded(Service::Sts, "Action=AssumeRoleWithWebIdentity&WebIdentityToken=e.y.J"),
+            None
+        );
     }
 
     #[test]
-    fn no_other_parameter_takes_the_place_of_one_that_was_read() {
-        for other in ["accessKeyId=B", "AccessKeyId.AccessKeyId=B", "AccessKeyId.member.1=B"] {
+    fn parameters_that_the_action_ignores_are_not_recorded() {
+        let padding = format!("Padding={}", "\"".repeat(600 << 10));
+        for other in ["accessKeyId=B", "AccessKeyId.member.1=B", "RoleName=B", &padding] {
             let body = format!("Action=DeleteAccessKey&AccessKeyId=A&{other}");
-            let form = Form::parse(&[body.as_bytes()]).expect("a form");
-            assert_eq!(parameters(&form).expect("parameters")["accessKeyId"], "A", "{other}");
+            assert_eq!(recorded(Service::Iam, &body), Some(json!({"accessKeyId": "A"})));
         }
     }
 
@@ -281,21 +274,13 @@ mod tests {
     }
 
     #[test]
-    fn parameters_that_are_too_long_are_omitted() {
-        let body = format!("Action=A&Z={}", "%22".repeat(600 << 10));
-        let form = Form::parse(&[body.as_bytes()]).expect("a form");
-        let recorded = limit_size(JsonText::from_value(&parameters(&form).expect("parameters")));
-        assert_eq!(recorded.as_str(), r#"{"omitted":"too long to be recorded"}"#);
-        assert!(
-            Form::parse(&[b"Action=A&Z=%01"]).is_err(),
-            "a control character would need six characters in the trail"
-        );
-    }
-
-    #[test]
-    fn a_hostile_name_of_a_parameter_is_recorded_shallowly() {
-        let body = format!("Action=A&{}=1", "A.".repeat(100_000));
-        let form = Form::parse(&[body.as_bytes()]).expect("a form");
-        assert!(parameters(&form).expect("parameters").to_string().len() < 100);
+    fn a_huge_simulation_keeps_every_parameter() {
+        let policy = |at| format!("&PolicyInputList.member.{at}={}", "\n".repeat(130_000));
+        let policies: String = (1..=5).map(policy).collect();
+        let body = format!("Action=SimulateCustomPolicy&ActionNames.member.1=kms:Sign{policies}");
+        let record = recorded(Service::Iam, &body).expect("parameters");
+        assert_eq!(record["actionNames"], json!(["kms:Sign"]));
+        assert!(record["policyInputList"][4].to_string().contains("[truncated, 130000 bytes]"));
+        assert!(Form::parse(&[b"Action=A&Z=%01"]).is_err(), "it would take six bytes in a record");
     }
 }

@@ -13,6 +13,9 @@ use crate::changes::plan::Plan;
 use crate::kms::operations::keys::tag_map;
 use crate::pages;
 
+/// Far more than a key can have, and few enough to fit into an audit record.
+const REMOVED_TAGS_MAX: usize = 1_000;
+
 /// `TagResource`
 pub(crate) fn tag(
     access: &mut Access<'_>,
@@ -33,6 +36,11 @@ pub(crate) fn untag(
 ) -> Result<Plan, ServiceError> {
     if request.tag_keys.is_empty() {
         return Err(ServiceError::no_tag_keys());
+    }
+    if request.tag_keys.len() > REMOVED_TAGS_MAX {
+        return Err(ServiceError::validation(format!(
+            "A request can remove at most {REMOVED_TAGS_MAX} tags."
+        )));
     }
     let (key, _) = access.key::<action::UntagResource>(&request.key_id, IdentifierForms::Key)?;
     let op = Op::UntagResource {
