@@ -33,6 +33,8 @@ SECOND = datetime.timedelta(seconds=1)
 @pytest.fixture(scope="module")
 def dev(tmp_path_factory: pytest.TempPathFactory) -> Iterator[VirtualRegions]:
     with virtual_regions(tmp_path_factory.mktemp("search")) as dev:
+        # The predefined aliases appear once the Region uses the newest storage format.
+        wait_until(lambda: dev.client("test").list_aliases()["Aliases"], "the storage format")
         yield dev
 
 
@@ -126,11 +128,11 @@ def test_each_attribute_selects_its_events(
         ("Username", "ann", ["Encrypt"]),
         ("AccessKeyId", user.access_key, ["Encrypt"]),
         ("ReadOnly", "false", of_iam + changes),
-        ("ResourceType", "AWS::KMS::Key", changes),
+        ("ResourceType", "AWS::KMS::Key", [*changes, "Encrypt"]),
         ("ResourceType", "AWS::S3::Bucket", []),
-        # Changes of the key, but not its uses.
-        ("ResourceName", key, ["CreateKey", "DisableKey"]),
-        ("ResourceName", key.split("/")[1], ["CreateKey", "DisableKey"]),
+        # Changes and uses of the key, but not DescribeKey.
+        ("ResourceName", key, ["CreateKey", "DisableKey", "Encrypt"]),
+        ("ResourceName", key.split("/")[1], ["CreateKey", "DisableKey", "Encrypt"]),
     ]:
         assert names(events(trail, name, value)) == sorted(expected), (name, value)
     assert "LookupEvents" in names(trail.lookup_events()["Events"])
@@ -212,6 +214,9 @@ def test_an_account_sees_other_accounts_only_when_they_use_its_keys(
     for event in of_caller:
         assert events(trail, "EventId", event["EventId"]) == []
     assert events(trail, "ResourceName", private) == []
+    of_key = events(trail, "ResourceName", shared)
+    assert names(of_key) == ["CreateKey", "Encrypt"]
+    assert [event["Resources"][0]["ResourceName"] for event in of_key] == [shared, shared]
     everything = trail.lookup_events()["Events"]
     assert {record(event)["recipientAccountId"] for event in everything} == {account}
 

@@ -10,7 +10,7 @@ use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use memchr::memmem::Finder;
-use meridian_model::Timestamp;
+use meridian_model::{Operation, Route, Timestamp};
 use serde::Deserialize;
 use time::{Date, Month};
 
@@ -122,10 +122,23 @@ impl<'a> Fields<'a> {
             .filter(|arn| arn[..arn.len() - last_segment(arn).len()].ends_with(":key/"))
     }
 
+    /// The ARNs of the keys that the event uses or changes, even if it was refused.
+    pub(crate) fn used_or_changed_keys(&self) -> impl Iterator<Item = &str> {
+        let counts = !self.read_only || key_uses().any(|name| name == self.event_name);
+        self.keys().filter(move |_| counts)
+    }
+
     /// The ARNs of the keys that the event changes, or would have changed if it was refused.
     pub(crate) fn changed_keys(&self) -> impl Iterator<Item = &str> {
         (!self.read_only).then(|| self.keys()).into_iter().flatten()
     }
+}
+
+/// The operations that use a key. Reading its metadata doesn't count, because inventory tools do
+/// that to every key, and their calls would push the real uses off the first page.
+pub(crate) fn key_uses() -> impl Iterator<Item = &'static str> {
+    let all = Operation::ALL.iter().copied();
+    all.filter(|operation| Route::of(*operation) == Route::Cryptography).map(Operation::name)
 }
 
 /// The text after the last slash, such as the key ID of a key ARN; all of a text without one.

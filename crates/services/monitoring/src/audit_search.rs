@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use meridian_audit::record::{EVENT_SOURCE_KMS, RESOURCE_KEY};
 use meridian_audit::search::{Filter, Found, GapPeriod, Merged, Summary, Term};
 use meridian_aws_protocol::documents::Time;
 use meridian_model::{ErrorCode, ServiceError};
@@ -16,6 +17,8 @@ use crate::scope::{Reply, to_value};
 use crate::shapes::records::{Event, EventList, EventResource};
 
 const EVENTS_PER_PAGE: u32 = 50;
+/// From this storage format on, every node knows [`Term::KeyActivity`].
+const KEY_ACTIVITY_FORMAT: u8 = 15;
 /// The age up to which accounts find their records.
 pub const HISTORY_DAYS: u64 = 90;
 
@@ -62,7 +65,7 @@ fn incomplete(gap: GapPeriod) -> ServiceError {
 fn event(found: &Found) -> Option<Event> {
     let summary = Summary::of(&found.record)?;
     let resource =
-        |resource_name| EventResource { resource_type: "AWS::KMS::Key".to_owned(), resource_name };
+        |resource_name| EventResource { resource_type: RESOURCE_KEY.to_owned(), resource_name };
     Some(Event {
         event_id: summary.event_id,
         event_name: summary.event_name,
@@ -71,7 +74,7 @@ fn event(found: &Found) -> Option<Event> {
         event_time: Time(found.time),
         event_source: summary.event_source,
         username: summary.username,
-        resources: summary.changed_keys.into_iter().map(resource).collect(),
+        resources: summary.keys.into_iter().map(resource).collect(),
         cloud_trail_event: found.record.clone(),
     })
 }
@@ -97,11 +100,24 @@ pub(crate) fn lookup_events(context: &Context<'_>, input: &mut Input) -> Result<
         account: Some(context.account),
         since: since.max(Some(context.days_ago(HISTORY_DAYS))),
         until,
-        terms,
+        terms: terms.into_iter().flat_map(|term| with_uses(term, context.state.format())).collect(),
         includes_internal: false,
     };
     let limit = limit.unwrap_or(EVENTS_PER_PAGE) as usize;
     Ok(Reply::Search(Box::new(Lookup { filter, positions, limit, pages: context.pages })))
+}
+
+/// Widens a search by resource to the uses of keys. During an upgrade it finds other reads too,
+/// because a missing use could make somebody delete the key.
+fn with_uses(term: Term, format: u8) -> Vec<Term> {
+    let wider = match term {
+        Term::ResourceName(key) => Term::Key(key),
+        Term::ResourceType(kind) if kind == RESOURCE_KEY => {
+            Term::EventSource(EVENT_SOURCE_KMS.to_owned())
+        }
+        other => return vec![other],
+    };
+    if format < KEY_ACTIVITY_FORMAT { vec![wider] } else { vec![wider, Term::KeyActivity] }
 }
 
 fn read_term(input: &mut Input) -> Result<Term> {

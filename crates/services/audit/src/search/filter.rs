@@ -5,7 +5,7 @@ use meridian_model::{AccountId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::blocks::Record;
-use crate::fields::{Fields, last_segment};
+use crate::fields::{Fields, key_uses, last_segment};
 use crate::index::{Attribute, Digest, Times, hash};
 use crate::record::{EVENT_SOURCE_INTERNAL, RESOURCE_KEY};
 
@@ -24,8 +24,8 @@ pub struct Filter {
     pub includes_internal: bool,
 }
 
-/// A condition on a record. Texts must be equal, including their case. The first eight are the
-/// attributes of `LookupEvents` of AWS CloudTrail.
+/// A condition on a record. Texts must be equal, including their case. Nodes exchange terms
+/// by their position, so add new ones at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Term {
     /// The `eventID`.
@@ -54,6 +54,8 @@ pub enum Term {
     ErrorCode(String),
     /// Finds every record with an `errorCode`.
     Failed,
+    /// Finds changes and cryptographic uses of any key. Version 0.3.0 doesn't know this term.
+    KeyActivity,
 }
 
 impl Term {
@@ -77,6 +79,7 @@ impl Term {
             Self::RequestId(id) => fields.request_id.as_deref() == Some(id),
             Self::ErrorCode(code) => fields.error_code.as_deref() == Some(code),
             Self::Failed => fields.error_code.is_some(),
+            Self::KeyActivity => fields.used_or_changed_keys().next().is_some(),
         }
     }
 
@@ -100,6 +103,10 @@ impl Term {
             Self::RequestId(id) => (&[Attribute::RequestId], id),
             Self::ErrorCode(code) => (&[Attribute::ErrorCode], code),
             Self::Failed => (&[Attribute::Failed], ""),
+            Self::KeyActivity => {
+                let uses = key_uses().map(|name| hash(Attribute::EventName, name));
+                return uses.chain([hash(Attribute::ChangesKey, "")]).collect();
+            }
         };
         attributes.iter().map(|attribute| hash(*attribute, value)).collect()
     }

@@ -22,8 +22,8 @@ pub struct Summary {
     pub account: String,
     /// True if the `eventType` is `AwsApiCall`.
     pub is_api_call: bool,
-    /// The key ARNs that [`super::Term::ResourceName`] finds.
-    pub changed_keys: Vec<String>,
+    /// The ARNs of the keys that the event uses or changes.
+    pub keys: Vec<String>,
 }
 
 impl Summary {
@@ -34,7 +34,7 @@ impl Summary {
         Some(Self {
             access_key_id: fields.access_key_id().map(str::to_owned),
             username: fields.username().map(str::to_owned),
-            changed_keys: fields.changed_keys().map(str::to_owned).collect(),
+            keys: fields.used_or_changed_keys().map(str::to_owned).collect(),
             is_api_call: fields.event_type == EventType::AwsApiCall.as_str(),
             read_only: fields.read_only,
             event_id: fields.event_id.into_owned(),

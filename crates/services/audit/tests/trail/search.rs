@@ -91,6 +91,7 @@ fn cases() -> Vec<(Filter, Vec<u64>)> {
         (one(Term::ResourceName, "two"), vec![]),
         (one(Term::ResourceType, "AWS::KMS::Key"), vec![2]),
         (one(Term::ResourceType, "AWS::S3::Bucket"), vec![]),
+        (all(&[Term::KeyActivity]), vec![6, 4, 3, 2, 1]),
         (of_key("one"), vec![2, 1]),
         (of_key(&arn("three")), vec![6]),
         (of_key(&arn("one").replace("us-east-1", "eu-west-1")), vec![]),
@@ -144,7 +145,7 @@ async fn a_page_has_the_stored_record_and_says_where_it_ends() {
         username: Some("bob".into()),
         account: ACCOUNT.into(),
         is_api_call: true,
-        changed_keys: vec![arn("one")],
+        keys: vec![arn("one")],
     };
     assert_eq!(Summary::of(&page.found[0].record), Some(expected));
     assert_eq!((Summary::of("{}"), Summary::of("text")), (None, None));
