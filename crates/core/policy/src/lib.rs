@@ -33,6 +33,7 @@ mod reduction;
 mod shared_providers;
 mod statement;
 pub mod stored;
+mod tag_spellings;
 
 pub use action::Action;
 pub use context::{ConditionContext, ContextKey, ContextValue, NoContext};

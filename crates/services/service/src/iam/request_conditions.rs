@@ -49,10 +49,16 @@ impl RequestConditions {
         self
     }
 
+    /// Tags whose keys differ only in letter case share a condition key, which gets all the values.
+    fn add_tag(&mut self, prefix: &str, key: &str, value: &str) {
+        let name = format!("{prefix}/{}", key.to_lowercase());
+        self.0.entry(name).or_default().push(value.to_owned());
+    }
+
     /// Adds the tags in the request.
     pub(super) fn with_request_tags(mut self, tags: &[Tag]) -> Self {
         for Tag { key, value } in tags {
-            self = self.with(&format!("aws:requesttag/{}", key.to_lowercase()), value);
+            self.add_tag("aws:requesttag", key, value);
         }
         self.with_tag_keys(tags.iter().map(|tag| tag.key.clone()))
     }
@@ -74,7 +80,7 @@ impl RequestConditions {
     pub(super) fn with_resource_tags(mut self, tags: &Tags) -> Self {
         for (key, value) in tags {
             for prefix in ["aws:resourcetag", "iam:resourcetag"] {
-                self = self.with(&format!("{prefix}/{}", key.to_lowercase()), value);
+                self.add_tag(prefix, key, value);
             }
         }
         self

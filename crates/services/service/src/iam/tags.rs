@@ -1,6 +1,6 @@
 //! Tags of identities.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_aws_protocol::query::Tag;
 use meridian_aws_protocol::query::iam::TagTarget;
@@ -13,22 +13,37 @@ use meridian_state::rules::identities::refusals;
 
 use crate::iam::authority::Authority;
 use crate::iam::changes::{Plan, Planner};
-use crate::iam::names::entity_tags;
+use crate::iam::names::{entity, entity_tags};
 use crate::iam::request_conditions::RequestConditions;
 
 impl Planner<'_> {
     pub(super) fn tag(&self, target: &TagTarget, new: &[Tag]) -> Result<Plan, ServiceError> {
-        let facts = RequestConditions::default().with_request_tags(new);
+        let keys = self.affected_keys(target, new.iter().map(|tag| &tag.key));
+        let facts = RequestConditions::default().with_request_tags(new).with_tag_keys(keys);
         let (resource, former) = self.allowed_tag_target(target, facts)?;
         let tags = stored_tags(new, former.as_ref());
         Ok(Plan::without_output(IdentityChange::Tag { resource, tags }))
     }
 
     pub(super) fn untag(&self, target: &TagTarget, keys: &[String]) -> Result<Plan, ServiceError> {
-        let facts = RequestConditions::default().with_tag_keys(keys.iter().cloned());
+        let facts =
+            RequestConditions::default().with_tag_keys(self.affected_keys(target, keys.iter()));
         let (resource, former) = self.allowed_tag_target(target, facts)?;
         let keys = keys.iter().map(|key| existing_spelling(key, former.as_ref())).collect();
         Ok(Plan::without_output(IdentityChange::Untag { resource, keys }))
+    }
+
+    /// Returns the values of `aws:TagKeys`. On a user or role, `stage` replaces or removes `Stage`,
+    /// so policies must see both spellings.
+    fn affected_keys<'k>(
+        &self,
+        target: &TagTarget,
+        keys: impl Iterator<Item = &'k String>,
+    ) -> BTreeSet<String> {
+        let TagTarget::Entity(named) = target else { return keys.cloned().collect() };
+        let owner = entity(self.authority, named).ok();
+        let former = owner.as_ref().and_then(|owner| entity_tags(&self.authority.state, owner));
+        keys.flat_map(|key| [key.clone(), existing_spelling(key, former)]).collect()
     }
 
     /// Returns the resource that a request tags, if the caller may do this, and the current tags of

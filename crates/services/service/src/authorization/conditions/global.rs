@@ -11,7 +11,7 @@ use meridian_identity::{CallContext, Caller, CallerKind, ServiceCall, Session, V
 use meridian_model::{AccountId, Region, Timestamp};
 use meridian_policy::{ContextKey, ContextValue};
 
-use crate::authorization::conditions::{boolean, find, many_or_one, one, some_of, text};
+use crate::authorization::conditions::{boolean, many_or_one, matching, one, some_of, text};
 
 /// The account of an endpoint whose settings name none.
 const DEFAULT_OWNER: &str = "000000000000";
@@ -66,7 +66,8 @@ impl<'a> Global<'a> {
         }
         let session = self.caller().session.as_ref().map(|session| &session.tags);
         let tag = |tags: &'a BTreeMap<String, String>| {
-            find(tags.iter().map(|(name, value)| (name.as_str(), value.as_str())), attribute)
+            matching(tags.iter().map(|(name, value)| (name.as_str(), value.as_str())), attribute)
+                .next()
         };
         session.and_then(tag).or_else(|| self.tags.and_then(tag)).map(one)
     }

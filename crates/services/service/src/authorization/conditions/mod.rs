@@ -98,8 +98,8 @@ impl ConditionContext for Conditions<'_> {
             ("aws", None) if name == "resourceaccount" => {
                 Some(text(self.resource_account().to_string()))
             }
-            ("aws", Some(tag)) if name == "resourcetag" => self.tag_of_key(tag).map(one),
-            ("aws", Some(tag)) if name == "requesttag" => self.request_tag(tag).map(one),
+            ("aws", Some(tag)) if name == "resourcetag" => self.tag_of_key(tag),
+            ("aws", Some(tag)) if name == "requesttag" => self.request_tag(tag),
             _ => self.global.value(key),
         }
     }
@@ -225,24 +225,26 @@ impl<'a> Conditions<'a> {
     }
 
     /// Returns a tag of the key. A key that is being created has those of the request.
-    fn tag_of_key(&self, tag: &str) -> Option<&'a str> {
+    fn tag_of_key(&self, tag: &str) -> Option<ContextValue<'a>> {
         if self.action == "CreateKey" {
             return self.request_tag(tag);
         }
         let (state, key) = self.subject.key()?;
         let tags = state.tags(key.key_id)?;
-        find(tags.iter().map(|(name, value)| (name.as_str(), value.as_str())), tag)
+        many_or_one(matching(tags.iter().map(|(name, value)| (name.as_str(), value.as_str())), tag))
     }
 
     /// Returns a tag of the request. For `UntagResource`, returns the value that the key has for
     /// the tag.
-    fn request_tag(&self, tag: &str) -> Option<&'a str> {
+    fn request_tag(&self, tag: &str) -> Option<ContextValue<'a>> {
         if let Request::UntagResource(request) = self.request {
-            let name = request.tag_keys.iter().find(|name| name.eq_ignore_ascii_case(tag))?;
             let (state, key) = self.subject.key()?;
-            return state.tags(key.key_id)?.get(name).map(String::as_str);
+            let removed = state.tags(key.key_id)?.iter().filter(|(name, _)| {
+                name.eq_ignore_ascii_case(tag) && request.tag_keys.contains(name)
+            });
+            return many_or_one(removed.map(|(_, value)| value.as_str()));
         }
-        find(request::tags(self.request), tag)
+        many_or_one(matching(request::tags(self.request), tag))
     }
 
     /// Returns the pairs of the encryption context. Only symmetric encryption keys have one (AWS
@@ -302,22 +304,12 @@ fn measurement(recipient: &AttestedRecipient, name: &str) -> Option<String> {
 }
 
 /// Returns the values of the pairs with this name in any case. Names of condition keys are not
-/// case-sensitive, but names in an encryption context are, so there can be several.
+/// case-sensitive, but tag keys and encryption context names are, so there can be several.
 fn matching<'a>(
     pairs: impl Iterator<Item = (&'a str, &'a str)>,
     name: &str,
 ) -> impl Iterator<Item = &'a str> {
     pairs.filter(move |pair| pair.0.eq_ignore_ascii_case(name)).map(|pair| pair.1)
-}
-
-/// Returns the value of the pair with this name. An exact match takes precedence over names that
-/// differ in case.
-fn find<'a>(
-    pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone,
-    name: &str,
-) -> Option<&'a str> {
-    let exact = pairs.clone().find(|pair| pair.0 == name).map(|pair| pair.1);
-    exact.or_else(|| matching(pairs, name).next())
 }
 
 fn many_or_one<'a>(mut values: impl Iterator<Item = &'a str>) -> Option<ContextValue<'a>> {
