@@ -2,7 +2,7 @@
 
 use crate::action::with_lower_case;
 use crate::condition::Condition;
-use crate::context::{ContextKey, NoContext, PolicyContext};
+use crate::context::{ConditionContext, ContextKey, ContextValue, NoContext, PolicyContext};
 use crate::document::Policy;
 use crate::pattern::Glob;
 use crate::statement::{Effect, Statement, Targets};
@@ -14,23 +14,45 @@ pub struct KeyUse<'a> {
     pub index: usize,
     /// The key.
     pub key: &'a ContextKey,
-    actions: &'a Targets,
+    statement: &'a Statement,
 }
 
 impl KeyUse<'_> {
     /// Returns whether the statement is about `action`, such as `kms:Decrypt`.
     #[must_use]
     pub fn is_about(&self, action: &str) -> bool {
-        let lookup = PolicyContext { context: &NoContext, by_key_policy: false };
-        with_lower_case(action, |action| self.actions.include(action, &lookup))
+        with_lower_case(action, |action| {
+            self.statement.actions.include(action, &lookup(&NoContext))
+        })
     }
+
+    /// Returns whether the statement's conditions on this key hold if the key has `value`.
+    #[must_use]
+    pub fn accepts(&self, value: &str) -> bool {
+        let mut on_key =
+            self.statement.conditions.iter().filter(|condition| condition.key == *self.key);
+        on_key.all(|condition| condition.holds(&lookup(&Always(value))))
+    }
+}
+
+/// A context in which every key has the same value.
+struct Always<'a>(&'a str);
+
+impl ConditionContext for Always<'_> {
+    fn value(&self, _: &ContextKey) -> Option<ContextValue<'_>> {
+        Some(ContextValue::one(self.0))
+    }
+}
+
+fn lookup(context: &dyn ConditionContext) -> PolicyContext<'_> {
+    PolicyContext { context, by_key_policy: false }
 }
 
 impl Policy {
     /// Returns whether a statement allows an action, on whatever resource and condition.
     #[must_use]
     pub fn could_allow(&self, action: &str) -> bool {
-        let lookup = PolicyContext { context: &NoContext, by_key_policy: false };
+        let lookup = lookup(&NoContext);
         let mut allowing = self.statements().iter().filter(|it| it.effect == Effect::Allow);
         with_lower_case(action, |action| allowing.any(|it| it.actions.include(action, &lookup)))
     }
@@ -39,8 +61,7 @@ impl Policy {
     /// default value are left out.
     pub fn key_uses(&self) -> impl Iterator<Item = KeyUse<'_>> {
         self.statements().iter().enumerate().flat_map(|(index, statement)| {
-            let actions = &statement.actions;
-            keys_of(statement).into_iter().map(move |key| KeyUse { index, key, actions })
+            keys_of(statement).into_iter().map(move |key| KeyUse { index, key, statement })
         })
     }
 }

@@ -55,9 +55,10 @@ fn check_keys(check: &mut PolicyCheck, kept: &PolicyDocument, policy: &Policy, p
         let list = match supply {
             Supply::Usual => continue,
             Supply::New => &mut check.newly_evaluated,
-            Supply::UnknownKey | Supply::OtherActions | Supply::UnknownProvider => {
-                &mut check.without_value
-            }
+            Supply::UnknownKey
+            | Supply::OtherActions
+            | Supply::UnknownProvider
+            | Supply::NeverTrue => &mut check.without_value,
         };
         list.add(|| KeyInPolicy {
             resource: kept.resource.clone(),

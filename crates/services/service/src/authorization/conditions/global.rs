@@ -134,6 +134,7 @@ impl<'a> Global<'a> {
     fn of_service(&self, name: &str) -> Option<ContextValue<'a>> {
         match name {
             "viaawsservice" => Some(boolean(self.call_for_caller().is_some())),
+            "viaawsmcpservice" => Some(boolean(false)),
             "calledvia" => some_of(self.called_via()),
             "calledviafirst" => self.called_via().next().map(one),
             "calledvialast" => self.called_via().last().map(one),

@@ -7,8 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
+use meridian_aws_protocol::documents::Description;
 use meridian_aws_protocol::query;
-use meridian_aws_protocol::sigv4::Service;
+use meridian_aws_protocol::sigv4::{MonitoringService, Service};
+use meridian_monitoring::operations::OPERATIONS;
 use meridian_policy::{ContextKey, KeyUse, PolicyKind, action};
 use serde::Deserialize;
 
@@ -45,10 +47,13 @@ pub(crate) enum Supply {
     OtherActions,
     /// It is a claim, but no account has its provider.
     UnknownProvider,
+    /// The statement depends on whether the caller has used MFA, which nobody can.
+    NeverTrue,
 }
 
-/// Permissions that are not the name of a request.
-const OTHER_PERMISSIONS: [&str; 3] = ["iam:PassRole", "sts:SetSourceIdentity", "sts:TagSession"];
+/// Permissions that are not the name of an AWS operation.
+const OTHER_PERMISSIONS: [&str; 4] =
+    ["meridian:DescribeCluster", "iam:PassRole", "sts:SetSourceIdentity", "sts:TagSession"];
 
 /// Actions of KMS that use no existing key, except those of key stores.
 const WITHOUT_KEY: [&str; 5] = [
@@ -68,7 +73,18 @@ static ACTIONS: LazyLock<Vec<String>> = LazyLock::new(|| {
     };
     let of_kms = action::NAMES.iter().map(|name| format!("kms:{name}"));
     let of_identities = [Service::Iam, Service::Sts].into_iter().flat_map(of_service);
-    of_kms.chain(of_identities).chain(OTHER_PERMISSIONS.map(str::to_owned)).collect()
+    // The console's operations need the permissions of the AWS operations that they stand for.
+    let of_monitoring = OPERATIONS
+        .iter()
+        .filter(|operation| operation.service != MonitoringService::Meridian)
+        .map(|operation| {
+            format!("{}:{}", Description::of(operation.service).action_prefix, operation.name)
+        });
+    of_kms
+        .chain(of_identities)
+        .chain(of_monitoring)
+        .chain(OTHER_PERMISSIONS.map(str::to_owned))
+        .collect()
 });
 
 static BY_KEY: LazyLock<BTreeMap<String, Actions>> = LazyLock::new(|| {
@@ -140,11 +156,17 @@ pub(crate) fn supply(key_use: &KeyUse<'_>, kind: PolicyKind, providers: &[&str])
     match known.filter(|_| !is_hidden) {
         _ if !ACTIONS.iter().any(|it| applies(it)) => Supply::Usual,
         Some(_) if has_unknown_provider(key_use.key, providers) => Supply::UnknownProvider,
+        Some(_) if depends_on_mfa(key_use) => Supply::NeverTrue,
         Some(actions) if actions.new.iter().any(|it| applies(it)) => Supply::New,
         Some(actions) if actions.all.iter().any(|it| applies(it)) => Supply::Usual,
         _ if known.is_some() => Supply::OtherActions,
         _ => Supply::UnknownKey,
     }
+}
+
+fn depends_on_mfa(key_use: &KeyUse<'_>) -> bool {
+    key_use.key.name() == "aws:multifactorauthpresent"
+        && key_use.accepts("true") != key_use.accepts("false")
 }
 
 fn decides_about(kind: PolicyKind, action: &str) -> bool {
@@ -167,6 +189,7 @@ impl Supply {
         match self {
             Self::Usual | Self::New => None,
             Self::UnknownKey => Some("never has a value; it is misspelled or unsupported"),
+            Self::NeverTrue => Some("is never true, because Meridian has no MFA devices"),
             Self::OtherActions => Some("never has a value in this statement"),
             Self::UnknownProvider => Some("has no value, because no account has this provider"),
         }
@@ -212,6 +235,10 @@ mod tests {
             (Identity, "kms:Sign", "aws:ResourceTag/a", Supply::Usual),
             (Identity, "kms:*", "aws:ResourceAccount", Supply::Usual),
             (Identity, "sts:*", "aws:ResourceAccount", Supply::New),
+            (Identity, "sns:Subscribe", "sns:Endpoint", Supply::UnknownKey),
+            (Identity, "cloudwatch:*", "cloudwatch:namespace", Supply::UnknownKey),
+            (Identity, "cloudwatch:GetMetricData", "aws:ResourceTag/a", Supply::OtherActions),
+            (Identity, "events:PutRule", "aws:RequestTag/a", Supply::Usual),
             (Identity, "s3:*", "s3:prefix", Supply::Usual),
         ] {
             let principal = if kind == Key { r#""Principal":"*","# } else { "" };
@@ -223,6 +250,23 @@ mod tests {
             let found: Vec<_> =
                 policy.key_uses().map(|it| supply(&it, kind, &["issuer.example/1"])).collect();
             assert_eq!(found, [expected], "{action} {key}");
+        }
+    }
+
+    #[test]
+    fn conditions_that_ask_for_mfa_are_found() {
+        for (effect, operator, value, expected) in [
+            ("Allow", "Bool", true, Supply::NeverTrue),
+            ("Deny", "BoolIfExists", false, Supply::NeverTrue),
+            ("Deny", "Null", true, Supply::Usual),
+        ] {
+            let document = serde_json::json!({"Statement": {
+                "Effect": effect, "Action": "kms:*", "Resource": "*",
+                "Condition": {operator: {"aws:MultiFactorAuthPresent": value}},
+            }});
+            let policy = Policy::parse_stored(&document.to_string(), PolicyKind::Identity);
+            let key_use = policy.key_uses().next().unwrap();
+            assert_eq!(supply(&key_use, PolicyKind::Identity, &[]), expected, "{operator}");
         }
     }
 }

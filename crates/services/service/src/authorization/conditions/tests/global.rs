@@ -28,6 +28,7 @@ fn global_condition_keys() {
         ("aws:MultiFactorAuthPresent", "absent"),
         ("aws:TokenIssueTime", "absent"),
         ("aws:ViaAWSService", "false"),
+        ("aws:ViaAWSMCPService", "false"),
         ("aws:CalledVia", "absent"),
         ("aws:CalledViaFirst", "absent"),
         ("aws:PrincipalServiceNamesList", "absent"),
