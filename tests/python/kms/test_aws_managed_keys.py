@@ -9,8 +9,10 @@ import json
 
 import pytest
 
+import aws_clients
 from kms_checks import refused
 from local_cluster import catch_up
+from own_deployment import deployed, eventually
 from processes import wait_until
 
 NODES = 3
@@ -312,3 +314,20 @@ def test_a_region_of_china(client_for, through, account):
     )
     assert direct["Principal"] == {"AWS": f"arn:aws-cn:iam::{account}:root"}
     assert client_for(account).list_keys()["Keys"] == []  # another Region
+
+
+def test_a_service_makes_keys_only_in_accounts_that_it_acts_for(tmp_path):
+    access_key, secret = "AKIASERVICEOFATEST01", "s" * 40
+    with deployed(tmp_path, 1, start=False) as own:
+        own.configure(
+            f"[[credentials]]\naccess_key_id = '{access_key}'\nsecret_access_key = '{secret}'\n"
+            "account = '444455556666'\nservice = 'dynamodb.amazonaws.com'\n"
+            "acts_for_accounts = ['111122223333']",
+            1,
+        )
+        own.start(1)
+        service = aws_clients.client(own.url(1), own.region, (access_key, secret), "kms")
+        alias = f"arn:aws:kms:{own.region}:{{}}:alias/aws/dynamodb"
+        eventually(lambda: service.describe_key(KeyId=alias.format("111122223333")))
+        with refused("AccessDeniedException"):
+            service.describe_key(KeyId=alias.format("777788889999"))

@@ -39,6 +39,12 @@ impl Kms {
     ) -> Result<u64, Rejected> {
         let alias = ManagedAlias::of_request(&access.state, access.account(), request)
             .ok_or_else(|| unsupported(request))?;
+        // Some of these keys have a policy that admits their service, whoever it acts for.
+        if access.configured().forbids_account(access.caller, alias.account) {
+            let action = format!("kms:{}", request.operation().name());
+            let denial = access.hidden(&action, &alias.arn(&access.state));
+            return Err(ServiceError::from(denial).into());
+        }
         access.recipient = self.verify_recipient(request).await?;
         self.node.ensure_domain_key().await?;
         let state = self.node.state();

@@ -23,7 +23,7 @@ pub(crate) fn names_managed_key(request: &Request) -> bool {
 
 /// The alias of an AWS managed key of this Region.
 pub(crate) struct ManagedAlias {
-    account: AccountId,
+    pub(crate) account: AccountId,
     key: &'static ManagedKey,
 }
 
