@@ -1,6 +1,6 @@
 //! HTTP and HTTPS URLs.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 
 use http::Uri;
 use http::uri::PathAndQuery;
@@ -41,7 +41,7 @@ pub struct Url {
     pub user: Option<String>,
     /// The host as it was written, with the port if the URL has one.
     pub authority: String,
-    /// The host in lower case. An IPv6 address keeps its brackets.
+    /// The host in lower case. An IPv6 address has its shortest form, in brackets.
     pub host: String,
     /// The port, or the default one of the scheme.
     pub port: u16,
@@ -65,16 +65,20 @@ impl Url {
         let whole = uri.authority().map_or("", |authority| authority.as_str());
         let (user, authority) =
             whole.rsplit_once('@').map_or((None, whole), |(user, rest)| (Some(user), rest));
-        let port = match authority.strip_prefix(host).and_then(|rest| rest.strip_prefix(':')) {
-            Some(digits) => digits.parse().map_err(|_| UrlError::Port)?,
-            None => default_port,
+        // `Uri` ignores whatever follows the brackets of an IPv6 address.
+        let port = match authority.strip_prefix(host).ok_or(UrlError::Malformed)? {
+            "" => default_port,
+            rest => rest
+                .strip_prefix(':')
+                .and_then(|digits| digits.parse().ok())
+                .ok_or(UrlError::Port)?,
         };
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         Ok(Self {
             scheme,
             user: user.map(|user| user.split(':').next().unwrap_or_default().to_owned()),
             authority: authority.to_owned(),
-            host: host.to_ascii_lowercase(),
+            host: normal_host(host).ok_or(UrlError::Malformed)?,
             port,
             path: format!("{}{query}", uri.path()).parse().map_err(|_| UrlError::Malformed)?,
         })
@@ -97,6 +101,17 @@ impl Url {
     pub fn ip_address(&self) -> Option<IpAddr> {
         self.bare_host().parse().ok()
     }
+}
+
+/// Returns one spelling for each host; `None` if it has brackets around anything but IPv6.
+fn normal_host(host: &str) -> Option<String> {
+    let host = host.to_ascii_lowercase();
+    if !host.contains(['[', ']']) {
+        return Some(host);
+    }
+    let inner = host.strip_prefix('[')?.strip_suffix(']')?;
+    let (address, zone) = inner.split_at(inner.find('%').unwrap_or(inner.len()));
+    Some(format!("[{}{zone}]", address.parse::<Ipv6Addr>().ok()?))
 }
 
 #[cfg(test)]

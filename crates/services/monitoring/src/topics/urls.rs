@@ -141,4 +141,15 @@ mod tests {
             assert_eq!(without_password(url), shown);
         }
     }
+
+    #[test]
+    fn an_ipv6_url_has_only_one_meaning() {
+        let allowed: AllowedUrl = "http://[::1]/".parse().unwrap();
+        assert!(allowed.contains(&parse_url("http://[0:0::0001]:80/a").unwrap()));
+        for host in
+            ["[::1]x:9000", "[::1]9000", "[::1].example", "[127.0.0.1]", "[a.example]", "a[::1]"]
+        {
+            assert!(parse_url(&format!("http://{host}/")).is_err(), "{host}");
+        }
+    }
 }
