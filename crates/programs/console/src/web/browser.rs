@@ -1,6 +1,7 @@
 //! The request of a browser: its origin, its cookies and its form.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cookie::{Cookie, SameSite};
@@ -121,6 +122,16 @@ impl Browser {
     /// Returns the headers that set a cookie until the browser ends. An empty value removes it.
     /// The value must be Base64 or hexadecimal.
     pub(super) fn set_cookie(&self, name: &str, value: &str) -> Vec<HeaderValue> {
+        self.set_cookie_for(name, value, None)
+    }
+
+    /// Like [`Self::set_cookie`], but the cookie expires after `lifetime` if there is one.
+    pub(super) fn set_cookie_for(
+        &self,
+        name: &str,
+        value: &str,
+        lifetime: Option<Duration>,
+    ) -> Vec<HeaderValue> {
         // A link from another site must not replace the value on which open forms depend.
         let same_site = if name == super::FORM_COOKIE { SameSite::Lax } else { SameSite::Strict };
         let mut chunks = value.as_bytes().chunks(COOKIE_BYTES).map(String::from_utf8_lossy);
@@ -130,11 +141,14 @@ impl Browser {
             if chunk.is_none() && !self.cookies.contains_key(&name) {
                 return None;
             }
-            let cookie = Cookie::build((name, chunk.clone().unwrap_or_default()))
+            let mut cookie = Cookie::build((name, chunk.clone().unwrap_or_default()))
                 .path(if self.client.is_secure { "/" } else { "/console" })
                 .secure(self.client.is_secure)
                 .http_only(true)
                 .same_site(same_site);
+            cookie
+                .inner_mut()
+                .set_max_age(lifetime.and_then(|lifetime| time::Duration::try_from(lifetime).ok()));
             let cookie = if chunk.is_some() { cookie } else { cookie.removal() };
             HeaderValue::from_str(&cookie.to_string()).ok()
         };

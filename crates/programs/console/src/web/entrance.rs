@@ -1,11 +1,13 @@
 //! The decision who gets in, and with which credentials.
 
+use std::time::Duration;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::StatusCode;
 use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_identity::credentials::DEV_ACCESS_KEY;
-use meridian_model::Region;
+use meridian_model::{Region, Timestamp};
 use meridian_server::answer::Answer;
 
 use crate::context::RequestContext;
@@ -14,6 +16,9 @@ use crate::ui::Tone;
 use crate::web::browser::Browser;
 use crate::web::response::{redirect, with_cookies};
 use crate::web::{Shared, is_same, random_code};
+
+/// How long an operator stays signed in.
+const OPERATOR_TIME: Duration = Duration::from_hours(12);
 
 pub(super) enum Entry {
     Admitted(Box<RequestContext>),
@@ -32,9 +37,18 @@ impl From<Answer> for Entry {
 pub(super) enum OperatorLink {
     #[default]
     Unused,
-    /// A browser has opened it, and has got this cookie.
-    Opened(String),
+    /// A browser has opened it, and has got this cookie at this time.
+    Opened(String, Timestamp),
     Ended,
+    Expired,
+}
+
+impl OperatorLink {
+    fn expire(&mut self, now: Timestamp) {
+        if matches!(self, Self::Opened(_, at) if now >= at.plus(OPERATOR_TIME)) {
+            *self = Self::Expired;
+        }
+    }
 }
 
 /// Returns the name of the cookie that tells who the browser is.
@@ -104,31 +118,36 @@ impl Shared {
         code: &str,
         name: &str,
     ) -> Entry {
+        let now = self.settings.clock.now();
         let mut link = self.link.lock();
+        link.expire(now);
         let has = |value: &str| browser.cookie(name).is_some_and(|cookie| is_same(&cookie, value));
         let message = match &*link {
             OperatorLink::Unused if context.query("code").is_some_and(|it| is_same(it, code)) => {
                 let value = random_code();
-                let answer =
-                    with_cookies(redirect(crate::settings::PATH), browser.set_cookie(name, &value));
-                *link = OperatorLink::Opened(value);
+                let cookies = browser.set_cookie_for(name, &value, Some(OPERATOR_TIME));
+                let answer = with_cookies(redirect(crate::settings::PATH), cookies);
+                *link = OperatorLink::Opened(value, now);
                 return answer.into();
             }
-            OperatorLink::Opened(value) if has(value) && is_sign_out(&context) => {
+            OperatorLink::Opened(value, _) if has(value) && is_sign_out(&context) => {
                 *link = OperatorLink::Ended;
                 let answer = browser.go(crate::settings::PATH, Tone::Good, "You are signed out.");
                 return with_cookies(answer, browser.set_cookie(name, "")).into();
             }
-            OperatorLink::Opened(value) if has(value) && context.query("code").is_some() => {
+            OperatorLink::Opened(value, _) if has(value) && context.query("code").is_some() => {
                 return redirect(crate::settings::PATH).into();
             }
-            OperatorLink::Opened(value) if has(value) => {
+            OperatorLink::Opened(value, _) if has(value) => {
                 return admitted(context, String::new(), None);
             }
             OperatorLink::Unused => {
                 "Open the link that `meridian console` has printed at this start."
             }
-            OperatorLink::Opened(_) | OperatorLink::Ended => {
+            OperatorLink::Expired => {
+                "Your session has expired. Start `meridian console` again for a new link."
+            }
+            OperatorLink::Opened(..) | OperatorLink::Ended => {
                 "The link works once, and has been used. Start `meridian console` again for a new \
                  one."
             }
@@ -166,5 +185,20 @@ fn as_developer(
             let answer = browser.go(&context.here().to_string(), Tone::Warn, &notice);
             with_cookies(answer, browser.set_cookie(name, "")).into()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_server_forgets_an_old_operator_cookie() {
+        let opened = Timestamp::from_millis(1);
+        let mut link = OperatorLink::Opened(random_code(), opened);
+        link.expire(opened.plus(OPERATOR_TIME / 2));
+        assert!(matches!(link, OperatorLink::Opened(..)));
+        link.expire(opened.plus(OPERATOR_TIME));
+        assert!(matches!(link, OperatorLink::Expired));
     }
 }
