@@ -3,6 +3,8 @@
 //!
 //! AWS Managed Policy Reference Guide.
 
+mod monitoring;
+
 use std::sync::LazyLock;
 
 use meridian_model::PolicyArn;
@@ -139,27 +141,33 @@ const LAMBDA_BASIC_EXECUTION: ManagedPolicy = ManagedPolicy {
     ),
 };
 
-/// All managed policies. New ones are added at the end.
-pub const ALL: [ManagedPolicy; 9] = [
-    ADMINISTRATOR_ACCESS,
-    KEY_MANAGEMENT_POWER_USER,
-    IAM_FULL_ACCESS,
-    IAM_READ_ONLY_ACCESS,
-    READ_ONLY_ACCESS,
-    SECURITY_AUDIT,
-    POWER_USER_ACCESS,
-    VIEW_ONLY_ACCESS,
-    LAMBDA_BASIC_EXECUTION,
+/// The policies, by the storage format from which every node has them.
+const BY_FORMAT: [(u8, &[ManagedPolicy]); 3] = [
+    (0, &[ADMINISTRATOR_ACCESS, KEY_MANAGEMENT_POWER_USER, IAM_FULL_ACCESS, IAM_READ_ONLY_ACCESS]),
+    (
+        11,
+        &[
+            READ_ONLY_ACCESS,
+            SECURITY_AUDIT,
+            POWER_USER_ACCESS,
+            VIEW_ONLY_ACCESS,
+            LAMBDA_BASIC_EXECUTION,
+        ],
+    ),
+    (15, monitoring::POLICIES),
 ];
-/// The number of policies in version 0.2.0.
-const FIRST_COUNT: usize = 4;
+
+/// Returns all managed policies.
+pub fn all() -> impl Iterator<Item = &'static ManagedPolicy> {
+    BY_FORMAT.iter().flat_map(|(_, policies)| *policies)
+}
 
 /// Returns the document of a policy without an account. It is compiled once and shared.
 #[must_use]
 pub fn document_of(arn: &PolicyArn) -> Option<&'static StoredPolicy> {
-    static DOCUMENTS: LazyLock<[StoredPolicy; ALL.len()]> =
-        LazyLock::new(|| ALL.map(|policy| StoredPolicy::from(policy.document)));
-    position(arn).map(|at| &DOCUMENTS[at])
+    static DOCUMENTS: LazyLock<Vec<StoredPolicy>> =
+        LazyLock::new(|| all().map(|policy| StoredPolicy::from(policy.document)).collect());
+    all().position(is_named_by(arn)).map(|at| &DOCUMENTS[at])
 }
 
 /// Stands in for an AWS managed policy that is not included. It allows nothing that Meridian does.
@@ -180,15 +188,16 @@ pub fn unknown_document() -> &'static StoredPolicy {
     &DOCUMENT
 }
 
-/// Returns whether nodes of every released version have the policy.
+/// Returns whether every node that reads this storage format has the policy.
 #[must_use]
-pub fn is_known_to_all_versions(arn: &PolicyArn) -> bool {
-    position(arn).is_some_and(|at| at < FIRST_COUNT)
+pub fn is_known_in_format(arn: &PolicyArn, format: u8) -> bool {
+    let known = BY_FORMAT.iter().filter(|(since, _)| *since <= format);
+    known.flat_map(|(_, policies)| *policies).any(is_named_by(arn))
 }
 
-fn position(arn: &PolicyArn) -> Option<usize> {
+fn is_named_by(arn: &PolicyArn) -> impl Fn(&ManagedPolicy) -> bool {
     let name = arn.name();
-    ALL.iter().position(|policy| policy.name == name.as_str() && policy.path == arn.path())
+    move |policy| policy.name == name.as_str() && policy.path == arn.path()
 }
 
 #[cfg(test)]
@@ -199,14 +208,24 @@ mod tests {
     /// A node that doesn't know a policy yet ignores it, which must not give anyone more rights.
     #[test]
     fn no_included_policy_denies_anything() {
-        assert!(ALL.iter().all(|policy| !policy.document.contains("Deny")));
+        assert!(all().all(|policy| !policy.document.contains("Deny")));
         assert!(crate::Policy::parse(UNKNOWN.document, crate::PolicyKind::Identity).is_ok());
     }
 
     #[test]
     fn all_are_valid() {
-        for policy in ALL {
+        for policy in all() {
             Policy::parse(policy.document, PolicyKind::Identity).expect(policy.name);
         }
+    }
+
+    #[test]
+    fn a_new_policy_waits_until_every_node_has_it() {
+        let arn = "arn:aws:iam::aws:policy/CloudWatchReadOnlyAccess".parse().unwrap();
+        assert!(!is_known_in_format(&arn, 14) && is_known_in_format(&arn, 15));
+        let policy = document_of(&arn).unwrap().compiled(PolicyKind::Identity);
+        assert!(
+            policy.could_allow("cloudwatch:GetMetricData") && !policy.could_allow("sns:Publish")
+        );
     }
 }

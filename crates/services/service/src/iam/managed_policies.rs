@@ -38,7 +38,7 @@ impl AwsManagedPolicy {
 
 /// Returns all AWS managed policies, ordered by name.
 pub(super) fn aws_managed_policies(partition: Partition) -> impl Iterator<Item = AwsManagedPolicy> {
-    let mut all: Vec<&ManagedPolicy> = managed::ALL.iter().collect();
+    let mut all: Vec<&ManagedPolicy> = managed::all().collect();
     all.sort_unstable_by_key(|policy| policy.name);
     all.into_iter().map(move |policy| {
         let text = format!("arn:{partition}:iam::aws:policy{}{}", policy.path, policy.name);

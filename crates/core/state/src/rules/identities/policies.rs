@@ -163,8 +163,7 @@ pub(super) fn require_attachable(
     policy: &PolicyArn,
 ) -> Result<(), ServiceError> {
     let is_known = if policy.owner().is_none() {
-        managed::is_known_to_all_versions(policy)
-            || draft.state.has_safeguards() && managed::document_of(policy).is_some()
+        managed::is_known_in_format(policy, draft.state.format())
     } else {
         let row = draft.state.identities().policy_by_arn(policy);
         row.is_some_and(|row| row.arn(draft.state.partition()) == *policy)
