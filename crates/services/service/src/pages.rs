@@ -26,6 +26,31 @@ pub(crate) fn page<T>(
     Page { items, next_marker }
 }
 
+/// The item that reaches this size is the last one on its page.
+const PAGE_BYTES: usize = 2 << 20;
+
+impl<T> Page<T> {
+    /// Converts the items for the response, and ends the page early if they are large.
+    pub(crate) fn render<U>(
+        self,
+        last: impl Fn(&T) -> String,
+        show: impl Fn(&T) -> U,
+        size: impl Fn(&U) -> usize,
+    ) -> Page<U> {
+        let mut items = Vec::new();
+        let mut bytes = 0;
+        for item in &self.items {
+            let shown = show(item);
+            bytes += size(&shown);
+            items.push(shown);
+            if bytes >= PAGE_BYTES && items.len() < self.items.len() {
+                return Page { items, next_marker: Some(encode_marker(&last(item))) };
+            }
+        }
+        Page { items, next_marker: self.next_marker }
+    }
+}
+
 /// Returns the page size of a request: `default` if it has none, and at most `most`. The API allows
 /// pages that are smaller than requested.
 pub(crate) fn page_size(requested: Option<u32>, default: u32, most: u32) -> usize {
@@ -90,5 +115,18 @@ mod tests {
                 ErrorCode::InvalidMarker
             );
         }
+    }
+
+    #[test]
+    fn large_items_end_a_page_early() {
+        let render = |count: u32| {
+            page(0..count, 10, u32::to_string)
+                .render(u32::to_string, u32::clone, |_| PAGE_BYTES / 2)
+        };
+        assert_eq!(
+            (render(5).items, render(5).next_marker),
+            (vec![0, 1], Some(encode_marker("1")))
+        );
+        assert_eq!(render(2).next_marker, None);
     }
 }

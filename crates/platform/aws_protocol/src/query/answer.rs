@@ -135,6 +135,12 @@ impl<'de> Deserialize<'de> for SecretText {
 }
 
 impl Members {
+    /// Estimates the length in a response, in bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.0.iter().map(|(name, value)| 2 * name.len() + value.size()).sum()
+    }
+
     /// Creates an empty list of members.
     #[must_use]
     pub const fn new() -> Self {
@@ -200,6 +206,20 @@ impl Members {
 }
 
 impl Value {
+    fn size(&self) -> usize {
+        match self {
+            Self::Text(text) => text.len(),
+            Self::Document(text) => "%20".len() * text.len(),
+            Self::List(items) => items.iter().map(Self::size).sum(),
+            Self::Members(members) => members.size(),
+            Self::Secret(_)
+            | Self::Flag(_)
+            | Self::Number(_)
+            | Self::Time(_)
+            | Self::Numbers(_) => 32,
+        }
+    }
+
     /// Writes the value as the content of an XML element.
     fn write(&self, xml: &mut String) {
         match self {

@@ -17,6 +17,8 @@ use crate::iam::{instance_profiles, managed_policies, response_members};
 
 /// Maximum number of items per page. Each can have many policy documents.
 const ITEMS_MAX: usize = 100;
+/// Each instance profile repeats its role's trust policy, unless the copies would exceed this size.
+const REPEATED_BYTES_MAX: usize = 1 << 20;
 
 /// One item of the lists.
 enum Item<'a> {
@@ -48,17 +50,21 @@ impl Reader<'_> {
     ) -> Result<Members, ServiceError> {
         self.allow_on_account()?;
         let page = Page { items_max: page.items_max.min(ITEMS_MAX), ..page.clone() };
-        let found = paged(self.items(filter), &page, Item::position)?;
-        let shown = |kinds: std::ops::RangeInclusive<u8>| {
-            let items = found.items.iter().filter(move |item| kinds.contains(&item.position().0));
-            items.map(|item| self.show(item))
+        let mut found = paged(self.items(filter), &page, Item::position)?.render(
+            |item| item.position().to_string(),
+            |item| (item.position().0, self.show(item)),
+            |(_, details)| details.size(),
+        );
+        let mut shown = |kinds: std::ops::RangeInclusive<u8>| -> Vec<Members> {
+            let items = found.items.extract_if(.., |(kind, _)| kinds.contains(kind));
+            items.map(|(_, details)| details).collect()
         };
         let members = Members::new()
             .list("UserDetailList", shown(0..=0))
             .list("GroupDetailList", shown(1..=1))
             .list("RoleDetailList", shown(2..=2))
             .list("Policies", shown(3..=4));
-        Ok(with_position(members, found.next_marker.clone()))
+        Ok(with_position(members, found.next_marker))
     }
 
     /// Returns all items that the filter includes, in the order of their positions.
@@ -129,12 +135,17 @@ impl Reader<'_> {
 
     fn role_details(&self, role: &RoleRecord) -> Members {
         let Authority { state, .. } = self.authority;
-        let profiles = state.identities().instance_profiles_of(role, None);
+        let profiles: Vec<_> = state.identities().instance_profiles_of(role, None).collect();
+        let repeated = if profiles.len() * role.trust.text().len() <= REPEATED_BYTES_MAX {
+            response_members::role_summary(role, state)
+        } else {
+            response_members::bare_role(role, state)
+        };
+        let profiles = profiles.into_iter().map(|profile| {
+            instance_profiles::without_roles(profile, state).list("Roles", [repeated.clone()])
+        });
         let shown = response_members::role_summary(role, state)
-            .list(
-                "InstanceProfileList",
-                profiles.map(|profile| instance_profiles::shown(profile, state)),
-            )
+            .list("InstanceProfileList", profiles)
             .list("RolePolicyList", inline(&role.policies))
             .nested("RoleLastUsed", Members::new());
         response_members::with_boundary(

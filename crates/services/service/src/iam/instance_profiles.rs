@@ -14,7 +14,7 @@ use meridian_state::{IdentityChange, IdentityRow, RegionState};
 use crate::iam::authority::Authority;
 use crate::iam::changes::{Plan, Planner, unique_id};
 use crate::iam::names::{list_arn, name, path};
-use crate::iam::reads::{Reader, listed, paged};
+use crate::iam::reads::{Reader, listed_by_size};
 use crate::iam::request_conditions::RequestConditions;
 use crate::iam::response_members;
 use crate::iam::tags::stored_tags;
@@ -52,8 +52,13 @@ impl Reader<'_> {
             .identities()
             .instance_profiles(account, None)
             .filter(|profile| profile.path.as_str().starts_with(prefix.unwrap_or("/")));
-        let profiles = paged(matching, page, |profile| profile.name.to_lower_case())?;
-        Ok(listed(Members::new(), "InstanceProfiles", profiles, |profile| shown(profile, state)))
+        listed_by_size(
+            "InstanceProfiles",
+            matching,
+            page,
+            |profile| profile.name.to_lower_case(),
+            |profile| shown(profile, state),
+        )
     }
 
     pub(super) fn instance_profiles_of(
@@ -69,23 +74,30 @@ impl Reader<'_> {
         let role = identities
             .role(account, &name)
             .ok_or_else(|| refusals::no_such(EntityKind::Role, &name))?;
-        let profiles = paged(identities.instance_profiles_of(role, None), page, |profile| {
-            profile.name.to_lower_case()
-        })?;
-        Ok(listed(Members::new(), "InstanceProfiles", profiles, |profile| shown(profile, state)))
+        listed_by_size(
+            "InstanceProfiles",
+            identities.instance_profiles_of(role, None),
+            page,
+            |profile| profile.name.to_lower_case(),
+            |profile| shown(profile, state),
+        )
     }
 }
 
 /// An instance profile without its tags.
 pub(super) fn shown(profile: &InstanceProfileRecord, state: &RegionState) -> Members {
     let role = state.identities().role_of_profile(profile);
+    without_roles(profile, state)
+        .list("Roles", role.map(|role| response_members::role_summary(role, state)))
+}
+
+pub(super) fn without_roles(profile: &InstanceProfileRecord, state: &RegionState) -> Members {
     Members::new()
         .text("Path", &profile.path)
         .text("InstanceProfileName", &profile.name)
         .text("InstanceProfileId", &profile.id)
         .text("Arn", profile.arn(state.partition()))
         .time("CreateDate", profile.created_at)
-        .list("Roles", role.map(|role| response_members::role_summary(role, state)))
 }
 
 impl Planner<'_> {

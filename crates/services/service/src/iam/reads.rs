@@ -186,10 +186,13 @@ impl Reader<'_> {
             EntityKind::Role => {
                 let matching =
                     identities.roles(account, None).filter(|role| is_within(role.path.as_str()));
-                let roles = paged(matching, page, |role| role.name.to_lower_case())?;
-                Ok(listed(Members::new(), "Roles", roles, |role| {
-                    response_members::listed_role(role, state)
-                }))
+                listed_by_size(
+                    "Roles",
+                    matching,
+                    page,
+                    |role| role.name.to_lower_case(),
+                    |role| response_members::listed_role(role, state),
+                )
             }
         }
     }
@@ -552,6 +555,19 @@ pub(super) fn listed<T>(
 ) -> Members {
     let pages::Page { items, next_marker } = page;
     with_position(members.list(name, items.into_iter().map(show)), next_marker)
+}
+
+/// Returns one page of items that contain policy documents. White space doesn't count toward a
+/// policy's quota, so these can be large, and the page may end early.
+pub(super) fn listed_by_size<T>(
+    name: &'static str,
+    items: impl Iterator<Item = T>,
+    page: &Page,
+    key: impl Fn(&T) -> EntityName,
+    show: impl Fn(&T) -> Members,
+) -> Result<Members, ServiceError> {
+    let shown = paged(items, page, &key)?.render(|item| key(item).to_string(), show, Members::size);
+    Ok(with_position(Members::new().list(name, shown.items), shown.next_marker))
 }
 
 pub(super) fn with_position(members: Members, next_marker: Option<String>) -> Members {

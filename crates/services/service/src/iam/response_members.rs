@@ -49,18 +49,22 @@ pub(super) fn configured_user(caller: &Caller, name: &EntityName) -> Members {
         .time("CreateDate", Timestamp::default())
 }
 
-/// A role within another resource.
-pub(super) fn role_summary(role: &RoleRecord, state: &RegionState) -> Members {
+/// A role without its trust policy.
+pub(super) fn bare_role(role: &RoleRecord, state: &RegionState) -> Members {
     Members::new()
         .text("Path", &role.path)
         .text("RoleName", &role.name)
         .text("RoleId", &role.id)
         .text("Arn", role.arn(state.partition()))
         .time("CreateDate", role.created_at)
-        .with(
-            "AssumeRolePolicyDocument",
-            Value::Document(principals::unpin_principals(state, role.trust.text())),
-        )
+}
+
+/// A role within another resource.
+pub(super) fn role_summary(role: &RoleRecord, state: &RegionState) -> Members {
+    bare_role(role, state).with(
+        "AssumeRolePolicyDocument",
+        Value::Document(principals::unpin_principals(state, role.trust.text())),
+    )
 }
 
 /// A role in the response to its creation.

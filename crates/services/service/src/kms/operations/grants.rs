@@ -205,9 +205,9 @@ pub(crate) fn list(
         }
         (None, None) => pages::page(state.grants().of_key(key_id, after), limit, last),
     };
-    let truncated = page.next_marker.is_some();
-    let grants = page.items.into_iter().map(|grant| entry(state, &key, grant)).collect();
-    Ok(ListGrantsResponse { grants, next_marker: page.next_marker, truncated }.into())
+    let pages::Page { items: grants, next_marker } =
+        page.render(last, |grant| entry(state, &key, grant), entry_size);
+    Ok(ListGrantsResponse { grants, truncated: next_marker.is_some(), next_marker }.into())
 }
 
 /// `ListRetirableGrants`: lists grants on keys of all accounts, for a retiring principal in the
@@ -246,12 +246,20 @@ pub(crate) fn list_retirable(
     let mut found: Vec<_> =
         principals::names_in_grants(state, name).into_iter().flat_map(of_name).collect();
     found.sort_unstable_by_key(|(key, grant)| (key.key_id, grant.grant_id));
-    let page = pages::page(found.into_iter(), limit, |(key, grant)| {
+    let last = |(key, grant): &(&Arc<KeyRecord>, &Arc<GrantRecord>)| {
         format!("{}/{}", key.key_id, grant.grant_id)
-    });
-    let truncated = page.next_marker.is_some();
-    let grants = page.items.into_iter().map(|(key, grant)| entry(state, key, grant)).collect();
-    Ok(ListRetirableGrantsResponse { grants, next_marker: page.next_marker, truncated }.into())
+    };
+    let page = pages::page(found.into_iter(), limit, last);
+    let pages::Page { items: grants, next_marker } =
+        page.render(last, |(key, grant)| entry(state, key, grant), entry_size);
+    Ok(ListRetirableGrantsResponse { grants, truncated: next_marker.is_some(), next_marker }.into())
+}
+
+/// Returns the encoded length of a grant's encryption context, the only part that can be large.
+fn entry_size(entry: &GrantListEntry) -> usize {
+    let Some(constraints) = &entry.constraints else { return 0 };
+    let contexts = [&constraints.encryption_context_equals, &constraints.encryption_context_subset];
+    serde_json::to_vec(&contexts).map_or(0, |json| json.len())
 }
 
 /// Last grant of a page of retirable grants.
