@@ -11,6 +11,7 @@ mod serving;
 mod sign_in;
 mod submitted;
 mod switch;
+mod turns;
 
 use std::sync::Arc;
 
@@ -29,6 +30,7 @@ use self::attempts::Attempts;
 use self::browser::Browser;
 use self::entrance::{Entry, OperatorLink};
 use self::submitted::SubmittedForms;
+use self::turns::Turns;
 use crate::client::{Client, Transport};
 use crate::context::{DISMISS, Dismissed, Memory, RequestContext, Values};
 use crate::pages::Examples;
@@ -48,6 +50,7 @@ struct Shared {
     memory: Arc<Memory>,
     attempts: Attempts,
     submitted: SubmittedForms,
+    turns: Turns,
     link: Mutex<OperatorLink>,
     examples: Examples,
     limits: Limits,
@@ -65,6 +68,7 @@ impl Console {
             memory: Arc::default(),
             attempts: Attempts::default(),
             submitted: SubmittedForms::default(),
+            turns: Turns::default(),
             link: Mutex::default(),
             examples: Examples::default(),
             body_memory: BodyMemory::new(&limits),

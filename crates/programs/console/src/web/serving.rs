@@ -34,16 +34,31 @@ impl Shared {
             }
             Some(_) | None => {}
         }
-        let context = context.begin().await;
+        let mut context = context.begin().await;
+        // Operators and the administrator of a local cluster have the console to themselves.
+        if context.viewer.is_empty() {
+            return self.render(browser, &context, is_switch).await;
+        }
+        let arrived = tokio::time::Instant::now();
+        let principal = context.caller.as_ref().map_or("", |caller| &caller.entity_arn);
+        let Some(turn) = self.turns.take(principal).await else {
+            let message = "Your other pages and downloads are still loading. Nothing was changed.";
+            return browser.refusal(StatusCode::TOO_MANY_REQUESTS, "Too many requests", message);
+        };
+        context.deadline += arrived.elapsed();
+        turn.until_sent(self.render(browser, &context, is_switch).await).await
+    }
+
+    async fn render(&self, browser: &Browser, context: &RequestContext, is_switch: bool) -> Answer {
         let outcome = if is_switch {
-            switch::page(&context).await.map(Reply::from)
+            switch::page(context).await.map(Reply::from)
         } else {
-            crate::pages::route(&context, &self.examples).await
+            crate::pages::route(context, &self.examples).await
         };
         match outcome {
-            Ok(Reply::Page(page)) => self.show_once(browser, &context, &page).await,
+            Ok(Reply::Page(page)) => self.show_once(browser, context, &page).await,
             Ok(Reply::Redirect(link)) => redirect(&link.to_string()),
-            Err(failure) => failed(browser, &context, &failure),
+            Err(failure) => failed(browser, context, &failure),
         }
     }
 

@@ -10,6 +10,7 @@ use crate::context::{FieldError, RequestContext, Values};
 use crate::forms::{Action, Done, Field, Plan};
 use crate::listing;
 use crate::page::Page;
+use crate::pages::key::policy::document;
 use crate::ui::{self, Tone};
 
 const TEST: &str = "events:TestEventPattern";
@@ -155,7 +156,7 @@ fn result(is_match: bool, event: &Value) -> Markup {
     html! {
         @if is_match { (ui::notice(Tone::Good, "The pattern matches this event.", "", None)) }
         @else { (ui::notice(Tone::Warn, "The pattern does not match this event.", "", None)) }
-        (ui::code_block("The event", &format!("{event:#}")))
+        (ui::code_block("The event", &document::indented(&event.to_string())))
     }
 }
 

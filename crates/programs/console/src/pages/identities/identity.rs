@@ -7,6 +7,7 @@ use crate::client::Kind;
 use crate::client::iam::{Entity, Identity};
 use crate::context::RequestContext;
 use crate::page::{Outcome, Page};
+use crate::pages::key::policy::document::indented;
 use crate::ui::{self, Card, Tone, Width, format};
 
 pub(super) async fn page(context: &RequestContext, entity: Entity, name: &str) -> Outcome {
@@ -110,44 +111,4 @@ fn table(context: &RequestContext, policies: &Policies, shown: Option<&Policy>) 
 
 fn json_block(label: &str, json: &str) -> Markup {
     ui::code_block(label, &indented(json))
-}
-
-/// Returns JSON with each member and item on its own line, in the order of its author.
-fn indented(json: &str) -> String {
-    let mut result = String::new();
-    let mut depth = 0_usize;
-    let mut is_in_text = false;
-    let mut is_escaped = false;
-    let line = |depth: usize| format!("\n{}", "  ".repeat(depth));
-    for character in json.chars() {
-        if is_in_text {
-            is_in_text = is_escaped || character != '"';
-            is_escaped = !is_escaped && character == '\\';
-            result.push(character);
-            continue;
-        }
-        if matches!(character, '}' | ']') {
-            depth = depth.saturating_sub(1);
-            result.push_str(&line(depth));
-        }
-        result.extend(Some(character).filter(|it| !it.is_whitespace()));
-        depth += usize::from(matches!(character, '{' | '['));
-        match character {
-            '{' | '[' | ',' => result.push_str(&line(depth)),
-            ':' => result.push(' '),
-            other => is_in_text = other == '"',
-        }
-    }
-    result
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn indentation_keeps_the_order_and_the_texts() {
-        let expected = "{\n  \"z\": \"a, \\\"{ \\\\\",\n  \"a\": [\n    1\n  ]\n}";
-        assert_eq!(indented(r#" {"z" : "a, \"{ \\","a":[1]}"#), expected);
-    }
 }

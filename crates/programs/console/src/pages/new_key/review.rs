@@ -86,7 +86,7 @@ fn action(context: &RequestContext, wizard: &Wizard, draft: &Draft) -> Action {
         .unless(wizard.permissions.missing("kms:CreateKey"));
     let Some(values) = context.submitted(CREATE) else { return action };
     let policy = values.text("Policy");
-    let unknown = unknown_actions(policy).filter(|_| checked(policy).is_ok());
+    let unknown = checked(policy).ok().and_then(|_| unknown_actions(policy));
     if !values.is_set(BYPASS) {
         return if unknown.is_some() { action.reviewed(unknown) } else { action };
     }

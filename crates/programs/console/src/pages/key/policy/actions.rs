@@ -1,5 +1,7 @@
 //! The actions in a key policy that don't exist. AWS KMS accepts them, and they have no effect.
 
+use std::collections::BTreeSet;
+
 use maud::Markup;
 use meridian_policy::action;
 use serde_json::Value;
@@ -23,17 +25,10 @@ fn sentences(policy: &str) -> Vec<String> {
     let document: Value = serde_json::from_str(policy).unwrap_or_default();
     let statements = one_or_many(&document["Statement"]).iter();
     let named = statements.flat_map(|it| [&it["Action"], &it["NotAction"]]).flat_map(one_or_many);
-    let unknown = named.filter_map(Value::as_str).filter(|name| !action::matches_any(name));
-    let mut sentences = Vec::new();
-    for sentence in unknown.map(|name| sentence(policy, name)) {
-        if !sentences.contains(&sentence) {
-            sentences.push(sentence);
-        }
-        if sentences.len() == NAMED_MAX {
-            break;
-        }
-    }
-    sentences
+    let mut seen = BTreeSet::new();
+    let distinct = named.filter_map(Value::as_str).filter(|name| seen.insert(*name));
+    let unknown = distinct.filter(|name| !action::matches_any(name));
+    unknown.take(NAMED_MAX).map(|name| sentence(policy, name)).collect()
 }
 
 fn sentence(policy: &str, name: &str) -> String {

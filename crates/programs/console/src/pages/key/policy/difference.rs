@@ -5,17 +5,20 @@ use std::time::Duration;
 use maud::{Markup, html};
 use similar::{ChangeTag, TextDiff};
 
-use super::document::indented;
+use super::document::{EXAMINED_BYTES_MAX, indented};
 
 /// The unchanged lines around a change. They usually reach the `Sid` above a principal.
 const CONTEXT: usize = 5;
 /// After this time, the search for the shortest difference settles for a longer one.
-const SEARCH_TIME: Duration = Duration::from_millis(100);
+const SEARCH_TIME: Duration = Duration::from_millis(20);
+/// More than a policy has, unless most of its values are only a few characters long.
+const LINES_MAX: usize = 4_000;
 
 /// Returns the lines that differ between two policies, whatever their indentation.
 pub(crate) fn difference(old: &str, new: &str) -> Markup {
-    let old = indented(old) + "\n";
-    let new = indented(new) + "\n";
+    let (Some(old), Some(new)) = (comparable(old), comparable(new)) else {
+        return html! { p.muted { "These policies are too long to compare here." } };
+    };
     let lines = TextDiff::configure().timeout(SEARCH_TIME).diff_lines(&old, &new);
     let groups = lines.grouped_ops(CONTEXT);
     html! {
@@ -37,6 +40,11 @@ pub(crate) fn difference(old: &str, new: &str) -> Markup {
     }
 }
 
+fn comparable(policy: &str) -> Option<String> {
+    let text = (policy.len() <= EXAMINED_BYTES_MAX).then(|| indented(policy) + "\n")?;
+    (text.lines().count() <= LINES_MAX).then_some(text)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -48,5 +56,13 @@ mod tests {
         assert!(shown.contains(r#"<ins class="good">+   &quot;&lt;c&gt;&quot;</ins>"#));
         assert_eq!(shown.matches("<ins").count(), 1);
         assert!(difference("[1,2]", "[ 1, 2 ]").into_string().contains("no difference"));
+    }
+
+    #[test]
+    fn nesting_and_short_lines_do_not_blow_up_the_page() {
+        for items in [1_000, 10_000, 100_000] {
+            let policy = format!("{}{}1{}", "[".repeat(120), "1,".repeat(items), "]".repeat(120));
+            assert!(difference("{}", &policy).into_string().len() < 100_000, "{items}");
+        }
     }
 }

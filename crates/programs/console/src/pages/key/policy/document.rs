@@ -7,6 +7,10 @@ use sha2::{Digest as _, Sha256};
 
 /// The most characters of a line that a message repeats.
 const QUOTED_MAX: usize = 80;
+/// Longer input is far from a valid policy, and isn't worth parsing or comparing.
+pub(super) const EXAMINED_BYTES_MAX: usize = 2 * KEY_POLICY_BYTES_MAX;
+/// Deeper levels aren't indented further, or nesting would multiply the size of a page.
+const INDENT_LEVELS_MAX: usize = 8;
 
 /// Returns the elements of a list, or a value that stands for a list of one.
 pub(super) fn one_or_many(value: &Value) -> &[Value] {
@@ -37,11 +41,11 @@ fn characters(json: &str) -> impl Iterator<Item = (usize, char, bool)> {
 }
 
 /// Returns JSON with one value on each line, in the same order. Other text stays as it is.
-pub(super) fn indented(json: &str) -> String {
-    if serde_json::from_str::<Value>(json).is_err() {
+pub(crate) fn indented(json: &str) -> String {
+    if serde_json::from_str::<serde::de::IgnoredAny>(json).is_err() {
         return json.to_owned();
     }
-    let line = |depth: usize| format!("\n{}", "  ".repeat(depth));
+    let line = |depth: usize| format!("\n{}", "  ".repeat(depth.min(INDENT_LEVELS_MAX)));
     let mut text = String::new();
     let mut depth = 0_usize;
     for (_, character, is_in_string) in characters(json) {
@@ -88,6 +92,9 @@ fn statements(json: &str) -> Vec<(usize, &str)> {
 
 /// Compiles a key policy. The message of an error names its line, if it has one.
 pub(crate) fn checked(policy: &str) -> Result<Policy, String> {
+    if policy.len() > EXAMINED_BYTES_MAX {
+        return Err(format!("A key policy can have at most {KEY_POLICY_BYTES_MAX} bytes."));
+    }
     serde_json::from_str::<Value>(policy).map_err(|error| syntax_message(policy, &error))?;
     Policy::parse(policy, PolicyKind::Key).map_err(|error| {
         let has_error = |statement: &str| {
