@@ -6,7 +6,7 @@
 //! such a folder that is removed again. `text_file` reads the files that people write, and
 //! `error_text` formats errors for them. `dns` resolves host names and connects to them.
 //! `metrics` is the Prometheus registry of the process, and tests disturb the network through a
-//! `fault_gate`.
+//! `fault_gate`. `workload` shares CPU time and memory among accounts.
 
 mod clock;
 pub mod dns;
@@ -19,6 +19,7 @@ mod region_clock;
 mod temporary_folder;
 pub mod text_file;
 pub mod time_text;
+pub mod workload;
 
 pub use clock::SystemClock;
 pub use rate_limit::RateLimit;
