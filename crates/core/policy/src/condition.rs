@@ -12,6 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use crate::condition_values::{DateTime, IpRange, parse_number};
 use crate::context::{ContextKey, PolicyContext};
 use crate::pattern::{ArnGlob, Glob, Text};
+use crate::steps::COMPARISON_STEPS;
 
 /// One operator with one condition key and the values of the policy.
 #[derive(Clone, Debug)]
@@ -127,7 +128,9 @@ impl Condition {
             return wanted.contains(&value.is_none());
         }
         let Some(value) = value else { return self.is_satisfied_without_key() };
-        let equals = |value: &str| self.operands.include(value, lookup);
+        let equals = |value: &str| {
+            lookup.spend(self.operands.steps(value)) && self.operands.include(value, lookup)
+        };
         let mut values = value.all().iter();
         match self.quantifier {
             Some(Quantifier::All) => values.all(|value| equals(value) != self.is_negated),
@@ -147,6 +150,22 @@ impl Condition {
 }
 
 impl Operands {
+    /// Returns the cost of comparing `value` with all operands. Patterns add that of their search.
+    fn steps(&self, value: &str) -> usize {
+        let (count, each) = match self {
+            Self::Text(texts) => (texts.len(), value.len() / 16),
+            Self::TextInAnyCase(texts) => (texts.len(), value.len() * 4),
+            Self::Like(globs) => (globs.len(), 0),
+            Self::Arn(globs) => (globs.len(), value.len() / 4),
+            Self::Number(_, numbers) => (numbers.len(), 0),
+            Self::Moment(_, moments) => (moments.len(), 0),
+            Self::Bytes(all) => (all.len(), value.len() / 16),
+            Self::Address(ranges) => (ranges.len(), 0),
+            Self::Absence(_) => (0, 0),
+        };
+        value.len() + count * (COMPARISON_STEPS + each)
+    }
+
     /// True if `value` of a request matches one of the operands.
     fn include(&self, value: &str, lookup: &PolicyContext<'_>) -> bool {
         let resolved = |text: &Text, equals: fn(&str, &str) -> bool| {
@@ -268,9 +287,8 @@ fn without_0x(value: &str) -> &str {
 }
 
 fn is_same_in_any_case(one: &str, other: &str) -> bool {
-    let lower = |text: &str| text.chars().flat_map(char::to_lowercase).collect::<String>();
-    one.eq_ignore_ascii_case(other)
-        || (!(one.is_ascii() && other.is_ascii()) && lower(one) == lower(other))
+    let [one, other] = [one, other].map(|text| text.chars().flat_map(char::to_lowercase));
+    one.eq(other)
 }
 
 #[cfg(test)]

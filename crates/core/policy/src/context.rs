@@ -6,6 +6,8 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use crate::steps::{COMPARISON_STEPS, LOOKUP_STEPS};
+
 /// A condition key: the name of a value in the context of a request, such as `aws:username` or
 /// `kms:EncryptionContext:AppName`.
 ///
@@ -99,6 +101,11 @@ impl<'a> ContextValue<'a> {
 pub trait ConditionContext {
     /// Returns the values of `key`; `None` if the request has none.
     fn value(&self, key: &ContextKey) -> Option<ContextValue<'_>>;
+
+    /// Accounts for work that the decision is about to do. Returning false denies the request.
+    fn spend(&self, _steps: usize) -> bool {
+        true
+    }
 }
 
 /// An empty context.
@@ -123,7 +130,14 @@ impl<'a> PolicyContext<'a> {
         if self.by_key_policy && key.is_hidden_from_key_policies() {
             return None;
         }
-        self.context.value(key).filter(|value| !value.all().is_empty())
+        self.spend(LOOKUP_STEPS).then_some(())?;
+        let value = self.context.value(key).filter(|value| !value.all().is_empty())?;
+        self.spend(value.all().len() * COMPARISON_STEPS).then_some(value)
+    }
+
+    /// Returns false if the work must be skipped. Its result is then never used.
+    pub(crate) fn spend(&self, steps: usize) -> bool {
+        self.context.spend(steps)
     }
 }
 

@@ -45,6 +45,7 @@ use crate::grant::{ContextPairs, GrantTerms};
 use crate::principal::{Principal, PrincipalKind};
 use crate::principal_element::NamedBy;
 use crate::statement::StatementInput;
+use crate::steps::Limited;
 
 /// The policies that apply to a request.
 #[derive(Clone, Copy, Debug, Default)]
@@ -200,8 +201,9 @@ impl Inquiry<'_> {
         resource: &str,
         is_granted: impl FnOnce(&mut Findings) -> bool,
     ) -> Result<(), Denial> {
+        let context = Limited::new(self.context);
         let decided = with_lower_case(action, |lower| {
-            let input = self.statement_input(lower, resource);
+            let input = self.statement_input(lower, resource, &context);
             let mut findings = self.evaluate_policies(rule, &input)?;
             if !findings.is_allowed(rule, &self.principal) && !is_granted(&mut findings) {
                 return Err(findings.missing_permission(rule, &self.principal));
@@ -209,10 +211,16 @@ impl Inquiry<'_> {
             findings.endpoint = self.policies.endpoint.map(|policy| policy.evaluate(&input));
             findings.check_endpoint()
         });
+        let decided = if context.is_incomplete() { Err(Cause::TooComplex) } else { decided };
         decided.map_err(|cause| Denial::new(cause, &self.principal, action, resource))
     }
 
-    fn statement_input<'b>(&'b self, action: &'b str, resource: &'b str) -> StatementInput<'b> {
+    fn statement_input<'b>(
+        &'b self,
+        action: &'b str,
+        resource: &'b str,
+        context: &'b Limited<'_>,
+    ) -> StatementInput<'b> {
         let has_boundary = self.policies.boundary.is_some();
         let number = number_of(action);
         StatementInput {
@@ -221,7 +229,7 @@ impl Inquiry<'_> {
             action,
             number,
             resource,
-            context: self.context,
+            context,
         }
     }
 

@@ -49,6 +49,14 @@ fn lookup(context: &dyn ConditionContext) -> PolicyContext<'_> {
 }
 
 impl Policy {
+    /// Returns the [`Self::key_uses`] of the statements that are about `action`.
+    #[must_use]
+    pub fn key_uses_about(&self, action: &str) -> Vec<KeyUse<'_>> {
+        let all: Vec<KeyUse<'_>> = self.key_uses().collect();
+        let statements = all.chunk_by(|one, next| one.index == next.index);
+        statements.filter(|uses| uses[0].is_about(action)).flatten().copied().collect()
+    }
+
     /// Returns whether a statement allows an action, on whatever resource and condition.
     #[must_use]
     pub fn could_allow(&self, action: &str) -> bool {

@@ -32,6 +32,7 @@ mod principal_element;
 mod reduction;
 mod shared_providers;
 mod statement;
+mod steps;
 pub mod stored;
 mod tag_spellings;
 
@@ -49,4 +50,5 @@ pub use managed_keys::ManagedKey;
 pub use principal::{Party, Principal, PrincipalArn, PrincipalKind};
 pub use principal_element::NamedBy;
 pub use statement::{Effect, Mismatch};
+pub use steps::Steps;
 pub use stored::StoredPolicy;

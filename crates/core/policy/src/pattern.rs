@@ -12,6 +12,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use crate::context::{ContextKey, ContextValue, PolicyContext};
+use crate::steps::COMPARISON_STEPS;
+
+/// The cost of preparing one piece of a pattern for a search.
+const PIECE_STEPS: usize = 32;
+/// Without a limit, each `${` that is never closed would be followed to the end of the policy.
+const VARIABLE_BYTES_MAX: usize = 1_024;
 
 /// Special characters that a string of a policy can contain.
 #[derive(Clone, Copy, Debug)]
@@ -89,12 +95,15 @@ impl Glob {
     /// Returns whether the pattern matches `text`. If a variable has no value, the pattern matches
     /// nothing.
     pub(crate) fn matches(&self, text: &str, lookup: &PolicyContext<'_>) -> bool {
+        let matches =
+            |pattern: &Pattern| lookup.spend(pattern.steps(text)) && pattern.matches(text);
         match self {
-            Self::Fixed(pattern) => pattern.matches(text),
+            Self::Fixed(pattern) => matches(pattern),
+            Self::WithVariables(pieces) if !lookup.spend(pieces.len() * PIECE_STEPS) => false,
             Self::WithVariables(pieces) => {
                 let resolved: Option<Vec<Piece>> =
                     pieces.iter().map(|piece| piece.resolve(lookup)).collect();
-                resolved.is_some_and(|pieces| Pattern::new(&pieces).matches(text))
+                resolved.is_some_and(|pieces| matches(&Pattern::new(&pieces)))
             }
         }
     }
@@ -178,8 +187,8 @@ pub(crate) enum Piece {
 impl Piece {
     /// The text of the piece; `None` for a wildcard, and for a variable without a value.
     fn text(&self, lookup: &PolicyContext<'_>) -> Option<Cow<'_, str>> {
-        match self {
-            Self::Text(text) => Some(Cow::Borrowed(text)),
+        let text = match self {
+            Self::Text(text) => Some(Cow::Borrowed(text.as_str())),
             Self::AnyText | Self::AnyCharacter => None,
             Self::Variable { key, default } => {
                 // Multivalued keys cannot be used as variables.
@@ -190,7 +199,8 @@ impl Piece {
                 });
                 value.or_else(|| default.as_deref().map(Cow::Borrowed))
             }
-        }
+        };
+        text.filter(|text| lookup.spend(text.len() * COMPARISON_STEPS))
     }
 
     /// Replaces a variable by its value.
@@ -247,7 +257,7 @@ fn parse_variable(text: &str) -> Option<(Piece, usize)> {
 fn variable_len(text: &str) -> Option<usize> {
     let inside = text.strip_prefix("${")?;
     let mut is_quoted = false;
-    let end = inside.find(|next| {
+    let end = inside[..inside.floor_char_boundary(VARIABLE_BYTES_MAX)].find(|next| {
         is_quoted ^= next == '\'';
         next == '}' && !is_quoted
     })?;
@@ -276,6 +286,22 @@ impl Pattern {
             return Self::Anything;
         }
         Self::Split { first, middle: segments.into(), last }
+    }
+
+    /// Returns the most work that matching `text` can take.
+    fn steps(&self, text: &str) -> usize {
+        let scanning = match self {
+            Self::Anything => 0,
+            Self::Exact(segment) => segment.steps(),
+            Self::Split { first, middle, last } => {
+                let per_character = middle.iter().map(Segment::steps).max().unwrap_or(0);
+                first.steps()
+                    + last.steps()
+                    + middle.len() * PIECE_STEPS
+                    + text.len() * per_character
+            }
+        };
+        COMPARISON_STEPS + scanning
     }
 
     pub(crate) fn matches(&self, text: &str) -> bool {
@@ -318,6 +344,14 @@ impl Segment {
         match characters.iter().copied().collect::<Option<String>>() {
             Some(text) => Self::Text(text.into()),
             None => Self::Characters(characters.into()),
+        }
+    }
+
+    /// Returns the cost of trying this segment at one position.
+    fn steps(&self) -> usize {
+        match self {
+            Self::Text(text) => 1 + text.len() / 64,
+            Self::Characters(characters) => 2 + characters.len(),
         }
     }
 

@@ -7,6 +7,7 @@ use crate::document::PolicyKind;
 use crate::pattern::Glob;
 use crate::principal::Principal;
 use crate::principal_element::{NamedBy, Principals};
+use crate::tag_spellings::satisfy;
 
 /// Effect of a statement that applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,7 +112,7 @@ impl Statement {
         if !is_about {
             return Err(MismatchRef::Action);
         }
-        if !self.resources.include(input.resource, &lookup) {
+        if !satisfy(&lookup, self.effect, |lookup| self.resources.include(input.resource, lookup)) {
             return Err(MismatchRef::Resource);
         }
         let via = match &self.principals {
@@ -125,7 +126,9 @@ impl Statement {
                 via.ok_or(MismatchRef::Principal)?
             }
         };
-        match self.conditions.iter().find(|condition| !condition.holds(&lookup)) {
+        let holds =
+            |condition: &Condition| satisfy(&lookup, self.effect, |lookup| condition.holds(lookup));
+        match self.conditions.iter().find(|condition| !holds(condition)) {
             Some(condition) => Err(MismatchRef::Condition(condition)),
             None => Ok(via),
         }

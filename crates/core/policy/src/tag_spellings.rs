@@ -61,6 +61,10 @@ impl ConditionContext for Choice<'_> {
             value => Some(value),
         }
     }
+
+    fn spend(&self, steps: usize) -> bool {
+        self.context.spend(steps)
+    }
 }
 
 fn is_tag(key: &ContextKey) -> bool {

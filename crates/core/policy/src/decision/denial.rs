@@ -55,6 +55,8 @@ pub enum Cause {
     /// The resource belongs to another account, whose policies do not allow the request, or it does
     /// not exist. The message does not say which.
     Hidden,
+    /// Evaluating the policies for this request would take too much work.
+    TooComplex,
 }
 
 /// A denied request, with its reason.
@@ -112,6 +114,10 @@ impl fmt::Display for Denial {
                 write!(f, "with an explicit deny in {article} {name}")
             }
             Cause::NoAllow(layer) => write!(f, "because no {layer} allows the {action} action"),
+            Cause::TooComplex => f.write_str(
+                "because the policies are too complex to evaluate for this request; use fewer \
+                 wildcards and variables, or shorter values",
+            ),
             Cause::Hidden => f.write_str(
                 "because the resource does not exist in this Region, no resource-based policies \
                  allow access, or a resource-based policy explicitly denies access",

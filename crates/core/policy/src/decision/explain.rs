@@ -11,6 +11,7 @@ use crate::document::Policy;
 use crate::grant::{GrantMismatch, GrantTerms};
 use crate::principal_element::NamedBy;
 use crate::statement::{Effect, Mismatch};
+use crate::steps::Limited;
 
 /// The target of a request.
 #[derive(Clone, Copy, Debug)]
@@ -133,10 +134,11 @@ impl Inquiry<'_> {
     }
 
     fn statements(&self, action: &str, target: Target<'_>) -> Vec<StatementReport> {
+        let context = Limited::new(self.context);
         let mut reports = Vec::new();
         for (place, policy) in self.policies_in_order(target) {
             let mut check = |lower: &str, resource: &str| {
-                let input = self.statement_input(lower, resource);
+                let input = self.statement_input(lower, resource, &context);
                 for (index, statement) in policy.statements().iter().enumerate() {
                     let outcome = statement.check(&input, policy.kind()).map_err(Mismatch::from);
                     let sid = statement.sid.as_deref().map(str::to_owned);
@@ -152,7 +154,8 @@ impl Inquiry<'_> {
                 Target::Account(scope) => check(lower, &scope.resource("")),
             });
         }
-        reports
+        // Without all comparisons, the outcomes would be wrong.
+        if context.is_incomplete() { Vec::new() } else { reports }
     }
 
     /// The policies that apply, in the order of the report.

@@ -222,6 +222,7 @@ pub(super) fn answer(decision: &Result<(), Denial>) -> String {
         Err(Cause::NoAllow(missing)) => format!("no {}", layer(missing)),
         Err(Cause::ExplicitDeny(denying)) => format!("deny {}", layer(denying)),
         Err(Cause::Hidden) => "hidden".to_owned(),
+        Err(Cause::TooComplex) => "too complex".to_owned(),
     }
 }
 
