@@ -16,15 +16,23 @@ use super::Pattern;
 use super::condition_set::ConditionSet;
 use crate::limits::EVENT_DEPTH_MAX;
 
-/// Returns whether all conditions of some combination hold for the event.
-pub(super) fn matches(pattern: &Pattern, event: &Value) -> bool {
+/// Returns whether all conditions of some combination hold for the event; `None` if that would
+/// take more than `steps_left`.
+pub(super) fn matches(pattern: &Pattern, event: &Value, steps_left: &mut usize) -> Option<bool> {
     let mut root = Element::default();
-    Walk { pattern, path: String::new() }.visit(event, 0, &mut root);
-    pattern.combinations.iter().any(|combination| {
+    let mut walk = Walk { pattern, path: String::new(), steps_left };
+    walk.visit(event, 0, &mut root);
+    if !walk.spend(pattern.combinations.len() * root.count() * STEPS_PER_VALUE) {
+        return None;
+    }
+    Some(pattern.combinations.iter().any(|combination| {
         let results = root.best_results(*combination, pattern.accept_absence);
         results.failures(*combination, pattern.accept_absence).is_empty()
-    })
+    }))
 }
+
+/// The cost of visiting a value, where comparing one character costs one step.
+const STEPS_PER_VALUE: usize = 16;
 
 /// The results of the tests of some leaves.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,6 +66,10 @@ struct Element {
 }
 
 impl Element {
+    fn count(&self) -> usize {
+        1 + self.arrays.iter().flatten().map(Self::count).sum::<usize>()
+    }
+
     fn is_empty(&self) -> bool {
         self.results.present.is_empty() && self.arrays.is_empty()
     }
@@ -109,11 +121,21 @@ struct Walk<'a> {
     pattern: &'a Pattern,
     /// The keys that lead to the current value, each followed by a dot.
     path: String,
+    steps_left: &'a mut usize,
 }
 
 impl Walk<'_> {
+    /// Returns false from the moment at which the steps are used up.
+    fn spend(&mut self, steps: usize) -> bool {
+        *self.steps_left = self.steps_left.saturating_sub(steps);
+        *self.steps_left > 0
+    }
+
     /// Adds the results for a value that is inside `depth` objects and arrays.
     fn visit(&mut self, value: &Value, depth: usize, element: &mut Element) {
+        if !self.spend(STEPS_PER_VALUE + self.path.len()) {
+            return;
+        }
         match value {
             Value::Object(_) | Value::Array(_) if depth >= EVENT_DEPTH_MAX => {}
             Value::Object(members) if self.has_fields_below() => {
@@ -143,11 +165,13 @@ impl Walk<'_> {
         parent.add_array(elements);
     }
 
-    fn test_leaf(&self, leaf: &Value, results: &mut Results) {
+    fn test_leaf(&mut self, leaf: &Value, results: &mut Results) {
         let field = self.path.strip_suffix('.').and_then(|path| self.pattern.fields.get(path));
         for condition in field.into_iter().flatten() {
             results.present.insert(condition.index);
-            if condition.accepts(leaf) {
+            let length = leaf.as_str().map_or(0, str::len);
+            let steps = condition.operators.iter().map(|operator| operator.steps(length)).sum();
+            if self.spend(steps) && condition.accepts(leaf) {
                 results.accepted.insert(condition.index);
             }
         }
@@ -171,7 +195,11 @@ mod tests {
         let pattern = Pattern::parse(r#"{"a": [0]}"#).unwrap();
         let items: Vec<Value> = (0..1_000).map(|number| json!([[[number]]])).collect();
         let mut root = Element::default();
-        Walk { pattern: &pattern, path: String::new() }.visit(&json!({"a": items}), 0, &mut root);
+        Walk { pattern: &pattern, path: String::new(), steps_left: &mut 1_000_000_000 }.visit(
+            &json!({"a": items}),
+            0,
+            &mut root,
+        );
         assert_eq!(root.arrays.iter().map(Vec::len).collect::<Vec<_>>(), [2]);
         assert!(root.arrays[0].iter().all(|element| element.arrays.is_empty()));
     }

@@ -58,7 +58,33 @@ impl Pattern {
     /// the sum of the size of the pattern and the number of its combinations.
     #[must_use]
     pub fn matches(&self, event: &Value) -> bool {
-        event.is_object() && matching::matches(self, event)
+        let mut unlimited = usize::MAX;
+        self.matches_within(event, &mut unlimited) == Some(true)
+    }
+
+    /// Like [`Self::matches`], but deducts its work from `steps_left`, and returns `None` if they run
+    /// out. A step is about the cost of comparing one character.
+    pub fn matches_within(&self, event: &Value, steps_left: &mut usize) -> Option<bool> {
+        if event.is_object() { matching::matches(self, event, steps_left) } else { Some(false) }
+    }
+
+    /// Returns the part of the pattern that asks for values at `path` which are not among `usual`;
+    /// `None` if there is no such part. Operators that also accept a usual value are left out.
+    #[must_use]
+    pub fn asking_beyond(&self, path: &str, usual: &[Value]) -> Option<Self> {
+        let mut part = self.clone();
+        let mut asking = ConditionSet::default();
+        for condition in part.fields.get_mut(path)? {
+            condition.operators.retain(|operator| {
+                !matches!(operator, Operator::Exists(_))
+                    && !usual.iter().any(|value| operator.accepts(value))
+            });
+            if !condition.operators.is_empty() {
+                asking.insert(condition.index);
+            }
+        }
+        part.combinations.retain(|combination| !combination.intersection(asking).is_empty());
+        (!part.combinations.is_empty()).then_some(part)
     }
 
     /// Returns false only if no event can match whose top-level `field` is the string `value`.

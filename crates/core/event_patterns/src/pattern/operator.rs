@@ -33,6 +33,17 @@ impl Operator {
         }
     }
 
+    /// Returns the most characters that the test of a string with this length compares.
+    pub(super) fn steps(&self, length: usize) -> usize {
+        match self {
+            Operator::AnythingBut(excluded) => {
+                excluded.iter().map(|other| other.steps(length)).sum()
+            }
+            Operator::Text(operator) => 1 + operator.steps(length),
+            Operator::Null | Operator::Bool(_) | Operator::Number(_) | Operator::Exists(_) => 4,
+        }
+    }
+
     /// Returns the wildcards of this operator and of those inside it.
     pub(super) fn wildcards(&self) -> Vec<&Wildcard> {
         match self {
@@ -57,6 +68,16 @@ pub(super) enum TextOperator {
 }
 
 impl TextOperator {
+    fn steps(&self, length: usize) -> usize {
+        match self {
+            Self::Equals(own) | Self::Prefix(own) | Self::Suffix(own) => own.len().min(length),
+            Self::EqualsIgnoreCase(own)
+            | Self::PrefixIgnoreCase(own)
+            | Self::SuffixIgnoreCase(own) => 8 * own.len().min(length),
+            Self::Wildcard(_) | Self::Network(_) => length,
+        }
+    }
+
     fn accepts(&self, text: &str) -> bool {
         match self {
             Self::Equals(expected) => text == expected,
