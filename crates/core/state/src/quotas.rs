@@ -31,6 +31,8 @@ impl ResourceQuota {
     pub const ALIASES: Self = Self { code: "L-340F62FB", default: ALIASES_PER_KEY };
     /// See [`GRANTS_PER_KEY`].
     pub const GRANTS: Self = Self { code: "L-D594A657", default: GRANTS_PER_KEY };
+    /// The size of all of an account's resources, in MiB. AWS has no such quota.
+    pub const STORED_MEBIBYTES: Self = Self { code: "L-MERIDIAN1", default: 256 };
 }
 
 /// Tags per key.

@@ -24,6 +24,7 @@ pub(crate) mod rotation;
 pub mod schedule;
 mod signed_promotions;
 mod storage;
+mod stored_bytes;
 pub mod stored_policies;
 pub(crate) mod sums;
 mod timeline;

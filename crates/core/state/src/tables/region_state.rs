@@ -28,6 +28,7 @@ use crate::tables::grants::GrantTable;
 use crate::tables::identities::IdentityTable;
 use crate::tables::schedule::{Due, due_of};
 use crate::tables::storage::RegionTables;
+use crate::tables::stored_bytes::StoredBytes;
 use crate::tables::sums::{self, Sums};
 
 /// Version of commands and rows in a Region that has no row for it.
@@ -42,6 +43,7 @@ pub struct RegionState {
     // Indexes over several tables.
     schedule: OrdSet<(Timestamp, Due)>,
     sums: Sums,
+    pub(super) stored_bytes: StoredBytes,
 }
 
 impl RegionState {
@@ -54,6 +56,7 @@ impl RegionState {
             tables: RegionTables::default(),
             schedule: OrdSet::new(),
             sums: Sums::default(),
+            stored_bytes: StoredBytes::default(),
         }
     }
 
@@ -530,6 +533,7 @@ impl RegionState {
             let mut store_run = |state: &mut Self| {
                 while let Some(change) = changes.next_if(belongs) {
                     observer(state, &change);
+                    state.count_bytes(&change);
                     store(&mut state.tables, change);
                 }
             };

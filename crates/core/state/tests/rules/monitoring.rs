@@ -162,7 +162,7 @@ fn a_topic_takes_its_subscriptions_and_their_messages_with_it() {
     run(&mut state, publication(vec![message("text", true)])).unwrap();
     run(&mut state, Edit::Delete(account(), Kind::Topic, "topic".to_owned())).unwrap();
     assert_eq!(
-        (state.backlogs().count(), state.definition_count(account(), Kind::Subscription)),
+        (state.backlogs(account()).count(), state.definition_count(account(), Kind::Subscription)),
         (0, 0)
     );
     assert_eq!(run(&mut state, subscription()).unwrap_err().code, ErrorCode::Conflict);

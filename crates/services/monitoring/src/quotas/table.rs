@@ -102,6 +102,7 @@ pub const QUOTAS: &[Quota] = &[
     count(ResourceQuota::KEY_STORES, "CustomKeyStoresPerAccount", "Custom Key Stores"),
     count(ResourceQuota::ALIASES, "", "Aliases per CMK"),
     count(ResourceQuota::GRANTS, "", "Grants per CMK"),
+    count(ResourceQuota::STORED_MEBIBYTES, "StoredMebibytes", "Size of all resources (MiB)"),
     Quota {
         kind: QuotaKind::Fixed,
         ..rate("L-0E66C9C0", "", ON_DEMAND_ROTATIONS as u64).named("On-demand rotations per CMK")

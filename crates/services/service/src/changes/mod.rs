@@ -4,5 +4,6 @@ pub(crate) mod commit;
 pub(crate) mod forwarding;
 pub(crate) mod plan;
 pub(crate) mod region_requests;
+pub(crate) mod room;
 mod shared;
 pub(crate) mod signed_calls;

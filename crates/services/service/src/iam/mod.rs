@@ -62,6 +62,7 @@ use crate::authorization::service_calls::{check_query, lacks_mfa_for_iam};
 use crate::changes::commit::Rejected;
 use crate::changes::forwarding::ChangeRequest;
 use crate::changes::plan::{CommittedChange, LeaderReply};
+use crate::changes::room::require_room_for;
 use crate::iam::authority::Authority;
 use crate::iam::request_conditions::RequestConditions;
 use crate::node::NodeContext;
@@ -265,7 +266,9 @@ impl Iam {
             }
         };
         self.node.require_format_for_client(plan.change.format())?;
-        let committed = self.node.commit_shared(Op::Identity(Box::new(plan.change))).await?;
+        let op = Op::Identity(Box::new(plan.change));
+        require_room_for(&self.node.state(), context.caller.account, &op)?;
+        let committed = self.node.commit_shared(op).await?;
         Ok(((plan.reply)(&self.node.state(), &committed.result), committed.log_index))
     }
 }

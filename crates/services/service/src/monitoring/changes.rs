@@ -18,6 +18,7 @@ use crate::audit::own_record;
 use crate::audit_context::AuditContext;
 use crate::changes::commit::Rejected;
 use crate::changes::plan::{CommittedChange, LeaderReply};
+use crate::changes::room::require_room_for;
 use crate::key_ring::log_internal;
 use crate::monitoring::Monitoring;
 use crate::node::read_deadline;
@@ -92,6 +93,12 @@ impl Monitoring {
                 }
             }
             Reply::Change(change, response) => {
+                let edits = MonitoringChange { edits: change.edits.clone(), ..Default::default() };
+                require_room_for(
+                    &self.node.state(),
+                    context.caller.account,
+                    &Op::Monitoring(Box::new(edits)),
+                )?;
                 let key = self.first_notification_key(&change).await?;
                 self.commit_monitoring(MonitoringChange { key, ..*change }).await.map(|()| response)
             }

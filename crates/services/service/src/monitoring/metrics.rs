@@ -157,7 +157,7 @@ impl Monitoring {
     }
 }
 
-/// Returns the use of the quotas for keys and key stores, in each account that has any.
+/// Returns the use of the resource quotas, in each account that has keys or key stores.
 fn resource_counts(state: &RegionState) -> Vec<(Series, u64)> {
     let mut accounts: std::collections::BTreeSet<_> = state.accounts_with_keys().collect();
     accounts.extend(state.key_stores().map(|store| store.account));
@@ -165,6 +165,7 @@ fn resource_counts(state: &RegionState) -> Vec<(Series, u64)> {
         [
             (account, ResourceQuota::KEYS, state.key_count(account)),
             (account, ResourceQuota::KEY_STORES, state.key_stores_of(account).count()),
+            (account, ResourceQuota::STORED_MEBIBYTES, state.stored_bytes(account) >> 20),
         ]
     });
     counts

@@ -27,6 +27,7 @@ use crate::authorization::principals;
 use crate::changes::commit::Rejected;
 use crate::changes::forwarding::ForwardedCall;
 use crate::changes::region_requests::{Answer, RegionRequest};
+use crate::changes::room::require_room;
 use crate::changes::signed_calls::{self};
 use crate::kms::Kms;
 use crate::kms::operations::keys::{customer_master_key_spec, metadata, tag_map};
@@ -272,7 +273,7 @@ fn check_replica(state: &RegionState, account: AccountId, key_id: KeyId) -> Answ
     if state.is_key_quota_reached(account) {
         return Err(ServiceError::key_quota_of_region(state.region()));
     }
-    Ok(())
+    require_room(state, account)
 }
 
 /// Returns the metadata of the replica as the other Region creates it: with its own description,

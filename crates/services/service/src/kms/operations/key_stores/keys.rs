@@ -8,6 +8,7 @@ use meridian_state::records::key_stores::{BackingKey, KeyStoreChange, KeyStoreCo
 
 use crate::authorization::access::Access;
 use crate::changes::commit::Rejected;
+use crate::changes::room::require_room;
 use crate::key_ring::log_internal;
 use crate::kms::Kms;
 use crate::kms::operations::key_stores::{find, layer};
@@ -27,6 +28,7 @@ impl Kms {
             creation.obey_emulator_tags(access)?; // refuses material for this origin
         }
         keys::allow_creation(access, request, &creation)?;
+        require_room(&access.state, access.account())?;
         let store = find(access, store_id)?;
         let origin = store.backend.origin();
         if request.origin != Some(origin) {
