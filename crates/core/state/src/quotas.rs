@@ -146,6 +146,12 @@ pub const DELIVERY_BYTES_PER_ACCOUNT: usize = 64 << 20;
 /// Size that can wait for each subscription, even if others have used up that of the account.
 pub const DELIVERY_BYTES_RESERVED: usize = 128 << 10;
 
+/// Notifications that wait for all subscriptions of an account.
+pub const DELIVERIES_PER_ACCOUNT: usize = 50_000;
+/// Notifications that can wait for each subscription, even if others have used up that number.
+pub const DELIVERIES_RESERVED: usize = 25;
+/// Size of the history of all alarms of an account; the oldest items are dropped.
+pub const HISTORY_BYTES_PER_ACCOUNT: usize = 32 << 20;
 /// Items in the history of all alarms of an account; the oldest are dropped.
 pub const HISTORY_PER_ACCOUNT: usize = 50_000;
 

@@ -41,8 +41,7 @@ pub(crate) fn sign_out(context: &Context<'_>, _: &mut Input) -> Result<Reply> {
 pub(crate) fn describe_deliveries(context: &Context<'_>, _: &mut Input) -> Result<Reply> {
     context.host.allow("sns:ListSubscriptions", "*", TagFacts::default())?;
     let (state, account) = (context.state, context.account);
-    let own = state.backlogs().filter(|((owner, _), _)| *owner == account);
-    let waiting = own.map(|((_, name), total)| {
+    let waiting = state.backlogs(account).map(|(name, total)| {
         let oldest = state.deliveries(account, name, 0).next();
         Backlog {
             subscription_arn: arn(state, account, Kind::Subscription, name),

@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 
 /// The version of commands and rows that has this module.
 pub const MONITORING_FORMAT: u8 = 13;
+/// The storage format that limits every queue and history, and has sealed notifications.
+pub const BOUNDED_QUEUES_FORMAT: u8 = 15;
 
 /// Something that an account has defined.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -164,6 +166,14 @@ pub struct HistoryItem {
     pub data: String,
 }
 
+impl HistoryItem {
+    /// Returns about the length of its encoding.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.alarm.len() + self.summary.len() + self.data.len()
+    }
+}
+
 /// A webhook that receives the messages of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subscription {
@@ -244,7 +254,7 @@ pub struct Notification {
     pub message: String,
     /// The type and the value of each attribute.
     pub attributes: BTreeMap<String, (String, String)>,
-    /// True if it reports the deletion of a key. It is queued even beyond the limits.
+    /// True if it reports the deletion of a key. Queues keep extra room for these.
     pub is_deletion: bool,
 }
 

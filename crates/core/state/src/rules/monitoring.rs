@@ -10,11 +10,13 @@ use meridian_model::{AccountId, ErrorCode, ServiceError};
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::quotas::{
-    ALARM_STATE_BYTES, DEFINITION_BYTES, DELIVERIES_PER_SUBSCRIPTION, DELIVERY_BYTES_PER_ACCOUNT,
-    DELIVERY_BYTES_RESERVED, HISTORY_AGE, HISTORY_PER_ACCOUNT,
+    ALARM_STATE_BYTES, DEFINITION_BYTES, DELIVERIES_PER_ACCOUNT, DELIVERIES_PER_SUBSCRIPTION,
+    DELIVERIES_RESERVED, DELIVERY_BYTES_PER_ACCOUNT, DELIVERY_BYTES_RESERVED, HISTORY_AGE,
+    HISTORY_BYTES_PER_ACCOUNT, HISTORY_PER_ACCOUNT, KEYS_PER_ACCOUNT,
 };
 use crate::records::monitoring::{
-    Body, Definition, Delivery, Edit, HistoryItem, Kind, MonitoringChange, Notification, topic_of,
+    BOUNDED_QUEUES_FORMAT, Body, Definition, Delivery, Edit, HistoryItem, Kind, MonitoringChange,
+    Notification, topic_of,
 };
 use crate::records::rows::{Change, Row, RowId};
 use crate::rules::key_sets::delivery::acknowledge_outbox;
@@ -131,21 +133,50 @@ fn delete(draft: &mut Draft<'_>, account: AccountId, kind: Kind, name: &str) {
 
 /// Appends items to the history, and removes those that are too old or too many.
 fn add_history(draft: &mut Draft<'_>, items: &[HistoryItem], counter: &mut Counter) {
-    let mut added: BTreeMap<AccountId, usize> = BTreeMap::new();
+    let state = draft.state;
+    let mut sizes: BTreeMap<AccountId, Total> = BTreeMap::new();
     for item in items {
-        *added.entry(item.account).or_default() += 1;
+        sizes
+            .entry(item.account)
+            .or_insert(state.alarm_history_size(item.account))
+            .add(item.bytes());
         draft.put(Row::AlarmHistory((counter.next(), Arc::new(item.clone()))));
     }
-    let (state, now) = (draft.state, draft.now);
-    for (account, added) in added {
-        let excess =
-            (state.alarm_history_count(account) + added).saturating_sub(HISTORY_PER_ACCOUNT);
-        let oldest = state.alarm_history(account).take(excess + EXPIRED_PER_COMMAND).enumerate();
-        let ended = oldest
-            .take_while(|(index, (_, item))| *index < excess || now.since(item.at) > HISTORY_AGE);
-        let ids = ended.map(|(_, (number, _))| RowId::AlarmHistory(account, *number));
-        draft.changes.extend(ids.map(Change::Delete));
+    let limits_bytes = state.format() >= BOUNDED_QUEUES_FORMAT;
+    for (account, mut size) in sizes {
+        let mut expired = 0;
+        for (number, item) in state.alarm_history(account) {
+            let is_excess = size.rows > HISTORY_PER_ACCOUNT
+                || limits_bytes && size.bytes > HISTORY_BYTES_PER_ACCOUNT;
+            if !is_excess {
+                if expired == EXPIRED_PER_COMMAND || draft.now.since(item.at) <= HISTORY_AGE {
+                    break;
+                }
+                expired += 1;
+            }
+            size = Total { rows: size.rows - 1, bytes: size.bytes - item.bytes() };
+            draft.changes.push(Change::Delete(RowId::AlarmHistory(account, *number)));
+        }
     }
+}
+
+/// Decides whether one more message may wait, given what waits for its subscription and account.
+fn has_room(subscription: Total, account: Total, is_deletion: bool, format: u8) -> bool {
+    let is_bounded = format >= BOUNDED_QUEUES_FORMAT;
+    if is_deletion {
+        // Enough to report the deletion of every key, whatever else waits.
+        return !is_bounded
+            || account.rows < 2 * KEYS_PER_ACCOUNT
+                && account.bytes < 2 * DELIVERY_BYTES_PER_ACCOUNT;
+    }
+    let fits_bytes =
+        account.bytes < DELIVERY_BYTES_PER_ACCOUNT || subscription.bytes < DELIVERY_BYTES_RESERVED;
+    let fits_rows =
+        account.rows < DELIVERIES_PER_ACCOUNT || subscription.rows < DELIVERIES_RESERVED;
+    let has_reserves_left = account.bytes < DELIVERY_BYTES_PER_ACCOUNT / 8 * 9;
+    subscription.rows < DELIVERIES_PER_SUBSCRIPTION
+        && fits_bytes
+        && (!is_bounded || fits_rows && has_reserves_left)
 }
 
 /// Creates a delivery for each subscription. Returns the number of messages that did not fit, by
@@ -157,7 +188,7 @@ fn enqueue(
 ) -> BTreeMap<(AccountId, String), u64> {
     let state = draft.state;
     let mut rows: BTreeMap<(AccountId, &str), Total> = BTreeMap::new();
-    let mut bytes: BTreeMap<AccountId, usize> = BTreeMap::new();
+    let mut accounts: BTreeMap<AccountId, Total> = BTreeMap::new();
     let mut dropped: BTreeMap<(AccountId, String), u64> = BTreeMap::new();
     for notification in notifications {
         let account = notification.account;
@@ -165,22 +196,20 @@ fn enqueue(
             *dropped.entry((account, notification.topic.clone())).or_default() += 1;
         }
         let shared = Arc::new(notification.clone());
-        let bytes = bytes.entry(account).or_insert_with(|| {
-            let own = state.backlogs().filter(|((owner, _), _)| *owner == account);
-            own.map(|(_, total)| total.bytes).sum()
+        let of_account = accounts.entry(account).or_insert_with(|| Total {
+            rows: state.backlogs(account).map(|(_, total)| total.rows).sum(),
+            bytes: state.backlogs(account).map(|(_, total)| total.bytes).sum(),
         });
         for Definition { name, .. } in
             state.subscriptions_of(account, &shared.topic).map(Arc::as_ref)
         {
             let own = rows.entry((account, name)).or_insert(state.backlog(account, name));
-            let is_full = own.rows >= DELIVERIES_PER_SUBSCRIPTION
-                || *bytes >= DELIVERY_BYTES_PER_ACCOUNT && own.bytes >= DELIVERY_BYTES_RESERVED;
-            if is_full && !notification.is_deletion {
+            if !has_room(*own, *of_account, notification.is_deletion, state.format()) {
                 *dropped.entry((account, name.clone())).or_default() += 1;
                 continue;
             }
-            *own = Total { rows: own.rows + 1, bytes: own.bytes + shared.bytes() };
-            *bytes += shared.bytes();
+            own.add(shared.bytes());
+            of_account.add(shared.bytes());
             draft.put(Row::Delivery(Arc::new(Delivery {
                 subscription: name.clone(),
                 number: counter.next(),
@@ -189,4 +218,39 @@ fn enqueue(
         }
     }
     dropped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Sends messages to 1,000 subscriptions in turn, until none of them has room.
+    fn fill(account: &mut Total, bytes: usize, is_deletion: bool) {
+        let mut subscription = Total::default();
+        while has_room(subscription, *account, is_deletion, BOUNDED_QUEUES_FORMAT) {
+            account.add(bytes);
+            if account.rows.is_multiple_of(1_000) {
+                subscription.add(bytes);
+            }
+            assert!(account.rows <= 200_000 && account.bytes <= 129 << 20, "{account:?}");
+        }
+    }
+
+    #[test]
+    fn queues_end_but_keep_room_for_the_deletion_of_every_key() {
+        for bytes in [40, 2_000, 60_000] {
+            let mut account = Total::default();
+            fill(&mut account, bytes, false);
+            let ordinary = account.rows;
+            fill(&mut account, 500, true);
+            assert!(account.rows - ordinary >= KEYS_PER_ACCOUNT, "{bytes}");
+        }
+    }
+
+    #[test]
+    fn old_logs_are_applied_without_the_new_limits() {
+        let account = Total { rows: 1 << 20, bytes: 1 << 30 };
+        assert!(has_room(account, account, true, 13));
+        assert!(has_room(Total::default(), account, false, 13));
+    }
 }

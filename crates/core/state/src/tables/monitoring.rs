@@ -25,6 +25,14 @@ pub struct Total {
     pub bytes: usize,
 }
 
+impl Total {
+    /// Counts one more row.
+    pub const fn add(&mut self, bytes: usize) {
+        self.rows += 1;
+        self.bytes += bytes;
+    }
+}
+
 /// A row that belongs to a group with a limit.
 pub(crate) trait Counted {
     type Group: Clone + Ord + std::fmt::Debug;
@@ -49,6 +57,10 @@ impl Counted for (u64, Arc<HistoryItem>) {
 
     fn group(&self) -> AccountId {
         self.1.account
+    }
+
+    fn bytes(&self) -> usize {
+        self.1.bytes()
     }
 }
 
@@ -97,9 +109,7 @@ where
 
     fn put(&mut self, id: I, row: R) {
         self.delete(&id);
-        let total = self.totals.entry(row.group()).or_default();
-        total.rows += 1;
-        total.bytes += row.bytes();
+        self.totals.entry(row.group()).or_default().add(row.bytes());
         self.rows.insert(id, row);
     }
 
@@ -141,10 +151,15 @@ impl RegionState {
         rows.map(|(_, row)| row).take_while(move |row| row.group() == (kind, account))
     }
 
+    /// Returns the accounts that have definitions of one kind.
+    pub fn accounts_with(&self, kind: Kind) -> impl Iterator<Item = AccountId> + '_ {
+        let groups = self.tables.definitions.totals.keys();
+        groups.filter(move |(own, _)| *own == kind).map(|(_, account)| *account)
+    }
+
     /// Returns the definitions of one kind in all accounts.
     pub fn all_definitions(&self, kind: Kind) -> impl Iterator<Item = &Arc<Definition>> + '_ {
-        let groups = self.tables.definitions.totals.keys().filter(move |(it, _)| *it == kind);
-        groups.flat_map(move |(_, account)| self.definitions(*account, kind, ""))
+        self.accounts_with(kind).flat_map(move |account| self.definitions(account, kind, ""))
     }
 
     /// Returns the number of the definitions of one kind.
@@ -173,9 +188,11 @@ impl RegionState {
         self.tables.alarm_history.rows.range((account, 0)..=(account, u64::MAX)).map(|(_, row)| row)
     }
 
-    /// Returns the subscriptions for which messages wait, by account and name.
-    pub fn backlogs(&self) -> impl Iterator<Item = (&(AccountId, String), &Total)> + '_ {
-        self.tables.deliveries.totals.iter()
+    /// Returns the subscriptions of an account for which messages wait.
+    pub fn backlogs(&self, account: AccountId) -> impl Iterator<Item = (&str, Total)> + '_ {
+        let totals = self.tables.deliveries.totals.range((account, String::new())..);
+        let own = totals.take_while(move |((owner, _), _)| *owner == account);
+        own.map(|((_, name), total)| (name.as_str(), *total))
     }
 
     /// Returns the size of the messages that wait for a subscription.
@@ -235,9 +252,9 @@ impl RegionState {
         self.tables.keys.counts.keys().copied()
     }
 
-    /// Returns the number of the items in the history of the alarms of an account.
-    pub(crate) fn alarm_history_count(&self, account: AccountId) -> usize {
-        self.tables.alarm_history.total(&account).rows
+    /// Returns the size of an account's alarm history.
+    pub(crate) fn alarm_history_size(&self, account: AccountId) -> Total {
+        self.tables.alarm_history.total(&account)
     }
 
     /// Returns the highest number that a revision, a history item or a delivery has had.
