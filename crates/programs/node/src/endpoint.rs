@@ -13,6 +13,7 @@ use meridian_identity::{
 use meridian_model::{ErrorCode, NodeName, Operation, Region, Request, ServiceError};
 use meridian_server::{Endpoint, FailoverReadiness, NodeReadiness};
 use meridian_service::Services;
+use meridian_system::workload::{Claim, Lane};
 use parking_lot::RwLock;
 
 /// The nodes of one Region that run in this process. Each request goes to the next one.
@@ -97,12 +98,7 @@ impl RegionEndpoint {
             let turn = self.nodes.next.fetch_add(1, Ordering::Relaxed);
             turn.checked_rem(nodes.len()).and_then(|turn| nodes.get(turn))
         };
-        chosen.map(|(_, services)| services.clone()).ok_or_else(|| {
-            ServiceError::new(
-                ErrorCode::ServiceUnavailable,
-                "No node of the Region is running. Try again.",
-            )
-        })
+        chosen.map(|(_, services)| services.clone()).ok_or_else(no_node)
     }
 
     fn context(&self, context: CallContext) -> CallContext {
@@ -162,6 +158,13 @@ impl CredentialStore for IdentityCredentials {
 }
 
 impl Endpoint for RegionEndpoint {
+    /// The nodes of one process have the same request threads, so they count as one here.
+    fn claim(&self, caller: &Caller) -> Result<Claim, ServiceError> {
+        let nodes = self.nodes();
+        let (_, first) = nodes.first().ok_or_else(no_node)?;
+        Ok(first.node.claim(caller, Lane::Requests))
+    }
+
     fn region(&self) -> &Region {
         &self.region
     }
@@ -251,4 +254,8 @@ pub fn readiness(name: &NodeName, services: &Services) -> NodeReadiness {
             .protection()
             .map(|(witness, protected)| FailoverReadiness { witness, protected }),
     }
+}
+
+fn no_node() -> ServiceError {
+    ServiceError::new(ErrorCode::ServiceUnavailable, "No node of the Region is running. Try again.")
 }

@@ -19,6 +19,7 @@ use meridian_aws_protocol::sigv4::{
     requested_operation,
 };
 use meridian_identity::{CallContext, Caller, CredentialStore, SignedRequest, Verified, Verifier};
+use meridian_model::Route;
 use meridian_model::{
     Clock, ErrorCode, Operation, Region, Request as ApiRequest, ServiceError, Timestamp,
 };
@@ -26,6 +27,7 @@ use meridian_monitoring::topics::CERTIFICATE_PATH;
 use meridian_system::metrics;
 use meridian_system::metrics::{Metrics, Reader};
 
+use crate::admission::within_share;
 use crate::answer::{
     Answer, PLAIN, document, error_for, json_error, method_not_allowed, refuse_faults, success,
 };
@@ -323,7 +325,7 @@ impl<'a> IncomingCall<'a> {
         if let Some(protocol) = Protocol::of(self.parts) {
             Box::pin(monitoring::handle(self, protocol, body)).await
         } else if is_query(self.parts) {
-            query::handle(self, body).await
+            Box::pin(query::handle(self, body)).await
         } else {
             self.handle_json(body).await
         }
@@ -345,14 +347,26 @@ impl<'a> IncomingCall<'a> {
             Err(error) => return self.error_response(operation.name(), None, &error.into()),
         };
         let (region, endpoint) = self.api.endpoint(&verified.region);
-        match self.serve(operation, endpoint, body, verified.caller).await {
-            Ok(body) => HandledCall {
+        let body_bytes = body.bytes.len();
+        let refused = move |error| self.error_response(operation.name(), Some(region), &error);
+        let is_ordinary =
+            Route::of(operation) == Route::Cryptography && body_bytes <= ORDINARY_BYTES_MAX;
+        let claim = (!is_ordinary).then(|| endpoint.claim(&verified.caller));
+        let handle = async move {
+            let served = self.serve(operation, endpoint, body, verified.caller).await;
+            served.map_or_else(refused, |body| HandledCall {
                 answer: success(body, self.request_id),
                 region: Some(region),
                 operation: operation.name(),
                 code: metrics::OK,
-            },
-            Err(error) => self.error_response(operation.name(), Some(region), &error),
+            })
+        };
+        match claim {
+            None => handle.await,
+            Some(Ok(claim)) => Box::pin(within_share(&claim, body_bytes, handle.boxed()))
+                .await
+                .unwrap_or_else(refused),
+            Some(Err(error)) => refused(error),
         }
     }
 
@@ -530,6 +544,9 @@ const DATE_MAX: Duration = Duration::from_secs(253_402_300_799);
 fn header_text(headers: &HeaderMap, name: &HeaderName) -> Option<String> {
     headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned())
 }
+
+/// A cryptographic request up to this length never waits for the other work of its account.
+const ORDINARY_BYTES_MAX: usize = 16 << 10;
 
 const FORM: &[u8] = b"application/x-www-form-urlencoded";
 /// Metrics label of requests without a known operation. The name that the client sent must not be a

@@ -8,12 +8,19 @@ use meridian_aws_protocol::query::{ActionOutput as QueryMembers, Form, QueryErro
 use meridian_aws_protocol::sigv4::Service as IdentityService;
 use meridian_identity::{CallContext, Caller};
 use meridian_model::{Operation, Region, Request, ServiceError};
+use meridian_system::workload::Claim;
 use serde::{Deserialize, Serialize};
 
 /// A Region that is served to clients.
 pub trait Endpoint: Send + Sync + 'static {
     /// Returns the name of the Region. Requests must be signed for it.
     fn region(&self) -> &Region;
+
+    /// Returns the share to which a caller's requests are charged.
+    ///
+    /// # Errors
+    /// If no node is running.
+    fn claim(&self, caller: &Caller) -> Result<Claim, ServiceError>;
 
     /// Handles one authenticated, well-formed request, and returns the body of the response.
     ///

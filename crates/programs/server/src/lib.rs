@@ -10,6 +10,7 @@
 
 mod activity;
 mod addresses;
+mod admission;
 pub mod answer;
 mod api;
 pub mod body;

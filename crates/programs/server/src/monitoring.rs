@@ -3,12 +3,17 @@
 use http::StatusCode;
 use meridian_aws_protocol::documents::{Protocol, code_in_records};
 use meridian_aws_protocol::sigv4::Service;
+use meridian_identity::Verified;
 use meridian_model::{Region, ServiceError};
+use meridian_monitoring::MonitoringCall;
 use meridian_monitoring::Work;
 use meridian_system::metrics;
+use meridian_system::workload::Claim;
 
+use crate::admission::within_share;
 use crate::answer::{Answer, PLAIN, document, of_monitoring};
 use crate::api::{HandledCall, IncomingCall, UNKNOWN_OPERATION};
+use crate::body::Body;
 use crate::body::BodySource;
 use crate::endpoint::Endpoint;
 
@@ -23,21 +28,46 @@ pub(crate) async fn handle(
         Err(error) => return refused(call, protocol, UNKNOWN_OPERATION, None, &error.into()),
     };
     let (region, endpoint) = call.endpoint(&verified.region);
-    let request =
-        match meridian_monitoring::MonitoringCall::decode(protocol, call.parts(), &body.bytes) {
-            Ok(request) => request,
-            Err(error) => return refused(call, protocol, UNKNOWN_OPERATION, Some(region), &error),
-        };
+    let handled = async {
+        let claim = endpoint.claim(&verified.caller)?;
+        let body_bytes = MonitoringCall::plain_bytes(call.parts(), &body.bytes);
+        let handle = Box::pin(execute(call, protocol, &claim, body, verified));
+        within_share(&claim, body_bytes, handle).await
+    };
+    handled
+        .await
+        .unwrap_or_else(|error| refused(call, protocol, UNKNOWN_OPERATION, Some(region), &error))
+}
+
+/// Decoding and encoding can take many milliseconds here, so both leave the request thread.
+async fn execute<'a>(
+    call: IncomingCall<'a>,
+    protocol: Protocol,
+    claim: &Claim,
+    body: Body<'_>,
+    verified: Verified,
+) -> HandledCall<'a> {
+    let (region, endpoint) = call.endpoint(&verified.region);
+    let parts = call.parts().clone();
+    let bytes = body.bytes.clone();
+    let decode = move || MonitoringCall::decode(protocol, &parts, &bytes);
+    let request = match claim.run_step(decode).await.flatten() {
+        Ok(request) => request,
+        Err(error) => return refused(call, protocol, UNKNOWN_OPERATION, Some(region), &error),
+    };
     let operation = request.operation;
     let signed = matches!(operation.work, Work::Change | Work::InOtherRegion)
         .then(|| call.signed_request(&body));
-    // The body keeps its memory reservation, which stands for the decoded parameters.
-    match endpoint.call_monitoring(call.context(verified.caller, signed), request).await {
-        Ok(output) => HandledCall {
-            answer: of_monitoring(
-                protocol.success(operation.name, &output, call.request_id),
-                call.request_id,
-            ),
+    drop(body); // releases its memory reservation
+    let response = async {
+        let output =
+            endpoint.call_monitoring(call.context(verified.caller, signed), request).await?;
+        let request_id = call.request_id.to_owned();
+        claim.run_step(move || protocol.success(operation.name, &output, &request_id)).await
+    };
+    match response.await {
+        Ok(response) => HandledCall {
+            answer: of_monitoring(response, call.request_id),
             region: Some(region),
             operation: operation.label,
             code: metrics::OK,

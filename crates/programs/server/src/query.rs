@@ -12,6 +12,7 @@ use meridian_identity::{Caller, SignedRequest, Verified};
 use meridian_model::Region;
 use meridian_system::metrics;
 
+use crate::admission::within_share;
 use crate::answer;
 use crate::api::{AuthenticationError, HandledCall, IncomingCall, UNKNOWN_OPERATION};
 use crate::body::BodySource;
@@ -34,19 +35,24 @@ pub(crate) async fn handle(call: IncomingCall<'_>, body: BodySource) -> HandledC
         Service::Iam => call.iam_endpoint(),
         Service::Sts | Service::Kms | Service::Monitoring(_) => call.endpoint(&signed_region),
     };
-    let form = match parse_form(call, &body.bytes) {
-        Ok(form) => form,
-        Err(error) => {
-            return error_response(call, service, UNKNOWN_OPERATION, Some(region), &error);
+    let refused =
+        |error: QueryError| error_response(call, service, UNKNOWN_OPERATION, Some(region), &error);
+    let claim = endpoint.claim(&caller);
+    let body_bytes = body.bytes.len();
+    let handle = async move {
+        let form = match parse_form(call, &body.bytes) {
+            Ok(form) => form,
+            Err(error) => return refused(error),
+        };
+        let signed = (service == Service::Iam).then(|| call.signed_request(&body));
+        drop(body); // releases its memory reservation
+        if is_web_identity(&form) && service == Service::Sts {
+            return Box::pin(with_web_identity(call, region, endpoint, form)).await;
         }
+        execute(call, region, endpoint, AuthenticatedForm { service, form, caller, signed }).await
     };
-    let signed = (service == Service::Iam).then(|| call.signed_request(&body));
-    drop(body); // releases its memory reservation
-    let request = AuthenticatedForm { service, form, caller, signed };
-    if is_web_identity(&request.form) && service == Service::Sts {
-        return with_web_identity(call, region, endpoint, request.form).await;
-    }
-    execute(call, region, endpoint, request).await
+    let handled = async { within_share(&claim?, body_bytes, Box::pin(handle)).await };
+    handled.await.unwrap_or_else(|error| refused(error.into()))
 }
 
 /// Handles a request without a signature. Only `AssumeRoleWithWebIdentity` needs none. It goes to
@@ -74,9 +80,14 @@ async fn with_web_identity<'a>(
     let service = Service::Sts;
     match endpoint.authenticate_web_identity(&form).await {
         Ok(caller) => {
-            let caller = Arc::new(caller);
-            let request = AuthenticatedForm { service, form, caller, signed: None };
-            execute(call, region, endpoint, request).await
+            let claim = endpoint.claim(&caller);
+            let bytes = form.parameters().map(|(_, value)| value.len()).sum();
+            let request = AuthenticatedForm { service, form, caller: caller.into(), signed: None };
+            let handle = Box::pin(execute(call, region, endpoint, request));
+            let handled = async { within_share(&claim?, bytes, handle).await };
+            handled.await.unwrap_or_else(|error| {
+                error_response(call, service, ASSUME_ROLE_WITH_WEB_IDENTITY, None, &error.into())
+            })
         }
         Err(error) => error_response(call, service, ASSUME_ROLE_WITH_WEB_IDENTITY, None, &error),
     }

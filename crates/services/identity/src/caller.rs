@@ -153,6 +153,19 @@ impl ServiceCall {
 }
 
 impl Caller {
+    /// Returns the name under which limits count this caller. All sessions of a user or role count
+    /// together, because anyone can create many. So do all users of an identity provider.
+    #[must_use]
+    pub fn name_for_limits(&self) -> &str {
+        match &self.kind {
+            CallerKind::WebIdentity(identity) => &identity.provider_arn,
+            CallerKind::FederatedUser { user_id: Some(_), .. } => {
+                self.user_id().unwrap_or_default()
+            }
+            _ => self.principal_id.split(':').next().unwrap_or_default(),
+        }
+    }
+
     /// The root user of `account`.
     #[must_use]
     pub fn root(partition: Partition, account: AccountId, access_key_id: &str) -> Self {

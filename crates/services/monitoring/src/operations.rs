@@ -189,6 +189,14 @@ impl MonitoringCall {
         Ok(Self { operation, parameters })
     }
 
+    /// Returns the most bytes that a body can have after decompression.
+    #[must_use]
+    pub fn plain_bytes(parts: &Parts, body: &[u8]) -> usize {
+        const DEFLATE_RATIO_MAX: usize = 1_032;
+        let is_compressed = parts.headers.contains_key(http::header::CONTENT_ENCODING);
+        if is_compressed { (body.len() * DEFLATE_RATIO_MAX).min(1 << 20) } else { body.len() }
+    }
+
     /// Authorizes the request, and decides what it does.
     ///
     /// # Errors

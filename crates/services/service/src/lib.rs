@@ -17,6 +17,7 @@
 //! | [`iam`] | IAM and STS |
 //! | [`authenticator`] | the lookup of access keys and sessions |
 //! | [`changes`], [`audit`], [`freshness`] | commits and forwarding, audit records, waiting for recent state |
+//! | [`queries`] | work within the caller's share of the node |
 //! | [`node`] | the context that all services share |
 //! | [`authorization`], [`credentials`] | decisions about keys and credentials, without I/O |
 //! | [`configuration`], [`exclusion`] | what a configuration may change; removal from the cluster |
@@ -49,6 +50,7 @@ mod node;
 mod pages;
 mod peers;
 mod pending_usage;
+mod queries;
 mod refusal_rates;
 mod scheduler;
 mod services;

@@ -11,7 +11,7 @@ use meridian_aws_protocol::sigv4::SecretAccessKey;
 use meridian_consensus::Group;
 use meridian_crypto::{AttestationRoots, RootKey, SecretBytes, UnsealError};
 use meridian_failover::Failover;
-use meridian_identity::{CredentialStore, StaticCredentials};
+use meridian_identity::{Caller, CredentialStore, StaticCredentials};
 use meridian_key_stores::Backends;
 use meridian_model::{
     AccessKeyId, AccountId, Clock, EntityName, ErrorCode, Region, ServiceError, Timestamp,
@@ -19,6 +19,7 @@ use meridian_model::{
 use meridian_replication::{InvalidAddress, PeersChanged, Replicator};
 use meridian_state::RegionState;
 use meridian_state::records::identities::ClusterRegions;
+use meridian_system::workload::{Claim, Lane, Workload, in_current_admission};
 use parking_lot::{Mutex, RwLock};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -151,6 +152,7 @@ struct Inner {
     replicator: OnceLock<Replicator>,
     failover: OnceLock<Failover>,
     refusal_rates: RefusalRates,
+    workload: Workload,
     /// Set once the node has tried to reach the other Regions after its start.
     has_greeted: watch::Sender<bool>,
     /// Runtime of the node.
@@ -238,6 +240,7 @@ impl NodeContext {
             replicator: OnceLock::new(),
             failover: OnceLock::new(),
             refusal_rates: RefusalRates::new(),
+            workload: Workload::default(),
             has_greeted: watch::Sender::new(false),
             runtime: Handle::current(),
         }))
@@ -249,10 +252,21 @@ impl NodeContext {
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
-        self.0.runtime.spawn(work)
+        self.0.runtime.spawn(in_current_admission(work))
     }
 
-    /// Runs `work` with a clone of `service`, on a thread where it may block.
+    pub(crate) fn workload(&self) -> &Workload {
+        &self.0.workload
+    }
+
+    /// Returns the share of this node to which a caller's work is charged.
+    #[must_use]
+    pub fn claim(&self, caller: &Caller, lane: Lane) -> Claim {
+        self.0.workload.claim(caller.account, lane, caller.name_for_limits())
+    }
+
+    /// Runs `work` with a clone of `service`, on a thread where it may block. This is for the
+    /// node's own chores; work that an account causes needs a [`Claim`].
     pub(crate) async fn blocking<S: Clone + Send + 'static, T: Send + 'static>(
         &self,
         service: &S,

@@ -10,7 +10,7 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use lru::LruCache;
-use meridian_identity::{Caller, CallerKind};
+use meridian_identity::Caller;
 use meridian_model::{ErrorCode, KeyArn, ServiceError};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -57,13 +57,7 @@ impl RefusalRates {
     /// # Errors
     /// `ThrottlingException` if the principal has too many refusals.
     pub(crate) fn admit_refusal(&self, caller: &Caller) -> Result<(), ServiceError> {
-        // All sessions of a user or role count together, because a caller without permissions may
-        // create many of them. So do all users of an identity provider.
-        let principal = match &caller.kind {
-            CallerKind::WebIdentity(identity) => &identity.provider_arn,
-            _ => caller.principal_id.split(':').next().unwrap_or_default(),
-        };
-        if self.admit(principal, self.began.elapsed()) {
+        if self.admit(caller.name_for_limits(), self.began.elapsed()) {
             return Ok(());
         }
         Err(ServiceError::too_many_refusals())

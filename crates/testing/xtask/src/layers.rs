@@ -86,7 +86,7 @@ const CRATES: [(&str, Layers<'static>); 7] = [
             &["iam"],
             &["authenticator"],
             &["changes"],
-            &["audit", "freshness"],
+            &["audit", "freshness", "queries"],
             &["node"],
             &["authorization"],
             &["credentials", "pending_usage", "refusal_rates"],

@@ -14,6 +14,7 @@ use meridian_identity::{CallContext, Caller, DevCredentials, Verifier, WebIdenti
 use meridian_model::{Clock, ErrorCode, Operation, Region, Request, ServiceError, Timestamp};
 use meridian_server::{AllowedPages, Api, Endpoint, Limits, Listener, NodeReadiness};
 use meridian_system::metrics::Metrics;
+use meridian_system::workload::{Claim, Lane, Workload};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -26,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) struct TestEndpoint {
     region: Region,
     pub(crate) ready: std::sync::atomic::AtomicBool,
+    workload: Workload,
     pub(crate) started: Notify,
     pub(crate) release: Notify,
     pub(crate) refused: Mutex<Vec<(Operation, ErrorCode)>>,
@@ -36,6 +38,7 @@ impl TestEndpoint {
         Arc::new(Self {
             region: region.parse().unwrap(),
             ready: true.into(),
+            workload: Workload::default(),
             started: Notify::new(),
             release: Notify::new(),
             refused: Mutex::default(),
@@ -44,6 +47,10 @@ impl TestEndpoint {
 }
 
 impl Endpoint for TestEndpoint {
+    fn claim(&self, caller: &Caller) -> Result<Claim, ServiceError> {
+        Ok(self.workload.claim(caller.account, Lane::Requests, &caller.arn))
+    }
+
     fn region(&self) -> &Region {
         &self.region
     }

@@ -11,6 +11,7 @@ use meridian_aws_protocol::sigv4::Service as SignedService;
 use meridian_identity::CallContext;
 use meridian_model::{ErrorCode, Operation, Region, Request, ServiceError};
 use meridian_monitoring::MonitoringCall;
+use meridian_system::workload::Lane;
 use serde_json::Value;
 
 use super::decode;
@@ -103,7 +104,9 @@ impl ConsoleBackend {
         }
         check(&read)?;
         origin.complete(&signed);
-        self.execute_as_caller(origin.into_context(caller, None), read).await
+        let claim = self.node.claim(&caller, Lane::Requests);
+        let admission = claim.admit(signed.request.body().len()).await?;
+        admission.serve(self.execute_as_caller(origin.into_context(caller, None), read)).await
     }
 
     fn execute_as_caller(&self, context: CallContext, read: ReadInRegion) -> BoxFuture<'_, Answer> {

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use meridian_consensus::ForwardHandler;
+use meridian_identity::CallContext;
 use meridian_model::{NodeName, ServiceError};
+use meridian_system::workload::Lane;
 
 use crate::audit::identity;
 use crate::audit_context::AuditContext;
@@ -104,7 +106,23 @@ impl Services {
             }
         };
         origin.complete(&attachment);
+        let claim = self.node.claim(&caller, Lane::Requests);
+        let admission = claim.admit(attachment.request.body().len()).await;
         let context = origin.into_context(caller, Some(attachment.request));
+        match admission {
+            Ok(admission) => {
+                admission.serve(Box::pin(self.execute_verified(from, context, signed))).await
+            }
+            Err(overload) => LeaderReply::Refused(overload.into(), AuditContext::default()),
+        }
+    }
+
+    async fn execute_verified(
+        &self,
+        from: &NodeName,
+        context: CallContext,
+        signed: VerifiedRequest,
+    ) -> LeaderReply {
         let (name, reply) = match &signed {
             VerifiedRequest::Keys(request) => {
                 (request.operation().name(), self.kms.change_keys_here(&context, request).await)
