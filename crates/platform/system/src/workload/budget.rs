@@ -57,6 +57,11 @@ impl Budget {
         self.check()
     }
 
+    /// Ends `items` early if the job must stop. Call [`Self::check`] before you use the result.
+    pub fn limit<I: IntoIterator>(&self, items: I) -> impl Iterator<Item = I::Item> {
+        items.into_iter().take_while(|_| self.check().is_ok())
+    }
+
     /// Calls `work`, which must free what it allocates, and then gives those bytes back.
     pub fn temporarily<T>(&self, work: impl FnOnce() -> T) -> T {
         let before = self.bytes_left.get();

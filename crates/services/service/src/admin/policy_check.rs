@@ -19,7 +19,7 @@ impl Admin {
     /// Parses every stored policy again. Runs on a worker thread, because it may take long.
     pub(super) async fn check_policies(&self) -> Result<PolicyCheck, ServiceError> {
         let state = self.node.state();
-        self.node.key_workers().run(move || check(&state)).await
+        self.node.blocking(&state, check).await
     }
 }
 

@@ -15,6 +15,7 @@ use meridian_model::{
 };
 use meridian_policy::{Action, action};
 use meridian_state::{KeyRecord, RegionState};
+use meridian_system::workload::Budget;
 
 use crate::authorization::access::Access;
 use crate::authorization::conditions::Subject;
@@ -48,21 +49,21 @@ impl ConsoleBackend {
             return Err(ServiceError::validation(message));
         }
         self.node.await_current_state().await?;
-        let context = context.clone();
-        let run = move |service: &Self| {
-            service.with_access(&context, |access| {
+        let run = move |service: &Self, context: &CallContext, budget: &Budget| {
+            service.with_access(context, |access| {
                 access.allow_in_account::<action::ListKeys>(Subject::Other)?;
                 access.allow_in_account::<action::ListAliases>(Subject::Other)?;
-                let reads_tags = service.allow_tags(&context);
+                let reads_tags = service.allow_tags(context);
                 if request.tag_key.is_some() || request.tag_value.is_some() {
                     reads_tags.clone()?;
                 }
-                let mut found = search(access, &request, reads_tags.is_ok());
+                let mut found = search(access, &request, reads_tags.is_ok(), budget);
+                budget.check()?;
                 found.keys.iter_mut().for_each(|key| service.add_newest_use(key));
                 Ok(found)
             })
         };
-        self.node.blocking(self, run).await?
+        self.node.query(self, context, run).await
     }
 
     /// Adds a use that this node has not sent to the leader yet.
@@ -76,18 +77,24 @@ impl ConsoleBackend {
     }
 }
 
-fn search(access: &mut Access<'_>, request: &SearchKeys, reads_tags: bool) -> FoundKeys {
+/// Ends early, with an incomplete result, once `budget` has run out.
+fn search(
+    access: &mut Access<'_>,
+    request: &SearchKeys,
+    reads_tags: bool,
+    budget: &Budget,
+) -> FoundKeys {
     let state = Arc::clone(&access.state);
     let text = request.text.as_deref().map(searched_text).unwrap_or_default();
     let keys = state.keys_of(access.account(), None).filter_map(|id| state.key(id));
     let mut matches: Vec<Match<'_>> =
-        keys.filter_map(|key| compare(&state, key, request, &text)).collect();
+        budget.limit(keys).filter_map(|key| compare(&state, key, request, &text)).collect();
     matches.sort_unstable_by_key(|it| it.rank);
     if request.is_descending {
         matches.reverse();
     }
     let limit = request.limit.unwrap_or(KEYS_PER_PAGE).min(KEYS_PER_PAGE);
-    let mut visible = matches.iter().filter(|it| is_visible(access, request, it));
+    let mut visible = budget.limit(matches.iter()).filter(|it| is_visible(access, request, it));
     let skipped = visible.by_ref().take(request.offset).count();
     let page: Vec<&Match<'_>> = visible.by_ref().take(limit).collect();
     let has_more = visible.next().is_some();
@@ -102,10 +109,10 @@ fn search(access: &mut Access<'_>, request: &SearchKeys, reads_tags: bool) -> Fo
     // Without this, the presence of a total would show that no hidden description has the text.
     let total = total.filter(|_| !has_more || text.is_empty());
     FoundKeys {
-        keys: page.into_iter().map(|it| describe(access, it.key, reads_tags)).collect(),
+        keys: budget.limit(page).map(|it| describe(access, it.key, reads_tags)).collect(),
         has_more,
         total,
-        counts: request.with_counts.then(|| count(access, request, &matches)),
+        counts: request.with_counts.then(|| count(access, request, &matches, budget)),
     }
 }
 
@@ -224,12 +231,17 @@ fn is_visible(access: &mut Access<'_>, request: &SearchKeys, found: &Match<'_>) 
         && reads_finding(access)
 }
 
-fn count(access: &mut Access<'_>, request: &SearchKeys, matches: &[Match<'_>]) -> KeyCounts {
+fn count(
+    access: &mut Access<'_>,
+    request: &SearchKeys,
+    matches: &[Match<'_>],
+    budget: &Budget,
+) -> KeyCounts {
     let mut counts = KeyCounts::default();
     let is_counted = |it: &&Match<'_>| {
         is_visible(access, request, it) && may::<action::DescribeKey>(access, it.key)
     };
-    let mut described = matches.iter().filter(is_counted);
+    let mut described = budget.limit(matches.iter()).filter(is_counted);
     for found in described.by_ref().take(COUNTED_MAX) {
         *counts.by_state.entry(found.key.state.as_str().to_owned()).or_default() += 1;
     }

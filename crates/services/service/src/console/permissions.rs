@@ -13,6 +13,8 @@ use crate::authorization::simulation::{could_be_allowed, simulate};
 use crate::console::ConsoleBackend;
 
 const PERMISSIONS_MAX: usize = 100;
+/// No action has a longer name.
+const ACTION_BYTES_MAX: usize = 128;
 
 impl ConsoleBackend {
     /// Runs `decide` with the permissions that the caller has for requests without parameters.
@@ -40,17 +42,20 @@ impl ConsoleBackend {
             return Err(ServiceError::validation(message));
         }
         self.node.state_for_use(ErrorCode::ServiceUnavailable).await?;
-        let context = context.clone();
-        let check = move |service: &Self| {
-            service.with_access(&context, |access| {
-                let all = request.permissions.iter();
-                Ok(Permissions { allowed: all.map(|it| service.may(access, it)).collect() })
+        let check = self.node.query(self, context, move |service, context, budget| {
+            service.with_access(context, |access| {
+                let decide = |permission| budget.check().map(|()| service.may(access, permission));
+                let allowed: Result<_, _> = request.permissions.iter().map(decide).collect();
+                Ok(Permissions { allowed: allowed? })
             })
-        };
-        self.node.blocking(self, check).await?
+        });
+        check.await
     }
 
     fn may(&self, access: &Access<'_>, Permission { action, resource }: &Permission) -> bool {
+        if action.len() > ACTION_BYTES_MAX {
+            return false;
+        }
         if action.starts_with("kms:") {
             return could_be_allowed(access, action, resource);
         }
@@ -79,9 +84,10 @@ impl ConsoleBackend {
         let details = "iam:GetAccountAuthorizationDetails";
         let reads_iam =
             self.iam.allow_in_account(context, details, "*", TagFacts::default()).is_ok();
-        let run =
-            move |service: &Self| simulate(&service.node.state(), &simulation, service.node.now());
-        let mut simulated = self.node.blocking(self, run).await??;
+        let run = self.node.query(&self.node, context, move |node, _, _| {
+            simulate(&node.state(), &simulation, node.now())
+        });
+        let mut simulated = run.await?;
         for decision in &mut simulated.decisions {
             decision.statements.retain_mut(|it| show(it, reads_policy, reads_iam));
             decision.grants.retain(|_| reads_grants);

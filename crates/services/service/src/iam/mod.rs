@@ -45,6 +45,7 @@ mod web_identity;
 
 use futures::future::BoxFuture;
 use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
 
 use futures::FutureExt;
 use meridian_aws_protocol::query::{
@@ -66,6 +67,7 @@ use crate::changes::room::require_room_for;
 use crate::iam::authority::Authority;
 use crate::iam::request_conditions::RequestConditions;
 use crate::node::NodeContext;
+use crate::queries::unless_abandoned;
 
 /// Maximum number of concurrent requests for service-linked roles. While the home Region of
 /// identities is unreachable, each one runs until its timeout.
@@ -102,9 +104,11 @@ impl Iam {
     ) -> BoxFuture<'_, Result<ActionOutput, QueryError>> {
         Box::pin(async move {
             let iam = self.clone();
-            let task = self
-                .node
-                .detach(async move { iam.query_and_record(&context, service, &form).await });
+            let client_left = CancellationToken::new();
+            let _on_drop = client_left.clone().drop_guard();
+            let task = self.node.detach(async move {
+                iam.query_and_record(&context, service, &form, &client_left).await
+            });
             task.await.unwrap_or_else(|panic| {
                 tracing::error!(
                     %panic,
@@ -120,6 +124,7 @@ impl Iam {
         context: &CallContext,
         service: meridian_aws_protocol::sigv4::Service,
         form: &Form,
+        client_left: &CancellationToken,
     ) -> Result<ActionOutput, QueryError> {
         self.node.ring()?; // a sealed node refuses every request
         self.node.require_in_service()?;
@@ -132,15 +137,19 @@ impl Iam {
         }
         let mut audit_context = AuditContext::default();
         let refused = call.as_ref().ok().and_then(|call| check_query(&context.caller, call).err());
-        let outcome = match &call {
+        let outcome = match call {
             Ok(_) if let Some(refusal) = refused => Err(refusal),
             Ok(QueryCall::Iam(_)) if lacks_mfa_for_iam(&context.caller) => Err(not_for_iam()),
+            Ok(QueryCall::Iam(call)) if call.is_read_only() => {
+                let read = self.read_identities(context, call, &mut audit_context);
+                unless_abandoned(client_left, read).await.map_err(QueryError::from)
+            }
             Ok(QueryCall::Iam(call)) => self
-                .answer_iam(context, call, form, &mut audit_context)
+                .change_identities(context, &call, form, &mut audit_context)
                 .await
                 .map_err(QueryError::from),
-            Ok(QueryCall::Sts(call)) => self.answer_sts(context, call, &mut audit_context).await,
-            Err(error) => Err(error.clone()),
+            Ok(QueryCall::Sts(call)) => self.answer_sts(context, &call, &mut audit_context).await,
+            Err(error) => Err(error),
         };
         if !audit_context.is_unrecorded {
             self.record_query(context, service, form, &outcome).await?;
@@ -148,21 +157,19 @@ impl Iam {
         outcome
     }
 
-    async fn answer_iam(
+    async fn read_identities(
         &self,
         context: &CallContext,
-        call: &IamCall,
-        form: &Form,
+        call: IamCall,
         audit_context: &mut AuditContext,
     ) -> Result<ActionOutput, ServiceError> {
-        if !call.is_read_only() {
-            require_home(&self.node.state(), &call.request)?;
-            return self.change_identities(context, form, audit_context).await;
-        }
         self.node.await_current_state().await?;
-        let authority = self.authority(context)?;
-        let answer = reads::answer(&authority, call);
-        audit_context.is_unrecorded = authority.is_denied_by_endpoint_alone();
+        let read = self.node.query(self, context, move |iam, context, budget| {
+            let authority = iam.authority(context)?;
+            Ok((reads::answer(&authority, &call, budget), authority.is_denied_by_endpoint_alone()))
+        });
+        let (answer, is_unrecorded) = read.await?;
+        audit_context.is_unrecorded = is_unrecorded;
         answer
     }
 
@@ -200,9 +207,11 @@ impl Iam {
     async fn change_identities(
         &self,
         context: &CallContext,
+        call: &IamCall,
         form: &Form,
         audit_context: &mut AuditContext,
     ) -> Result<ActionOutput, ServiceError> {
+        require_home(&self.node.state(), &call.request)?;
         let as_leader = || self.change_identities_as_leader(context, form).boxed();
         let (body, _) = self
             .node

@@ -11,6 +11,7 @@ use meridian_state::records::identities::{ManagedPolicyRecord, Tags};
 use meridian_state::records::identity_changes::Entity;
 use meridian_state::rules::identities::refusals;
 use meridian_state::tables::identities::PolicyUse;
+use meridian_system::workload::Budget;
 
 use crate::iam::authority::Authority;
 use crate::iam::names::{
@@ -24,12 +25,14 @@ use crate::pages;
 pub(super) fn answer(
     authority: &Authority<'_>,
     call: &IamCall,
+    budget: &Budget,
 ) -> Result<ActionOutput, ServiceError> {
-    let reader = Reader { authority, action: format!("iam:{}", call.action) };
+    let reader = Reader { authority, budget, action: format!("iam:{}", call.action) };
     reader.answer(&call.request).map(Some)
 }
 
 pub(super) struct Reader<'a> {
+    pub(super) budget: &'a Budget,
     pub(super) authority: &'a Authority<'a>,
     pub(super) action: String,
 }

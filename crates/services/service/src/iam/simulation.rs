@@ -92,6 +92,12 @@ impl Evaluation {
         }
     }
 
+    /// Returns the memory that this result takes on its way into the response, with all copies.
+    fn response_bytes(&self) -> usize {
+        let names = self.matched.iter().map(|(policy, _)| policy).chain(&self.missing);
+        names.map(|name| 2_000 + 40 * name.len()).sum()
+    }
+
     fn and(mut self, other: Self) -> Self {
         self.verdict = self.verdict.max(other.verdict);
         self.matched.extend(other.matched);
@@ -145,11 +151,11 @@ impl Iam {
         }
         let Ok(authority) = self.authority(context) else { return false };
         let policies = CallerPolicies::of(&authority.state, &context.caller);
-        let mut uses = policies.identity.iter().flat_map(|policy| policy.key_uses());
+        let mut uses = policies.identity.iter().flat_map(|policy| policy.key_uses_about(action));
         let has_open_name = resource != "*" && resource.ends_with('*');
         let is_on_tags = |name: &str| name.ends_with("tag") || name == "aws:tagkeys";
         authority.allow(action, resource, &RequestConditions::default()).is_ok()
-            || uses.any(|it| it.is_about(action) && is_on_tags(it.key.name()))
+            || uses.any(|used| is_on_tags(used.key.name()))
             || has_open_name && policies.identity.iter().any(|policy| policy.could_allow(action))
     }
 
@@ -230,6 +236,7 @@ impl Reader<'_> {
             source.as_ref().map(|it| identity_policy_names(state, it)).unwrap_or_default();
         names.resize(policies.identity.len(), String::new());
         for (number, document) in (1..).zip(&request.policies) {
+            self.budget.check()?;
             policies.identity.push(parse(document, PolicyKind::Identity)?);
             names.push(format!("PolicyInputList.{number}"));
         }
@@ -281,7 +288,9 @@ impl Reader<'_> {
             decision = real;
             missing.retain(|key| !is_property_of_key(key));
         }
-        Ok(Evaluation::of(&decision, missing, scene.policies.boundary.is_some()))
+        let evaluation = Evaluation::of(&decision, missing, scene.policies.boundary.is_some());
+        self.budget.allocate(evaluation.response_bytes())?;
+        Ok(evaluation)
     }
 
     /// Returns the decision with the policy and the grants of a key, if they count.

@@ -107,8 +107,9 @@ pub(crate) fn explain_with(
 ) -> Result<(SimulatedDecision, BTreeSet<String>), ServiceError> {
     let context = Context { given: &OperatorContext::of(given)?, known: inquiry.context };
     let inquiry = Inquiry { context: &context, ..*inquiry };
-    let uses = inquiry.policies_in_order(target).flat_map(|(_, policy)| policy.key_uses());
-    let missing = uses.filter(|it| it.is_about(action) && context.value(it.key).is_none());
+    let uses =
+        inquiry.policies_in_order(target).flat_map(|(_, policy)| policy.key_uses_about(action));
+    let missing = uses.filter(|used| context.value(used.key).is_none());
     let missing = missing.map(|it| it.key.as_str().to_owned()).collect();
     Ok((
         report::decision(String::new(), &inquiry.explain(action, target, &[]), names, &[]),
@@ -396,9 +397,10 @@ impl SimulatedRequest<'_> {
         let providers = self.access.state.identities().oidc_provider_urls();
         let warnings =
             report::warnings(inquiry.policies_in_order(target), &action, &names, &providers);
-        let uses = inquiry.policies_in_order(target).flat_map(|(_, policy)| policy.key_uses());
-        let assumed =
-            uses.filter(|it| it.is_about(&action)).filter_map(|it| context.assumption(it.key));
+        let uses = inquiry
+            .policies_in_order(target)
+            .flat_map(|(_, policy)| policy.key_uses_about(&action));
+        let assumed = uses.filter_map(|it| context.assumption(it.key));
         self.warnings.borrow_mut().extend(assumed.chain(warnings));
         report::decision(resource, &explanation, &names, grants)
     }

@@ -32,6 +32,9 @@ pub(super) fn decision(
     }
 }
 
+/// Checking a key compares its statement with every action.
+const CHECKED_KEYS_MAX: usize = 100;
+
 /// Returns a warning for each key that never has a value in a statement about `action`.
 pub(super) fn warnings<'a>(
     policies: impl Iterator<Item = (PolicyPlace, &'a Policy)>,
@@ -39,20 +42,19 @@ pub(super) fn warnings<'a>(
     names: &[String],
     providers: &[&str],
 ) -> Vec<String> {
+    let mut uses = policies.flat_map(|(at, policy)| {
+        policy.key_uses_about(action).into_iter().map(move |used| (at, policy.kind(), used))
+    });
     let mut warnings = Vec::new();
-    for (at, policy) in policies {
-        for key_use in policy.key_uses().filter(|it| it.is_about(action)) {
-            warnings.extend(table::supply(&key_use, policy.kind(), providers).problem().map(
-                |problem| {
-                    let key = key_use.key.as_str().escape_debug();
-                    format!(
-                        "{}, statement {}: {key} {problem}",
-                        place(at, names),
-                        key_use.index + 1
-                    )
-                },
-            ));
+    for (at, kind, used) in uses.by_ref().take(CHECKED_KEYS_MAX) {
+        if let Some(problem) = table::supply(&used, kind, providers).problem() {
+            let key = used.key.as_str().escape_debug();
+            let number = used.index + 1;
+            warnings.push(format!("{}, statement {number}: {key} {problem}", place(at, names)));
         }
+    }
+    if uses.next().is_some() {
+        warnings.push(format!("only the first {CHECKED_KEYS_MAX} condition keys were checked"));
     }
     warnings
 }
