@@ -45,7 +45,7 @@ use crate::grant::{ContextPairs, GrantTerms};
 use crate::principal::{Principal, PrincipalKind};
 use crate::principal_element::NamedBy;
 use crate::statement::StatementInput;
-use crate::steps::Limited;
+use crate::steps::Steps;
 
 /// The policies that apply to a request.
 #[derive(Clone, Copy, Debug, Default)]
@@ -201,7 +201,8 @@ impl Inquiry<'_> {
         resource: &str,
         is_granted: impl FnOnce(&mut Findings) -> bool,
     ) -> Result<(), Denial> {
-        let context = Limited::new(self.context);
+        let steps = Steps::of_decision();
+        let context = steps.limit(self.context);
         let decided = with_lower_case(action, |lower| {
             let input = self.statement_input(lower, resource, &context);
             let mut findings = self.evaluate_policies(rule, &input)?;
@@ -211,7 +212,7 @@ impl Inquiry<'_> {
             findings.endpoint = self.policies.endpoint.map(|policy| policy.evaluate(&input));
             findings.check_endpoint()
         });
-        let decided = if context.is_incomplete() { Err(Cause::TooComplex) } else { decided };
+        let decided = if steps.are_exceeded() { Err(Cause::TooComplex) } else { decided };
         decided.map_err(|cause| Denial::new(cause, &self.principal, action, resource))
     }
 
@@ -219,7 +220,7 @@ impl Inquiry<'_> {
         &'b self,
         action: &'b str,
         resource: &'b str,
-        context: &'b Limited<'_>,
+        context: &'b dyn ConditionContext,
     ) -> StatementInput<'b> {
         let has_boundary = self.policies.boundary.is_some();
         let number = number_of(action);

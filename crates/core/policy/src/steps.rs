@@ -25,33 +25,25 @@ impl Steps {
         Self(Cell::new(Some(limit)))
     }
 
-    /// Returns false if the limit is exceeded, now or earlier.
-    pub fn spend(&self, steps: usize) -> bool {
-        self.0.set(self.0.get().and_then(|left| left.checked_sub(steps)));
-        !self.are_exceeded()
+    /// Returns the steps for one decision.
+    pub(crate) const fn of_decision() -> Self {
+        Self::new(DECISION_STEPS_MAX)
     }
 
-    /// Returns whether any work was refused.
+    /// Returns a context whose work is deducted from these steps.
+    pub fn limit<'a>(&'a self, context: &'a dyn ConditionContext) -> impl ConditionContext + 'a {
+        Limited { context, steps: self }
+    }
+
+    /// Returns whether a comparison was skipped, which might have matched a `Deny`.
     pub fn are_exceeded(&self) -> bool {
         self.0.get().is_none()
     }
 }
 
-/// The context of one decision.
-pub(crate) struct Limited<'a> {
+struct Limited<'a> {
     context: &'a dyn ConditionContext,
-    steps: Steps,
-}
-
-impl<'a> Limited<'a> {
-    pub(crate) const fn new(context: &'a dyn ConditionContext) -> Self {
-        Self { context, steps: Steps::new(DECISION_STEPS_MAX) }
-    }
-
-    /// Returns whether a comparison was skipped, which might have matched a `Deny`.
-    pub(crate) fn is_incomplete(&self) -> bool {
-        self.steps.are_exceeded()
-    }
+    steps: &'a Steps,
 }
 
 impl ConditionContext for Limited<'_> {
@@ -60,7 +52,9 @@ impl ConditionContext for Limited<'_> {
     }
 
     fn spend(&self, steps: usize) -> bool {
-        self.steps.spend(if self.context.spend(steps) { steps } else { usize::MAX })
+        let left = self.steps.0.get().and_then(|left| left.checked_sub(steps));
+        self.steps.0.set(left.filter(|_| self.context.spend(steps)));
+        !self.steps.are_exceeded()
     }
 }
 

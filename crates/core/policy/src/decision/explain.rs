@@ -11,7 +11,7 @@ use crate::document::Policy;
 use crate::grant::{GrantMismatch, GrantTerms};
 use crate::principal_element::NamedBy;
 use crate::statement::{Effect, Mismatch};
-use crate::steps::Limited;
+use crate::steps::Steps;
 
 /// The target of a request.
 #[derive(Clone, Copy, Debug)]
@@ -134,7 +134,8 @@ impl Inquiry<'_> {
     }
 
     fn statements(&self, action: &str, target: Target<'_>) -> Vec<StatementReport> {
-        let context = Limited::new(self.context);
+        let steps = Steps::of_decision();
+        let context = steps.limit(self.context);
         let mut reports = Vec::new();
         for (place, policy) in self.policies_in_order(target) {
             let mut check = |lower: &str, resource: &str| {
@@ -155,7 +156,7 @@ impl Inquiry<'_> {
             });
         }
         // Without all comparisons, the outcomes would be wrong.
-        if context.is_incomplete() { Vec::new() } else { reports }
+        if steps.are_exceeded() { Vec::new() } else { reports }
     }
 
     /// The policies that apply, in the order of the report.

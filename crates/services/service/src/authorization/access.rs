@@ -21,6 +21,7 @@ use meridian_model::{
     AccountId, AliasName, ErrorCode, GrantId, GrantOperation, KeyArn, KeyId, Request, ServiceError,
     Timestamp, WireEnum,
 };
+use meridian_policy::Steps;
 use meridian_policy::action::{CreateGrant, InAccount, ListRetirableGrants, OnAlias, RetireGrant};
 use meridian_policy::{
     AccountScope, Action, Allowed, AllowedInAccount, Cause, Denial, GrantScope, GrantTerms,
@@ -69,6 +70,8 @@ pub(crate) struct Access<'a> {
     pub(crate) lacks_version: bool,
     /// The recipient that the response is encrypted for.
     pub(crate) recipient: Option<Arc<AttestedRecipient>>,
+    /// The work that all decisions may take together. Each also has a limit of its own.
+    pub(crate) steps: Steps,
 }
 
 impl<'a> Access<'a> {
@@ -101,6 +104,7 @@ impl<'a> Access<'a> {
             audit_context: AuditContext::default(),
             lacks_version: false,
             recipient: None,
+            steps: Steps::new(usize::MAX),
         }
     }
 
@@ -457,7 +461,11 @@ impl<'a> Access<'a> {
                 .and_then(|endpoint| endpoint.policy())
                 .map(Arc::as_ref),
         };
-        decide(&Inquiry { principal: self.principal(), policies, context: &conditions })
+        decide(&Inquiry {
+            principal: self.principal(),
+            policies,
+            context: &self.steps.limit(&conditions),
+        })
     }
 
     /// Converts a denial into the error for the caller, and notes for the audit trail whether the

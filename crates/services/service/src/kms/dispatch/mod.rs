@@ -5,6 +5,8 @@ pub(crate) mod managed_keys;
 mod reads;
 
 use futures::future::BoxFuture;
+use meridian_policy::Steps;
+use meridian_system::workload::Lane;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -27,6 +29,9 @@ use crate::kms::operations::{
     cryptography, data_key_pairs, grants, key_stores, macs, recipients, shared_secrets, signatures,
 };
 use crate::node::read_deadline;
+
+/// The policy work up to which a cryptographic operation waits for nothing else in its account.
+const ORDINARY_STEPS_MAX: usize = 50_000;
 
 /// The response of an operation in JSON, and its elements for the audit record.
 struct Executed {
@@ -78,6 +83,9 @@ impl Kms {
         request: &Request,
     ) -> Result<Vec<u8>, ServiceError> {
         let started = Instant::now();
+        if Route::of(request.operation()) == Route::Cryptography {
+            self.node.workload().note_key_use(context.caller.account, started);
+        }
         let mut audit_context = AuditContext::default();
         let result = self.execute_and_record(context, request, &mut audit_context).await;
         let error = result.as_ref().err().map(|error| error.code);
@@ -208,7 +216,11 @@ impl Kms {
             Ok(access) => access.with_recipient(recipient),
             Err(error) => return refused(error, false),
         };
-        let work = self.authorize_use(&mut access, request);
+        access.steps = Steps::new(ORDINARY_STEPS_MAX);
+        let mut work = self.authorize_use(&mut access, request);
+        if access.steps.are_exceeded() {
+            work = Box::pin(self.authorize_costly_use(&mut access, request)).await;
+        }
         *audit_context = AuditContext { recipient: access.recipient, ..access.audit_context };
         let is_valid = work.as_ref().err().is_none_or(|it| it.code == ErrorCode::DryRunOperation);
         if may_be_limited
@@ -222,6 +234,20 @@ impl Kms {
             Ok(work) => (work.finish(self).await, false),
             Err(refusal) => refused(refusal, access.lacks_version),
         }
+    }
+
+    /// Authorizes a request again within its caller's share, because its policies are expensive.
+    async fn authorize_costly_use(
+        &self,
+        access: &mut Access<'_>,
+        request: &Request,
+    ) -> Result<Work, ServiceError> {
+        access.audit_context = AuditContext::default();
+        let claim = self.node.claim(access.caller, Lane::Requests);
+        let _turn = claim.turn().await?;
+        access.renew(self.node.state_for_use(stale_error_code(request.operation())).await?)?;
+        access.steps = Steps::new(usize::MAX);
+        claim.measure(|| self.authorize_use(access, request))
     }
 
     /// Returns the input of authorization decisions about `request`.
