@@ -1,7 +1,7 @@
 //! Threads for slow work with keys: RSA and ML-DSA private operations, and the generation of RSA
 //! keys.
 //!
-//! | threads | work | queue | when it is full |
+//! | threads | work | queue per account | when it is full |
 //! |---|---|---|---|
 //! | one per processor | private operations, preparing RSA keys: up to some milliseconds each | 1,024 | `ThrottlingException` |
 //! | one per two processors | RSA keys that a request waits for: up to some seconds each | 16 | `ThrottlingException` |
@@ -24,7 +24,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use meridian_crypto::{KeyMaterial, process};
-use meridian_model::{KeySpec, Partition, ServiceError};
+use meridian_model::{AccountId, KeySpec, Partition, ServiceError};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -104,6 +104,7 @@ impl KeyWorkers {
     /// Runs a private operation.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
+        account: AccountId,
         operation: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ServiceError> {
         let (sender, receiver) = oneshot::channel();
@@ -112,13 +113,14 @@ impl KeyWorkers {
                 let _ = sender.send(operation()); // the request may have been cancelled
             }
         };
-        self.private_operations.submit(Box::new(job)).map_err(throttled)?;
+        self.private_operations.submit(account, Box::new(job)).map_err(throttled)?;
         receiver.await.map_err(|_| ServiceError::internal())
     }
 
     /// Returns new key material of `spec` for a Region in `partition`.
     pub(crate) async fn generate_for(
         &self,
+        account: AccountId,
         partition: Partition,
         spec: KeySpec,
     ) -> Result<KeyMaterial, ServiceError> {
@@ -126,22 +128,30 @@ impl KeyWorkers {
             return KeyMaterial::generate_symmetric(partition)
                 .map_err(log_internal("generating key material"));
         }
-        self.generate(spec).await
+        self.generate(account, spec).await
     }
 
     /// Returns new key material of any `spec` except `SYMMETRIC_DEFAULT`. RSA keys come from the
     /// pool if it has one.
-    pub(crate) async fn generate(&self, spec: KeySpec) -> Result<KeyMaterial, ServiceError> {
+    pub(crate) async fn generate(
+        &self,
+        account: AccountId,
+        spec: KeySpec,
+    ) -> Result<KeyMaterial, ServiceError> {
         if !RsaKeyPool::supports(spec) {
             return KeyMaterial::generate(spec).map_err(log_internal("generating key material"));
         }
         match self.rsa_key_pool.take(spec) {
             Some(material) => Ok(material),
-            None => self.generate_rsa(spec).await,
+            None => self.generate_rsa(account, spec).await,
         }
     }
 
-    async fn generate_rsa(&self, spec: KeySpec) -> Result<KeyMaterial, ServiceError> {
+    async fn generate_rsa(
+        &self,
+        account: AccountId,
+        spec: KeySpec,
+    ) -> Result<KeyMaterial, ServiceError> {
         let (sender, receiver) = oneshot::channel();
         let stock = Arc::clone(&self.rsa_key_pool);
         let job = move || {
@@ -153,7 +163,7 @@ impl KeyWorkers {
                 stock.put(unclaimed);
             }
         };
-        self.keys.submit(Box::new(job)).map_err(throttled)?;
+        self.keys.submit(account, Box::new(job)).map_err(throttled)?;
         let made = timeout(KEY_DEADLINE, receiver)
             .await
             .map_err(|_elapsed| ServiceError::key_generation_timed_out(spec))?;
@@ -195,6 +205,10 @@ mod tests {
 
     use super::*;
 
+    fn account() -> AccountId {
+        "111122223333".parse().expect("valid")
+    }
+
     const NOTHING_AHEAD: KeyWorkersConfig =
         KeyWorkersConfig { rsa_keys_ahead: 0, filling: Prefill::OnDemand };
 
@@ -202,14 +216,17 @@ mod tests {
     async fn operations_run_on_other_threads() {
         let key_workers = KeyWorkers::start(NOTHING_AHEAD).expect("threads");
         let here = std::thread::current().id();
-        let there = key_workers.run(|| std::thread::current().id()).await.expect("not full");
+        let there =
+            key_workers.run(account(), || std::thread::current().id()).await.expect("not full");
         assert_ne!(here, there);
         for spec in [KeySpec::Rsa2048, KeySpec::EccNistP256, KeySpec::Hmac224] {
-            assert_eq!(key_workers.generate(spec).await.expect("made").spec(), spec);
+            assert_eq!(key_workers.generate(account(), spec).await.expect("made").spec(), spec);
         }
         for (partition, len) in [(Partition::Aws, 32), (Partition::AwsCn, 16)] {
-            let material =
-                key_workers.generate_for(partition, KeySpec::SymmetricDefault).await.expect("made");
+            let material = key_workers
+                .generate_for(account(), partition, KeySpec::SymmetricDefault)
+                .await
+                .expect("made");
             assert_eq!(
                 (material.spec(), material.encode().len()),
                 (KeySpec::SymmetricDefault, 1 + len)
@@ -220,7 +237,7 @@ mod tests {
     #[tokio::test]
     async fn a_panic_is_an_internal_error() {
         let key_workers = KeyWorkers::start(NOTHING_AHEAD).expect("threads");
-        let refused = key_workers.run(|| -> u8 { panic!("on purpose") }).await;
+        let refused = key_workers.run(account(), || -> u8 { panic!("on purpose") }).await;
         assert_eq!(refused, Err(ServiceError::internal()));
     }
 
@@ -232,7 +249,10 @@ mod tests {
         key_workers.rsa_key_pool.put(KeyMaterial::generate(KeySpec::Rsa2048).expect("made"));
         key_workers.stop();
         assert_eq!(key_workers.ready_keys(KeySpec::Rsa2048), 0);
-        assert_eq!(key_workers.run(|| 1).await.expect_err("stopped").code, ErrorCode::Throttling);
+        assert_eq!(
+            key_workers.run(account(), || 1).await.expect_err("stopped").code,
+            ErrorCode::Throttling
+        );
     }
 
     #[tokio::test]
@@ -247,11 +267,11 @@ mod tests {
                 // Blocks until the sender is dropped.
                 let _ = released.lock().recv();
             });
-            while key_workers.private_operations.submit(job.clone()).is_err() {
+            while key_workers.private_operations.submit(account(), job.clone()).is_err() {
                 std::thread::yield_now(); // the threads have not started their jobs yet
             }
         }
-        let refused = key_workers.run(|| ()).await.expect_err("full");
+        let refused = key_workers.run(account(), || ()).await.expect_err("full");
         assert_eq!(refused.code, ErrorCode::Throttling);
         let message = "You have exceeded the rate at which you may call KMS. Reduce the frequency \
                        of your calls.";

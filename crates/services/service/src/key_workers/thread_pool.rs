@@ -9,6 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use meridian_model::AccountId;
 use parking_lot::{Condvar, Mutex};
 
 /// A closure that runs on a thread of the pool.
@@ -18,7 +19,7 @@ pub(crate) type Job = Box<dyn FnOnce() + Send>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct QueueFull;
 
-/// A fixed number of threads that run jobs in the order of their submission.
+/// A fixed number of threads that run one job of each account in turn.
 #[derive(Debug)]
 pub(crate) struct ThreadPool {
     shared: Arc<Shared>,
@@ -34,19 +35,20 @@ struct Shared {
 
 #[derive(Default)]
 struct Queue {
-    jobs: VecDeque<Job>,
+    /// The accounts that have jobs, in the order of their turns.
+    jobs: VecDeque<(AccountId, VecDeque<Job>)>,
     is_closed: bool,
 }
 
 impl std::fmt::Debug for Queue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Queue({} jobs)", self.jobs.len())
+        write!(f, "Queue({} accounts)", self.jobs.len())
     }
 }
 
 impl ThreadPool {
     /// Starts `threads` threads with the name `name`, and a queue of at most `capacity` waiting
-    /// jobs.
+    /// jobs for each account.
     ///
     /// # Errors
     /// If the operating system cannot start a thread.
@@ -63,12 +65,16 @@ impl ThreadPool {
     }
 
     /// Adds a job to the queue.
-    pub(crate) fn submit(&self, job: Job) -> Result<(), QueueFull> {
+    pub(crate) fn submit(&self, account: AccountId, job: Job) -> Result<(), QueueFull> {
         let mut queue = self.shared.queue.lock();
-        if queue.is_closed || queue.jobs.len() >= self.shared.capacity {
+        if queue.is_closed {
             return Err(QueueFull);
         }
-        queue.jobs.push_back(job);
+        match queue.jobs.iter_mut().find(|(owner, _)| *owner == account) {
+            Some((_, own)) if own.len() >= self.shared.capacity => return Err(QueueFull),
+            Some((_, own)) => own.push_back(job),
+            None => queue.jobs.push_back((account, [job].into())),
+        }
         drop(queue);
         self.shared.wake.notify_one();
         Ok(())
@@ -108,8 +114,12 @@ impl Shared {
     fn next(&self) -> Option<Job> {
         let mut queue = self.queue.lock();
         loop {
-            if let Some(job) = queue.jobs.pop_front() {
-                return Some(job);
+            if let Some((account, mut own)) = queue.jobs.pop_front() {
+                let job = own.pop_front();
+                if !own.is_empty() {
+                    queue.jobs.push_back((account, own));
+                }
+                return job;
             }
             if queue.is_closed {
                 return None;
@@ -125,21 +135,25 @@ mod tests {
 
     use super::*;
 
+    fn account() -> AccountId {
+        "111122223333".parse().expect("valid")
+    }
+
     #[test]
     fn jobs_run_in_order_and_survive_a_panic() {
         let pool = ThreadPool::start("test", 1, 8).expect("a thread");
         let (sender, receiver) = mpsc::channel();
-        pool.submit(Box::new(|| panic!("on purpose"))).expect("not full");
+        pool.submit(account(), Box::new(|| panic!("on purpose"))).expect("not full");
         for number in 0..3 {
             let sender = sender.clone();
-            pool.submit(Box::new(move || sender.send(number).expect("received")))
+            pool.submit(account(), Box::new(move || sender.send(number).expect("received")))
                 .expect("not full");
         }
         assert_eq!(receiver.iter().take(3).collect::<Vec<_>>(), [0, 1, 2]);
     }
 
     #[test]
-    fn a_full_queue_refuses_jobs() {
+    fn a_full_queue_refuses_only_the_jobs_of_its_account() {
         let pool = ThreadPool::start("test", 1, 2).expect("a thread");
         let (started, has_started) = mpsc::channel();
         let (release, released) = mpsc::channel::<()>();
@@ -147,12 +161,17 @@ mod tests {
             started.send(()).expect("received");
             released.recv().expect("released");
         };
-        pool.submit(Box::new(blocking)).expect("not full");
+        pool.submit(account(), Box::new(blocking)).expect("not full");
         has_started.recv().expect("the job runs, so the queue is empty");
-        pool.submit(Box::new(|| {})).expect("not full");
-        pool.submit(Box::new(|| {})).expect("not full");
-        assert_eq!(pool.submit(Box::new(|| {})), Err(QueueFull));
+        let (done, order) = mpsc::channel();
+        let other = "444455556666".parse().expect("valid");
+        let results = [account(), account(), account(), other].map(|owner| {
+            let done = done.clone();
+            pool.submit(owner, Box::new(move || done.send(owner).expect("received")))
+        });
+        assert_eq!(results, [Ok(()), Ok(()), Err(QueueFull), Ok(())]);
         release.send(()).expect("the job waits");
+        assert_eq!(order.iter().take(3).collect::<Vec<_>>(), [account(), other, account()]);
     }
 
     #[test]
@@ -167,9 +186,10 @@ mod tests {
             released.recv().expect("released");
             running.send("ran").expect("received");
         };
-        pool.submit(Box::new(blocking)).expect("not full");
+        pool.submit(account(), Box::new(blocking)).expect("not full");
         has_started.recv().expect("started");
-        pool.submit(Box::new(move || done.send("waited").expect("received"))).expect("not full");
+        pool.submit(account(), Box::new(move || done.send("waited").expect("received")))
+            .expect("not full");
         std::thread::scope(|scope| {
             let stopping = scope.spawn(|| pool.stop());
             while !pool.shared.queue.lock().is_closed {
@@ -179,6 +199,6 @@ mod tests {
             stopping.join().expect("stopped");
         });
         assert_eq!(is_done.iter().collect::<Vec<_>>(), ["ran"]);
-        assert_eq!(pool.submit(Box::new(|| {})), Err(QueueFull));
+        assert_eq!(pool.submit(account(), Box::new(|| {})), Err(QueueFull));
     }
 }

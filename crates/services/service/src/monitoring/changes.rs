@@ -99,7 +99,7 @@ impl Monitoring {
                     context.caller.account,
                     &Op::Monitoring(Box::new(edits)),
                 )?;
-                let key = self.first_notification_key(&change).await?;
+                let key = self.first_notification_key(context.caller.account, &change).await?;
                 self.commit_monitoring(MonitoringChange { key, ..*change }).await.map(|()| response)
             }
             Reply::Record(samples) => {
@@ -113,6 +113,7 @@ impl Monitoring {
     /// Returns a new key for signatures if `change` has the first subscription of the Region.
     async fn first_notification_key(
         &self,
+        account: AccountId,
         change: &MonitoringChange,
     ) -> Result<Option<NotificationKey>, ServiceError> {
         let is_subscription =
@@ -122,7 +123,8 @@ impl Monitoring {
             return Ok(None);
         }
         let region = state.region().clone();
-        let generated = self.node.key_workers().run(move || Signer::generate(&region)).await?;
+        let generated =
+            self.node.key_workers().run(account, move || Signer::generate(&region)).await?;
         let (private_key, certificate) =
             generated.map_err(log_internal("generating a key for notifications"))?;
         let sealed =

@@ -45,7 +45,7 @@ impl Kms {
             let denial = access.hidden(&action, &alias.arn(&access.state));
             return Err(ServiceError::from(denial).into());
         }
-        access.recipient = self.verify_recipient(request).await?;
+        access.recipient = self.verify_recipient(access.account(), request).await?;
         self.node.ensure_domain_key().await?;
         let state = self.node.state();
         let creation = alias.creation(&state, self.node.ring()?)?;

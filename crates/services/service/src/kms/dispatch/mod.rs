@@ -174,7 +174,7 @@ impl Kms {
         request: &Request,
         audit_context: &mut AuditContext,
     ) -> Result<Response, ServiceError> {
-        let recipient = self.verify_recipient(request).await?;
+        let recipient = self.verify_recipient(context.caller.account, request).await?;
         let state = self.node.state_for_use(stale_error_code(request.operation())).await?;
         let (response, is_provisional) = self
             .use_key_in(Arc::clone(&state), context, request, recipient.clone(), audit_context)
@@ -231,7 +231,7 @@ impl Kms {
             return (Err(throttled), false);
         }
         match work {
-            Ok(work) => (work.finish(self).await, false),
+            Ok(work) => (work.finish(self, account).await, false),
             Err(refusal) => refused(refusal, access.lacks_version),
         }
     }

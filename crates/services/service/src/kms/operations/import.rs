@@ -53,7 +53,8 @@ impl Kms {
         if !is_wrapping_supported(partition, key.spec, wrapping_spec, request.wrapping_algorithm) {
             return Err(unsupported_wrapping(key.spec, request));
         }
-        let private = self.node.key_workers().generate(key_spec(wrapping_spec)).await?;
+        let private =
+            self.node.key_workers().generate(access.account(), key_spec(wrapping_spec)).await?;
         let public_key =
             private.public_key_der().map_err(log_internal("encoding a wrapping key"))?;
         let parameters = ImportParameters {
@@ -103,7 +104,7 @@ impl Kms {
         let material = self
             .node
             .key_workers()
-            .run(move || unwrap_material(&wrapping_key, &encrypted, &arn, spec))
+            .run(access.account(), move || unwrap_material(&wrapping_key, &encrypted, &arn, spec))
             .await??;
         access.renew(self.node.state())?;
         access.key::<action::ImportKeyMaterial>(&request.key_id, IdentifierForms::Key)?;

@@ -85,7 +85,8 @@ impl Kms {
         let material = match (chosen, creation.generated_spec()) {
             (Some(chosen), _) => Some(self.seal_imported(access.account(), key_id, &chosen)?),
             (None, Some(spec)) => {
-                let material = self.node.key_workers().generate_for(partition, spec).await?;
+                let material =
+                    self.node.key_workers().generate_for(access.account(), partition, spec).await?;
                 access.renew(self.node.state())?; // generating an RSA key can take seconds
                 allow_creation(access, request, &creation)?;
                 Some(self.node.ring()?.new_material(

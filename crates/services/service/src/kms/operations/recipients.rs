@@ -14,6 +14,7 @@ use base64::engine::general_purpose::STANDARD;
 use meridian_audit::JsonText;
 use meridian_crypto::attestation::MeasurementSource;
 use meridian_crypto::{AttestationError, AttestedRecipient, SecretBytes};
+use meridian_model::AccountId;
 use meridian_model::shapes::RecipientInfo;
 use meridian_model::{Blob, Request, SecretBlob, ServiceError};
 
@@ -26,6 +27,7 @@ impl Kms {
     /// one.
     pub(crate) async fn verify_recipient(
         &self,
+        account: AccountId,
         request: &Request,
     ) -> Result<Option<Arc<AttestedRecipient>>, ServiceError> {
         let Some(info) = recipient_info(request) else { return Ok(None) };
@@ -37,8 +39,11 @@ impl Kms {
         let roots = Arc::clone(self.node.attestation_roots());
         let document = document.clone();
         let now = self.node.now();
-        let verified =
-            self.node.key_workers().run(move || roots.verify(document.as_slice(), now)).await?;
+        let verified = self
+            .node
+            .key_workers()
+            .run(account, move || roots.verify(document.as_slice(), now))
+            .await?;
         verified
             .map(|recipient| Some(Arc::new(recipient)))
             .map_err(|error| attestation_error(&error))

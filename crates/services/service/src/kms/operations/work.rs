@@ -2,6 +2,7 @@
 //! thread of the runtime.
 
 use meridian_crypto::KeyMaterial;
+use meridian_model::AccountId;
 use meridian_model::{KeySpec, Response, ServiceError};
 
 use crate::kms::Kms;
@@ -46,16 +47,20 @@ impl Work {
     }
 
     /// Completes the work, and returns the response.
-    pub(crate) async fn finish(self, service: &Kms) -> Result<Response, ServiceError> {
+    pub(crate) async fn finish(
+        self,
+        service: &Kms,
+        account: AccountId,
+    ) -> Result<Response, ServiceError> {
         let key_workers = service.node.key_workers();
         match self {
             Self::Done(response) => Ok(response),
-            Self::KeyStore(work) => Box::pin(work.finish(service)).await,
-            Self::Private(job) => key_workers.run(job).await?,
+            Self::KeyStore(work) => Box::pin(work.finish(service, account)).await,
+            Self::Private(job) => key_workers.run(account, job).await?,
             Self::NewKey(spec, job) => {
-                let material = key_workers.generate(spec).await?;
+                let material = key_workers.generate(account, spec).await?;
                 if is_slow(spec) {
-                    key_workers.run(move || job(material)).await?
+                    key_workers.run(account, move || job(material)).await?
                 } else {
                     job(material)
                 }
