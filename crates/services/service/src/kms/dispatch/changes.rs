@@ -41,11 +41,6 @@ impl Kms {
         if !self.node.is_leader() {
             return LeaderReply::NotLeader;
         }
-        if Route::of(request.operation()) == Route::Change
-            && let Err(throttled) = self.monitoring.charge_change(context.caller.account, request)
-        {
-            return LeaderReply::Refused(throttled, AuditContext::default());
-        }
         if let Err(error) = self.take_over_key_of(request).await {
             return LeaderReply::Refused(error, AuditContext::default());
         }
@@ -115,6 +110,10 @@ impl Kms {
             access.renew(self.node.state())?;
         }
         let plan = self.plan(access, request).await?;
+        // CreateKey is charged before it generates key material.
+        if !matches!(request, Request::CreateKey(_)) {
+            self.charge_change(access)?;
+        }
         self.monitoring.charge_key(request, &access.audit_context.keys)?;
         let owner = access.audit_context.keys.last().map_or(access.account(), |key| key.account);
         require_room_for(&access.state, owner, &plan.op)?;
@@ -173,6 +172,12 @@ impl Kms {
             | route!(Cryptography: Request(_))
             | route!(Read: Request(_)) => Err(unsupported(request)),
         }
+    }
+
+    /// Charges an authorized change to its account's rate. If refused requests counted, any access
+    /// key could throttle the administrator.
+    pub(in crate::kms) fn charge_change(&self, access: &Access<'_>) -> Result<(), ServiceError> {
+        self.monitoring.charge_change(access.account(), access.request())
     }
 
     /// Returns the input for the authorization of a change.

@@ -21,9 +21,6 @@ impl Kms {
         audit_context: &mut AuditContext,
     ) -> Result<Response, ServiceError> {
         self.node.await_current_state().await?;
-        if self.monitoring.may_limit_rates(&self.node.state(), context.caller.account) {
-            self.monitoring.charge(context.caller.account, request, &[]).await?;
-        }
         let named_grants = NamedGrants::of(self.node.ring()?.grant_tokens(), request);
         let mut access = Access::open(
             self.node.state(),
@@ -38,6 +35,10 @@ impl Kms {
             request => read_from_state(&mut access, request),
         };
         *audit_context = access.audit_context;
+        // Only authorized reads count. GetParametersForImport is charged before it generates a key.
+        if response.is_ok() && !matches!(request, Request::GetParametersForImport(_)) {
+            self.monitoring.charge(context.caller.account, request, &[]).await?;
+        }
         response
     }
 }

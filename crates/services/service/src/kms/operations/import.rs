@@ -53,6 +53,7 @@ impl Kms {
         if !is_wrapping_supported(partition, key.spec, wrapping_spec, request.wrapping_algorithm) {
             return Err(unsupported_wrapping(key.spec, request));
         }
+        self.monitoring.charge(access.account(), access.request(), &[]).await?;
         let private =
             self.node.key_workers().generate(access.account(), key_spec(wrapping_spec)).await?;
         let public_key =
@@ -87,6 +88,7 @@ impl Kms {
         check_kind(request)?;
         let (key, allowed) =
             access.key::<action::ImportKeyMaterial>(&request.key_id, IdentifierForms::Key)?;
+        self.charge_change(access)?;
         require(allowed.key(), &key, Requirement::Importable)?;
         check_versions(allowed.key(), key.spec, request)?;
         let wrapping_key = self.node.ring()?.open_import_token(

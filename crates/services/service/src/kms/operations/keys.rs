@@ -79,6 +79,7 @@ impl Kms {
         let partition = access.state.partition();
         let mut creation = check_creation(request, partition)?;
         allow_creation(access, request, &creation)?;
+        self.charge_change(access)?;
         let obeys_tags = self.node.config().danger_obey_emulator_tags;
         let chosen = if obeys_tags { creation.obey_emulator_tags(access)? } else { None };
         let key_id = creation.key_id;

@@ -61,6 +61,7 @@ impl Kms {
         if let Some(policy) = policies::parse(request.policy.as_deref())? {
             policies::check_principals(access, &policy)?;
         }
+        self.charge_change(access)?;
         let reserve = ReserveReplica {
             key_id: key.key_id,
             region: region.clone(),

@@ -125,6 +125,7 @@ impl Kms {
             .map_err(|_| ServiceError::unknown_region(&request.primary_region))?;
         let (key, _) =
             access.key::<action::UpdatePrimaryRegion>(&request.key_id, IdentifierForms::Key)?;
+        self.charge_change(access)?;
         if !is_under_way(&key, &region) {
             primary::check(&access.state, &key, &region)?;
             let call = ForwardedCall::new(context, access.request());

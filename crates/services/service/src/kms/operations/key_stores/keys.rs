@@ -28,6 +28,7 @@ impl Kms {
             creation.obey_emulator_tags(access)?; // refuses material for this origin
         }
         keys::allow_creation(access, request, &creation)?;
+        self.charge_change(access)?;
         require_room(&access.state, access.account())?;
         let store = find(access, store_id)?;
         let origin = store.backend.origin();

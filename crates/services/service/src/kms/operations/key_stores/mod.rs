@@ -255,6 +255,7 @@ impl Kms {
         id: &str,
     ) -> Result<(Response, u64), Rejected> {
         let store = allowed_store::<action::DisconnectCustomKeyStore>(access, id)?;
+        self.charge_change(access)?;
         let committed = self.node.commit(store.command(KeyStoreChange::Disconnect).into()).await?;
         let is_done = |state: &RegionState| {
             let current = state.key_store(store.account, store.id);
