@@ -25,6 +25,7 @@ mod tagging;
 mod text;
 pub mod topics;
 
+pub use meridian_system::workload::Budget;
 pub use operations::{MonitoringCall, Operation, Work};
 pub use scope::{Host, Reply, Scope, Settings, TagFacts};
 

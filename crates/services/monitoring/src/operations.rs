@@ -205,7 +205,9 @@ impl MonitoringCall {
         let pages = Pages::of(scope.account, self.operation.name, &self.parameters);
         let mut input = Input::new(self.parameters.clone());
         let context = Context { scope, operation: self.operation, pages };
-        let step = (self.operation.run)(&context, &mut input)?;
+        let step = (self.operation.run)(&context, &mut input);
+        scope.budget.check()?; // a scan may have ended early
+        let step = step?;
         input.finish().map(|()| step)
     }
 

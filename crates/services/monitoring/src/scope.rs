@@ -6,6 +6,7 @@ use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
 use meridian_model::{AccountId, Timestamp};
 use meridian_state::RegionState;
 use meridian_state::records::monitoring::{Edit, MonitoringChange};
+use meridian_system::workload::Budget;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -81,6 +82,8 @@ pub struct Scope<'a> {
     pub console: Option<&'a meridian_identity::ConsoleSession>,
     /// Scheme and host at which the caller has reached the API.
     pub api_url: &'a str,
+    /// The memory and time that the operation has left.
+    pub budget: &'a Budget,
     /// The time of the Region.
     pub now: Timestamp,
 }

@@ -7,6 +7,7 @@ use meridian_aws_protocol::documents::Protocol;
 use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
 use meridian_event_patterns::{Input, Pattern, RuleFacts};
 use meridian_model::{AccountId, Partition, ServiceError, Timestamp};
+use meridian_monitoring::Budget;
 use meridian_monitoring::metrics::MetricStore;
 use meridian_monitoring::operations::OPERATIONS;
 use meridian_monitoring::{Host, MonitoringCall, Operation, Reply, Scope, Settings, TagFacts};
@@ -36,6 +37,7 @@ fn account() -> AccountId {
 fn run(call: &MonitoringCall) -> Result<Value, ServiceError> {
     let scope = Scope {
         console: None,
+        budget: &Budget::default(),
         state: &RegionState::new("us-east-1".parse().expect("valid"), Partition::Aws),
         metrics: &MetricStore::new(PathBuf::new(), 1),
         settings: &Settings { is_for_development: true, ..Settings::default() },

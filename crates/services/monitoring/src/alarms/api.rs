@@ -24,6 +24,8 @@ use crate::shapes::cloudwatch::{
 };
 
 const PER_PAGE: u32 = 100;
+/// The memory of an alarm's description for each stored byte, with all copies.
+const DESCRIPTION_FACTOR: usize = 20;
 /// The longest settings, so that the row also has room for tags and a state.
 const SETTINGS_BYTES_MAX: usize = 24_000;
 
@@ -191,7 +193,7 @@ pub(crate) fn describe(context: &Context<'_>, input: &mut Input) -> Result<Reply
                 .any(|arn| arn.starts_with(start))
         })
     };
-    let found = chosen.into_iter().chain(all).filter(|(row, alarm)| {
+    let found = context.budget.limit(chosen.into_iter().chain(all)).filter(|(row, alarm)| {
         wants_metric_alarms
             && row.name >= first
             && value.is_none_or(|value| alarm.state.value == value)
@@ -218,8 +220,15 @@ pub(crate) fn describe_for_metric(context: &Context<'_>, input: &mut Input) -> R
             && (unit.is_none() || unit == own.unit)
     };
     let all = context.state.definitions(context.account, Kind::Alarm, "").filter_map(stored);
-    let found = all.filter(|(_, alarm)| AlarmSettings::of(alarm).is_ok_and(is_wanted));
-    let metric_alarms = found.map(|alarm| description(context, alarm)).collect();
+    let found: Vec<_> = context
+        .budget
+        .limit(all)
+        .filter(|(_, alarm)| AlarmSettings::of(alarm).is_ok_and(is_wanted))
+        .collect();
+    // This operation has no pages.
+    let bytes = found.iter().map(|(_, alarm)| alarm.settings.len() + alarm.state.bytes());
+    context.budget.allocate(DESCRIPTION_FACTOR * bytes.sum::<usize>())?;
+    let metric_alarms = found.into_iter().map(|alarm| description(context, alarm)).collect();
     Ok(Reply::done(AlarmList { metric_alarms, ..AlarmList::default() }))
 }
 

@@ -87,7 +87,12 @@ impl AlarmSettings {
             }
         }
         let values = vec![Values::default(); prepared.queries.periods().count()];
-        if prepared.queries.evaluate(context.state, &window, &values, COMPUTED_MAX)?.len() != 1 {
+        if prepared
+            .queries
+            .evaluate(context.state, &window, &values, COMPUTED_MAX, context.budget)?
+            .len()
+            != 1
+        {
             return Err(ServiceError::validation(
                 "Exactly one element of Metrics must return data, and only one time series.",
             ));

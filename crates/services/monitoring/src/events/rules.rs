@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_event_patterns::Pattern;
+use meridian_aws_protocol::documents::parse_json;
+use meridian_event_patterns::{EVENT_DEPTH_MAX, Pattern};
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::monitoring::{Body, Definition, Edit, Kind, Rule, RuleState};
 use serde_json::Value;
 
 use crate::Result;
+use crate::events::router::STEPS_PER_EVENT;
 use crate::input::{Input, invalid, unsupported};
 use crate::operations::Context;
 use crate::resources::{Tags, is_name, read_tags};
@@ -169,14 +171,17 @@ pub(crate) fn test_pattern(context: &Context<'_>, input: &mut Input) -> Result<R
     let event = input.required_text("Event", 1..=256 << 10)?;
     context.allow("*")?;
     let pattern = parse_pattern(&pattern)?;
-    let event: Value = serde_json::from_str(&event).unwrap_or_default();
+    let event: Value = parse_json(event.as_bytes(), EVENT_DEPTH_MAX).unwrap_or_default();
     let required = ["id", "account", "source", "time", "region", "detail-type"];
     if let Some(missing) = required.iter().find(|field| event.get(field).is_none()) {
         return Err(invalid(format!(
             "Parameter Event is not valid. It must be JSON with the field {missing}."
         )));
     }
-    Ok(Reply::done(PatternResult { result: pattern.matches(&event) }))
+    let mut steps_left = STEPS_PER_EVENT;
+    let too_complex = || invalid("The pattern is too complex to match against such a large event.");
+    let result = pattern.matches_within(&event, &mut steps_left).ok_or_else(too_complex)?;
+    Ok(Reply::done(PatternResult { result }))
 }
 
 pub(crate) fn describe_bus(context: &Context<'_>, input: &mut Input) -> Result<Reply> {

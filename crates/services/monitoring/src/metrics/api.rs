@@ -123,7 +123,9 @@ pub(crate) fn get_statistics(context: &Context<'_>, input: &mut Input) -> Result
     let series = metric.series(context.account, context.settings);
     let kept = kept_minutes(context, &minutes, period);
     let wanted = Wanted { series, window: Window::whole(minutes), period };
-    let values = reader::read(context.metrics, context.state, context.now, &[wanted]).remove(0);
+    let values =
+        reader::read(context.metrics, context.state, context.now, &[wanted], context.budget)?
+            .remove(0);
     let has_unit = unit.as_ref().is_none_or(|unit| *unit == values.unit);
     // The store removes old values only once it trusts the clock.
     let cells = values.cells.iter().filter(|(minute, _)| has_unit && kept.contains(minute));

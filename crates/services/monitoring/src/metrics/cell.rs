@@ -50,6 +50,11 @@ impl Cell {
         *self.buckets.entry(bucket).or_default() += 1;
     }
 
+    /// Returns about the memory that it takes in a map.
+    pub(crate) fn bytes(&self) -> usize {
+        128 + 12 * self.buckets.len()
+    }
+
     pub(crate) fn merge(&mut self, other: &Self) {
         if self.count == 0.0 {
             return self.clone_from(other);

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::Result;
 use crate::input::{Input, invalid};
 use crate::metrics::api::{kept_minutes, read_minutes};
-use crate::metrics::queries::{Line, Queries};
+use crate::metrics::queries::{Queries, Returned};
 use crate::metrics::reader::{self, Wanted, Window};
 use crate::metrics::series::start_of;
 use crate::operations::Context;
@@ -41,7 +41,7 @@ pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let order = input.choice("ScanBy", &["TimestampDescending", "TimestampAscending"])?;
     let is_ascending = order == Some("TimestampAscending");
     let limit = input.integer("MaxDatapoints", 1..=u32::MAX)?.unwrap_or(POINTS_PER_PAGE);
-    // The time zone matters only for dynamic labels, and labels are returned as they are.
+    // The time zone matters only for the times in dynamic labels, which aren't supported.
     input.structure("LabelOptions", |options| options.text("Timezone", 0..=16))?;
     let position = context.pages.position(input, "NextToken")?;
     context.allow("*")?;
@@ -56,8 +56,9 @@ pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
         is_part: kept.end.saturating_sub(kept.start) > length,
     };
     let wanted: Vec<Wanted> = queries.wanted(&window).collect();
-    let values = reader::read(context.metrics, context.state, context.now, &wanted);
-    let lines = queries.evaluate(context.state, &window, &values, COMPUTED_MAX)?;
+    let values =
+        reader::read(context.metrics, context.state, context.now, &wanted, context.budget)?;
+    let lines = queries.evaluate(context.state, &window, &values, COMPUTED_MAX, context.budget)?;
 
     let mut points = ordered(&lines, is_ascending, first);
     let page: Vec<_> = points.by_ref().take(limit.min(POINTS_PER_PAGE) as usize).collect();
@@ -68,10 +69,11 @@ pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let is_partial = |index: usize| {
         !later.is_empty() || next.as_ref().and_then(|it| it.first).is_some_and(|it| it.0 <= index)
     };
-    let results = lines.iter().enumerate().map(|(index, (query, line))| {
+    let labels = queries.labels(&lines, context.budget)?;
+    let results = lines.iter().zip(labels).enumerate().map(|(index, (line, label))| {
         let own = &page
             [page.partition_point(|it| it.0 < index)..page.partition_point(|it| it.0 <= index)];
-        result(query, line, own, is_partial(index))
+        result(line.query, label, own, is_partial(index))
     });
     Ok(Reply::done(MetricData {
         metric_data_results: results.collect(),
@@ -93,12 +95,12 @@ fn split(rest: &Range<u64>, length: u64, is_ascending: bool) -> (Range<u64>, Ran
 
 /// Returns line, minute and value of all points from `first` on, in the order of the response.
 fn ordered(
-    lines: &[(&Query, Line)],
+    lines: &[Returned<'_>],
     is_ascending: bool,
     first: Option<(usize, u64)>,
 ) -> impl Iterator<Item = (usize, u64, f64)> {
     let rank = move |line: usize, minute: u64| (line, if is_ascending { minute } else { !minute });
-    let points = lines.iter().enumerate().flat_map(move |(index, (_, line))| {
+    let points = lines.iter().enumerate().flat_map(move |(index, Returned { line, .. })| {
         let mut points: Vec<_> =
             line.points.iter().map(|(at, value)| (index, *at, *value)).collect();
         points.sort_by_key(|(_, minute, _)| rank(index, *minute));
@@ -110,13 +112,13 @@ fn ordered(
 
 fn result(
     query: &Query,
-    line: &Line,
+    label: String,
     points: &[(usize, u64, f64)],
     is_partial: bool,
 ) -> MetricDataResult {
     MetricDataResult {
         id: query.id.clone(),
-        label: line.label.clone(),
+        label,
         timestamps: points.iter().map(|(_, at, _)| Time(start_of(*at))).collect(),
         values: points.iter().map(|(.., value)| *value).collect(),
         status_code: if is_partial { "PartialData" } else { "Complete" }.to_owned(),

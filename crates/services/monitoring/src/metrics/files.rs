@@ -53,6 +53,20 @@ pub(super) struct Place {
 }
 
 impl Place {
+    pub(super) const fn length(self) -> usize {
+        self.length
+    }
+
+    /// Returns the place of some of the bytes, given all of them.
+    pub(super) fn part(self, content: &[u8], range: std::ops::Range<usize>) -> Self {
+        Self {
+            day: self.day,
+            offset: self.offset + range.start as u64,
+            length: range.len(),
+            checksum: crc32fast::hash(&content[range]).into(),
+        }
+    }
+
     /// Returns the bytes at this place; `None` if they are damaged.
     fn content_in(self, file: &File) -> Option<Vec<u8>> {
         let mut content = vec![0; self.length];
@@ -139,9 +153,13 @@ pub(super) struct Reader<'a> {
 impl Reader<'_> {
     /// Returns the content of a record; `None` if it is damaged or removed.
     pub(super) fn read<T: DeserializeOwned>(&mut self, place: Place) -> Option<T> {
+        postcard::from_bytes(&self.bytes(place)?).ok()
+    }
+
+    pub(super) fn bytes(&mut self, place: Place) -> Option<Vec<u8>> {
         if self.open.as_ref().is_none_or(|(day, _)| *day != place.day) {
             self.open = Some((place.day, File::open(self.files.path(place.day)).ok()?));
         }
-        postcard::from_bytes(&place.content_in(&self.open.as_ref()?.1)?).ok()
+        place.content_in(&self.open.as_ref()?.1)
     }
 }

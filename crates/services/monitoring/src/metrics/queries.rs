@@ -1,11 +1,13 @@
 //! Queries for metrics and expressions, as `GetMetricData` and alarms have them.
 
+mod labels;
 mod math;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_model::AccountId;
 use meridian_state::RegionState;
+use meridian_system::workload::Budget;
 
 pub(crate) use self::math::Line;
 use self::math::{Evaluator, Operand};
@@ -126,6 +128,13 @@ impl Query {
     }
 }
 
+/// A time series in the result of a query.
+pub(crate) struct Returned<'a> {
+    pub(crate) query: &'a Query,
+    pub(crate) line: Line,
+    is_in_list: bool,
+}
+
 /// A valid list of queries of one account.
 #[derive(Debug)]
 pub(crate) struct Queries {
@@ -202,29 +211,42 @@ impl Queries {
         window: &Window,
         values: &[Values],
         points_max: usize,
-    ) -> Result<Vec<(&Query, Line)>> {
-        let metrics =
-            self.metrics.iter().zip(values).map(|((id, series, statistic, stat), values)| {
+        budget: &Budget,
+    ) -> Result<Vec<Returned<'_>>> {
+        let metrics = self.metrics.iter().zip(values).enumerate().map(
+            |(metric, ((id, series, statistic, stat), values))| {
                 let has_unit = stat.unit.as_ref().is_none_or(|unit| *unit == values.unit);
                 let cells = values.cells.iter().filter(|_| has_unit);
                 let points =
                     cells.filter_map(|(at, cell)| Some((*at, cell.statistic(*statistic)?)));
                 let line = Line {
-                    label: series.name.clone(),
+                    metric,
                     period: u64::from(stat.period / 60),
                     quota: self.quota_of(state, series, stat.period),
                     points: points.collect(),
                 };
                 (id.as_str(), line)
-            });
+            },
+        );
         let mut evaluator =
-            Evaluator::new(metrics.collect(), &self.expressions, window, points_max);
+            Evaluator::new(metrics.collect(), &self.expressions, window, points_max, budget);
         let mut lines = Vec::new();
         for query in &self.given {
             let result =
                 evaluator.query(&query.id).map_err(|reason| math::error(&query.id, &reason))?;
-            if query.is_returned() {
-                lines.extend(labelled(query, result)?.into_iter().map(|line| (query, line)));
+            let returned = |line, is_in_list| Returned { query, line, is_in_list };
+            match result {
+                _ if !query.is_returned() => {}
+                Operand::Number(_) => {
+                    return Err(math::error(
+                        &query.id,
+                        "its result is a number, not a time series",
+                    ));
+                }
+                Operand::Line(line) => lines.push(returned(line, false)),
+                Operand::Lines(all) => {
+                    lines.extend(all.into_iter().map(|line| returned(line, true)))
+                }
             }
         }
         Ok(lines)
@@ -237,24 +259,5 @@ impl Queries {
         let factor = if quota.kind == QuotaKind::Rate { seconds.into() } else { 1.0 };
         (quota.usage(self.account)?.id() == series.id())
             .then(|| quota.value(state, self.account) * factor)
-    }
-}
-
-fn labelled(query: &Query, result: Operand) -> Result<Vec<Line>> {
-    match result {
-        Operand::Number(_) => {
-            Err(math::error(&query.id, "its result is a number, not a time series"))
-        }
-        Operand::Line(line) => {
-            let default = if query.expression.is_some() { query.id.clone() } else { line.label };
-            Ok(vec![Line { label: query.label.clone().unwrap_or(default), ..line }])
-        }
-        Operand::Lines(lines) => {
-            let start = query.label.as_ref().unwrap_or(&query.id);
-            Ok(lines
-                .into_iter()
-                .map(|it| Line { label: format!("{start} {}", it.label), ..it })
-                .collect())
-        }
     }
 }

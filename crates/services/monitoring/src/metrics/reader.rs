@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use meridian_model::{AccountId, KeyId, Timestamp};
 use meridian_state::RegionState;
+use meridian_system::workload::{Budget, Overload};
 
 use crate::metrics::cell::Cell;
 use crate::metrics::series::{KMS, Series, SeriesId, minute_of, start_of};
@@ -64,12 +65,14 @@ pub(crate) fn read(
     state: &RegionState,
     now: Timestamp,
     wanted: &[Wanted],
-) -> Vec<Values> {
+    budget: &Budget,
+) -> Result<Vec<Values>, Overload> {
     let mut all = vec![Values::default(); wanted.len()];
     let mut stored: BTreeMap<SeriesId, Vec<(usize, Range<u64>)>> = BTreeMap::new();
     for (index, one) in wanted.iter().enumerate() {
         let id = one.series.id();
         if let Some(values) = expiration(state, now, one) {
+            budget.allocate(values.cells.values().map(Cell::bytes).sum())?;
             all[index] = values;
         } else if let Some(series) = store.series(id) {
             all[index].unit.clone_from(&series.unit);
@@ -78,15 +81,20 @@ pub(crate) fn read(
     }
     let ranges = stored.values().flatten().map(|(_, minutes)| minutes.clone());
     let Some(minutes) = ranges.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end)) else {
-        return all;
+        return Ok(all);
     };
-    store.read(minutes, &stored, |readers, minute, cell| {
+    store.read(minutes, &stored, budget, |readers, minute, cell| {
         for (index, minutes) in readers.iter().filter(|(_, minutes)| minutes.contains(&minute)) {
             let start = minute - (minute - minutes.start) % wanted[*index].period;
-            all[*index].cells.entry(start).or_default().merge(cell);
+            let cells = &mut all[*index].cells;
+            if !cells.contains_key(&start) {
+                budget.allocate(cell.bytes())?;
+            }
+            cells.entry(start).or_default().merge(cell);
         }
-    });
-    all
+        Ok(())
+    })?;
+    Ok(all)
 }
 
 /// Returns the series of the time until the imported material of a key expires.

@@ -11,11 +11,13 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use meridian_system::workload::{Budget, Overload};
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use crate::metrics::cell::Cell;
 use crate::metrics::files::{Files, Head, Place, Reader, Source};
+use crate::metrics::sections::Sections;
 use crate::metrics::series::{
     ACTIVE_MINUTES, KEPT_MINUTES, MERIDIAN, MINUTES_PER_DAY, Sample, Series, SeriesId,
 };
@@ -23,6 +25,8 @@ use crate::metrics::steady_clock::SteadyClock;
 
 /// Active series of an account, above which optional ones are dropped.
 const ACTIVE_SERIES_MAX: usize = 10_000;
+/// All series of an account. Optional ones may take half of this.
+const KEPT_SERIES_MAX: usize = 100_000;
 /// Time without a change after which a report goes to the file.
 const SETTLED: Duration = Duration::from_secs(30);
 /// Cells after which an exchange takes no further report.
@@ -47,7 +51,8 @@ pub struct Exchange {
 enum Content {
     /// With the time of its last change.
     Memory(Arc<Cells>, Instant),
-    File(Place),
+    /// With the place of each owner's values, once they are known.
+    File(Place, Arc<OnceLock<Sections>>),
 }
 
 impl Content {
@@ -56,10 +61,29 @@ impl Content {
         self.intact_cells(reader).unwrap_or_default()
     }
 
+    /// Returns the values of one owner, at a cost that doesn't grow with those of the others.
+    fn cells_of(&self, owner: u64, reader: &mut Reader<'_>) -> Vec<(SeriesId, Cell)> {
+        match self {
+            Self::Memory(cells, _) => {
+                let own =
+                    cells.range(SeriesId { owner, hash: 0 }..=SeriesId { owner, hash: u64::MAX });
+                own.map(|(id, cell)| (*id, cell.clone())).collect()
+            }
+            Self::File(place, sections) => {
+                if sections.get().is_none()
+                    && let Some(found) = Sections::of(*place, reader)
+                {
+                    drop(sections.set(found));
+                }
+                sections.get().and_then(|sections| sections.read(owner, reader)).unwrap_or_default()
+            }
+        }
+    }
+
     fn intact_cells(&self, reader: &mut Reader<'_>) -> Option<Arc<Cells>> {
         match self {
             Self::Memory(cells, _) => Some(Arc::clone(cells)),
-            Self::File(place) => reader.read(*place).map(Arc::new),
+            Self::File(place, _) => reader.read(*place).map(Arc::new),
         }
     }
 }
@@ -73,12 +97,18 @@ struct Known {
 }
 
 #[derive(Debug, Default)]
+struct SeriesCount {
+    active: usize,
+    kept: usize,
+}
+
+#[derive(Debug, Default)]
 struct Index {
     reports: BTreeMap<(u64, Source), (u64, Content)>,
     series: BTreeMap<SeriesId, Known>,
     cursors: Cursors,
-    /// The number of active series of each owner.
-    active: BTreeMap<u64, usize>,
+    /// By owner.
+    counts: BTreeMap<u64, SeriesCount>,
     /// The run in which this node counts.
     own: Source,
     /// For each run, the lowest revision that was dropped because it could not be written.
@@ -207,8 +237,9 @@ impl MetricStore {
         &self,
         minutes: Range<u64>,
         wanted: &BTreeMap<SeriesId, T>,
-        mut visit: impl FnMut(&T, u64, &Cell),
-    ) {
+        budget: &Budget,
+        mut visit: impl FnMut(&T, u64, &Cell) -> Result<(), Overload>,
+    ) -> Result<(), Overload> {
         let first = (minutes.start, Source { node: 0, start: 0 });
         let reports: Vec<(u64, Content)> = self
             .index()
@@ -218,13 +249,17 @@ impl MetricStore {
             .map(|((minute, _), (_, content))| (*minute, content.clone()))
             .collect();
         let mut reader = self.files.reader();
+        let owners: BTreeSet<u64> = wanted.keys().map(|id| id.owner).collect();
         for (minute, content) in reports {
-            for (id, cell) in content.cells(&mut reader).iter() {
-                if let Some(wanted) = wanted.get(id) {
-                    visit(wanted, minute, cell);
+            budget.check()?;
+            for (id, cell) in owners.iter().flat_map(|owner| content.cells_of(*owner, &mut reader))
+            {
+                if let Some(wanted) = wanted.get(&id) {
+                    visit(wanted, minute, &cell)?;
                 }
             }
         }
+        Ok(())
     }
 
     /// Returns a series that has values.
@@ -258,7 +293,7 @@ impl Index {
             });
             for (head, place) in records {
                 if head.revision > 0 {
-                    index.put(head, Content::File(place));
+                    index.put(head, Content::File(place, Arc::default()));
                     continue;
                 }
                 for series in reader.read::<Vec<Arc<Series>>>(place).unwrap_or_default() {
@@ -316,12 +351,15 @@ impl Index {
         if self.series.get(&id).is_some_and(is_active) {
             return sample;
         }
-        let active = self.active.entry(id.owner).or_default();
-        if sample.is_optional && *active >= ACTIVE_SERIES_MAX {
+        let SeriesCount { active, kept } = self.counts.entry(id.owner).or_default();
+        let is_new = !self.series.contains_key(&id);
+        let kept_max = if sample.is_optional { KEPT_SERIES_MAX / 2 } else { KEPT_SERIES_MAX };
+        if sample.is_optional && *active >= ACTIVE_SERIES_MAX || is_new && *kept >= kept_max {
             let dropped = Series::new(sample.series.account, MERIDIAN, "DroppedSeries", &[]);
             return dropped.at(sample.minute, Cell::events(1));
         }
         *active += 1;
+        *kept += usize::from(is_new);
         sample
     }
 
@@ -329,16 +367,18 @@ impl Index {
     fn forget(&mut self, first: u64, now: u64) {
         self.reports = self.reports.split_off(&(first, Source { node: 0, start: 0 }));
         self.series.retain(|_, known| known.last_minute + MINUTES_PER_DAY >= first);
-        self.active.clear();
-        for (id, _) in self.series.iter().filter(|(_, it)| it.last_minute + ACTIVE_MINUTES >= now) {
-            *self.active.entry(id.owner).or_default() += 1;
+        self.counts.clear();
+        for (id, known) in &self.series {
+            let count = self.counts.entry(id.owner).or_default();
+            count.kept += 1;
+            count.active += usize::from(known.last_minute + ACTIVE_MINUTES >= now);
         }
     }
 
     /// Drops the reports before the minute `recent` that are only in the memory.
     fn drop_unwritten(&mut self, recent: u64) {
         self.reports.retain(|(minute, source), (revision, content)| {
-            let is_kept = *minute >= recent || matches!(content, Content::File(_));
+            let is_kept = *minute >= recent || matches!(content, Content::File(..));
             if !is_kept {
                 let lowest = self.dropped.entry(*source).or_insert(*revision);
                 *lowest = (*revision).min(*lowest);
@@ -366,14 +406,17 @@ impl Index {
             Content::Memory(cells, changed) if now - *changed >= age => {
                 Some((head, Arc::clone(cells)))
             }
-            Content::Memory(..) | Content::File(_) => None,
+            Content::Memory(..) | Content::File(..) => None,
         });
         let mut settled: Vec<(Head, Arc<Cells>)> = settled.collect();
         settled.sort_by_key(|(head, _)| head.revision);
         for (head, cells) in settled {
             self.store_names(files, head, &cells)?;
             let place = files.append(head, &cells)?;
-            self.reports.insert((head.minute, head.source), (head.revision, Content::File(place)));
+            let sections = Sections::of(place, &mut files.reader());
+            let content =
+                Content::File(place, Arc::new(sections.map_or_else(OnceLock::new, OnceLock::from)));
+            self.reports.insert((head.minute, head.source), (head.revision, content));
         }
         Ok(())
     }

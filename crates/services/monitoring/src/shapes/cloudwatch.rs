@@ -43,14 +43,16 @@ shapes! {
     MetricDataResult {
         id: String,
         label: String,
+        #[serde(serialize_with = "meridian_aws_protocol::documents::serialize_times")]
         timestamps: Vec<Time>,
         values: Vec<f64>,
         status_code: String,
     }
+    MessageData { code: String, value: String }
     MetricData {
         metric_data_results: Vec<MetricDataResult>,
         next_token: Option<String>,
-        messages: Vec<Empty>,
+        messages: Vec<MessageData>,
     }
 
     /// The settings of an alarm. Their JSON is also the stored form.

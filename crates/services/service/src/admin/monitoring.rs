@@ -25,8 +25,8 @@ impl Admin {
             key.and_then(|key| state.last_use(key)).map(|it| (it.operation.to_string(), it.at));
         let (merged, missing) = self
             .monitoring
-            .search_trails(&filter, search.positions.as_ref(), search.limit, None)
-            .await;
+            .search_trails(None, &filter, search.positions.as_ref(), search.limit, None)
+            .await?;
         let records = merged.found.into_iter().map(|(node, found)| (node, found.record)).collect();
         Ok(Response::AuditPage(AuditPage {
             records,

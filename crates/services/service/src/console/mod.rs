@@ -211,8 +211,14 @@ impl ConsoleBackend {
         let limit = limit.unwrap_or(RECORDS_PER_PAGE);
         let (merged, missing) = self
             .monitoring
-            .search_trails(&filter, positions.as_ref(), limit, Some(NODE_TIME))
-            .await;
+            .search_trails(
+                Some(&context.caller),
+                &filter,
+                positions.as_ref(),
+                limit,
+                Some(NODE_TIME),
+            )
+            .await?;
         // The reasons can name files of the node.
         let reason = || "it does not answer in time, or cannot read its trail".to_owned();
         Ok(AuditPage {

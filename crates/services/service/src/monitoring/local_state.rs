@@ -15,9 +15,6 @@ use meridian_monitoring::topics::Signer;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-/// Searches of the audit trail that run at the same time. Each keeps a core busy.
-const SEARCHES_MAX: usize = 2;
-
 /// The rules for API calls, by account and topic.
 pub(super) type RulesByTopic = BTreeMap<(AccountId, String), ApiCallRules>;
 
@@ -28,7 +25,7 @@ pub(super) struct LocalState {
     pub(super) collecting: Mutex<()>,
     pub(super) limiter: Limiter,
     pub(super) shares: Shares,
-    pub(super) searches: Arc<Semaphore>,
+
     pub(super) signer: OnceLock<Signer>,
     /// With the number of all rules and their highest revision.
     pub(super) api_call_rules: Mutex<((usize, u64), Arc<RulesByTopic>)>,
@@ -60,7 +57,7 @@ impl LocalState {
             collecting: Mutex::default(),
             limiter: Limiter::default(),
             shares: Shares::default(),
-            searches: Arc::new(Semaphore::new(SEARCHES_MAX)),
+
             signer: OnceLock::new(),
             api_call_rules: Mutex::default(),
             positions: Mutex::new(positions.unwrap_or_default()),

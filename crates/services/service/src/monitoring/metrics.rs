@@ -1,5 +1,6 @@
 //! The metrics of CloudWatch: counting requests, sampling the Region, and fetching from other nodes.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -9,12 +10,15 @@ use meridian_monitoring::metrics::{self, Cell, Exchange, KeyEvent, Sample, Serie
 use meridian_monitoring::quotas::{Quota, Rate};
 use meridian_state::RegionState;
 use meridian_state::quotas::ResourceQuota;
+use meridian_system::workload::{Claim, Lane};
 
 use crate::monitoring::Monitoring;
 use crate::monitoring::questions::Question;
 
 /// Time for which a request waits for the newest values of another node.
 pub(super) const FOR_A_REQUEST: Duration = Duration::from_millis(500);
+/// The memory that fetching the other nodes' values can take.
+pub(super) const EXCHANGE_BYTES: usize = 8 << 20;
 /// Interval at which the nodes exchange their values without a request.
 const INTERVAL: Duration = Duration::from_secs(10);
 /// Time without contact after which the leader counts a node as unavailable.
@@ -65,19 +69,21 @@ impl Monitoring {
     }
 
     /// Brings the store up to date with this node, and with the others that answer in time.
-    pub(crate) async fn fetch_metrics(&self, within: Duration) {
-        let fetch = |node| tokio::time::timeout(within, self.fetch_metrics_of(node, within));
+    pub(super) async fn fetch_metrics(&self, claim: &Claim, within: Duration) {
+        let fetch = |node| tokio::time::timeout(within, self.fetch_metrics_of(claim, node, within));
         let others = join_all(self.node.group().other_members().into_iter().map(fetch));
-        drop(tokio::join!(self.node.blocking(self, Self::collect_metrics), others));
+        let service = self.clone();
+        drop(tokio::join!(claim.run_step(move || service.collect_metrics()), others));
     }
 
-    async fn fetch_metrics_of(&self, node: NodeId, within: Duration) -> Option<()> {
+    async fn fetch_metrics_of(&self, claim: &Claim, node: NodeId, within: Duration) -> Option<()> {
         loop {
-            let cursors =
-                self.node.blocking(self, |service| service.local.store.cursors()).await.ok()?;
+            let local = Arc::clone(&self.local);
+            let cursors = claim.run_step(move || local.store.cursors()).await.ok()?;
             let exchange: Exchange = self.ask(node, Question::Metrics(cursors), within).await?;
             let has_more = exchange.has_more;
-            self.node.blocking(self, |service| service.local.store.accept(exchange)).await.ok()?;
+            let local = Arc::clone(&self.local);
+            claim.run_step(move || local.store.accept(exchange)).await.ok()?;
             has_more.then_some(())?;
         }
     }
@@ -87,7 +93,8 @@ impl Monitoring {
         loop {
             tokio::time::sleep(INTERVAL).await;
             self.sample_region().await;
-            self.fetch_metrics(INTERVAL / 2).await;
+            let claim = self.node.workload().region_claim(Lane::Alarms, "metrics");
+            self.fetch_metrics(&claim, INTERVAL / 2).await;
             let minute = minute_of(self.node.now());
             let maintain =
                 move |service: &Self| service.local.store.maintain(minute, Instant::now());

@@ -23,8 +23,10 @@ use meridian_identity::{CallContext, VpcEndpoint};
 use meridian_key_stores::KeyStores;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_monitoring::{Host, MonitoringCall, Reply, Scope, TagFacts, Work};
+use meridian_system::workload::{Budget, Lane};
 pub use questions::Questions;
 use serde_json::Value;
+use tokio_util::sync::CancellationToken;
 
 use crate::audit::{identity, tls_details};
 use crate::audit_context::AuditContext;
@@ -33,6 +35,7 @@ use crate::changes::forwarding::ChangeRequest;
 use crate::iam::Iam;
 use crate::monitoring::local_state::LocalState;
 use crate::node::NodeContext;
+use crate::queries::unless_abandoned;
 
 /// The execution of one request.
 pub(crate) type Execution<'a> = futures::future::BoxFuture<'a, Result<Value, ServiceError>>;
@@ -104,12 +107,17 @@ impl Monitoring {
         execute: for<'a> fn(&'a E, &'a CallContext, &'a MonitoringCall) -> Execution<'a>,
     ) -> Result<Value, ServiceError> {
         let service = self.clone();
+        let client_left = CancellationToken::new();
+        let _on_drop = client_left.clone().drop_guard();
         let task = self.node.detach(async move {
             service.node.ring()?; // a sealed node refuses every request
             service.node.require_in_service()?;
             service.node.check_trail()?;
             let outcome = match check_direct(&context.caller, call.operation.name) {
-                Ok(()) => execute(&executor, &context, &call).await,
+                Ok(()) if call.operation.work == Work::Change => {
+                    execute(&executor, &context, &call).await
+                }
+                Ok(()) => unless_abandoned(&client_left, execute(&executor, &context, &call)).await,
                 Err(error) => Err(error),
             };
             service.record_monitoring(&context, &call, &outcome).await?;
@@ -150,14 +158,17 @@ impl Monitoring {
             }
             Work::ReadMetrics => {
                 self.node.state_for_use(ErrorCode::ServiceUnavailable).await?;
-                self.fetch_metrics(metrics::FOR_A_REQUEST).await;
+                let claim = self.node.claim(&context.caller, Lane::Queries);
+                let _memory = claim.reserve(metrics::EXCHANGE_BYTES).await?;
+                drop(claim.turn().await?);
+                self.fetch_metrics(&claim, metrics::FOR_A_REQUEST).await;
             }
             Work::Read => self.node.await_current_state().await?,
             Work::OfNode | Work::InOtherRegion => return Err(ServiceError::internal()),
         }
         match self.run_operation(context, call).await? {
             Reply::Done(response) => Ok(response),
-            Reply::Search(lookup) => self.look_up_events(&lookup).await,
+            Reply::Search(lookup) => self.look_up_events(&context.caller, &lookup).await,
             Reply::Change(..) | Reply::Record(_) => Err(ServiceError::internal()),
         }
     }
@@ -167,21 +178,22 @@ impl Monitoring {
         context: &CallContext,
         call: &MonitoringCall,
     ) -> Result<Reply, ServiceError> {
-        let (context, call) = (context.clone(), call.clone());
-        let run = move |service: &Self| {
+        let call = call.clone();
+        let run = move |service: &Self, context: &CallContext, budget: &Budget| {
             call.run(Scope {
                 state: &service.node.state(),
                 metrics: &service.local.store,
                 settings: &service.node.config().monitoring,
-                host: &RequestHost { service, context: &context },
+                host: &RequestHost { service, context },
                 account: context.caller.account,
                 principal: &context.caller.arn,
                 console: context.caller.console.as_ref(),
-                api_url: &api_url(&context).unwrap_or_default(),
+                api_url: &api_url(context).unwrap_or_default(),
+                budget,
                 now: service.node.now(),
             })
         };
-        self.node.blocking(self, run).await?
+        self.node.query(self, context, run).await
     }
 
     async fn record_monitoring(

@@ -21,7 +21,14 @@ use crate::monitoring::Monitoring;
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Question {
     /// The answer is a `Result<Page, String>`.
-    Search { filter: Filter, before: Option<u64>, limit: usize },
+    Search {
+        filter: Filter,
+        before: Option<u64>,
+        limit: usize,
+        /// Whose share the search uses; `None` for an operator.
+        #[serde(deserialize_with = "if_present")]
+        principal: Option<String>,
+    },
     /// The answer is an `Exchange`.
     Metrics(Cursors),
     /// For the leader. The answer is true if the request is within the limit.
@@ -38,6 +45,12 @@ pub(super) enum Question {
     Witness(Report),
     /// The answer is a `Vec<Sighting>` for the trail of this node.
     Sightings(NodeName),
+}
+
+/// Questions from version 0.3.0 end before this field.
+#[expect(clippy::unnecessary_wraps, reason = "serde requires this signature")]
+fn if_present<'de, D: serde::Deserializer<'de>>(rest: D) -> Result<Option<String>, D::Error> {
+    Ok(Option::deserialize(rest).unwrap_or_default())
 }
 
 /// Answers the questions of the other nodes.
@@ -88,8 +101,8 @@ impl Monitoring {
     async fn answer(&self, from: NodeId, question: Question) -> Option<Bytes> {
         let monitoring = &self.local;
         match question {
-            Question::Search { filter, before, limit } => {
-                encoded(&self.search_own_trail(filter, before, limit).await)
+            Question::Search { filter, before, limit, principal } => {
+                encoded(&self.search_own_trail(filter, before, limit, principal).await)
             }
             Question::Metrics(cursors) => {
                 let read = move |service: &Self| {

@@ -1,14 +1,15 @@
 //! The search of audit records in the trails of all nodes of the Region.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use meridian_audit::search::{Filter, Merged, Page, Term, merge};
+use meridian_identity::Caller;
 use meridian_model::{AccountId, ErrorCode, KeyId, NodeId, ServiceError};
 use meridian_monitoring::audit_search::Lookup;
 use meridian_state::RegionState;
+use meridian_system::workload::{Lane, Overload};
 use serde_json::Value;
 
 use crate::monitoring::Monitoring;
@@ -18,13 +19,26 @@ use crate::monitoring::questions::Question;
 const SEARCH_TIME: Duration = Duration::from_secs(10);
 /// The most records in one page of one node.
 const RECORDS_MAX: usize = 1_000;
+/// The memory for the pages of all nodes.
+const PAGES_BYTES: usize = 16 << 20;
 
 impl Monitoring {
     /// Returns one page of `LookupEvents`. An incomplete answer could make somebody delete a key
     /// that is in use, so all nodes must answer, and the page must not reach a gap.
-    pub(super) async fn look_up_events(&self, lookup: &Lookup) -> Result<Value, ServiceError> {
-        let (merged, missing) =
-            self.search_trails(&lookup.filter, lookup.positions.as_ref(), lookup.limit, None).await;
+    pub(super) async fn look_up_events(
+        &self,
+        caller: &Caller,
+        lookup: &Lookup,
+    ) -> Result<Value, ServiceError> {
+        let (merged, missing) = self
+            .search_trails(
+                Some(caller),
+                &lookup.filter,
+                lookup.positions.as_ref(),
+                lookup.limit,
+                None,
+            )
+            .await?;
         if missing.is_empty() {
             return lookup.response(&merged);
         }
@@ -49,21 +63,30 @@ impl Monitoring {
     }
 
     /// Searches from `positions`, or all trails from their end. Returns the records, and the reason
-    /// for each node whose records are missing. The new positions leave these nodes out.
+    /// for each node whose records are missing. The new positions leave these nodes out. Without a
+    /// `caller`, the search is for an operator.
     pub(crate) async fn search_trails(
         &self,
+        caller: Option<&Caller>,
         filter: &Filter,
         positions: Option<&BTreeMap<u64, u64>>,
         limit: usize,
         time_for_others: Option<Duration>,
-    ) -> (Merged, BTreeMap<u64, String>) {
+    ) -> Result<(Merged, BTreeMap<u64, String>), ServiceError> {
+        let _memory = match caller {
+            Some(caller) => {
+                Some(self.node.claim(caller, Lane::Queries).reserve(PAGES_BYTES).await?)
+            }
+            None => None,
+        };
         let limit = limit.clamp(1, RECORDS_MAX);
         let own = self.node.group().name().node;
         let members = self.node.group().other_members().into_iter().chain([own]);
         let has_more = |node: &NodeId| positions.is_none_or(|known| known.contains_key(&node.0));
         let asked = members.filter(has_more).map(|node| {
             let before = positions.and_then(|positions| positions.get(&node.0)).copied();
-            let question = Question::Search { filter: filter.clone(), before, limit };
+            let principal = caller.map(|caller| caller.name_for_limits().to_owned());
+            let question = Question::Search { filter: filter.clone(), before, limit, principal };
             let time = time_for_others.filter(|_| node != own).unwrap_or(SEARCH_TIME);
             async move { (node.0, self.ask::<Result<Page, String>>(node, question, time).await) }
         });
@@ -73,12 +96,15 @@ impl Monitoring {
                 .unwrap_or_else(|| Err("it does not answer, or runs an earlier version".to_owned()))
             {
                 Ok(page) => drop(pages.insert(node, page)),
+                Err(reason) if reason == Overload::Busy.to_string() => {
+                    return Err(Overload::Busy.into());
+                }
                 Err(reason) => drop(missing.insert(node, reason)),
             }
         }
         let mut positions = positions.cloned().unwrap_or_default();
         positions.retain(|node, _| pages.contains_key(node));
-        (merge(pages, &positions, limit), missing)
+        Ok((merge(pages, &positions, limit), missing))
     }
 
     pub(super) async fn search_own_trail(
@@ -86,13 +112,16 @@ impl Monitoring {
         filter: Filter,
         before: Option<u64>,
         limit: usize,
+        principal: Option<String>,
     ) -> Result<Page, String> {
-        let permit = Arc::clone(&self.local.searches).acquire_owned().await;
-        let search = move |service: &Self| {
-            let _permit = permit;
-            service.node.trail().reader().search(&filter, before, limit.min(RECORDS_MAX))
+        let workload = self.node.workload();
+        let claim = match filter.account.zip(principal) {
+            Some((account, principal)) => workload.claim(account, Lane::Queries, &principal),
+            None => workload.region_claim(Lane::Queries, "search"),
         };
-        self.node.blocking(self, search).await.map_err(|error| error.message)?.map_err(|error| {
+        let reader = self.node.trail().reader().clone();
+        let search = claim.run(move |_| Ok(reader.search(&filter, before, limit.min(RECORDS_MAX))));
+        search.await.map_err(|error| error.message)?.map_err(|error| {
             tracing::error!(
                 error = &error as &dyn std::error::Error,
                 "the audit trail cannot be searched"

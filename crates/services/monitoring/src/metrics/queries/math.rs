@@ -3,11 +3,16 @@
 use std::collections::BTreeMap;
 
 use meridian_model::ServiceError;
+use meridian_system::workload::Budget;
 
 use crate::metrics::expression::{DEPTH_MAX, Expression, Filler, Function};
 use crate::metrics::reader::Window;
 
 type Computed<T = Operand> = Result<T, String>;
+
+/// The memory of a line and of each point, with the copy that other expressions can use.
+const LINE_BYTES: usize = 1_000;
+const POINT_BYTES: usize = 40;
 
 const NEEDS_WHOLE_RANGE: &str =
     "SUM of one time series and FILL with REPEAT need a shorter range, or fewer queries";
@@ -19,7 +24,8 @@ pub(super) fn error(id: &str, reason: &str) -> ServiceError {
 /// A time series.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Line {
-    pub(crate) label: String,
+    /// The index of the metric that it comes from.
+    pub(crate) metric: usize,
     /// In minutes.
     pub(crate) period: u64,
     /// The quota whose use it counts.
@@ -32,7 +38,7 @@ impl Line {
     /// Returns a line with other points. Those that are not finite are left out.
     fn with(&self, points: impl Iterator<Item = (u64, f64)>) -> Self {
         let points = points.filter(|(_, value)| value.is_finite()).collect();
-        Self { label: self.label.clone(), points, ..*self }
+        Self { points, ..*self }
     }
 
     fn at(&self, minute: u64) -> f64 {
@@ -68,7 +74,8 @@ pub(super) struct Evaluator<'a> {
     results: BTreeMap<&'a str, Operand>,
     window: &'a Window,
     /// The number of points that may still be computed.
-    budget: usize,
+    points_left: usize,
+    budget: &'a Budget,
     depth: usize,
 }
 
@@ -77,9 +84,18 @@ impl<'a> Evaluator<'a> {
         metrics: Vec<(&'a str, Line)>,
         expressions: &'a BTreeMap<String, Expression>,
         window: &'a Window,
-        budget: usize,
+        points_left: usize,
+        budget: &'a Budget,
     ) -> Self {
-        Self { metrics, expressions, results: BTreeMap::new(), window, budget, depth: 0 }
+        Self {
+            metrics,
+            expressions,
+            results: BTreeMap::new(),
+            window,
+            points_left,
+            budget,
+            depth: 0,
+        }
     }
 
     /// Returns the result of the query with this ID.
@@ -105,9 +121,11 @@ impl<'a> Evaluator<'a> {
     }
 
     fn charge(&mut self, line: Line) -> Computed<Line> {
-        let left = self.budget.checked_sub(line.points.len() + 1);
-        self.budget =
+        let left = self.points_left.checked_sub(line.points.len() + 1);
+        self.points_left =
             left.ok_or("it needs too many points; use fewer queries or longer periods")?;
+        let allocated = self.budget.allocate(LINE_BYTES + POINT_BYTES * line.points.len());
+        allocated.map_err(|_| "it needs too much memory; use fewer time series")?;
         Ok(line)
     }
 
@@ -183,7 +201,7 @@ impl<'a> Evaluator<'a> {
                 self.map(left, |left| Ok(left.combined(operator, &right)))
             }
             (Operand::Line(left), right) => self.map(right, |right| {
-                Ok(Line { label: right.label.clone(), ..left.combined(operator, &right) })
+                Ok(Line { metric: right.metric, ..left.combined(operator, &right) })
             }),
             (Operand::Lines(_), Operand::Lines(_)) => {
                 Err("two lists cannot be combined".to_owned())
@@ -248,7 +266,7 @@ mod tests {
     /// two.
     fn points(text: &str) -> Computed<Vec<(u64, f64)>> {
         let line = |quota, points: &[(u64, f64)]| Line {
-            label: String::new(),
+            metric: 0,
             period: 1,
             quota,
             points: points.iter().copied().collect(),
@@ -258,7 +276,9 @@ mod tests {
             ("b", line(None, &[(0, 2.0), (1, 3.0)])),
         ];
         let expressions = [("e".to_owned(), Expression::parse(text)?)].into();
-        match Evaluator::new(metrics, &expressions, &Window::whole(0..4), 200).query("e")? {
+        match Evaluator::new(metrics, &expressions, &Window::whole(0..4), 200, &Budget::default())
+            .query("e")?
+        {
             Operand::Line(line) => Ok(line.points.into_iter().collect()),
             other => Err(format!("{other:?}")),
         }

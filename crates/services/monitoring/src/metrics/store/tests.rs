@@ -15,7 +15,11 @@ fn count(store: &MetricStore, minute: u64, events: u64) {
 
 fn sum_of(store: &MetricStore, series: &Series) -> String {
     let mut sum = 0.0;
-    store.read(0..u64::MAX, &[(series.id(), ())].into(), |(), _, cell| sum += cell.sum);
+    let add = |(): &(), _, cell: &Cell| {
+        sum += cell.sum;
+        Ok(())
+    };
+    store.read(0..u64::MAX, &[(series.id(), ())].into(), &Budget::default(), add).unwrap();
     sum.to_string()
 }
 
@@ -142,4 +146,23 @@ fn reports_that_could_not_be_written_are_fetched_again() {
     pull(&one, &two);
     pull(&two, &one);
     assert_eq!([sum_of(&one, &series("a")), sum_of(&two, &series("a"))], ["7", "7"]);
+}
+
+#[test]
+fn an_account_reads_its_values_without_those_of_a_large_neighbour() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = MetricStore::new(directory.path().into(), 1);
+    let of_neighbour = |number: usize| Series {
+        account: "444455556666".parse().ok(),
+        ..series(&number.to_string())
+    };
+    store.add((0..2_000).map(|number| of_neighbour(number).at(NOW, Cell::events(1))).collect());
+    count(&store, NOW, 5);
+    store.close();
+    assert_eq!(sum_of(&store, &of_neighbour(7)), "1");
+    let file = std::fs::read_dir(directory.path()).unwrap().next().unwrap().unwrap().path();
+    let mut bytes = std::fs::read(&file).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    std::fs::write(file, bytes).unwrap();
+    assert_eq!([sum_of(&store, &series("a")), sum_of(&store, &of_neighbour(7))], ["5", "0"]);
 }
