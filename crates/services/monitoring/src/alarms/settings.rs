@@ -105,8 +105,9 @@ impl AlarmSettings {
         let periods: Vec<u64> = queries.periods().collect();
         let period = periods.first().copied().unwrap_or_default();
         if !(1..=METRICS_MAX).contains(&periods.len()) || periods.iter().any(|it| *it != period) {
-            let message =
-                format!("An alarm needs 1 to {METRICS_MAX} metrics with the same Period.");
+            let message = format!(
+                "An alarm needs 1 to {METRICS_MAX} metrics with the same Period, and no SEARCH."
+            );
             return Err(ServiceError::validation(message));
         }
         Ok(Prepared { queries, condition: self.condition()?, period })

@@ -67,26 +67,13 @@ pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
             && name.as_ref().is_none_or(|it| *it == series.name)
             && dimensions.iter().all(has)
     };
-    // A search for other metrics must not cost more with each key that expires.
-    let wants_expiries = namespace.as_ref().is_none_or(|it| it == super::series::KMS);
-    let expiries = context.state.expiries().take_while(|_| wants_expiries);
-    let keys = expiries.filter_map(|(_, key_id)| context.state.key(key_id));
-    let mut found: BTreeMap<SeriesId, Arc<Series>> = keys
-        .filter(|key| key.account == context.account)
-        .map(|key| expiration_series(key.account, key.key_id))
-        .filter(|series| is_wanted(series, now))
-        .map(|series| (series.id(), Arc::new(series)))
-        .collect();
-    let cluster =
-        context.settings.shows_cluster_to(context.account).then(|| SeriesId::first_of(None));
-    // The token is not trusted to name the owner.
-    for start in [own].into_iter().chain(cluster).filter(|it| it.owner >= first.owner) {
-        found.extend(context.metrics.list(
-            start.max(first),
-            METRICS_PER_PAGE as usize + 1,
-            is_wanted,
-        ));
-    }
+    let found = known_series(
+        context,
+        namespace.as_deref(),
+        Some(first),
+        METRICS_PER_PAGE as usize + 1,
+        is_wanted,
+    );
     let (page, token) = context.pages.cut(found.range(first..), METRICS_PER_PAGE, |(id, _)| **id);
     Ok(Reply::done(MetricList {
         metrics: page.iter().map(|(_, series)| describe(series)).collect(),
@@ -95,7 +82,37 @@ pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     }))
 }
 
-fn describe(series: &Series) -> Metric {
+/// Returns the first wanted series that the caller can see from `first` on, and at least `limit`
+/// if there are that many. `is_wanted` runs under the store's lock, so it must be cheap.
+pub(super) fn known_series(
+    context: &Context<'_>,
+    namespace: Option<&str>,
+    first: Option<SeriesId>,
+    limit: usize,
+    is_wanted: impl Fn(&Series, u64) -> bool,
+) -> BTreeMap<SeriesId, Arc<Series>> {
+    let own = SeriesId::first_of(Some(context.account));
+    let first = first.unwrap_or(own);
+    // A search for other metrics must not cost more with each key that expires.
+    let wants_expiries = namespace.is_none_or(|name| name == super::series::KMS);
+    let expiries = context.budget.limit(context.state.expiries()).take_while(|_| wants_expiries);
+    let mut found: BTreeMap<SeriesId, Arc<Series>> = expiries
+        .filter_map(|(_, key_id)| context.state.key(key_id))
+        .filter(|key| key.account == context.account)
+        .map(|key| expiration_series(key.account, key.key_id))
+        .filter(|series| is_wanted(series, minute_of(context.now)))
+        .map(|series| (series.id(), Arc::new(series)))
+        .collect();
+    let cluster =
+        context.settings.shows_cluster_to(context.account).then(|| SeriesId::first_of(None));
+    // The token is not trusted to name the owner.
+    for start in [own].into_iter().chain(cluster).filter(|start| start.owner >= first.owner) {
+        found.extend(context.metrics.list(start.max(first), limit, &is_wanted));
+    }
+    found
+}
+
+pub(super) fn describe(series: &Series) -> Metric {
     let Series { namespace, name, dimensions, .. } = series.clone();
     let dimensions = dimensions.into_iter().map(|(name, value)| Dimension { name, value });
     Metric { namespace, metric_name: name, dimensions: dimensions.collect() }

@@ -36,7 +36,7 @@ pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     if queries.is_empty() {
         return Err(invalid("The parameter MetricDataQueries must not be empty."));
     }
-    let queries = Queries::new(queries, context.account, context.settings)?;
+    let mut queries = Queries::new(queries, context.account, context.settings)?;
     let minutes = read_minutes(input)?;
     let order = input.choice("ScanBy", &["TimestampDescending", "TimestampAscending"])?;
     let is_ascending = order == Some("TimestampAscending");
@@ -45,6 +45,7 @@ pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     input.structure("LabelOptions", |options| options.text("Timezone", 0..=16))?;
     let position = context.pages.position(input, "NextToken")?;
     context.allow("*")?;
+    let warning = queries.run_searches(context)?;
 
     let kept = kept_minutes(context, &minutes, queries.periods().max().unwrap_or(1));
     let Position { rest, first } = position.unwrap_or(Position { rest: kept.clone(), first: None });
@@ -69,16 +70,18 @@ pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let is_partial = |index: usize| {
         !later.is_empty() || next.as_ref().and_then(|it| it.first).is_some_and(|it| it.0 <= index)
     };
-    let labels = queries.labels(&lines, context.budget)?;
+    let labels = queries.labels(&lines, context)?;
     let results = lines.iter().zip(labels).enumerate().map(|(index, (line, label))| {
         let own = &page
             [page.partition_point(|it| it.0 < index)..page.partition_point(|it| it.0 <= index)];
         result(line.query, label, own, is_partial(index))
     });
+    // Clients would take a line that an earlier page has completed for a new one.
+    let completed = first.filter(|_| later.is_empty()).map_or(0, |(line, _)| line);
     Ok(Reply::done(MetricData {
-        metric_data_results: results.collect(),
+        metric_data_results: results.skip(completed).collect(),
         next_token: next.as_ref().map(|next| context.pages.token(next)),
-        messages: Vec::new(),
+        messages: warning.into_iter().collect(),
     }))
 }
 

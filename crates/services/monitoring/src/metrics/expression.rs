@@ -1,7 +1,9 @@
-//! The syntax of metric math: `+ - * /`, parentheses, lists, and five functions.
+//! The syntax of metric math: `+ - * /`, parentheses, lists, and a few functions.
 
 use std::iter::Peekable;
 use std::str::Chars;
+
+use crate::metrics::search::Search;
 
 /// The longest expression, in characters.
 pub(crate) const LENGTH_MAX: usize = 2048;
@@ -18,9 +20,11 @@ pub(crate) enum Expression {
     Chain(Box<Self>, Vec<(char, Self)>),
     /// `METRICS()`
     Metrics,
-    /// `SUM`, `PERIOD` or `SERVICE_QUOTA`.
+    /// A function with one argument.
     Call(Function, Box<Self>),
     Fill(Box<Self>, Filler),
+    /// `SEARCH`, with its statistic and its period in seconds.
+    Search(Search, String, Option<u32>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +32,7 @@ pub(crate) enum Function {
     Sum,
     Period,
     ServiceQuota,
+    RemoveEmpty,
 }
 
 /// The value for periods without one.
@@ -41,6 +46,21 @@ pub(crate) enum Filler {
 type Parsed<T = Expression> = Result<T, String>;
 
 impl Expression {
+    /// Returns all calls of `SEARCH`, so that the caller can replace them with their results.
+    pub(crate) fn searches(&mut self) -> Vec<&mut Self> {
+        let parts: Vec<&mut Self> = match self {
+            Self::Search(..) => return vec![self],
+            Self::Number(_) | Self::Query(_) | Self::Metrics => Vec::new(),
+            Self::List(items) => items.iter_mut().collect(),
+            Self::Chain(first, rest) => {
+                rest.iter_mut().map(|(_, operand)| operand).chain([&mut **first]).collect()
+            }
+            Self::Call(_, argument) | Self::Fill(argument, Filler::Repeat) => vec![argument],
+            Self::Fill(gapped, Filler::With(filler)) => vec![gapped, filler],
+        };
+        parts.into_iter().flat_map(Self::searches).collect()
+    }
+
     /// Returns the expression, or the reason why the text is none.
     pub(crate) fn parse(text: &str) -> Parsed {
         let mut parser = Parser { rest: text.chars().peekable(), depth: 0 };
@@ -126,11 +146,12 @@ impl Parser<'_> {
             "SUM" => Some(Function::Sum),
             "PERIOD" => Some(Function::Period),
             "SERVICE_QUOTA" => Some(Function::ServiceQuota),
-            "FILL" | "METRICS" => None,
+            "REMOVE_EMPTY" => Some(Function::RemoveEmpty),
+            "FILL" | "METRICS" | "SEARCH" => None,
             _ => {
                 return Err(format!(
-                    "{name} is not supported; Meridian has + - * /, SUM, FILL, METRICS, PERIOD and \
-                     SERVICE_QUOTA"
+                    "{name} is not supported; Meridian has + - * /, SUM, FILL, METRICS, PERIOD, \
+                     REMOVE_EMPTY, SEARCH and SERVICE_QUOTA"
                 ));
             }
         };
@@ -138,9 +159,38 @@ impl Parser<'_> {
         let call = match function {
             Some(function) => Expression::Call(function, Box::new(self.sum()?)),
             None if name == "METRICS" => Expression::Metrics,
+            None if name == "SEARCH" => self.search()?,
             None => self.fill()?,
         };
         self.expect(")").map(|()| call)
+    }
+
+    fn search(&mut self) -> Parsed {
+        let search = Search::parse(&self.string()?)?;
+        self.expect(",")?;
+        let statistic = self.string()?;
+        if self.accept(",").is_none() {
+            return Ok(Expression::Search(search, statistic, None));
+        }
+        self.peek();
+        let digits: String =
+            std::iter::from_fn(|| self.rest.next_if(char::is_ascii_digit)).collect();
+        let period = digits.parse().ok().filter(|seconds| *seconds > 0 && seconds % 60 == 0);
+        let period = period.ok_or("the period of SEARCH must be a multiple of 60")?;
+        Ok(Expression::Search(search, statistic, Some(period)))
+    }
+
+    /// Reads a quoted string, and leaves its escapes as they are.
+    fn string(&mut self) -> Parsed<String> {
+        let quote = self.accept("'\"").ok_or("a quoted string is missing")?;
+        let mut text = String::new();
+        loop {
+            match self.rest.next().ok_or("a closing quote is missing")? {
+                '\\' => text.extend(std::iter::once('\\').chain(self.rest.next())),
+                letter if letter == quote => return Ok(text),
+                letter => text.push(letter),
+            }
+        }
     }
 
     fn fill(&mut self) -> Parsed {

@@ -11,6 +11,7 @@ mod files;
 pub(crate) mod queries;
 pub(crate) mod reader;
 mod requests;
+mod search;
 mod sections;
 pub mod series;
 mod steady_clock;

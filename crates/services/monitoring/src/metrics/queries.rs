@@ -13,10 +13,12 @@ pub(crate) use self::math::Line;
 use self::math::{Evaluator, Operand};
 use crate::Result;
 use crate::input::{Input, contradiction, invalid, unsupported};
+use crate::metrics::api::{describe, known_series};
 use crate::metrics::cell::Statistic;
 use crate::metrics::expression::{self, Expression};
 use crate::metrics::reader::{Values, Wanted, Window};
 use crate::metrics::series::{MERIDIAN, OF_CLUSTER, Series};
+use crate::operations::Context;
 use crate::quotas::{QUOTAS, QuotaKind};
 use crate::resources::is_name;
 use crate::scope::Settings;
@@ -51,6 +53,17 @@ const UNITS: &[&str] = &[
     "Count/Second",
     "None",
 ];
+
+/// The metrics that the searches of one request may find.
+const FOUND_MAX: usize = 500;
+/// Their IDs begin with a character that no expression can have.
+const FOUND_PREFIX: char = '#';
+/// The default period of a search, in seconds.
+const SEARCH_PERIOD: u32 = 300;
+
+fn is_found(id: &str) -> bool {
+    id.starts_with(FOUND_PREFIX)
+}
 
 pub(crate) fn read_dimensions(input: &mut Input) -> Result<Vec<Dimension>> {
     let dimensions = input.structures("Dimensions", 30, |dimension| {
@@ -184,8 +197,46 @@ impl Queries {
         Ok(Self { account, given: queries, metrics, expressions })
     }
 
+    /// Replaces each `SEARCH` with the list of the metrics that it finds.
+    pub(crate) fn run_searches(&mut self, context: &Context<'_>) -> Result<()> {
+        let known =
+            std::cell::LazyCell::new(|| known_series(context, None, None, usize::MAX, |_, _| true));
+        let most = self.metrics.len() + FOUND_MAX;
+        for query in &self.given {
+            for call in
+                self.expressions.get_mut(&query.id).into_iter().flat_map(Expression::searches)
+            {
+                let Expression::Search(search, stat, period) = &*call else { continue };
+                let statistic = statistic(stat)?;
+                let period = period.or(query.period).unwrap_or(SEARCH_PERIOD);
+                let mut found = Vec::new();
+                for series in context
+                    .budget
+                    .limit(known.values())
+                    .filter(|series| search.finds(series, self.account))
+                {
+                    if self.metrics.len() == most {
+                        let reason = format!("SEARCH finds more than {FOUND_MAX} metrics");
+                        return Err(math::error(&query.id, &reason));
+                    }
+                    let id = format!("{FOUND_PREFIX}{}", self.metrics.len());
+                    let stat = MetricStat {
+                        metric: describe(series),
+                        period,
+                        stat: stat.clone(),
+                        unit: None,
+                    };
+                    self.metrics.push((id.clone(), Series::clone(series), statistic, stat));
+                    found.push(Expression::Query(id));
+                }
+                *call = Expression::List(found);
+            }
+        }
+        Ok(())
+    }
+
     pub(crate) fn len(&self) -> usize {
-        self.given.len()
+        self.metrics.len() + self.expressions.len()
     }
 
     /// Returns the period of each metric, in minutes.

@@ -6,6 +6,7 @@ use meridian_model::ServiceError;
 use meridian_system::workload::Budget;
 
 use crate::metrics::expression::{DEPTH_MAX, Expression, Filler, Function};
+use crate::metrics::queries::is_found;
 use crate::metrics::reader::Window;
 
 type Computed<T = Operand> = Result<T, String>;
@@ -153,10 +154,12 @@ impl<'a> Evaluator<'a> {
                 lines @ (Operand::Line(_) | Operand::Lines(_)) => self.map(lines, Ok),
             },
             Expression::Metrics => {
-                let lines = self.metrics.iter().map(|(_, line)| line.clone()).collect();
+                let named = self.metrics.iter().filter(|(id, _)| !is_found(id));
+                let lines = named.map(|(_, line)| line.clone()).collect();
                 self.map(Operand::Lines(lines), Ok)
             }
             Expression::List(items) => self.list(items),
+            Expression::Search(..) => Err("an alarm can't use SEARCH".to_owned()),
             Expression::Chain(first, rest) => {
                 rest.iter().try_fold(self.evaluate(first)?, |left, (operator, right)| {
                     let right = self.evaluate(right)?;
@@ -219,7 +222,7 @@ impl<'a> Evaluator<'a> {
             (Function::Sum, Operand::Line(line)) => Ok(Operand::Number(line.points.values().sum())),
             (Function::Sum, Operand::Lines(lines)) => {
                 let mut lines = lines.into_iter();
-                let first = lines.next().ok_or("SUM has an empty list")?;
+                let Some(first) = lines.next() else { return Ok(Operand::Lines(Vec::new())) };
                 lines
                     .try_fold(first, |sum, line| self.charge(sum.combined('+', &line)))
                     .map(Operand::Line)
@@ -227,7 +230,13 @@ impl<'a> Evaluator<'a> {
             (Function::Period, Operand::Line(line)) => {
                 Ok(Operand::Number(line.period as f64 * 60.0))
             }
-            (Function::Sum | Function::Period, _) => {
+            (Function::RemoveEmpty, Operand::Lines(mut lines)) => {
+                // A line that is empty in this slice may have points in another.
+                lines.retain(|line| window.is_part || !line.points.is_empty());
+                Ok(Operand::Lines(lines))
+            }
+            (Function::RemoveEmpty, line @ Operand::Line(_)) => Ok(line),
+            (Function::Sum | Function::Period | Function::RemoveEmpty, _) => {
                 Err("a function needs a time series".to_owned())
             }
             (Function::ServiceQuota, argument) => self.map(argument, |line| {
