@@ -187,7 +187,27 @@ pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     }
     let samples =
         input.structures("MetricData", 1_000, |datum| read_datum(context, &namespace, datum))?;
+    check_units(context, &samples)?;
     Ok(Reply::Record(samples))
+}
+
+/// CloudWatch keeps the units of a series apart. The store can't, and would add them up.
+fn check_units(context: &Context<'_>, samples: &[Sample]) -> Result<()> {
+    let mut units = BTreeMap::new();
+    for Sample { series, .. } in samples {
+        let id = series.id();
+        let unit = units.entry(id).or_insert_with(|| {
+            context.metrics.series(id).map_or(series.unit.clone(), |known| known.unit.clone())
+        });
+        if *unit != series.unit {
+            return Err(invalid(format!(
+                "The metric {} already has the unit {unit}, and Meridian keeps only one unit for \
+                 each metric and set of dimensions.",
+                series.name
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn read_datum(context: &Context<'_>, namespace: &str, input: &mut Input) -> Result<Sample> {
