@@ -17,6 +17,7 @@ mod input;
 pub mod metrics;
 pub mod operations;
 mod pages;
+mod plan;
 pub mod quotas;
 mod resources;
 mod scope;
@@ -27,6 +28,7 @@ pub mod topics;
 
 pub use meridian_system::workload::Budget;
 pub use operations::{MonitoringCall, Operation, Work};
+pub use plan::Plan;
 pub use scope::{Host, Reply, Scope, Settings, TagFacts};
 
 /// The result of an operation, or of a part of one.

@@ -12,7 +12,9 @@ use serde_json::Value;
 
 use crate::Result;
 use crate::audit_search::Lookup;
+use crate::events::RuleCache;
 use crate::metrics::{MetricStore, Sample};
+use crate::plan::Plan;
 use crate::topics::Receivers;
 
 /// The settings of a node for these services.
@@ -70,6 +72,8 @@ pub struct Scope<'a> {
     pub state: &'a RegionState,
     /// The metrics of the Region. Reading them blocks.
     pub metrics: &'a MetricStore,
+    /// The compiled rules.
+    pub rules: &'a RuleCache,
     /// The settings of the node.
     pub settings: &'a Settings,
     /// Permissions and secrets.
@@ -94,7 +98,7 @@ pub enum Reply {
     /// The response.
     Done(Value),
     /// A change, and the response after its commit.
-    Change(Box<MonitoringChange>, Value),
+    Change(Box<Plan>, Value),
     /// A search in the audit trails of all nodes.
     Search(Box<Lookup>),
     /// Values for the metrics. The response is empty.
@@ -107,12 +111,12 @@ impl Reply {
     }
 
     /// `response` is `()` for an operation without output.
-    pub(crate) fn change(change: MonitoringChange, response: impl Serialize) -> Self {
-        Self::Change(Box::new(change), to_value(response))
+    pub(crate) fn change(change: impl Into<Plan>, response: impl Serialize) -> Self {
+        Self::Change(Box::new(change.into()), to_value(response))
     }
 
     pub(crate) fn edit(edit: Edit, response: impl Serialize) -> Self {
-        Self::change(edit.into(), response)
+        Self::change(MonitoringChange::from(edit), response)
     }
 }
 

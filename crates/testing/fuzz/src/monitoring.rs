@@ -8,6 +8,7 @@ use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
 use meridian_event_patterns::{Input, Pattern, RuleFacts};
 use meridian_model::{AccountId, Partition, ServiceError, Timestamp};
 use meridian_monitoring::Budget;
+use meridian_monitoring::events::RuleCache;
 use meridian_monitoring::metrics::MetricStore;
 use meridian_monitoring::operations::OPERATIONS;
 use meridian_monitoring::{Host, MonitoringCall, Operation, Reply, Scope, Settings, TagFacts};
@@ -37,6 +38,7 @@ fn account() -> AccountId {
 fn run(call: &MonitoringCall) -> Result<Value, ServiceError> {
     let scope = Scope {
         console: None,
+        rules: &RuleCache::default(),
         budget: &Budget::default(),
         state: &RegionState::new("us-east-1".parse().expect("valid"), Partition::Aws),
         metrics: &MetricStore::new(PathBuf::new(), 1),

@@ -17,6 +17,7 @@ use crate::events::Router;
 use crate::input::{Input, contradiction, invalid};
 use crate::metrics::queries::{read_period, read_unit};
 use crate::operations::Context;
+use crate::plan::Plan;
 use crate::resources::{Tags, read_tags};
 use crate::scope::Reply;
 use crate::shapes::cloudwatch::{
@@ -146,12 +147,13 @@ pub(crate) fn set_state(context: &Context<'_>, input: &mut Input) -> Result<Repl
     let missing =
         || ServiceError::new(ErrorCode::NotFound, format!("The alarm {name} does not exist."));
     let alarm = alarm.ok_or_else(missing)?;
-    let mut change = MonitoringChange::default();
+    let mut plan = Plan::default();
     if alarm.1.state.value != new.value {
         let (state, settings) = (context.state, &AlarmSettings::of(alarm.1)?);
-        Transition { state, alarm, settings, new }.add_to(&mut change, &mut Router::new(state));
+        let router = Router::new(context.rules, state, context.account, context.budget)?;
+        Transition { state, alarm, settings, new }.add_to(&mut plan, &router);
     }
-    Ok(Reply::change(change, ()))
+    Ok(Reply::change(plan, ()))
 }
 
 fn description(context: &Context<'_>, (row, alarm): Stored<'_>) -> MetricAlarm {

@@ -1,28 +1,33 @@
-//! The evaluation of all alarms of a Region.
+//! The evaluation of an account's alarms, some at a time.
 
-use meridian_model::Timestamp;
+use std::collections::BTreeMap;
+
+use meridian_model::{AccountId, ServiceError, Timestamp};
 use meridian_state::RegionState;
-use meridian_state::records::monitoring::{AlarmState, AlarmValue, Kind, MonitoringChange};
+use meridian_state::records::monitoring::{Alarm, AlarmState, AlarmValue, Body, Edit, Kind};
 use meridian_system::time_text::iso_millis;
+use meridian_system::workload::Budget;
 use serde_json::json;
 
+use crate::Result;
 use crate::alarms::decision::Condition;
 use crate::alarms::settings::{COMPUTED_MAX, Prepared};
 use crate::alarms::transition::Transition;
 use crate::alarms::{Stored, stored};
-use crate::events::Router;
+use crate::events::{Router, RuleCache};
 use crate::metrics::reader::{self, Values, Wanted};
 use crate::metrics::series::start_of;
 use crate::metrics::{MetricStore, minute_of};
+use crate::plan::Plan;
 use crate::scope::Settings;
 use crate::shapes::cloudwatch::AlarmSettings;
+use crate::text::shortened;
 
 /// Time after a minute in which the nodes report its values.
 const DELAY_MILLIS: u64 = 20_000;
 /// Periods of all series that are read in one pass.
-const PERIODS_PER_PASS: usize = 500_000;
-/// Changes of state in one command. Each row has at most 60,000 bytes.
-const TRANSITIONS_PER_CHANGE: usize = 40;
+const PERIODS_PER_PASS: usize = 200_000;
+const ALARMS_PER_PASS: usize = 200;
 /// Values in the reason of a state.
 const SHOWN_VALUES: usize = 5;
 
@@ -32,88 +37,124 @@ pub const fn due_minute(now: Timestamp) -> u64 {
     minute_of(Timestamp::from_millis(now.as_millis().saturating_sub(DELAY_MILLIS)))
 }
 
-type Pending<'a> = (Stored<'a>, AlarmSettings, Prepared);
+type Pending<'a> = (Stored<'a>, AlarmSettings, Result<Prepared>);
 
-/// Evaluates all alarms, and returns the changes for those whose state differs. Blocks.
-#[must_use]
-pub fn evaluate(
-    store: &MetricStore,
-    state: &RegionState,
-    settings: &Settings,
-    now: Timestamp,
-) -> Vec<MonitoringChange> {
-    let end = due_minute(now);
-    let mut alarms =
-        state.all_definitions(Kind::Alarm).filter_map(stored).filter_map(|(row, alarm)| {
-            let own = AlarmSettings::of(alarm).ok()?;
-            let prepared = own.prepare(row.account, settings).ok()?;
-            Some(((row, alarm), own, prepared))
-        });
-    let mut router = Router::new(state);
-    let mut changes: Vec<MonitoringChange> = Vec::new();
-    loop {
-        let pass = next_pass(&mut alarms);
-        if pass.is_empty() {
-            return changes;
-        }
+/// Everything that an evaluation reads.
+pub struct Evaluation<'a> {
+    /// The owner of the alarms.
+    pub account: AccountId,
+    /// The state of the Region.
+    pub state: &'a RegionState,
+    /// The metrics of the Region.
+    pub metrics: &'a MetricStore,
+    /// The compiled rules.
+    pub rules: &'a RuleCache,
+    /// The settings of the node.
+    pub settings: &'a Settings,
+    /// The memory and time for this pass.
+    pub budget: &'a Budget,
+    /// The time of the Region.
+    pub now: Timestamp,
+}
+
+impl<'a> Evaluation<'a> {
+    /// Evaluates some alarms from the name `first` on. Returns their changes, and the name with which
+    /// the next pass begins. An alarm that can't be evaluated gets `INSUFFICIENT_DATA`. Blocks.
+    ///
+    /// # Errors
+    /// If the account's rules can't be compiled within the budget.
+    pub fn pass(&self, first: &str) -> Result<(Plan, Option<String>)> {
+        let Self { state, now, budget, .. } = *self;
+        let router = Router::new(self.rules, state, self.account, budget)?;
+        let mut alarms = state.definitions(self.account, Kind::Alarm, first).filter_map(stored);
+        let pending = self.take_pending(&mut alarms);
         let mut wanted: Vec<Wanted> = Vec::new();
-        for (.., prepared) in &pass {
-            wanted.extend(prepared.queries.wanted(&prepared.window(end)));
+        for prepared in pending.iter().flat_map(|(.., prepared)| prepared) {
+            wanted.extend(prepared.queries.wanted(&prepared.window(due_minute(now))));
         }
-        let mut values = reader::read(store, state, now, &wanted).into_iter();
-        for (alarm, own, prepared) in &pass {
-            let values: Vec<Values> =
-                values.by_ref().take(prepared.queries.periods().count()).collect();
-            let Some(new) = new_state(state, prepared, &values, alarm.1.state.value, now) else {
-                continue;
-            };
-            if changes.last().is_none_or(|last| last.edits.len() == TRANSITIONS_PER_CHANGE) {
-                changes.push(MonitoringChange::default());
+        let mut values =
+            reader::read(self.metrics, state, now, &wanted, budget).map(Vec::into_iter);
+        let mut plan = Plan::default();
+        for (index, (alarm, settings, prepared)) in pending.into_iter().enumerate() {
+            let present = &alarm.1.state;
+            let new = prepared.and_then(|prepared| {
+                let all = values.as_mut().map_err(|overload| *overload)?;
+                let own: Vec<Values> = all.take(prepared.queries.periods().count()).collect();
+                budget.temporarily(|| self.new_state(&prepared, &own, present.value))
+            });
+            let is_out_of_time = index > 0 && values.is_ok() && budget.check().is_err();
+            if is_out_of_time || plan.is_full(state) {
+                return Ok((plan, Some(alarm.0.name.clone())));
             }
-            let change = changes.last_mut().expect("one was just added");
-            Transition { state, alarm: *alarm, settings: own, new }.add_to(change, &mut router);
+            match new.unwrap_or_else(|error| unknown_state(&error, present, now)) {
+                Some(new) if new.value == present.value => {
+                    let explained = Alarm { state: new, ..alarm.1.clone() };
+                    plan.change.edits.push(Edit::Put(alarm.0.with(Body::Alarm(explained))));
+                }
+                Some(new) => {
+                    Transition { state, alarm, settings: &settings, new }.add_to(&mut plan, &router)
+                }
+                None => {}
+            }
         }
+        Ok((plan, alarms.next().map(|(row, _)| row.name.clone())))
+    }
+
+    fn take_pending(&self, alarms: impl Iterator<Item = Stored<'a>>) -> Vec<Pending<'a>> {
+        let mut pending = Vec::new();
+        let mut periods = 0;
+        for alarm in alarms.take(ALARMS_PER_PASS) {
+            let own = AlarmSettings::of(alarm.1).unwrap_or_default();
+            let prepared = own.prepare(self.account, self.settings);
+            // Parsed expressions take about as much memory per byte as a value does per period.
+            periods += alarm.1.settings.len() / 2;
+            if let Ok(prepared) = &prepared {
+                periods += prepared.condition.range() * prepared.queries.periods().count();
+            }
+            pending.push((alarm, own, prepared));
+            if periods >= PERIODS_PER_PASS {
+                break;
+            }
+        }
+        pending
+    }
+
+    /// Returns the state of an alarm if it differs from the `present` one.
+    fn new_state(
+        &self,
+        prepared: &Prepared,
+        values: &[Values],
+        present: AlarmValue,
+    ) -> Result<Option<AlarmState>> {
+        let window = prepared.window(due_minute(self.now));
+        let mut lines =
+            prepared.queries.evaluate(self.state, &window, values, COMPUTED_MAX, self.budget)?;
+        let points = lines.pop().map(|returned| returned.line.points).unwrap_or_default();
+        Ok(decide(prepared, points, present, self.now))
     }
 }
 
-fn next_pass<'a>(alarms: &mut impl Iterator<Item = Pending<'a>>) -> Vec<Pending<'a>> {
-    let (mut pass, mut periods) = (Vec::new(), 0);
-    while periods < PERIODS_PER_PASS
-        && let Some(alarm) = alarms.next()
-    {
-        periods += alarm.2.condition.range() * alarm.2.queries.periods().count();
-        pass.push(alarm);
-    }
-    pass
+/// Returns the state of an alarm that can't be evaluated, unless it has that state already.
+fn unknown_state(error: &ServiceError, present: &AlarmState, now: Timestamp) -> Option<AlarmState> {
+    let value = AlarmValue::InsufficientData;
+    let since = if present.value == value { present.since } else { now };
+    Some(AlarmState { value, reason: shortened(&error.message, 1_023), reason_data: None, since })
+        .filter(|new| new != present)
 }
 
-/// Returns the state of an alarm if it differs from the `present` one.
-fn new_state(
-    state: &RegionState,
+fn decide(
     prepared: &Prepared,
-    values: &[Values],
+    line: BTreeMap<u64, f64>,
     present: AlarmValue,
     now: Timestamp,
 ) -> Option<AlarmState> {
     let window = prepared.window(due_minute(now));
-    let line = match prepared.queries.evaluate(state, &window, values, COMPUTED_MAX) {
-        Ok(mut lines) => lines.pop()?.1,
-        Err(error) => {
-            let value = Some(AlarmValue::InsufficientData).filter(|value| *value != present)?;
-            return Some(AlarmState {
-                value,
-                reason: error.message,
-                reason_data: None,
-                since: now,
-            });
-        }
-    };
     let condition = prepared.condition;
     let mut points: Vec<_> =
-        window.starts(prepared.period).map(|at| line.points.get(&at).copied()).collect();
+        window.starts(prepared.period).map(|at| line.get(&at).copied()).collect();
     points.reverse();
     let value = condition.decide(&points).filter(|value| *value != present)?;
-    let newest: Vec<_> = line.points.into_iter().rev().take(condition.periods).collect();
+    let newest: Vec<_> = line.into_iter().rev().take(condition.periods).collect();
     let shown = &newest[..newest.len().min(SHOWN_VALUES)];
     let evaluated = |(at, value): &(u64, f64)| {
         json!({

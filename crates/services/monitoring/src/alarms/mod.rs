@@ -7,7 +7,7 @@ mod evaluation;
 mod settings;
 mod transition;
 
-pub use evaluation::{due_minute, evaluate};
+pub use evaluation::{Evaluation, due_minute};
 use meridian_state::records::monitoring::{Alarm, AlarmValue, Body, Definition};
 
 /// The states with their names in the API.

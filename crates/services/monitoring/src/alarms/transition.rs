@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use crate::alarms::{Stored, name_of};
 use crate::events::{Event, Router};
+use crate::plan::Plan;
 use crate::resources::{arn, name_in};
 use crate::shapes::cloudwatch::{AlarmSettings, Dimension, Query};
 use crate::text::{shortened, stable_id};
@@ -45,7 +46,8 @@ pub(super) struct Transition<'a> {
 }
 
 impl Transition<'_> {
-    pub(super) fn add_to(&self, change: &mut MonitoringChange, router: &mut Router<'_>) {
+    pub(super) fn add_to(&self, plan: &mut Plan, router: &Router<'_>) {
+        let change = &mut plan.change;
         let ((row, alarm), new) = (self.alarm, &self.new);
         change
             .edits
@@ -65,7 +67,7 @@ impl Transition<'_> {
                 self.add_action(change, action);
             }
         }
-        change.notifications.extend(router.route(&self.event()));
+        router.route(&self.event(), plan);
     }
 
     fn arn(&self) -> String {

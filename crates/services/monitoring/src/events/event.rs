@@ -14,9 +14,10 @@ const KEY_DELETION: &str = "KMS CMK Deletion";
 
 /// An event on the bus of an account.
 #[derive(Clone, Debug)]
-pub(crate) struct Event {
+pub struct Event {
     pub(crate) id: String,
-    pub(crate) account: AccountId,
+    /// The owner of the bus.
+    pub account: AccountId,
     pub(crate) at: Timestamp,
     pub(crate) source: String,
     pub(crate) detail_type: &'static str,
@@ -45,7 +46,8 @@ impl Event {
 
     /// Returns the event of a row in the outbox of the Region; `None` if it has only an audit
     /// record.
-    pub(super) fn of_outbox(state: &RegionState, row: &OutboxRow) -> Option<Self> {
+    #[must_use]
+    pub fn of_outbox(state: &RegionState, row: &OutboxRow) -> Option<Self> {
         let (account, key_id, detail_type, mut detail) = match &row.message {
             Message::KeyDeleted { account, key_id } => (*account, *key_id, KEY_DELETION, json!({})),
             Message::ImportedMaterialExpired { account, key_id, material_id } => {

@@ -1,9 +1,11 @@
 //! Events in the form of EventBridge, and the rules that pass them to topics.
 
+mod compiled;
 mod event;
 mod router;
 pub(crate) mod rules;
 pub(crate) mod targets;
 
-pub(crate) use event::Event;
-pub use router::{ApiCallRules, Router};
+pub use compiled::RuleCache;
+pub use event::Event;
+pub use router::Router;

@@ -1,168 +1,159 @@
 //! The notifications that the rules of an account make of an event.
+//!
+//! Always true: the work for one event is limited, and each message beyond the limits is counted.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use meridian_audit::search::Found;
-use meridian_event_patterns::{Input, Pattern, RuleFacts};
-use meridian_model::{AccountId, Timestamp};
+use meridian_event_patterns::RuleFacts;
+use meridian_model::AccountId;
+use meridian_state::RegionState;
 use meridian_state::quotas::NOTIFICATION_BYTES;
-use meridian_state::records::monitoring::{Body, Definition, Kind, Notification, RuleState};
-use meridian_state::{OutboxRow, RegionState};
+use meridian_state::records::monitoring::{Kind, Notification};
 use meridian_system::time_text::iso_millis;
+use meridian_system::workload::{Budget, Overload};
+use serde_json::Value;
 
-use crate::events::event::{API_CALL, Event, SERVICE_EVENT};
-use crate::resources::{arn, name_in};
+use crate::events::compiled::{Compiled, RuleCache};
+use crate::events::event::Event;
+use crate::plan::{BYTES_MAX, DELIVERIES_MAX, Plan};
+use crate::resources::arn;
 use crate::shapes::events::Target;
 use crate::text::stable_id;
 use crate::topics::notification;
 
-/// An enabled rule.
-#[derive(Debug)]
-struct Compiled {
-    name: String,
-    arn: String,
-    created_at: Timestamp,
-    gets_reads: bool,
-    pattern: Pattern,
-    /// ID, topic and input.
-    targets: Vec<(String, String, Input)>,
+/// The work of matching one event against all rules of its account.
+pub(super) const STEPS_PER_EVENT: usize = 50_000_000;
+/// The messages that an event can make whatever their size, so that a caller can't keep a call
+/// from its rules by padding it.
+const MESSAGES_MIN: usize = 20;
+
+/// What the messages of one event have cost so far.
+#[derive(Default)]
+struct Spent {
+    messages: usize,
+    bytes: usize,
+    deliveries: usize,
 }
 
-impl Compiled {
-    fn of(state: &RegionState, row: &Definition) -> Option<Self> {
-        let Body::Rule(rule) = &row.body else { return None };
-        if rule.state == RuleState::Disabled || rule.targets.is_empty() {
-            return None;
-        }
-        let target = |text: &String| {
-            let target: Target = serde_json::from_str(text).ok()?;
-            let topic = name_in(state, row.account, Kind::Topic, &target.arn)?.to_owned();
-            Some((target.id.clone(), topic, target.transformation().ok()?))
-        };
-        Some(Self {
-            name: row.name.clone(),
-            arn: arn(state, row.account, Kind::Rule, &row.name),
-            created_at: row.created_at,
-            gets_reads: rule.state == RuleState::EnabledWithReads,
-            pattern: Pattern::parse(&rule.pattern).ok()?,
-            targets: rule.targets.values().filter_map(target).collect(),
-        })
-    }
-
-    fn all(state: &RegionState, account: AccountId) -> Vec<Self> {
-        state.definitions(account, Kind::Rule, "").filter_map(|row| Self::of(state, row)).collect()
+impl Spent {
+    const fn is_at_limit(&self) -> bool {
+        self.messages >= MESSAGES_MIN
+            && (self.bytes >= BYTES_MAX || self.deliveries >= DELIVERIES_MAX)
     }
 }
 
-fn route<'a>(
-    rules: impl Iterator<Item = &'a Compiled>,
-    event: &Event,
-    region: &str,
-) -> Vec<Notification> {
-    let json = event.to_json(region);
-    let ingestion_time = &iso_millis(event.at, "Z");
-    let mut notifications = Vec::new();
-    for rule in rules.filter(|it| (it.gets_reads || !event.is_read()) && it.pattern.matches(&json))
-    {
-        let facts = RuleFacts { arn: &rule.arn, name: &rule.name, ingestion_time };
-        for (target, topic, input) in &rule.targets {
-            // The event itself is better than no message.
-            let text = Some(input.apply(&json, &facts)).filter(|it| it.len() <= NOTIFICATION_BYTES);
-            let id = stable_id(&[&event.id, &rule.name, target]);
-            let message = notification(
-                event.account,
-                topic,
-                id,
-                event.at,
-                text.unwrap_or_else(|| json.to_string()),
-            );
-            notifications.push(Notification { is_deletion: event.is_deletion(), ..message });
-        }
-    }
-    notifications
-}
-
-/// Passes events to the rules of one state.
+/// Passes events to the rules of one account.
 #[derive(Debug)]
 pub struct Router<'a> {
     state: &'a RegionState,
-    rules: BTreeMap<AccountId, Vec<Compiled>>,
+    account: AccountId,
+    rules: Vec<Arc<Compiled>>,
 }
 
 impl<'a> Router<'a> {
-    /// Returns a router that compiles the rules of an account at its first event.
+    /// Returns the router of an account.
+    ///
+    /// # Errors
+    /// If the budget runs out while rules are compiled.
+    pub fn new(
+        cache: &RuleCache,
+        state: &'a RegionState,
+        account: AccountId,
+        budget: &Budget,
+    ) -> Result<Self, Overload> {
+        Ok(Self { state, account, rules: cache.rules(state, account, budget)? })
+    }
+
+    /// Adds the notifications for an event to `plan`.
+    pub fn route(&self, event: &Event, plan: &mut Plan) {
+        self.route_by(self.rules.iter(), event, plan);
+    }
+
+    /// Returns the topics that can get events about audit records.
     #[must_use]
-    pub const fn new(state: &'a RegionState) -> Self {
-        Self { state, rules: BTreeMap::new() }
-    }
-
-    pub(crate) fn route(&mut self, event: &Event) -> Vec<Notification> {
-        let state = self.state;
-        let rules =
-            self.rules.entry(event.account).or_insert_with(|| Compiled::all(state, event.account));
-        route(rules.iter(), event, state.region().as_str())
-    }
-
-    /// Returns the notifications for a row in the outbox of the Region.
-    pub fn route_outbox(&mut self, row: &OutboxRow) -> Vec<Notification> {
-        Event::of_outbox(self.state, row).map(|event| self.route(&event)).unwrap_or_default()
-    }
-}
-
-/// The rules that can pass the calls in an account to one of its topics.
-#[derive(Debug)]
-pub struct ApiCallRules {
-    account: AccountId,
-    region: String,
-    /// A text that each record of the account has.
-    mark: String,
-    rules: Vec<Compiled>,
-}
-
-impl ApiCallRules {
-    /// Returns the rules for each topic that has any.
-    #[must_use]
-    pub fn by_topic(state: &RegionState) -> BTreeMap<(AccountId, String), Self> {
-        let mut topics = BTreeMap::new();
-        for row in state.all_definitions(Kind::Rule) {
-            let rule = Compiled::of(state, row);
-            let Some(rule) = rule.filter(|it| {
-                [API_CALL, SERVICE_EVENT]
-                    .iter()
-                    .any(|kind| it.pattern.may_match_field("detail-type", kind))
-            }) else {
-                continue;
-            };
-            for target in &rule.targets {
-                let rules = topics.entry((row.account, target.1.clone())).or_insert_with(|| Self {
-                    account: row.account,
-                    region: state.region().to_string(),
-                    mark: format!("\"recipientAccountId\":\"{}\"", row.account),
-                    rules: Vec::new(),
-                });
-                rules.rules.push(Compiled {
-                    name: rule.name.clone(),
-                    arn: rule.arn.clone(),
-                    pattern: rule.pattern.clone(),
-                    targets: vec![target.clone()],
-                    ..rule
-                });
-            }
-        }
-        topics
+    pub fn record_topics(&self) -> BTreeSet<&str> {
+        let rules = self.rules.iter().filter(|rule| rule.gets_records);
+        rules.flat_map(|rule| &rule.targets).map(|(topic, _)| topic.as_str()).collect()
     }
 
     /// Returns the notifications for an audit record. Rules get no records from before their
     /// creation.
     #[must_use]
-    pub fn route(&self, found: &Found) -> Vec<Notification> {
+    pub fn route_record(&self, found: &Found) -> Plan {
+        let mut plan = Plan::default();
+        let rules = self.rules.iter().filter(|rule| {
+            rule.gets_records && rule.row.created_at.since(found.time).as_secs() == 0
+        });
         // Most records are ruled out without being parsed.
-        let may_match = found.record.contains(&self.mark)
-            && (self.rules.iter().any(|it| it.gets_reads)
-                || found.record.contains("\"readOnly\":false"));
-        let event = may_match.then(|| Event::of_record(self.account, found.time, &found.record));
-        let rules =
-            self.rules.iter().filter(|rule| rule.created_at.since(found.time).as_secs() == 0);
-        event.flatten().map(|event| route(rules, &event, &self.region)).unwrap_or_default()
+        let name = found
+            .record
+            .split_once("\"eventName\":\"")
+            .and_then(|(_, rest)| rest.split('"').next())
+            .into();
+        let may_match = rules.clone().any(|rule| rule.gets_read(&name))
+            || found.record.contains("\"readOnly\":false");
+        if may_match && let Some(event) = Event::of_record(self.account, found.time, &found.record)
+        {
+            self.route_by(
+                rules.filter(|rule| !event.is_read() || rule.gets_read(&name)),
+                &event,
+                &mut plan,
+            );
+        }
+        plan
+    }
+
+    fn route_by<'r>(
+        &self,
+        rules: impl Iterator<Item = &'r Arc<Compiled>>,
+        event: &Event,
+        plan: &mut Plan,
+    ) {
+        let json = event.to_json(self.state.region().as_str());
+        let event_bytes = json.to_string().len();
+        let mut steps_left = STEPS_PER_EVENT;
+        let mut spent = Spent::default();
+        for rule in rules {
+            let matches = rule.pattern.matches_within(&json, &mut steps_left);
+            for (topic, target) in rule.targets.iter().filter(|_| matches != Some(false)) {
+                if matches.is_none() || spent.is_at_limit() {
+                    *plan.dropped.entry((self.account, topic.clone())).or_default() += 1;
+                    continue;
+                }
+                let text = self.transformed(rule, target, event, &json);
+                spent.messages += 1;
+                spent.bytes += text.len().max(transformer_bytes(target, event_bytes));
+                spent.deliveries += self.state.subscriptions_of(self.account, topic).count();
+                // The event itself is better than no message.
+                let text = if text.len() <= NOTIFICATION_BYTES { text } else { json.to_string() };
+                let id = stable_id(&[&event.id, &rule.row.name, &target.id]);
+                let message = notification(self.account, topic, id, event.at, text);
+                plan.change
+                    .notifications
+                    .push(Notification { is_deletion: event.is_deletion(), ..message });
+            }
+        }
+    }
+
+    fn transformed(&self, rule: &Compiled, target: &Target, event: &Event, json: &Value) -> String {
+        let facts = RuleFacts {
+            arn: &arn(self.state, self.account, Kind::Rule, &rule.row.name),
+            name: &rule.row.name,
+            ingestion_time: &iso_millis(event.at, "Z"),
+        };
+        target.transformation().map_or_else(|_| json.to_string(), |input| input.apply(json, &facts))
+    }
+}
+
+/// Returns the bytes that a target reads, however short its result is.
+fn transformer_bytes(target: &Target, event_bytes: usize) -> usize {
+    match &target.input_transformer {
+        Some(transformer) => {
+            transformer.input_template.len() + transformer.input_paths_map.len() * event_bytes
+        }
+        None if target.input.is_some() => 0,
+        None => event_bytes,
     }
 }

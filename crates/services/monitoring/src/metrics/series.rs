@@ -10,6 +10,8 @@ use crate::text::digest;
 
 /// The namespace of the metrics that AWS KMS has.
 pub const KMS: &str = "AWS/KMS";
+/// The namespace of the metrics of topics.
+pub const SNS: &str = "AWS/SNS";
 /// The namespace of the use of quotas.
 pub const USAGE: &str = "AWS/Usage";
 /// The namespace of the metrics that only Meridian has.

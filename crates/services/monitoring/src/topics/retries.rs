@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use meridian_model::Timestamp;
 use meridian_state::records::monitoring::Notification;
+use meridian_state::tables::monitoring::Total;
 
 /// Messages that are sent at the same time.
 const AT_ONCE: usize = 8;
@@ -32,23 +33,17 @@ struct Pending {
 }
 
 /// Messages by their position `P` in the queue or trail that they come from.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Retries<P> {
     pending: BTreeMap<P, Pending>,
-    window: usize,
+    bytes: usize,
 }
 
 impl<P: Copy + Ord> Retries<P> {
-    /// Returns an empty set for `window` messages.
+    /// Returns the number and the size of the messages.
     #[must_use]
-    pub const fn new(window: usize) -> Self {
-        Self { pending: BTreeMap::new(), window }
-    }
-
-    /// Returns the number of messages that can be added.
-    #[must_use]
-    pub fn room(&self) -> usize {
-        self.window.saturating_sub(self.pending.len())
+    pub fn size(&self) -> Total {
+        Total { rows: self.pending.len(), bytes: self.bytes }
     }
 
     /// Returns the lowest position.
@@ -59,6 +54,7 @@ impl<P: Copy + Ord> Retries<P> {
 
     /// Adds a message, which is due at once.
     pub fn add(&mut self, position: P, message: Arc<Notification>) {
+        self.bytes += message.bytes();
         self.pending.insert(
             position,
             Pending { message, last_attempt: Timestamp::default(), pause: Duration::ZERO },
@@ -90,7 +86,11 @@ impl<P: Copy + Ord> Retries<P> {
         } else {
             is_expired.then_some(Ending::Expired)
         };
-        ending.inspect(|_| drop(self.pending.remove(&position)))
+        if ending.is_some() {
+            self.bytes -= pending.message.bytes();
+            self.pending.remove(&position);
+        }
+        ending
     }
 }
 
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn pauses_grow_until_a_day_has_passed() {
-        let mut retries = Retries::new(100);
+        let mut retries = Retries::default();
         retries.add(1, message());
         let mut attempts = Vec::new();
         for second in 0..100_000 {
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_new_message_goes_before_those_that_fail() {
-        let mut retries = Retries::new(100);
+        let mut retries = Retries::default();
         for position in 0..20 {
             retries.add(position, message());
             retries.note(position, false, Timestamp::default());

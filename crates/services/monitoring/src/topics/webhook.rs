@@ -101,19 +101,23 @@ impl Webhook {
         })
     }
 
-    /// Sends a message.
+    /// Sends the result of [`Self::request`].
     ///
     /// # Errors
     /// Unless the status of the response is 2xx.
-    pub async fn send(&self, message: &Notification, signer: &Signer) -> Result<(), DeliveryError> {
-        let exchange = self.exchange(self.request(message, signer)?);
+    pub async fn send(&self, request: OutgoingRequest) -> Result<(), DeliveryError> {
+        let exchange = self.exchange(request);
         let status = tokio::time::timeout(TIME_MAX, exchange)
             .await
             .map_err(|_| DeliveryError::Timeout)??;
         if status.is_success() { Ok(()) } else { Err(DeliveryError::Status(status)) }
     }
 
-    fn request(
+    /// Signs a message, which takes about a millisecond.
+    ///
+    /// # Errors
+    /// If the signature fails.
+    pub fn request(
         &self,
         message: &Notification,
         signer: &Signer,

@@ -1,5 +1,7 @@
 //! Changes of alarms, topics, rules and quotas, on the leader.
 
+use std::time::Duration;
+
 use meridian_audit::{AuditRecord, JsonText, UserIdentity};
 use meridian_crypto::SecretBinding;
 use meridian_identity::CallContext;
@@ -7,11 +9,12 @@ use meridian_model::{AccountId, ErrorCode, ServiceError};
 use meridian_monitoring::metrics::series::MERIDIAN;
 use meridian_monitoring::metrics::{Cell, Series, minute_of};
 use meridian_monitoring::topics::Signer;
-use meridian_monitoring::{MonitoringCall, Reply};
+use meridian_monitoring::{MonitoringCall, Plan, Reply};
 use meridian_state::records::monitoring::{
     Edit, Kind, MONITORING_FORMAT, MonitoringChange, NotificationKey, topic_of,
 };
 use meridian_state::{CommandResult, Op};
+use meridian_system::workload::{Claim, Lane};
 use serde_json::{Value, json};
 
 use crate::audit::own_record;
@@ -21,12 +24,15 @@ use crate::changes::plan::{CommittedChange, LeaderReply};
 use crate::changes::room::require_room_for;
 use crate::key_ring::log_internal;
 use crate::monitoring::Monitoring;
+use crate::monitoring::tallies::{BEYOND_EVENT_LIMITS, PUBLISHED};
 use crate::node::read_deadline;
 
 /// Plans of one request. Each that fails has lost against another change of the same resource.
 const ATTEMPTS: usize = 32;
-/// Bytes of notifications after which a command takes no further one.
-const COMMAND_BYTES: usize = 1 << 20;
+const PLAN_BYTES: usize = 8 << 20;
+/// About the CPU time that a node needs to store and remove a delivery, and each KiB of it.
+const TIME_PER_ROW: Duration = Duration::from_micros(50);
+const TIME_PER_KIB: Duration = Duration::from_micros(20);
 
 impl Monitoring {
     /// Refuses a change that a node of this Region could not read.
@@ -52,6 +58,12 @@ impl Monitoring {
         if !self.node.is_leader() {
             return LeaderReply::NotLeader;
         }
+        // One small request can make a plan of the largest size.
+        let claim = self.node.claim(&context.caller, Lane::Queries);
+        let _memory = match claim.reserve(PLAN_BYTES).await {
+            Ok(memory) => memory,
+            Err(overload) => return LeaderReply::Refused(overload.into(), AuditContext::default()),
+        };
         let mut result = self.plan_and_commit(context, call).await;
         for _ in 1..ATTEMPTS {
             if !matches!(&result, Err(Rejected::Refused(error)) if error.code == ErrorCode::Conflict)
@@ -82,9 +94,10 @@ impl Monitoring {
     ) -> Result<Value, Rejected> {
         self.require_monitoring_format()?;
         self.node.ensure_domain_key().await?;
+        let claim = self.node.claim(&context.caller, Lane::Queries);
         match self.run_operation(context, call).await? {
             // A leader that was replaced cannot know that nothing has to change.
-            Reply::Change(change, response) if *change == MonitoringChange::default() => {
+            Reply::Change(plan, response) if plan.change == MonitoringChange::default() => {
                 let is_current = self.node.group().read_barrier(read_deadline()).await.is_ok();
                 if is_current && self.node.is_leader() {
                     Ok(response)
@@ -92,18 +105,21 @@ impl Monitoring {
                     Err(Rejected::NotLeader)
                 }
             }
-            Reply::Change(change, response) => {
-                let edits = MonitoringChange { edits: change.edits.clone(), ..Default::default() };
+            Reply::Change(mut plan, response) => {
+                let edits =
+                    MonitoringChange { edits: plan.change.edits.clone(), ..Default::default() };
                 require_room_for(
                     &self.node.state(),
                     context.caller.account,
                     &Op::Monitoring(Box::new(edits)),
                 )?;
-                let key = self.first_notification_key(context.caller.account, &change).await?;
-                self.commit_monitoring(MonitoringChange { key, ..*change }).await.map(|()| response)
+                plan.change.key =
+                    self.first_notification_key(context.caller.account, &plan.change).await?;
+                self.commit_plan(&claim, *plan).await.map(|()| response)
             }
             Reply::Record(samples) => {
-                self.node.blocking(self, |service| service.local.store.add(samples)).await?;
+                let service = self.clone();
+                claim.run_step(move || service.local.store.add(samples)).await?;
                 Ok(Value::Null)
             }
             Reply::Done(_) | Reply::Search(_) => Err(ServiceError::internal().into()),
@@ -132,101 +148,37 @@ impl Monitoring {
         Ok(Some(NotificationKey { sealed, certificate }))
     }
 
-    /// Commits a change, and records the notifications that found no room.
-    pub(crate) async fn commit_monitoring(&self, change: MonitoringChange) -> Result<(), Rejected> {
-        for part in split(change) {
-            let committed = self.node.commit(Op::Monitoring(Box::new(part))).await?;
-            if let CommandResult::Dropped(dropped) = committed.result {
-                for ((account, subscription), count) in dropped {
-                    let is_topic = topic_of(&subscription) == subscription;
-                    let reason = if is_topic {
-                        "the topic does not exist"
-                    } else {
-                        "too many messages wait"
-                    };
-                    self.record_dropped(account, &subscription, count, reason).await;
-                }
-            }
+    /// Commits a plan. Its deliveries are stored on threads that all accounts share, so `claim` pays
+    /// for them in advance.
+    pub(super) async fn commit_plan(&self, claim: &Claim, plan: Plan) -> Result<(), Rejected> {
+        let deliveries = plan.deliveries(&self.node.state());
+        let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
+        claim.charge(
+            TIME_PER_ROW * count(deliveries.rows) + TIME_PER_KIB * count(deliveries.bytes >> 10),
+        );
+        self.commit_monitoring(plan.change).await?;
+        for ((account, topic), count) in plan.dropped {
+            self.count_dropped(account, &topic, count, BEYOND_EVENT_LIMITS);
         }
         Ok(())
     }
 
-    /// Counts and records notifications that a subscription will never get.
-    pub(crate) async fn record_dropped(
-        &self,
-        account: AccountId,
-        subscription: &str,
-        count: u64,
-        reason: &str,
-    ) {
-        let (state, now) = (self.node.state(), self.node.now());
-        let series =
-            |dimensions| Series::new(Some(account), MERIDIAN, "DroppedNotifications", dimensions);
-        let samples = [series(&[]), series(&[("TopicName", topic_of(subscription))])]
-            .map(|series| series.at(minute_of(now), Cell::events(count)));
-        drop(self.node.blocking(self, |service| service.local.store.add(samples.into())).await);
-        let details = JsonText::from_value(
-            &json!({"subscription": subscription, "count": count, "reason": reason}),
-        );
-        let identity = UserIdentity::internal(account);
-        let record = AuditRecord {
-            event_source: "sns.amazonaws.com",
-            service_event_details: Some(&details),
-            ..own_record(&identity, state.region(), "DropNotifications", now, account)
-        };
-        // A failure is logged there.
-        drop(self.node.write_record(&record).await);
-    }
-}
-
-/// Divides a change with many notifications into commands. Edits are in the first one, so that a
-/// conflict prevents all. Events leave the outbox with the last one, so that none is lost.
-fn split(mut change: MonitoringChange) -> Vec<MonitoringChange> {
-    let notifications = std::mem::take(&mut change.notifications);
-    let published_through = change.published_through.take();
-    let (mut parts, mut bytes) = (Vec::new(), 0);
-    for notification in notifications {
-        if bytes >= COMMAND_BYTES {
-            parts.push(std::mem::take(&mut change));
-            bytes = 0;
+    /// Commits a change, and counts its notifications and those that found no room.
+    pub(crate) async fn commit_monitoring(&self, change: MonitoringChange) -> Result<(), Rejected> {
+        let messages = change.notifications.iter();
+        let topics: Vec<_> =
+            messages.map(|message| (message.account, message.topic.clone())).collect();
+        let committed = self.node.commit(Op::Monitoring(Box::new(change))).await?;
+        for (account, topic) in topics {
+            self.tally(account, PUBLISHED, Some(&topic), 1);
         }
-        bytes += notification.bytes();
-        change.notifications.push(notification);
-    }
-    parts.push(MonitoringChange { published_through, ..change });
-    parts
-}
-
-#[cfg(test)]
-mod tests {
-    use meridian_model::Timestamp;
-    use meridian_state::records::monitoring::Notification;
-
-    use super::*;
-
-    #[test]
-    fn edits_come_first_and_events_leave_the_outbox_last() {
-        let account = "111122223333".parse().unwrap();
-        let notification = Notification {
-            account,
-            topic: String::new(),
-            id: String::new(),
-            at: Timestamp::default(),
-            subject: None,
-            message: "x".repeat(COMMAND_BYTES / 2),
-            attributes: [].into(),
-            is_deletion: true,
-        };
-        let parts = split(MonitoringChange {
-            notifications: vec![notification; 5],
-            published_through: Some(7),
-            ..Edit::Delete(account, Kind::Alarm, "a".to_owned()).into()
-        });
-        let shape =
-            |it: &MonitoringChange| (it.edits.len(), it.notifications.len(), it.published_through);
-        assert_eq!(
-            parts.iter().map(shape).collect::<Vec<_>>(),
-            [(1, 2, None), (0, 2, None), (0, 1, Some(7))]
-        );
+        let CommandResult::Dropped(dropped) = committed.result else { return Ok(()) };
+        for ((account, subscription), count) in dropped {
+            let is_topic = topic_of(&subscription) == subscription;
+            let reason =
+                if is_topic { "the topic does not exist" } else { "too many messages wait" };
+            self.count_dropped(account, &subscription, count, reason);
+        }
+        Ok(())
     }
 }

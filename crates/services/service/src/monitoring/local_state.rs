@@ -3,20 +3,18 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
 
 use meridian_audit::witness::WitnessStore;
-use meridian_model::AccountId;
-use meridian_monitoring::events::ApiCallRules;
+use meridian_monitoring::events::RuleCache;
 use meridian_monitoring::metrics::{MetricStore, RequestCounts};
 use meridian_monitoring::quotas::{Limiter, Shares};
 use meridian_monitoring::topics::Signer;
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 
-/// The rules for API calls, by account and topic.
-pub(super) type RulesByTopic = BTreeMap<(AccountId, String), ApiCallRules>;
+use crate::monitoring::deliveries::Feed;
+use crate::monitoring::tallies::Tallies;
 
 pub(super) struct LocalState {
     pub(super) counts: RequestCounts,
@@ -27,8 +25,10 @@ pub(super) struct LocalState {
     pub(super) shares: Shares,
 
     pub(super) signer: OnceLock<Signer>,
-    /// With the number of all rules and their highest revision.
-    pub(super) api_call_rules: Mutex<((usize, u64), Arc<RulesByTopic>)>,
+    pub(super) rules: RuleCache,
+    pub(super) tallies: Mutex<Tallies>,
+    /// Locked while new records are read.
+    pub(super) feed: tokio::sync::Mutex<Feed>,
     /// The record up to which the trail was sent to each subscription, by account and name.
     pub(super) positions: Mutex<BTreeMap<String, u64>>,
     /// Locked while it is written.
@@ -59,7 +59,9 @@ impl LocalState {
             shares: Shares::default(),
 
             signer: OnceLock::new(),
-            api_call_rules: Mutex::default(),
+            rules: RuleCache::default(),
+            tallies: Mutex::default(),
+            feed: tokio::sync::Mutex::default(),
             positions: Mutex::new(positions.unwrap_or_default()),
             positions_file: Mutex::new(positions_file),
             witnessed: WitnessStore::new(folder.join("audit-heads-1")),

@@ -65,6 +65,7 @@ impl Monitoring {
         let _collecting = monitoring.collecting.lock();
         let mut samples = monitoring.counts.take(&state);
         samples.extend(self.of_key_stores(self.key_stores.take_measurements(&state)));
+        samples.extend(self.take_tallies());
         monitoring.store.add(samples);
     }
 

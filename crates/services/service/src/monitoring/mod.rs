@@ -1,15 +1,18 @@
 //! Requests to the services for monitoring: authorize, execute, record. The crate `monitoring`
 //! decides what each one does.
 
+mod account_tasks;
 mod alarms;
 mod changes;
 mod deliveries;
+mod events;
 pub(crate) mod gaps;
 mod local_state;
 mod metrics;
 mod questions;
 mod rates;
 mod search;
+mod tallies;
 mod witnessing;
 
 use std::path::Path;
@@ -21,8 +24,9 @@ use meridian_aws_protocol::documents::code_in_records;
 use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
 use meridian_identity::{CallContext, VpcEndpoint};
 use meridian_key_stores::KeyStores;
-use meridian_model::{ErrorCode, ServiceError};
+use meridian_model::{AccountId, ErrorCode, ServiceError};
 use meridian_monitoring::{Host, MonitoringCall, Reply, Scope, TagFacts, Work};
+use meridian_state::records::monitoring::Kind;
 use meridian_system::workload::{Budget, Lane};
 pub use questions::Questions;
 use serde_json::Value;
@@ -135,6 +139,11 @@ impl Monitoring {
         self.node.state().notification_key().map(|key| key.certificate.clone())
     }
 
+    /// Returns the accounts whose definitions of this kind are in use.
+    fn active_accounts(&self, kind: Kind) -> Vec<AccountId> {
+        self.node.state().accounts_with(kind).collect()
+    }
+
     async fn execute_monitoring(
         &self,
         context: &CallContext,
@@ -183,6 +192,7 @@ impl Monitoring {
             call.run(Scope {
                 state: &service.node.state(),
                 metrics: &service.local.store,
+                rules: &service.local.rules,
                 settings: &service.node.config().monitoring,
                 host: &RequestHost { service, context },
                 account: context.caller.account,

@@ -12,17 +12,16 @@ mod membership;
 pub(crate) mod plans;
 
 use futures::future::BoxFuture;
+use meridian_monitoring::Plan;
 use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::{Region, RotationType, ServiceError};
-use meridian_monitoring::events::Router;
 use meridian_state::records::command::RotateKey;
 use meridian_state::records::groups::GroupChange;
 use meridian_state::records::identities::ClusterRegions;
 use meridian_state::records::identity_changes::IdentityChange;
 use meridian_state::records::messages::Message;
-use meridian_state::records::monitoring::MonitoringChange;
 use meridian_state::records::plans::PlanMessage;
 use meridian_state::records::quorum::{Action, QuorumChange};
 use meridian_state::records::signed_promotions::SIGNED_PROMOTION_FORMAT;
@@ -52,9 +51,6 @@ const ROTATIONS_PER_ROUND: usize = 50;
 
 /// Maximum number of events that are published per round.
 const EVENTS_PER_ROUND: usize = 100;
-
-/// Number of notifications after which a round takes no further event.
-const NOTIFICATIONS_PER_ROUND: usize = 500;
 
 /// Runs the background work of all services on one node.
 #[derive(Debug)]
@@ -254,24 +250,15 @@ impl Scheduler {
     /// outbox and queues their notifications. After a crash in between, they are written again.
     async fn publish_events(&self) -> Result<(), Rejected> {
         let state = self.node.state();
-        let here = state.region().clone();
-        let mut router = Router::new(&state);
-        let mut change = MonitoringChange::default();
-        for row in state.outbox_for(&here).take(EVENTS_PER_ROUND) {
-            if change.notifications.len() >= NOTIFICATIONS_PER_ROUND {
-                break;
+        let mut plan = Plan::default();
+        for row in state.outbox_for(state.region()).take(EVENTS_PER_ROUND) {
+            if plan.is_full(&state) {
+                self.monitoring.commit_events(std::mem::take(&mut plan)).await?;
             }
             self.publish(row).await?;
-            change.notifications.extend(router.route_outbox(row));
-            change.published_through = Some(row.sequence);
+            plan = self.monitoring.route_event(&state, row, plan).await?;
         }
-        match change.published_through {
-            None => Ok(()),
-            Some(through) if change.notifications.is_empty() => {
-                self.node.commit(Op::AcknowledgeOutbox { to: here, through }).await.map(drop)
-            }
-            Some(_) => self.monitoring.commit_monitoring(change).await,
-        }
+        self.monitoring.commit_events(plan).await
     }
 
     async fn publish(&self, row: &OutboxRow) -> Result<(), ServiceError> {

@@ -1,107 +1,191 @@
-//! The attempts to deliver messages to one subscription.
+//! The attempts to deliver messages to the subscriptions of one account.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
+use meridian_model::{AccountId, ServiceError};
 use meridian_monitoring::topics::{DeliveryError, Ending, Retries, Signer, Webhook};
-use meridian_state::records::monitoring::{Definition, Kind, topic_of};
+use meridian_state::records::monitoring::{Definition, Kind, Notification, topic_of};
+use meridian_system::workload::{Claim, Lane};
+use tokio::task::JoinSet;
 
 use crate::monitoring::Monitoring;
-use crate::monitoring::deliveries::Subscription;
+use crate::monitoring::tallies::{DELIVERED, FAILED};
 
 /// Pause of a task that has nothing to send.
 pub(super) const IDLE: Duration = Duration::from_millis(100);
+/// The memory of one connection, which also limits their number.
+const CONNECTION_BYTES: usize = 128 << 10;
+/// The memory of a request for each byte of its message, with escapes.
+const REQUEST_FACTOR: usize = 8;
 
-/// Sends messages that have a position `P` in their source.
-pub(super) struct Courier<'a, P> {
-    service: &'a Monitoring,
-    subscription: &'a Subscription,
+/// A receiver, with the newer revision of its subscription and its topic.
+type KnownWebhook = (u64, Arc<Webhook>);
+/// The receiver, and the result for each message.
+type Attempt = Result<(KnownWebhook, Vec<Result<(), DeliveryError>>), ServiceError>;
+
+/// The messages for one subscription, by their position `P` in the source.
+#[derive(Default)]
+pub(super) struct Mailbox<P> {
     pub(super) retries: Retries<P>,
-    /// With the newer revision of the subscription and its topic.
-    webhook: Option<(u64, Webhook)>,
+    /// How far the source was read.
+    pub(super) read_through: u64,
+    webhook: Option<KnownWebhook>,
+    is_sending: bool,
     is_failing: bool,
 }
 
-impl<'a, P: Copy + Ord> Courier<'a, P> {
-    pub(super) fn new(
-        service: &'a Monitoring,
-        subscription: &'a Subscription,
-        window: usize,
-    ) -> Self {
-        Self {
-            service,
-            subscription,
-            retries: Retries::new(window),
-            webhook: None,
-            is_failing: false,
+pub(super) struct Courier<P> {
+    service: Monitoring,
+    account: AccountId,
+    /// By the name of the subscription.
+    pub(super) mailboxes: BTreeMap<String, Mailbox<P>>,
+    attempts: JoinSet<(String, Vec<P>, Attempt)>,
+}
+
+impl<P: Copy + Ord + Send + 'static> Courier<P> {
+    pub(super) fn new(service: Monitoring, account: AccountId) -> Self {
+        Self { service, account, mailboxes: BTreeMap::new(), attempts: JoinSet::new() }
+    }
+
+    /// Starts the attempts that are due, and waits up to `patience` for one to finish. Returns the
+    /// subscription and the position of each message that needs no further attempt.
+    pub(super) async fn deliver(&mut self, patience: Duration) -> Vec<(String, P)> {
+        self.start_attempts();
+        let mut finished = tokio::select! {
+            Some(finished) = self.attempts.join_next() => Some(finished),
+            () = tokio::time::sleep(patience) => None,
+        };
+        let mut ended = Vec::new();
+        while let Some(Ok((name, positions, attempt))) = finished {
+            let own = self.note(&name, positions, attempt);
+            ended.extend(own.into_iter().map(|position| (name.clone(), position)));
+            finished = self.attempts.try_join_next();
         }
+        ended
     }
 
-    /// Returns the row of the subscription, unless it was removed.
-    pub(super) fn row(&self) -> Option<Arc<Definition>> {
-        let (account, name) = self.subscription;
-        self.service.node.state().definition(*account, Kind::Subscription, name).cloned()
-    }
-
-    /// Tries the messages that are due. Returns the positions of those that have ended, or `None`
-    /// if none was due.
-    pub(super) async fn attempt(&mut self, row: &Definition) -> Option<Vec<P>> {
-        let service = self.service;
-        let due = Some(self.retries.due(service.node.now())).filter(|due| !due.is_empty())?;
-        let (results, unusable) = match self.prepare(row) {
-            Ok((webhook, signer)) => {
-                (join_all(due.iter().map(|(_, it)| webhook.send(it, signer))).await, None)
+    fn start_attempts(&mut self) {
+        let node = &self.service.node;
+        let now = node.now();
+        for (name, mailbox) in self.mailboxes.iter_mut().filter(|(_, own)| !own.is_sending) {
+            let (positions, messages): (Vec<_>, Vec<_>) =
+                mailbox.retries.due(now).into_iter().unzip();
+            if positions.is_empty() {
+                continue;
             }
-            Err(error) => (Vec::new(), Some(error)),
-        };
-        self.log(unusable.as_ref().or_else(|| results.iter().find_map(|it| it.as_ref().err())));
-        let (mut ended, mut expired) = (Vec::new(), 0);
-        for (index, (position, _)) in due.iter().enumerate() {
-            let is_delivered = results.get(index).is_some_and(Result::is_ok);
-            let ending = self.retries.note(*position, is_delivered, service.node.now());
-            ended.extend(ending.map(|_| *position));
-            expired += u64::from(ending == Some(Ending::Expired));
+            let row = node.state().definition(self.account, Kind::Subscription, name).cloned();
+            let Some(row) = row else { continue };
+            mailbox.is_sending = true;
+            // Receivers that hang can use up only their half of the account's connections.
+            let group = if mailbox.is_failing { "failing receivers" } else { "receivers" };
+            let claim = node.workload().claim(self.account, Lane::Deliveries, group);
+            let attempt =
+                self.service.clone().attempt(claim, row, mailbox.webhook.take(), messages);
+            let name = name.clone();
+            self.attempts.spawn(async { (name, positions, attempt.await) });
         }
-        if expired > 0 {
-            let reason = "all attempts have failed for 24 hours";
-            service.record_dropped(row.account, &row.name, expired, reason).await;
-        }
-        Some(ended)
     }
 
-    fn prepare(&mut self, row: &Definition) -> Result<(&Webhook, &Signer), DeliveryError> {
-        let service = self.service;
-        let state = service.node.state();
-        let open = |place: &SecretBinding, sealed: &SealedSecret| -> Option<SecretBytes> {
-            service.node.ring().ok()?.open_secret(&state, place, sealed).ok()
+    /// Notes the result of an attempt, and returns the positions that have ended.
+    fn note(&mut self, subscription: &str, positions: Vec<P>, attempt: Attempt) -> Vec<P> {
+        let Self { service, account, .. } = self;
+        let Some(mailbox) = self.mailboxes.get_mut(subscription) else { return Vec::new() };
+        let failure = match &attempt {
+            Ok((_, results)) => {
+                results.iter().find_map(|sent| sent.as_ref().err()).map(ToString::to_string)
+            }
+            Err(error) => Some(error.message.clone()),
         };
-        let cached = &service.local.signer;
-        if cached.get().is_none() {
-            let key = state
-                .notification_key()
-                .and_then(|key| open(&SecretBinding::NotificationKey, &key.sealed));
-            drop(cached.set(Signer::new(&key.ok_or(DeliveryError::NoSecret)?)?));
+        if let Some(error) = failure.as_ref().filter(|_| !mailbox.is_failing) {
+            tracing::warn!(%account, subscription, error, "a notification was not delivered; retrying");
         }
+        let (webhook, results) = attempt.ok().unzip();
+        mailbox.webhook = webhook;
+        mailbox.is_failing = failure.is_some();
+        mailbox.is_sending = false;
+        let mut ended = Vec::new();
+        for (index, position) in positions.into_iter().enumerate() {
+            let is_delivered = results.as_ref().is_some_and(|results| results[index].is_ok());
+            let topic = Some(topic_of(subscription));
+            service.tally(*account, DELIVERED, topic, is_delivered.into());
+            let ending = mailbox.retries.note(position, is_delivered, service.node.now());
+            if ending == Some(Ending::Expired) {
+                service.count_dropped(
+                    *account,
+                    subscription,
+                    1,
+                    "all attempts have failed for 24 hours",
+                );
+            } else {
+                service.tally(*account, FAILED, topic, (!is_delivered).into());
+            }
+            ended.extend(ending.map(|_| position));
+        }
+        ended
+    }
+}
+
+impl Monitoring {
+    async fn attempt(
+        self,
+        claim: Claim,
+        row: Arc<Definition>,
+        known: Option<KnownWebhook>,
+        messages: Vec<Arc<Notification>>,
+    ) -> Attempt {
+        let sizes =
+            messages.iter().map(|message| CONNECTION_BYTES + REQUEST_FACTOR * message.bytes());
+        let bytes = sizes.sum();
+        let _memory = claim.reserve(bytes).await?;
+        let signing = claim.run(move |_| {
+            let unusable = |error: DeliveryError| ServiceError::validation(error.to_string());
+            let signer = self.signer().map_err(unusable)?;
+            let (revision, webhook) = self.webhook(&row, known).map_err(unusable)?;
+            let sign = |message: &Arc<Notification>| webhook.request(message, signer);
+            let requests: Vec<_> = messages.iter().map(sign).collect();
+            Ok((revision, webhook, requests))
+        });
+        let (revision, webhook, requests) = signing.await?;
+        let sending = requests.into_iter().map(|request| async { webhook.send(request?).await });
+        let results = claim.meter(Duration::ZERO, join_all(sending)).await;
+        Ok(((revision, webhook), results))
+    }
+
+    fn open_secret(&self, place: &SecretBinding, sealed: &SealedSecret) -> Option<SecretBytes> {
+        self.node.ring().ok()?.open_secret(&self.node.state(), place, sealed).ok()
+    }
+
+    fn signer(&self) -> Result<&Signer, DeliveryError> {
+        if let Some(signer) = self.local.signer.get() {
+            return Ok(signer);
+        }
+        let key = self
+            .node
+            .state()
+            .notification_key()
+            .and_then(|key| self.open_secret(&SecretBinding::NotificationKey, &key.sealed));
+        let signer = Signer::new(&key.ok_or(DeliveryError::NoSecret)?)?;
+        Ok(self.local.signer.get_or_init(|| signer))
+    }
+
+    fn webhook(
+        &self,
+        row: &Definition,
+        known: Option<KnownWebhook>,
+    ) -> Result<KnownWebhook, DeliveryError> {
+        let state = self.node.state();
         let topic = state.definition(row.account, Kind::Topic, topic_of(&row.name));
         let revision = topic.map_or(0, |topic| topic.revision).max(row.revision);
-        let webhook = match self.webhook.take().filter(|(known, _)| *known == revision) {
-            Some(known) => known,
-            None => (
-                revision,
-                Webhook::new(&state, row, &service.node.config().monitoring.receivers, open)?,
-            ),
-        };
-        Ok((&self.webhook.insert(webhook).1, cached.get().ok_or(DeliveryError::NoSecret)?))
-    }
-
-    /// Logs the first failure of a series.
-    fn log(&mut self, failure: Option<&DeliveryError>) {
-        let was_failing = std::mem::replace(&mut self.is_failing, failure.is_some());
-        if let Some(error) = failure.filter(|_| !was_failing) {
-            let (account, subscription) = self.subscription;
-            tracing::warn!(%account, subscription, %error, "a notification was not delivered; retrying");
+        if let Some(known) = known.filter(|(known, _)| *known == revision) {
+            return Ok(known);
         }
+        let receivers = &self.node.config().monitoring.receivers;
+        let webhook =
+            Webhook::new(&state, row, receivers, |place, sealed| self.open_secret(place, sealed))?;
+        Ok((revision, Arc::new(webhook)))
     }
 }

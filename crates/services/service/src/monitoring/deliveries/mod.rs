@@ -1,5 +1,5 @@
-//! The delivery of notifications. Each subscription has tasks of its own, so that a slow receiver
-//! delays no other one.
+//! The delivery of notifications. Each account has one task for each source, and each subscription
+//! has its own attempts, so that a slow receiver delays no other one.
 //!
 //! | source | sender | progress |
 //! |---|---|---|
@@ -7,16 +7,18 @@
 //! | [`trail`]: API calls | each node, for its own records | a position in a file |
 
 mod courier;
+mod feed;
 mod queue;
 mod trail;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use meridian_model::AccountId;
-use tokio::task::{AbortHandle, JoinSet};
+use meridian_state::records::monitoring::Kind;
 
+pub(super) use self::feed::Feed;
 use crate::monitoring::Monitoring;
+use crate::monitoring::account_tasks::AccountTasks;
 
 /// The longest time between two looks for new work.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -25,28 +27,17 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// Interval at which changed positions are stored.
 const STORE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The account and the name of a subscription.
-type Subscription = (AccountId, String);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Source {
-    Queue,
-    Trail,
-}
-
 impl Monitoring {
-    /// Starts the tasks for subscriptions that have work, until the future is dropped.
+    /// Starts the tasks for accounts that have work, until the future is dropped.
     pub(crate) async fn run_deliveries(&self) {
-        let mut tasks = JoinSet::new();
-        let mut running: BTreeMap<(Source, Subscription), AbortHandle> = BTreeMap::new();
+        let mut queues = AccountTasks::default();
+        let mut trails = AccountTasks::default();
         let mut applied = self.node.group().applied();
         // A call may follow the creation of its rule before this loop sees the rule.
         let mut position = self.node.trail().reader().newest();
         loop {
             drop(tokio::time::timeout(INTERVAL, applied.changed()).await);
             tokio::time::sleep(PAUSE).await;
-            while tasks.try_join_next().is_some() {}
-            running.retain(|_, task| !task.is_finished());
             if !self.node.is_fresh()
                 || self.node.ring().is_err()
                 || self.node.group().successor().is_some()
@@ -54,23 +45,33 @@ impl Monitoring {
                 continue;
             }
             let newest = self.node.trail().reader().newest();
-            let queues = self.queues_to_send().into_iter().map(|it| (Source::Queue, it));
-            let trails = self.trails_to_send(position).into_iter().map(|it| (Source::Trail, it));
-            for (source, subscription) in queues.chain(trails) {
-                running.entry((source, subscription.clone())).or_insert_with(|| match source {
-                    Source::Queue => tasks.spawn(self.clone().send_queue(subscription)),
-                    Source::Trail => tasks.spawn(self.clone().send_trail(subscription)),
-                });
-            }
+            let state = self.node.state();
+            let accounts = self.active_accounts(Kind::Subscription).into_iter();
+            let has_queue = |account: &AccountId| {
+                self.node.is_leader() && state.backlogs(*account).next().is_some()
+            };
+            queues.run_for(accounts.clone().filter(has_queue), |account| {
+                self.clone().send_queues(account)
+            });
+            let can_follow = |account: &AccountId| {
+                [Kind::Rule, Kind::Subscription]
+                    .iter()
+                    .all(|kind| state.definition_count(*account, *kind) > 0)
+            };
+            trails.run_for(accounts.filter(can_follow), |account| {
+                self.clone().send_trail(account, position)
+            });
+            self.keep_positions_of(can_follow);
             position = newest;
         }
     }
 
-    /// Stores the positions in the trail when they have changed, until the future is dropped.
+    /// Records dropped messages and stores changed trail positions, until the future is dropped.
     pub(crate) async fn run_position_store(&self) {
         let mut stored = self.positions();
         loop {
             tokio::time::sleep(STORE_INTERVAL).await;
+            self.record_drops().await;
             let present = self.positions();
             if present != stored
                 && self.node.blocking(self, Self::store_positions).await == Ok(true)
@@ -82,6 +83,7 @@ impl Monitoring {
 
     /// Writes the metrics and the positions of subscriptions, before the node stops.
     pub async fn close_monitoring(&self) {
+        self.record_drops().await;
         let close = |service: &Self| {
             service.collect_metrics();
             service.local.store.close();
