@@ -131,6 +131,7 @@ impl Reloader<'_> {
         self.credentials.set(credentials);
         let has_new_keys = self.settings.differs_in_credentials(&settings);
         let mut waiting = self.settings.reload(&settings, has_api_certificate);
+        let former = node.services().node.configuration();
         let changed = self.reload_cluster(&config).await?;
         let mut overruled = node.services().node.overruled_settings();
         for issuer in node.services().node.issuer_keys().reread_files().await {
@@ -144,6 +145,9 @@ impl Reloader<'_> {
             ));
         }
         let mut text = summary(&changed, has_new_keys, &waiting, &overruled);
+        if former.suspended_accounts != config.notifications.suspended_accounts {
+            text.push_str(" The new list of suspended accounts is in effect.");
+        }
         if node.group().own_report().facts.has_expired_api_certificate {
             text.push_str(" Warning: the API certificate has expired.");
         }

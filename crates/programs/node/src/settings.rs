@@ -15,12 +15,13 @@ use crate::config::NodeConfig;
 use crate::node::{peer_addresses, secret_of};
 
 /// The settings and sections that a reload applies.
-const RELOADED: [&str; 13] = [
+const RELOADED: [&str; 14] = [
     REQUIRE_APPROVALS,
     "credentials",
     "failover",
     "key_stores",
     "members",
+    "notifications.suspended_accounts",
     "peer_regions.region",
     "peer_regions.members",
     "tls.ca",
@@ -51,7 +52,7 @@ const SAME_IN_CLUSTER: [&str; 11] = [
     "tls.ca",
 ];
 /// The other settings that must not depend on which node leads or gets a request.
-const SAME_IN_REGION: [&str; 18] = [
+const SAME_IN_REGION: [&str; 19] = [
     REQUIRE_APPROVALS,
     "api.trusted_gateways",
     "audit.retention_bytes_max",
@@ -64,6 +65,7 @@ const SAME_IN_REGION: [&str; 18] = [
     "key_stores.xks_proxies",
     "notifications.allowed_urls",
     "notifications.ca",
+    "notifications.suspended_accounts",
     "peer_regions.region",
     "quotas.enforce_rates",
     "vpc_endpoints.account",
@@ -142,6 +144,7 @@ impl RunningSettings {
             peers: peers.map(|peer| (peer.region.clone(), peer_addresses(&peer.members))).collect(),
             requires_signed_promotions: config.admin.require_approvals,
             first_plan: config.first_plan(),
+            suspended_accounts: config.notifications.suspended_accounts.clone(),
             region_settings: self.region_settings(),
             cluster_settings: self.select(&SAME_IN_CLUSTER),
             is_for_all_nodes: false,

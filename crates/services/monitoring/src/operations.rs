@@ -12,7 +12,7 @@ use meridian_model::Timestamp;
 use meridian_state::records::monitoring::Definition;
 use serde_json::{Map, Value, json};
 
-use crate::input::Input;
+use crate::input::{Input, invalid};
 use crate::pages::Pages;
 use crate::scope::{Reply, Scope, TagFacts};
 use crate::topics::subscriptions;
@@ -266,6 +266,9 @@ fn with_lower_names(value: Value) -> Value {
     }
 }
 
+pub(crate) const SUSPENDED: &str =
+    "An operator has suspended this account's alarms, rules and deliveries.";
+
 /// An operation that is running.
 pub(crate) struct Context<'a> {
     scope: Scope<'a>,
@@ -296,6 +299,11 @@ impl Context<'_> {
     /// Checks that the caller may perform this operation on a resource without tags.
     pub(crate) fn allow(&self, resource: &str) -> Result<()> {
         self.allow_action(self.operation.name, resource, TagFacts::default())
+    }
+
+    /// Refuses a change that would have no effect while the account is suspended.
+    pub(crate) fn refuse_if_suspended(&self) -> Result<()> {
+        if self.is_suspended { Err(invalid(SUSPENDED)) } else { Ok(()) }
     }
 
     /// Returns a definition of the caller that does not exist yet.

@@ -80,6 +80,8 @@ pub struct Scope<'a> {
     pub host: &'a dyn Host,
     /// The account of the caller.
     pub account: AccountId,
+    /// True if an operator has stopped the account's alarms, rules and deliveries.
+    pub is_suspended: bool,
     /// The ARN of the caller.
     pub principal: &'a str,
     /// The session of the console that has signed for the caller.

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_failover::enable_command;
+use meridian_model::AccountId;
 use meridian_model::Region;
 use meridian_replication::PeerAddress;
 use meridian_state::RegionState;
@@ -38,6 +39,9 @@ pub struct Configuration {
     pub requires_signed_promotions: bool,
     /// The plan for automatic failover that the Region begins if it has never had one.
     pub first_plan: Option<Terms>,
+    /// The accounts whose alarms, rules and deliveries are stopped. This is not in the Raft state,
+    /// because it must work when no leader stays up.
+    pub suspended_accounts: Vec<AccountId>,
     /// The settings that must be the same on all nodes of the Region.
     pub region_settings: SettingDigests,
     /// Those of them that must also be the same in all Regions.
@@ -59,6 +63,7 @@ impl Configuration {
             peers,
             requires_signed_promotions: false,
             first_plan: None,
+            suspended_accounts: Vec::new(),
             region_settings: BTreeMap::new(),
             cluster_settings: BTreeMap::new(),
             is_for_all_nodes: true,

@@ -18,6 +18,9 @@ pub struct NotificationsSection {
     pub allowed_urls: Vec<String>,
     /// The authorities of their certificates, instead of those of the system.
     pub ca: Option<PathBuf>,
+    /// The accounts whose alarms, rules and deliveries are stopped.
+    #[schemars(with = "Vec<String>")]
+    pub suspended_accounts: Vec<AccountId>,
 }
 
 /// `[quotas]`
@@ -61,7 +64,7 @@ impl NodeConfig {
     /// # Errors
     /// If the authorities of webhooks cannot be read.
     pub(crate) fn monitoring_settings(&self) -> anyhow::Result<Settings> {
-        let NotificationsSection { allowed_urls, ca } = &self.notifications;
+        let NotificationsSection { allowed_urls, ca, .. } = &self.notifications;
         if ca.is_some() {
             meridian_client::authorities(ca.as_deref())
                 .map_err(|it| it.context("[notifications] ca"))?;

@@ -1,5 +1,6 @@
 //! The operations of CloudWatch on alarms.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use meridian_aws_protocol::documents::Time;
@@ -16,7 +17,7 @@ use crate::alarms::{STATES, Stored, name_of, stored};
 use crate::events::Router;
 use crate::input::{Input, contradiction, invalid};
 use crate::metrics::queries::{read_period, read_unit};
-use crate::operations::Context;
+use crate::operations::{Context, SUSPENDED};
 use crate::plan::Plan;
 use crate::resources::{Tags, read_tags};
 use crate::scope::Reply;
@@ -72,6 +73,7 @@ pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     }
     let tags = read_tags(input)?;
     let former = context.open(Kind::Alarm, &name, &tags)?.and_then(stored);
+    context.refuse_if_suspended()?;
     let settings = json!(AlarmSettings::read(context, input)?).to_string();
     if settings.len() > SETTINGS_BYTES_MAX {
         return Err(invalid(format!(
@@ -147,6 +149,7 @@ pub(crate) fn set_state(context: &Context<'_>, input: &mut Input) -> Result<Repl
     let missing =
         || ServiceError::new(ErrorCode::NotFound, format!("The alarm {name} does not exist."));
     let alarm = alarm.ok_or_else(missing)?;
+    context.refuse_if_suspended()?;
     let mut plan = Plan::default();
     if alarm.1.state.value != new.value {
         let (state, settings) = (context.state, &AlarmSettings::of(alarm.1)?);
@@ -156,15 +159,29 @@ pub(crate) fn set_state(context: &Context<'_>, input: &mut Input) -> Result<Repl
     Ok(Reply::change(plan, ()))
 }
 
+/// An alarm that nobody evaluates must not look healthy.
+fn shown_state<'a>(context: &Context<'_>, alarm: &'a Alarm) -> Cow<'a, AlarmState> {
+    if !context.is_suspended {
+        return Cow::Borrowed(&alarm.state);
+    }
+    Cow::Owned(AlarmState {
+        value: AlarmValue::InsufficientData,
+        reason: SUSPENDED.to_owned(),
+        reason_data: None,
+        since: alarm.state.since,
+    })
+}
+
 fn description(context: &Context<'_>, (row, alarm): Stored<'_>) -> MetricAlarm {
+    let state = shown_state(context, alarm);
     MetricAlarm {
         alarm_name: row.name.clone(),
         alarm_arn: context.arn(Kind::Alarm, &row.name),
         alarm_configuration_updated_timestamp: Time(alarm.configured_at),
         actions_enabled: alarm.has_actions_enabled,
-        state_value: name_of(alarm.state.value).to_owned(),
-        state_reason: alarm.state.reason.clone(),
-        state_reason_data: alarm.state.reason_data.clone(),
+        state_value: name_of(state.value).to_owned(),
+        state_reason: state.reason.clone(),
+        state_reason_data: state.reason_data.clone(),
         state_updated_timestamp: Time(alarm.state.since),
         state_transitioned_timestamp: Time(alarm.state.since),
         settings: AlarmSettings::of(alarm).unwrap_or_default(),
@@ -198,7 +215,7 @@ pub(crate) fn describe(context: &Context<'_>, input: &mut Input) -> Result<Reply
     let found = context.budget.limit(chosen.into_iter().chain(all)).filter(|(row, alarm)| {
         wants_metric_alarms
             && row.name >= first
-            && value.is_none_or(|value| alarm.state.value == value)
+            && value.is_none_or(|value| shown_state(context, alarm).value == value)
             && action.as_ref().is_none_or(|start| has_action(alarm, start))
     });
     let (page, next_token) = context.pages.cut(found, limit, |(row, _)| row.name.clone());

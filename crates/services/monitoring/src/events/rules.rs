@@ -86,6 +86,7 @@ pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     read_bus(context, input, "EventBusName")?;
     let tags = read_tags(input)?;
     let former = context.open(Kind::Rule, &name, &tags)?.and_then(stored);
+    context.refuse_if_suspended()?;
     if input.text("ScheduleExpression", 0..=256)?.is_some_and(|it| !it.is_empty()) {
         return Err(unsupported("A rule with a ScheduleExpression"));
     }
@@ -107,7 +108,8 @@ pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
 }
 
 fn description(context: &Context<'_>, (row, rule): Stored<'_>) -> events::Rule {
-    let state = STATES.iter().find(|(_, state)| *state == rule.state);
+    let shown = if context.is_suspended { RuleState::Disabled } else { rule.state };
+    let state = STATES.iter().find(|(_, state)| *state == shown);
     events::Rule {
         name: row.name.clone(),
         arn: context.arn(Kind::Rule, &row.name),
@@ -156,6 +158,7 @@ pub(crate) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Reply> 
 
 pub(crate) fn enable(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let (row, rule) = open(context, input, "Name")?;
+    context.refuse_if_suspended()?;
     let state = if rule.state == RuleState::Disabled { RuleState::Enabled } else { rule.state };
     Ok(Reply::edit(Edit::Put(row.with(Body::Rule(Rule { state, ..rule.clone() }))), ()))
 }

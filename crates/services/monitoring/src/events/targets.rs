@@ -80,6 +80,7 @@ impl Target {
 
 pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let (row, rule) = open(context, input, "Rule")?;
+    context.refuse_if_suspended()?;
     let targets = input.structures("Targets", 100, |target| Target::read(context, target))?;
     if targets.is_empty() {
         return Err(input.violation("Targets", "have length greater than or equal to 1"));

@@ -202,6 +202,7 @@ pub(crate) fn publish(context: &Context<'_>, input: &mut Input) -> Result<Reply>
         invalid("Invalid parameter: TopicArn or TargetArn Reason: give one of them")
     })?;
     let (row, _) = open_arn(context, &arn)?;
+    context.refuse_if_suspended()?;
     let mut text = input.required_text("Message", 1..=NOTIFICATION_BYTES)?;
     if input.choice("MessageStructure", &["json"])?.is_some() {
         text = text_for_webhooks(&text)?;

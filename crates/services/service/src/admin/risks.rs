@@ -61,6 +61,7 @@ pub(super) enum Kind {
     OtherSettings,
     OtherRegionSettings,
     OverruledSettings,
+    SuspendedAccounts,
     BlockedLinks,
     NoTakeover,
     OneNode,
@@ -82,7 +83,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 38] = [
+    pub(super) const ALL: [Self; 39] = [
         Self::Superseded,
         Self::RemovedRegion,
         Self::UnfinishedRemoval,
@@ -103,6 +104,7 @@ impl Kind {
         Self::OtherSettings,
         Self::OtherRegionSettings,
         Self::OverruledSettings,
+        Self::SuspendedAccounts,
         Self::BlockedLinks,
         Self::NoTakeover,
         Self::OneNode,
@@ -146,6 +148,7 @@ impl Kind {
             Self::OtherSettings => "other_settings",
             Self::OtherRegionSettings => "other_region_settings",
             Self::OverruledSettings => "overruled_settings",
+            Self::SuspendedAccounts => "suspended_accounts",
             Self::BlockedLinks => "blocked_links",
             Self::NoTakeover => "no_takeover",
             Self::OneNode => "one_node",
@@ -190,6 +193,7 @@ impl Kind {
             Self::OtherSettings => situation.found.other_settings(),
             Self::OtherRegionSettings => situation.found.other_region_settings(),
             Self::OverruledSettings => situation.found.overruled_settings(situation.node),
+            Self::SuspendedAccounts => situation.found.suspended_accounts(),
             Self::BlockedLinks => situation.found.broken_exchange(),
             Self::NoTakeover => situation.found.no_takeover(),
             Self::OneNode => (situation.voters() == 1)

@@ -164,6 +164,7 @@ impl Admin {
             other_settings: self.nodes_with_other_settings(),
             other_region_settings: self.regions_with_other_settings(),
             overruled_settings: self.node.overruled_settings(),
+            suspended_accounts: self.node.configuration().suspended_accounts.clone(),
             exclusion: self.node.exclusion(),
             unfinished_removal: state.unfinished_removal(),
             awaits_session_key_from: state.awaits_session_key_from().cloned(),

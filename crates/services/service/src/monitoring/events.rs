@@ -11,6 +11,7 @@ use meridian_system::workload::Lane;
 
 use crate::changes::commit::Rejected;
 use crate::monitoring::Monitoring;
+use crate::monitoring::tallies::ANY_SUBSCRIPTION;
 
 impl Monitoring {
     /// Adds the notifications for the next row of the outbox to `plan`.
@@ -26,6 +27,10 @@ impl Monitoring {
         plan.change.published_through = Some(row.sequence);
         let has_rules = |event: &Event| state.definition_count(event.account, Kind::Rule) > 0;
         let Some(event) = Event::of_outbox(state, row).filter(has_rules) else { return Ok(plan) };
+        if self.is_suspended(event.account) {
+            self.count_dropped(event.account, ANY_SUBSCRIPTION, 1, "the account is suspended");
+            return Ok(plan);
+        }
         let payer = self.node.workload().claim(event.account, Lane::Requests, "events");
         let local = Arc::clone(&self.local);
         let state = Arc::clone(state);

@@ -141,7 +141,15 @@ impl Monitoring {
 
     /// Returns the accounts whose definitions of this kind are in use.
     fn active_accounts(&self, kind: Kind) -> Vec<AccountId> {
-        self.node.state().accounts_with(kind).collect()
+        self.node
+            .state()
+            .accounts_with(kind)
+            .filter(|account| !self.is_suspended(*account))
+            .collect()
+    }
+
+    fn is_suspended(&self, account: AccountId) -> bool {
+        self.node.configuration().suspended_accounts.contains(&account)
     }
 
     async fn execute_monitoring(
@@ -196,6 +204,7 @@ impl Monitoring {
                 settings: &service.node.config().monitoring,
                 host: &RequestHost { service, context },
                 account: context.caller.account,
+                is_suspended: service.is_suspended(context.caller.account),
                 principal: &context.caller.arn,
                 console: context.caller.console.as_ref(),
                 api_url: &api_url(context).unwrap_or_default(),

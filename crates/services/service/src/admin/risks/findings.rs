@@ -6,6 +6,7 @@ use std::fmt::Display;
 use meridian_api_types::admin::{Member, PlanStatus};
 use meridian_audit::ANCHOR_FILE;
 use meridian_consensus::OtherGroup;
+use meridian_model::AccountId;
 use meridian_model::{NodeId, Region};
 use meridian_state::records::groups::{GroupId, UnfinishedRemoval};
 use meridian_state::records::promotion::{Dispute, DisputeKind};
@@ -44,6 +45,7 @@ pub(in crate::admin) struct Findings {
     pub(in crate::admin) other_region_settings: BTreeMap<Region, String>,
     /// One sentence for each setting of this node that has no effect.
     pub(in crate::admin) overruled_settings: Vec<String>,
+    pub(in crate::admin) suspended_accounts: Vec<AccountId>,
     pub(in crate::admin) exclusion: Exclusion,
     pub(in crate::admin) unfinished_removal: Option<UnfinishedRemoval>,
     pub(in crate::admin) awaits_session_key_from: Option<Region>,
@@ -229,6 +231,18 @@ impl Findings {
     pub(super) fn overruled_settings(&self, node: NodeId) -> Option<String> {
         (!self.overruled_settings.is_empty())
             .then(|| format!("on node {node}, {}", self.overruled_settings.join("; ")))
+    }
+
+    pub(super) fn suspended_accounts(&self) -> Option<String> {
+        let accounts: Vec<String> =
+            self.suspended_accounts.iter().map(AccountId::to_string).collect();
+        (!accounts.is_empty()).then(|| {
+            format!(
+                "the alarms and rules of {} are suspended and can't fire; when the cause is gone, \
+                 empty [notifications] suspended_accounts on all nodes, and reload them",
+                accounts.join(", ")
+            )
+        })
     }
 
     pub(super) fn weaker_regions(&self) -> Option<String> {
