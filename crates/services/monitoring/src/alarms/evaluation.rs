@@ -92,7 +92,8 @@ impl<'a> Evaluation<'a> {
                     plan.change.edits.push(Edit::Put(alarm.0.with(Body::Alarm(explained))));
                 }
                 Some(new) => {
-                    Transition { state, alarm, settings: &settings, new }.add_to(&mut plan, &router)
+                    Transition { state, alarm, settings: &settings, new }
+                        .add_to(&mut plan, &router);
                 }
                 None => {}
             }
@@ -126,6 +127,10 @@ impl<'a> Evaluation<'a> {
         values: &[Values],
         present: AlarmValue,
     ) -> Result<Option<AlarmState>> {
+        // A stored sum of several metrics must keep firing on those that exist.
+        if values.iter().all(|metric| metric.cells.is_empty()) {
+            prepared.queries.require_published(self.settings.is_for_development)?;
+        }
         let window = prepared.window(due_minute(self.now));
         let mut lines =
             prepared.queries.evaluate(self.state, &window, values, COMPUTED_MAX, self.budget)?;

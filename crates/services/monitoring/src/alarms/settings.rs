@@ -8,7 +8,7 @@ use crate::alarms::decision::{Comparison, Condition, Missing};
 use crate::input::{Input, contradiction, invalid, unsupported};
 use crate::metrics::cell::Statistic;
 use crate::metrics::queries::{Queries, read_dimensions, read_period, read_unit};
-use crate::metrics::reader::{Values, Wanted, Window};
+use crate::metrics::reader::{Values, Window};
 use crate::metrics::series::MINUTES_PER_DAY;
 use crate::operations::Context;
 use crate::resources::name_in;
@@ -78,14 +78,7 @@ impl AlarmSettings {
             )));
         }
         let window = prepared.window(crate::metrics::minute_of(context.now));
-        for Wanted { series, .. } in prepared.queries.wanted(&window) {
-            if let Some(mistake) = series.mistake() {
-                return Err(invalid(format!(
-                    "The metric {} would never have data: {mistake}.",
-                    series.name
-                )));
-            }
-        }
+        prepared.queries.require_published(true)?;
         let values = vec![Values::default(); prepared.queries.periods().count()];
         if prepared
             .queries

@@ -14,6 +14,7 @@ use self::math::{Evaluator, Operand};
 use crate::Result;
 use crate::input::{Input, contradiction, invalid, unsupported};
 use crate::metrics::api::{describe, known_series};
+use crate::metrics::catalog;
 use crate::metrics::cell::Statistic;
 use crate::metrics::expression::{self, Expression};
 use crate::metrics::reader::{Values, Wanted, Window};
@@ -22,7 +23,7 @@ use crate::operations::Context;
 use crate::quotas::{QUOTAS, QuotaKind};
 use crate::resources::is_name;
 use crate::scope::Settings;
-use crate::shapes::cloudwatch::{Dimension, Metric, MetricStat, Query};
+use crate::shapes::cloudwatch::{Dimension, MessageData, Metric, MetricStat, Query};
 
 const UNITS: &[&str] = &[
     "Seconds",
@@ -197,10 +198,12 @@ impl Queries {
         Ok(Self { account, given: queries, metrics, expressions })
     }
 
-    /// Replaces each `SEARCH` with the list of the metrics that it finds.
-    pub(crate) fn run_searches(&mut self, context: &Context<'_>) -> Result<()> {
+    /// Replaces each `SEARCH` with the list of the metrics that it finds. Returns a warning if
+    /// there are too many.
+    pub(crate) fn run_searches(&mut self, context: &Context<'_>) -> Result<Option<MessageData>> {
         let known =
             std::cell::LazyCell::new(|| known_series(context, None, None, usize::MAX, |_, _| true));
+        let mut warning = None;
         let most = self.metrics.len() + FOUND_MAX;
         for query in &self.given {
             for call in
@@ -216,8 +219,11 @@ impl Queries {
                     .filter(|series| search.finds(series, self.account))
                 {
                     if self.metrics.len() == most {
-                        let reason = format!("SEARCH finds more than {FOUND_MAX} metrics");
-                        return Err(math::error(&query.id, &reason));
+                        warning = Some(MessageData {
+                            code: "MaxMetricsExceeded".to_owned(),
+                            value: format!("SEARCH has returned only {FOUND_MAX} of the metrics."),
+                        });
+                        break;
                     }
                     let id = format!("{FOUND_PREFIX}{}", self.metrics.len());
                     let stat = MetricStat {
@@ -232,11 +238,27 @@ impl Queries {
                 *call = Expression::List(found);
             }
         }
-        Ok(())
+        Ok(warning)
     }
 
     pub(crate) fn len(&self) -> usize {
         self.metrics.len() + self.expressions.len()
+    }
+
+    /// Refuses a metric that Meridian never publishes. Namespaces of other services and of
+    /// `PutMetricData` pass if `allows_others` is set.
+    pub(crate) fn require_published(&self, allows_others: bool) -> Result<()> {
+        let checked =
+            self.metrics.iter().filter(|(_, series, ..)| !allows_others || catalog::is_own(series));
+        for (_, series, statistic, stat) in checked {
+            if let Some(mistake) = catalog::mistake(series, *statistic, stat.unit.as_deref()) {
+                let name = &series.name;
+                return Err(invalid(format!(
+                    "The metric {name} would never have data: {mistake}."
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the period of each metric, in minutes.
@@ -296,7 +318,7 @@ impl Queries {
                 }
                 Operand::Line(line) => lines.push(returned(line, false)),
                 Operand::Lines(all) => {
-                    lines.extend(all.into_iter().map(|line| returned(line, true)))
+                    lines.extend(all.into_iter().map(|line| returned(line, true)));
                 }
             }
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use meridian_model::{AccountId, KeyId, Timestamp};
+use meridian_model::{AccountId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::metrics::cell::Cell;
@@ -19,21 +19,6 @@ pub const MERIDIAN: &str = "Meridian";
 
 /// The metrics in [`MERIDIAN`] that belong to the Region, and not to an account.
 pub const OF_CLUSTER: [&str; 4] = ["AvailableNodes", "ReplicationLag", "Term", "WaitingMessages"];
-
-/// The metrics in [`MERIDIAN`], with the dimensions that their series can have.
-const OWN_METRICS: [(&str, &[&str]); 11] = [
-    ("Requests", &["Operation"]),
-    ("Errors", &["Operation", "ErrorCode"]),
-    ("Throttles", &["Operation", "Resource"]),
-    ("Latency", &["Operation"]),
-    ("PendingDeletionAttempts", &["KeyId"]),
-    ("DroppedNotifications", &["TopicName"]),
-    ("DroppedSeries", &[]),
-    ("AvailableNodes", &[]),
-    ("Term", &[]),
-    ("ReplicationLag", &["PeerRegion"]),
-    ("WaitingMessages", &["PeerRegion"]),
-];
 
 pub(crate) const MINUTES_PER_DAY: u64 = 24 * 60;
 /// Minutes for which values are kept.
@@ -113,31 +98,6 @@ impl Series {
         Sample { series: self, minute, cell, is_optional: false }
     }
 
-    /// Returns the mistake if this series is meant to be one of Meridian's, but can never exist.
-    pub(crate) fn mistake(&self) -> Option<String> {
-        let own = OWN_METRICS.iter().find(|(name, _)| *name == self.name);
-        let is_misspelled = [MERIDIAN, KMS, USAGE]
-            .iter()
-            .any(|it| it.eq_ignore_ascii_case(&self.namespace) && *it != self.namespace);
-        let is_key_id = |text: &String| text.parse::<KeyId>().is_ok();
-        match (self.namespace.as_str(), own) {
-            _ if is_misspelled => Some(format!("the namespaces are {KMS}, {USAGE} and {MERIDIAN}")),
-            (MERIDIAN | KMS, _) if !self.dimensions.get("KeyId").is_none_or(is_key_id) => {
-                Some("KeyId must be the ID of a key, not an ARN or an alias".to_owned())
-            }
-            (MERIDIAN, None) => {
-                Some(format!("{MERIDIAN} has {}", OWN_METRICS.map(|it| it.0).join(", ")))
-            }
-            (MERIDIAN, Some((_, known)))
-                if self.dimensions.keys().any(|it| !known.contains(&it.as_str())) =>
-            {
-                Some(format!("its dimensions are [{}]", known.join(", ")))
-            }
-            (KMS, Some(_)) => Some(format!("it is in the namespace {MERIDIAN}")),
-            _ => None,
-        }
-    }
-
     pub(crate) fn id(&self) -> SeriesId {
         let dimensions = self.dimensions.iter().flat_map(|(name, value)| [name, value]);
         let names = [&self.namespace, &self.name].into_iter().chain(dimensions);
@@ -158,24 +118,4 @@ pub struct Sample {
     pub cell: Cell,
     /// True if it is dropped when its account has too many series.
     pub is_optional: bool,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn series_that_can_never_exist_have_a_mistake() {
-        let (name, id) = ("PendingDeletionAttempts", "1234abcd-12ab-34cd-56ef-1234567890ab");
-        let has_mistake = |namespace, name, dimension| {
-            Series::new(None, namespace, name, &[dimension]).mistake().is_some()
-        };
-        assert!(!has_mistake(MERIDIAN, name, ("KeyId", id)));
-        assert!(!has_mistake("Own", "Errors", ("KeyId", "any")));
-        assert!(has_mistake("meridian", name, ("KeyId", id)));
-        assert!(has_mistake(KMS, name, ("KeyId", id)));
-        assert!(has_mistake(MERIDIAN, "PendingDeletionAttempt", ("KeyId", id)));
-        assert!(has_mistake(MERIDIAN, name, ("KeyID", id)));
-        assert!(has_mistake(MERIDIAN, name, ("KeyId", "alias/orders")));
-    }
 }

@@ -1,0 +1,140 @@
+//! The series that Meridian publishes. An alarm on any other one can never fire.
+
+use std::collections::BTreeSet;
+
+use meridian_model::{KeyArn, KeyId, Operation};
+
+use crate::metrics::cell::Statistic;
+use crate::metrics::series::{KMS, MERIDIAN, OF_CLUSTER, SNS, Series, USAGE};
+use crate::quotas::QUOTAS;
+use crate::resources::is_name;
+
+/// The namespaces of the services that Meridian has.
+const NAMESPACES: [&str; 5] = [KMS, SNS, USAGE, MERIDIAN, "AWS/Events"];
+
+/// Namespace, name, unit, and each set of dimensions.
+type Row = (&'static str, &'static str, &'static str, &'static [&'static str]);
+
+const METRICS: &[Row] = &[
+    (MERIDIAN, "Requests", "Count", &["", "Operation"]),
+    (MERIDIAN, "Errors", "Count", &["", "Operation", "ErrorCode", "ErrorCode Operation"]),
+    (MERIDIAN, "Throttles", "Count", &["", "Operation", "Resource"]),
+    (MERIDIAN, "Latency", "Milliseconds", &["", "Operation"]),
+    (MERIDIAN, "PendingDeletionAttempts", "Count", &["", "KeyId"]),
+    (MERIDIAN, "DroppedNotifications", "Count", &["", "TopicName"]),
+    (MERIDIAN, "DroppedSeries", "Count", &[""]),
+    (MERIDIAN, "SkippedEvaluations", "Count", &[""]),
+    (MERIDIAN, "AvailableNodes", "Count", &[""]),
+    (MERIDIAN, "Term", "None", &[""]),
+    (MERIDIAN, "ReplicationLag", "Milliseconds", &["PeerRegion"]),
+    (MERIDIAN, "WaitingMessages", "Count", &["PeerRegion"]),
+    (SNS, "NumberOfMessagesPublished", "Count", &["TopicName"]),
+    (SNS, "NumberOfNotificationsDelivered", "Count", &["TopicName"]),
+    (SNS, "NumberOfNotificationsFailed", "Count", &["TopicName"]),
+    (USAGE, "CallCount", "None", &["Class Resource Service Type"]),
+    (USAGE, "ResourceCount", "None", &["Class Resource Service Type"]),
+    (KMS, "SuccessfulRequest", "Count", &["KeyArn Operation"]),
+    (KMS, "SecondsUntilKeyMaterialExpiration", "Seconds", &["KeyId"]),
+    (KMS, "ExternalKeyStoreThrottle", "Count", &["CustomKeyStoreId KeySpec KmsOperation"]),
+    (
+        KMS,
+        "XksProxyLatency",
+        "Milliseconds",
+        &["CustomKeyStoreId KeySpec KmsOperation XksOperation"],
+    ),
+    (
+        KMS,
+        "XksProxyErrors",
+        "Count",
+        &[
+            "CustomKeyStoreId ErrorType",
+            "CustomKeyStoreId ErrorType ExceptionName KeySpec KmsOperation XksOperation",
+        ],
+    ),
+    (KMS, "XksProxyCredentialAge", "None", &["CustomKeyStoreId"]),
+    (KMS, "XksProxyCertificateDaysToExpire", "None", &["CertificateName CustomKeyStoreId"]),
+    (KMS, "XksExternalKeyManagerStates", "Count", &["CustomKeyStoreId XksExternalKeyManagerState"]),
+];
+
+/// Returns whether a series is meant to be about one of Meridian's services.
+pub(super) fn is_own(series: &Series) -> bool {
+    NAMESPACES.iter().any(|namespace| namespace.eq_ignore_ascii_case(&series.namespace))
+}
+
+/// Returns the reason why Meridian never publishes a value for this query.
+pub(super) fn mistake(series: &Series, statistic: Statistic, unit: Option<&str>) -> Option<String> {
+    let in_namespace = METRICS.iter().filter(|(namespace, ..)| *namespace == series.namespace);
+    let Some((_, name, own_unit, sets)) =
+        in_namespace.clone().find(|(_, name, ..)| *name == series.name)
+    else {
+        let names: Vec<&str> = in_namespace.map(|(_, name, ..)| *name).collect();
+        return Some(match METRICS.iter().find(|(_, name, ..)| *name == series.name) {
+            _ if names.is_empty() => {
+                format!("the namespaces are {KMS}, {SNS}, {USAGE} and {MERIDIAN}")
+            }
+            Some((namespace, ..)) => format!("it is in the namespace {namespace}"),
+            None => format!("{} has {}", series.namespace, names.join(", ")),
+        });
+    };
+    let given: BTreeSet<&str> = series.dimensions.keys().map(String::as_str).collect();
+    if !sets.iter().any(|set| given == set.split_whitespace().collect()) {
+        let lists: Vec<_> =
+            sets.iter().map(|set| format!("[{}]", set.replace(' ', ", "))).collect();
+        return Some(format!("its dimensions are {}", lists.join(" or ")));
+    }
+    if unit.is_some_and(|unit| unit != *own_unit) {
+        return Some(format!("its unit is {own_unit}"));
+    }
+    if matches!(statistic, Statistic::Percentile(_)) && !name.ends_with("Latency") {
+        return Some("only latencies have percentiles".to_owned());
+    }
+    wrong_value(series).map(str::to_owned)
+}
+
+fn wrong_value(series: &Series) -> Option<&'static str> {
+    let account = series.account?;
+    if OF_CLUSTER.contains(&series.name.as_str()) {
+        return Some("this account is not in [console] cluster_accounts");
+    }
+    let mut usages = QUOTAS.iter().filter_map(|quota| quota.usage(account));
+    if series.namespace == USAGE
+        && !usages.any(|usage| usage.name == series.name && usage.dimensions == series.dimensions)
+    {
+        return Some("no quota has this usage metric; ListServiceQuotas shows those that exist");
+    }
+    series.dimensions.iter().find_map(|(name, value)| match name.as_str() {
+        "KeyId" if value.parse::<KeyId>().is_err() => {
+            Some("KeyId must be the ID of a key, not an ARN or an alias")
+        }
+        "KeyArn" if !value.parse::<KeyArn>().is_ok_and(|key| key.account == account) => {
+            Some("KeyArn must be the ARN of a key in this account")
+        }
+        "Operation" if Operation::from_name(value).is_none() => {
+            Some("Operation must be a KMS operation, such as Decrypt")
+        }
+        "TopicName" if !is_name(value, "-_") => Some("TopicName must be a name, not an ARN"),
+        _ => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn series_that_can_never_exist_have_a_mistake() {
+        let name = "PendingDeletionAttempts";
+        let id = "1234abcd-12ab-34cd-56ef-1234567890ab";
+        let has_mistake = |namespace, name, dimension| {
+            let series = Series::new("111122223333".parse().ok(), namespace, name, &[dimension]);
+            mistake(&series, Statistic::Sum, None).is_some()
+        };
+        assert!(!has_mistake(MERIDIAN, name, ("KeyId", id)));
+        assert!(has_mistake("meridian", name, ("KeyId", id)));
+        assert!(has_mistake(KMS, name, ("KeyId", id)));
+        assert!(has_mistake(MERIDIAN, "PendingDeletionAttempt", ("KeyId", id)));
+        assert!(has_mistake(MERIDIAN, name, ("KeyID", id)));
+        assert!(has_mistake(MERIDIAN, name, ("KeyId", "alias/orders")));
+        assert!(has_mistake(KMS, "SuccessfulRequest", ("Operation", "Decrypt")));
+    }
+}
