@@ -11,7 +11,7 @@ use meridian_system::time_text::iso_millis;
 use serde_json::{Value, json};
 
 use crate::alarms::{Stored, name_of};
-use crate::events::{Event, Router};
+use crate::events::{ALARM_STATE_CHANGE, Event, Router};
 use crate::plan::Plan;
 use crate::resources::{arn, name_in};
 use crate::shapes::cloudwatch::{AlarmSettings, Dimension, Query};
@@ -152,7 +152,7 @@ impl Transition<'_> {
                 row.account,
                 self.new.since,
                 "aws.cloudwatch",
-                "CloudWatch Alarm State Change",
+                ALARM_STATE_CHANGE,
             )
         }
     }

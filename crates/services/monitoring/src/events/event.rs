@@ -1,6 +1,7 @@
 //! The events of a Region (AWS KMS Developer Guide, "Monitoring with Amazon EventBridge").
 
 use meridian_aws_protocol::documents::to_json;
+use meridian_aws_protocol::sigv4::Service;
 use meridian_model::{AccountId, KeyArn, Timestamp};
 use meridian_state::records::messages::Message;
 use meridian_state::{OutboxRow, RegionState};
@@ -11,6 +12,29 @@ use crate::text::stable_id;
 pub(super) const API_CALL: &str = "AWS API Call via CloudTrail";
 pub(super) const SERVICE_EVENT: &str = "AWS Service Event via CloudTrail";
 const KEY_DELETION: &str = "KMS CMK Deletion";
+const KEY_ROTATION: &str = "KMS CMK Rotation";
+const MATERIAL_EXPIRATION: &str = "KMS Imported Key Material Expiration";
+pub(crate) const ALARM_STATE_CHANGE: &str = "CloudWatch Alarm State Change";
+
+/// Returns the `source` and the `detail-type` of every kind of event.
+pub(super) fn kinds() -> Vec<(String, &'static str)> {
+    let of_keys = [KEY_DELETION, KEY_ROTATION, MATERIAL_EXPIRATION, SERVICE_EVENT]
+        .map(|kind| ("aws.kms", kind));
+    let others = [
+        ("aws.iam", SERVICE_EVENT),
+        ("aws.cloudwatch", ALARM_STATE_CHANGE),
+        ("aws.signin", SERVICE_EVENT),
+    ];
+    let calls = Service::ALL.into_iter().filter_map(|service| {
+        Some((format!("aws.{}", service.event_source().strip_suffix(".amazonaws.com")?), API_CALL))
+    });
+    of_keys
+        .into_iter()
+        .chain(others)
+        .map(|(source, kind)| (source.to_owned(), kind))
+        .chain(calls)
+        .collect()
+}
 
 /// An event on the bus of an account.
 #[derive(Clone, Debug)]
@@ -52,7 +76,7 @@ impl Event {
             Message::KeyDeleted { account, key_id } => (*account, *key_id, KEY_DELETION, json!({})),
             Message::ImportedMaterialExpired { account, key_id, material_id } => {
                 let detail = json!({"key-material-id": material_id.to_string()});
-                (*account, *key_id, "KMS Imported Key Material Expiration", detail)
+                (*account, *key_id, MATERIAL_EXPIRATION, detail)
             }
             Message::KeyRotated(rotated) => {
                 let detail = json!({
@@ -61,7 +85,7 @@ impl Event {
                     "previous-key-material-id": rotated.previous.map(|id| id.to_string()),
                     "current-key-material-id": rotated.current.to_string(),
                 });
-                (rotated.account, rotated.key_id, "KMS CMK Rotation", to_json(&detail))
+                (rotated.account, rotated.key_id, KEY_ROTATION, to_json(&detail))
             }
             _ => return None,
         };
@@ -75,7 +99,7 @@ impl Event {
 
     /// Returns the event of an audit record, if it belongs to `account`.
     pub(super) fn of_record(account: AccountId, at: Timestamp, record: &str) -> Option<Self> {
-        let detail: Value = serde_json::from_str(record).ok()?;
+        let detail = meridian_audit::parse_record(record.as_bytes())?;
         let service = detail["eventSource"].as_str()?.strip_suffix(".amazonaws.com")?;
         // A dropped notification must not cause another one.
         if detail["recipientAccountId"] != account.to_string()
@@ -86,7 +110,11 @@ impl Event {
         let kind = if detail["eventType"] == "AwsApiCall" { API_CALL } else { SERVICE_EVENT };
         let id = stable_id(&[detail["eventID"].as_str()?]);
         let event = Self::new(id, account, at, &format!("aws.{service}"), kind);
-        Some(Self { detail, ..event })
+        // AWS leaves this list empty, so a rule that names its key there never fires.
+        let named = detail["resources"].as_array().into_iter().flatten();
+        let resources =
+            named.filter_map(|resource| resource["ARN"].as_str()).map(str::to_owned).collect();
+        Some(Self { resources, detail, ..event })
     }
 
     pub(super) fn is_deletion(&self) -> bool {

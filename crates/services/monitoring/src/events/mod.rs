@@ -7,5 +7,6 @@ pub(crate) mod rules;
 pub(crate) mod targets;
 
 pub use compiled::RuleCache;
+pub(crate) use event::ALARM_STATE_CHANGE;
 pub use event::Event;
 pub use router::Router;

@@ -1,6 +1,6 @@
 //! The operations of EventBridge on its one bus and on rules.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use meridian_aws_protocol::documents::parse_json;
@@ -10,6 +10,7 @@ use meridian_state::records::monitoring::{Body, Definition, Edit, Kind, Rule, Ru
 use serde_json::Value;
 
 use crate::Result;
+use crate::events::event::kinds;
 use crate::events::router::STEPS_PER_EVENT;
 use crate::input::{Input, invalid, unsupported};
 use crate::operations::Context;
@@ -81,6 +82,35 @@ fn parse_pattern(text: &str) -> Result<Pattern> {
         .map_err(|error| ServiceError::new(ErrorCode::InvalidEventPattern, error.to_string()))
 }
 
+/// Refuses a pattern that no event can match. A development cluster accepts rules for other
+/// services, so that a whole stack can be deployed there.
+fn require_possible(context: &Context<'_>, pattern: &Pattern) -> Result<()> {
+    let (matching, others): (Vec<_>, Vec<_>) =
+        kinds().into_iter().partition(|(source, _)| pattern.may_match_field("source", source));
+    let list = |names: BTreeSet<&str>| Vec::from_iter(names).join("', '");
+    let reason = if matching.is_empty() {
+        if context.settings.is_for_development {
+            return Ok(());
+        }
+        format!("the sources are '{}'", list(others.iter().map(|(source, _)| &**source).collect()))
+    } else if !matching.iter().any(|(_, kind)| pattern.may_match_field("detail-type", kind)) {
+        format!(
+            "its source has the detail types '{}'",
+            list(matching.iter().map(|(_, kind)| *kind).collect())
+        )
+    } else if !pattern.may_match_field("region", context.state.region().as_str())
+        || !pattern.may_match_field("account", &context.account.to_string())
+    {
+        "a rule gets only the events of its own account and Region".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(ServiceError::new(
+        ErrorCode::InvalidEventPattern,
+        format!("The rule would never match: {reason}."),
+    ))
+}
+
 pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let name = read_name(input, "Name")?;
     read_bus(context, input, "EventBusName")?;
@@ -91,7 +121,7 @@ pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
         return Err(unsupported("A rule with a ScheduleExpression"));
     }
     let pattern = input.required_text("EventPattern", 1..=4096)?;
-    parse_pattern(&pattern)?;
+    require_possible(context, &parse_pattern(&pattern)?)?;
     let state = input.choice("State", &STATES.map(|(name, _)| name))?;
     let body = Body::Rule(Rule {
         pattern,

@@ -84,7 +84,7 @@ fn example(context: &RequestContext, kind: &str) -> Value {
                 "readOnly": false,
                 "requestParameters": {"keyId": EXAMPLE_KEY, "pendingWindowInDays": 7},
             });
-            ("aws.kms", Vec::new(), detail)
+            ("aws.kms", vec![key], detail)
         }
         ALARM => {
             let detail = json!({

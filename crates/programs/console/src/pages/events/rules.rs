@@ -36,7 +36,7 @@ pub(super) fn badge(rule: &Rule) -> Markup {
 
 pub(super) fn state_field() -> Field {
     Field::select("State", "State", STATES)
-        .hint("Calls that only read, such as Decrypt, reach only rules that are enabled for reads.")
+        .hint("A rule gets reads such as Decrypt if it names them, or is enabled for reads.")
 }
 
 pub(super) async fn page(context: &RequestContext) -> Page {
