@@ -292,6 +292,7 @@ impl Context<'_> {
         resource: &str,
         tags: TagFacts<'_>,
     ) -> Result<()> {
+        self.budget.check()?;
         let prefix = Description::of(self.operation.service).action_prefix;
         self.host.allow(&format!("{prefix}:{name}"), resource, tags)
     }

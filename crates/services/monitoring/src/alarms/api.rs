@@ -1,7 +1,7 @@
 //! The operations of CloudWatch on alarms.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_aws_protocol::documents::Time;
 use meridian_model::{ErrorCode, ServiceError};
@@ -260,7 +260,8 @@ pub(crate) fn describe_history(context: &Context<'_>, input: &mut Input) -> Resu
     let order = input.choice("ScanBy", &["TimestampDescending", "TimestampAscending"])?;
     let limit = input.integer("MaxRecords", 1..=PER_PAGE)?.unwrap_or(PER_PAGE);
     let first: Option<u64> = context.pages.position(input, "NextToken")?;
-    context.open(Kind::Alarm, name.as_deref().unwrap_or("*"), &Tags::new())?;
+    open_all(context, &name.iter().cloned().collect())?;
+    let mut readable = BTreeMap::new();
     let found = context.state.alarm_history(context.account).filter(|(_, item)| {
         wants_metric_alarms
             && context.now.since(item.at) <= HISTORY_AGE
@@ -268,6 +269,9 @@ pub(crate) fn describe_history(context: &Context<'_>, input: &mut Input) -> Resu
             && kind.is_none_or(|kind| item.kind == kind)
             && start.is_none_or(|start| item.at >= start)
             && end.is_none_or(|end| item.at <= end)
+            && *readable
+                .entry(&item.alarm)
+                .or_insert_with(|| context.open(Kind::Alarm, &item.alarm, &Tags::new()).is_ok())
     });
     let (page, token) = if order == Some("TimestampAscending") {
         context.pages.cut(found.filter(|it| it.0 >= first.unwrap_or(0)), limit, |it| it.0)
