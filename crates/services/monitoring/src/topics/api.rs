@@ -122,7 +122,7 @@ pub(crate) fn create(context: &Context<'_>, input: &mut Input) -> Result<Reply> 
     };
     let has_attributes = matches!(&former.body, Body::Topic(own)
         if attributes.iter().all(|(name, value)| own.get(name) == Some(value)));
-    if !has_attributes || !tags.is_empty() && tags != former.tags {
+    if !has_attributes || tags.iter().any(|(key, value)| former.tags.get(key) != Some(value)) {
         return Err(invalid(
             "Invalid parameter: Topic already exists with different attributes or tags",
         ));
