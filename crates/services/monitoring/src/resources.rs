@@ -13,6 +13,7 @@ use crate::input::{Input, invalid};
 use crate::operations::Context;
 use crate::scope::{Reply, TagFacts};
 use crate::shapes::{Empty, Tag, TagList};
+use crate::topics::policy;
 
 const TAGS_MAX: usize = 50;
 
@@ -63,6 +64,7 @@ impl<'a> Context<'a> {
         let tags = TagFacts { resource, added: Some(added), removed: &[] };
         let arn = self.arn(kind, name);
         self.allow_action(self.operation.name, &arn, tags)?;
+        found.map_or(Ok(()), |row| policy::enforce(self, row))?;
         if found.is_none() && !added.is_empty() {
             self.allow_action("TagResource", &arn, tags)?;
         }
@@ -113,7 +115,9 @@ fn tagged<'a>(
     let resource = found.map(|definition| &definition.tags);
     context.allow_action(context.operation.name, &arn, TagFacts { resource, ..tags })?;
     let missing = || ServiceError::new(ErrorCode::ResourceNotFound, "Resource does not exist");
-    found.map(Arc::as_ref).ok_or_else(missing)
+    let row = found.ok_or_else(missing)?;
+    policy::enforce(context, row)?;
+    Ok(row)
 }
 
 pub(crate) fn list_tags(context: &Context<'_>, input: &mut Input) -> Result<Reply> {

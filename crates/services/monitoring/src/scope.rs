@@ -86,6 +86,8 @@ pub struct Scope<'a> {
     pub principal: &'a str,
     /// The session of the console that has signed for the caller.
     pub console: Option<&'a meridian_identity::ConsoleSession>,
+    /// True if the caller uses TLS.
+    pub is_secure: bool,
     /// Scheme and host at which the caller has reached the API.
     pub api_url: &'a str,
     /// The memory and time that the operation has left.

@@ -38,6 +38,7 @@ fn account() -> AccountId {
 fn run(call: &MonitoringCall) -> Result<Value, ServiceError> {
     let scope = Scope {
         console: None,
+        is_secure: false,
         is_suspended: false,
         rules: &RuleCache::default(),
         budget: &Budget::default(),

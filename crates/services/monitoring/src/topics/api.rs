@@ -18,7 +18,7 @@ use crate::operations::Context;
 use crate::resources::{Tags, is_name, name_in, read_tags};
 use crate::scope::Reply;
 use crate::shapes::sns::{AttributeMap, Published, Topic, TopicList};
-use crate::topics::notification;
+use crate::topics::{notification, policy};
 
 pub(super) const PER_PAGE: u32 = 100;
 pub(super) const ATTRIBUTE_LENGTH_MAX: usize = 30_720;
@@ -64,14 +64,20 @@ pub(super) fn open<'a>(
 }
 
 /// Sets an attribute, or with an empty value removes it.
-fn set(attributes: &mut Attributes, name: String, value: String) -> Result<()> {
+fn set(
+    context: &Context<'_>,
+    topic: &str,
+    attributes: &mut Attributes,
+    name: String,
+    value: String,
+) -> Result<()> {
     let is_feedback =
         ["SuccessFeedbackRoleArn", "FailureFeedbackRoleArn", "SuccessFeedbackSampleRate"]
             .iter()
             .any(|end| name.ends_with(end));
     match name.as_str() {
         _ if value.is_empty() => {}
-        "Policy" => check_policy(&value)?,
+        "Policy" => policy::check(context, topic, &value)?,
         "SignatureVersion" if value == "1" || value == "2" => {}
         "FifoTopic" | "ContentBasedDeduplication" if value == "false" => return Ok(()),
         "DisplayName" | "DeliveryPolicy" | "KmsMasterKeyId" | "TracingConfig" => {}
@@ -83,27 +89,6 @@ fn set(attributes: &mut Attributes, name: String, value: String) -> Result<()> {
     Ok(())
 }
 
-/// Refuses a policy that somebody would rely on in vain: policies of topics are not evaluated.
-fn check_policy(text: &str) -> Result<()> {
-    let policy: Value = serde_json::from_str(text).unwrap_or_default();
-    let statements = match &policy["Statement"] {
-        Value::Array(statements) => statements.as_slice(),
-        statement @ Value::Object(_) => std::slice::from_ref(statement),
-        _ => {
-            return Err(invalid(
-                "Invalid parameter: Policy Error: it must be JSON with a Statement.",
-            ));
-        }
-    };
-    if statements.iter().any(|statement| statement["Effect"] != "Allow") {
-        return Err(invalid(
-            "Invalid parameter: Policy Error: Meridian does not evaluate the policies of topics, \
-             so they can only allow. Put a Deny into an identity-based policy.",
-        ));
-    }
-    Ok(())
-}
-
 pub(crate) fn create(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let name = input.required_text("Name", 1..=256)?;
     if !is_name(&name, "-_") {
@@ -112,8 +97,8 @@ pub(crate) fn create(context: &Context<'_>, input: &mut Input) -> Result<Reply> 
     let tags = read_tags(input)?;
     let former = context.open(Kind::Topic, &name, &tags)?;
     let mut attributes = Attributes::new();
-    for (name, value) in read_attributes(input)? {
-        set(&mut attributes, name, value)?;
+    for (attribute, value) in read_attributes(input)? {
+        set(context, &name, &mut attributes, attribute, value)?;
     }
     let response = Topic { topic_arn: context.arn(Kind::Topic, &name) };
     let Some(former) = former else {
@@ -192,7 +177,7 @@ pub(crate) fn set_attribute(context: &Context<'_>, input: &mut Input) -> Result<
     let (row, attributes) = open(context, input)?;
     let (name, value) = read_attribute(input)?;
     let mut attributes = attributes.clone();
-    set(&mut attributes, name, value)?;
+    set(context, &row.name, &mut attributes, name, value)?;
     Ok(Reply::edit(Edit::Put(row.with(Body::Topic(attributes))), ()))
 }
 

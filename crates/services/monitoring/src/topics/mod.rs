@@ -2,6 +2,7 @@
 
 pub(crate) mod api;
 mod envelope;
+pub(crate) mod policy;
 mod retries;
 pub(crate) mod subscriptions;
 mod urls;

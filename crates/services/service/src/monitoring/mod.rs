@@ -207,6 +207,7 @@ impl Monitoring {
                 is_suspended: service.is_suspended(context.caller.account),
                 principal: &context.caller.arn,
                 console: context.caller.console.as_ref(),
+                is_secure: context.is_secure,
                 api_url: &api_url(context).unwrap_or_default(),
                 budget,
                 now: service.node.now(),
