@@ -36,6 +36,8 @@ pub enum SecretBinding {
     Subscription(String),
     /// The private key that signs the notifications of a Region.
     NotificationKey,
+    /// The content of a notification, with its owner and its message ID.
+    Notification(AccountId, String),
 }
 
 impl SecretBinding {
@@ -53,6 +55,10 @@ impl SecretBinding {
             Self::KeyStore(id) => text.field(b"key store").field(id.to_string().as_bytes()),
             Self::Subscription(arn) => text.field(b"subscription").field(arn.as_bytes()),
             Self::NotificationKey => text.field(b"notification key"),
+            Self::Notification(account, id) => text
+                .field(b"notification")
+                .field(account.to_string().as_bytes())
+                .field(id.as_bytes()),
         }
     }
 

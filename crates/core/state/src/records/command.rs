@@ -14,7 +14,7 @@ use crate::records::groups::{GroupChange, GroupId};
 use crate::records::identity_changes::IdentityChange;
 use crate::records::key_stores::KeyStoreCommand;
 use crate::records::messages::Delivered;
-use crate::records::monitoring::{MONITORING_FORMAT, MonitoringChange};
+use crate::records::monitoring::MonitoringChange;
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::plans::PlanChange;
 use crate::records::quorum::QuorumChange;
@@ -379,7 +379,7 @@ impl Op {
             | Self::SetRecoveryRecipient(_)
             | Self::AdoptRecoveryRecipient(_) => SAFEGUARD_FORMAT,
             Self::Plan(change) => change.format(),
-            Self::Monitoring(_) => MONITORING_FORMAT,
+            Self::Monitoring(change) => change.format(),
             Self::AskForIdentityReports | Self::AskForKeySets(_) => OWNERSHIP_FORMAT,
             Self::ApplyMessageOf(_, arrival) => arrival.message.format().max(OWNERSHIP_FORMAT),
         }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use meridian_crypto::SealedSecret;
 use meridian_model::{AccountId, Timestamp};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// The version of commands and rows that has this module.
 pub const MONITORING_FORMAT: u8 = 13;
@@ -250,8 +250,8 @@ pub struct Notification {
     pub at: Timestamp,
     /// The subject.
     pub subject: Option<String>,
-    /// The text.
-    pub message: String,
+    /// The text, or everything secret in sealed form.
+    pub message: Content,
     /// The type and the value of each attribute.
     pub attributes: BTreeMap<String, (String, String)>,
     /// True if it reports the deletion of a key. Queues keep extra room for these.
@@ -266,7 +266,62 @@ impl Notification {
         let attributes =
             attributes.map(|(name, (kind, value))| name.len() + kind.len() + value.len());
         let subject = self.subject.as_ref().map_or(0, String::len);
-        self.topic.len() + self.id.len() + subject + self.message.len() + attributes.sum::<usize>()
+        self.topic.len()
+            + self.id.len()
+            + subject
+            + self.message.bytes()
+            + attributes.sum::<usize>()
+    }
+}
+
+/// The content of a notification.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Content {
+    /// The text.
+    Plain(String),
+    /// The subject, the text and the attributes.
+    Sealed(SealedSecret),
+}
+
+/// Plain content is stored as a string. Sealed content begins with a byte that no string has.
+const SEALED_MARK: u8 = 0xff;
+
+impl Content {
+    const fn bytes(&self) -> usize {
+        match self {
+            Self::Plain(text) => text.len(),
+            Self::Sealed(sealed) => sealed.ciphertext.len(),
+        }
+    }
+
+    /// Returns the first storage format that has this kind of content.
+    pub(crate) const fn format(&self) -> u8 {
+        match self {
+            Self::Plain(_) => MONITORING_FORMAT,
+            Self::Sealed(_) => BOUNDED_QUEUES_FORMAT,
+        }
+    }
+}
+
+impl Serialize for Content {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Self::Plain(text) => serializer.serialize_str(text),
+            Self::Sealed(sealed) => {
+                let bytes = postcard::to_extend(sealed, vec![SEALED_MARK]);
+                serializer.serialize_bytes(&bytes.map_err(serde::ser::Error::custom)?)
+            }
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Content {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let content = match <&[u8]>::deserialize(deserializer)? {
+            [SEALED_MARK, sealed @ ..] => postcard::from_bytes(sealed).ok().map(Self::Sealed),
+            text => String::from_utf8(text.to_vec()).ok().map(Self::Plain),
+        };
+        content.ok_or_else(|| serde::de::Error::custom("damaged content of a notification"))
     }
 }
 
@@ -314,6 +369,14 @@ pub struct MonitoringChange {
     pub ended: Vec<(AccountId, String, u64)>,
     /// The key for signatures. It is ignored if the Region has one.
     pub key: Option<NotificationKey>,
+}
+
+impl MonitoringChange {
+    /// Returns the first storage format that has everything in this change.
+    pub(crate) fn format(&self) -> u8 {
+        let formats = self.notifications.iter().map(|notification| notification.message.format());
+        formats.max().unwrap_or(MONITORING_FORMAT)
+    }
 }
 
 impl From<Edit> for MonitoringChange {

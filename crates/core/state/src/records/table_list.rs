@@ -243,7 +243,7 @@ macro_rules! region_tables {
                 id (account: AccountId, number: u64) = |row| (row.1.account, row.0),
                 in alarm_history: HistoryTable;
             /// A notification that waits for a subscription.
-            68 Delivery(Arc<Delivery>), version |_| 13,
+            68 Delivery(Arc<Delivery>), version |row| row.notification.message.format(),
                 id (account: AccountId, subscription: String, number: u64) =
                     |row| (row.notification.account, row.subscription.clone(), row.number),
                 in deliveries: DeliveryTable;

@@ -6,8 +6,9 @@ use meridian_state::quotas::{
     DELIVERIES_PER_SUBSCRIPTION, DELIVERY_BYTES_PER_ACCOUNT, HISTORY_PER_ACCOUNT, ResourceQuota,
 };
 use meridian_state::records::monitoring::{
-    Alarm, AlarmState, AlarmValue, Body, Definition, Edit, HistoryItem, Kind, MonitoringChange,
-    Notification, NotificationKey, QuotaRequest, QuotaValue, Rule, RuleState, Subscription,
+    Alarm, AlarmState, AlarmValue, Body, Content, Definition, Edit, HistoryItem, Kind,
+    MonitoringChange, Notification, NotificationKey, QuotaRequest, QuotaValue, Rule, RuleState,
+    Subscription,
 };
 use meridian_state::{Command, CommandResult, Op, RegionState, apply};
 
@@ -52,7 +53,7 @@ fn message(text: &str, is_deletion: bool) -> Notification {
         id: "id".to_owned(),
         at: NOW,
         subject: Some("subject".to_owned()),
-        message: text.to_owned(),
+        message: Content::Plain(text.to_owned()),
         attributes: [("a".to_owned(), ("String".to_owned(), "b".to_owned()))].into(),
         is_deletion,
     }

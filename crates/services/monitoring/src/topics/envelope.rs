@@ -12,6 +12,8 @@ use meridian_system::time_text::iso_millis;
 use rcgen::{CertificateParams, DnType, KeyPair, PKCS_RSA_SHA256, SigningKey as _};
 use serde_json::{Value, json};
 
+use crate::topics::sealing::Payload;
+
 /// The path of the certificates on the API port. The Region and `.pem` follow it.
 pub const CERTIFICATE_PATH: &str = "/sns-certificates/";
 
@@ -64,14 +66,15 @@ impl Signer {
     pub(super) fn envelope(
         &self,
         message: &Notification,
+        payload: &Payload,
         to: &Addresses,
     ) -> Result<String, SignerError> {
         let timestamp = iso_millis(message.at, "Z");
         // In the order of the signature.
         let signed = [
-            ("Message", Some(message.message.as_str())),
+            ("Message", Some(payload.text.as_str())),
             ("MessageId", Some(&message.id)),
-            ("Subject", message.subject.as_deref()),
+            ("Subject", payload.subject.as_deref()),
             ("Timestamp", Some(&timestamp)),
             ("TopicArn", Some(&to.topic_arn)),
             ("Type", Some("Notification")),
@@ -89,8 +92,8 @@ impl Signer {
             ("UnsubscribeURL", &to.unsubscribe_url),
         ];
         let mut envelope: Value = signed.chain(unsigned).collect();
-        if !message.attributes.is_empty() {
-            let attributes = message.attributes.iter();
+        if !payload.attributes.is_empty() {
+            let attributes = payload.attributes.iter();
             envelope["MessageAttributes"] = attributes
                 .map(|(name, (kind, value))| (name, json!({"Type": kind, "Value": value})))
                 .collect();

@@ -4,6 +4,7 @@ pub(crate) mod api;
 mod envelope;
 pub(crate) mod policy;
 mod retries;
+mod sealing;
 pub(crate) mod subscriptions;
 mod urls;
 mod webhook;
@@ -12,8 +13,9 @@ use std::collections::BTreeMap;
 
 pub use envelope::{CERTIFICATE_PATH, Signer, SignerError};
 use meridian_model::{AccountId, Timestamp};
-use meridian_state::records::monitoring::Notification;
+use meridian_state::records::monitoring::{Content, Notification};
 pub use retries::{Ending, Retries};
+pub use sealing::seal_if_required;
 pub use urls::{AllowedUrl, Receivers};
 pub use webhook::{DeliveryError, Webhook};
 
@@ -31,7 +33,7 @@ pub(crate) fn notification(
         id,
         at,
         subject: None,
-        message,
+        message: Content::Plain(message),
         attributes: BTreeMap::new(),
         is_deletion: false,
     }

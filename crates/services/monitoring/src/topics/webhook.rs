@@ -17,6 +17,7 @@ use zeroize::Zeroizing;
 use crate::resources::arn;
 use crate::topics::api::Attributes;
 use crate::topics::envelope::{Addresses, CERTIFICATE_PATH, Signer, SignerError};
+use crate::topics::sealing::Payload;
 use crate::topics::subscriptions::RAW;
 use crate::topics::urls::{Receivers, parse_url};
 
@@ -116,16 +117,18 @@ impl Webhook {
     /// Signs a message, which takes about a millisecond.
     ///
     /// # Errors
-    /// If the signature fails.
+    /// If the signature fails, or `open` can't unseal the message.
     pub fn request(
         &self,
         message: &Notification,
         signer: &Signer,
+        open: impl FnOnce(&SecretBinding, &SealedSecret) -> Option<SecretBytes>,
     ) -> Result<OutgoingRequest, DeliveryError> {
+        let payload = Payload::of(message, open).ok_or(DeliveryError::NoSecret)?;
         let body = if self.is_raw {
-            message.message.clone()
+            payload.text
         } else {
-            signer.envelope(message, &self.addresses)?
+            signer.envelope(message, &payload, &self.addresses)?
         };
         let mut request =
             self.endpoint.request(Method::POST, self.url.path.clone().into(), body.into());

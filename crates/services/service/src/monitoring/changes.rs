@@ -8,7 +8,7 @@ use meridian_identity::CallContext;
 use meridian_model::{AccountId, ErrorCode, ServiceError};
 use meridian_monitoring::metrics::series::MERIDIAN;
 use meridian_monitoring::metrics::{Cell, Series, minute_of};
-use meridian_monitoring::topics::Signer;
+use meridian_monitoring::topics::{Signer, seal_if_required};
 use meridian_monitoring::{MonitoringCall, Plan, Reply};
 use meridian_state::records::monitoring::{
     Edit, Kind, MONITORING_FORMAT, MonitoringChange, NotificationKey, topic_of,
@@ -150,8 +150,14 @@ impl Monitoring {
 
     /// Commits a plan. Its deliveries are stored on threads that all accounts share, so `claim` pays
     /// for them in advance.
-    pub(super) async fn commit_plan(&self, claim: &Claim, plan: Plan) -> Result<(), Rejected> {
-        let deliveries = plan.deliveries(&self.node.state());
+    pub(super) async fn commit_plan(&self, claim: &Claim, mut plan: Plan) -> Result<(), Rejected> {
+        let state = self.node.state();
+        for message in &mut plan.change.notifications {
+            seal_if_required(&state, message, |place, plain| {
+                self.node.ring()?.seal_secret(&state, place, plain)
+            })?;
+        }
+        let deliveries = plan.deliveries(&state);
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         claim.charge(
             TIME_PER_ROW * count(deliveries.rows) + TIME_PER_KIB * count(deliveries.bytes >> 10),

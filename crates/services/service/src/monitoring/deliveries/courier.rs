@@ -145,7 +145,9 @@ impl Monitoring {
             let unusable = |error: DeliveryError| ServiceError::validation(error.to_string());
             let signer = self.signer().map_err(unusable)?;
             let (revision, webhook) = self.webhook(&row, known).map_err(unusable)?;
-            let sign = |message: &Arc<Notification>| webhook.request(message, signer);
+            let sign = |message: &Arc<Notification>| {
+                webhook.request(message, signer, |place, sealed| self.open_secret(place, sealed))
+            };
             let requests: Vec<_> = messages.iter().map(sign).collect();
             Ok((revision, webhook, requests))
         });
