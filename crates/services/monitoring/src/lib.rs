@@ -30,6 +30,7 @@ pub use meridian_system::workload::Budget;
 pub use operations::{MonitoringCall, Operation, Work};
 pub use plan::Plan;
 pub use scope::{Host, Reply, Scope, Settings, TagFacts};
+pub use tagging::TagCall;
 
 /// The result of an operation, or of a part of one.
 type Result<T> = std::result::Result<T, meridian_model::ServiceError>;

@@ -74,6 +74,8 @@ operations! {
         GetResources: Read tagging::get_resources,
         GetTagKeys: Read tagging::get_tag_keys,
         GetTagValues: Read tagging::get_tag_values,
+        TagResources: Change tagging::tag_resources,
+        UntagResources: Change tagging::untag_resources,
     }
     CloudWatch {
         DeleteAlarms: Change alarms::api::delete,

@@ -15,7 +15,7 @@ use crate::scope::{Reply, TagFacts};
 use crate::shapes::{Empty, Tag, TagList};
 use crate::topics::policy;
 
-const TAGS_MAX: usize = 50;
+pub(crate) const TAGS_MAX: usize = 50;
 
 pub(crate) type Tags = BTreeMap<String, String>;
 

@@ -15,6 +15,7 @@ use crate::audit_search::Lookup;
 use crate::events::RuleCache;
 use crate::metrics::{MetricStore, Sample};
 use crate::plan::Plan;
+use crate::tagging::TagCall;
 use crate::topics::Receivers;
 
 /// The settings of a node for these services.
@@ -107,6 +108,8 @@ pub enum Reply {
     Search(Box<Lookup>),
     /// Values for the metrics. The response is empty.
     Record(Vec<Sample>),
+    /// A request for each of these ARNs, or the reason why there is none.
+    Tag(BTreeMap<String, Result<TagCall>>),
 }
 
 impl Reply {

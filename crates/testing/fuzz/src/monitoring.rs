@@ -55,7 +55,7 @@ fn run(call: &MonitoringCall) -> Result<Value, ServiceError> {
     let step = call.run(scope).inspect_err(|error| assert!(error.code.status() < 500, "{error}"));
     step.map(|step| match step {
         Reply::Done(response) | Reply::Change(_, response) => response,
-        Reply::Search(_) | Reply::Record(_) => Value::Null,
+        Reply::Search(_) | Reply::Record(_) | Reply::Tag(_) => Value::Null,
     })
 }
 

@@ -6,6 +6,7 @@ mod permissions;
 mod sign_in;
 
 use futures::future::BoxFuture;
+use meridian_aws_protocol::sigv4::MonitoringService;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -82,6 +83,9 @@ impl ConsoleBackend {
                             console.execute_on_node(context, call).boxed()
                         })
                         .await
+                }
+                Work::Change if call.operation.service == MonitoringService::Tagging => {
+                    self.kms.change_tags(context, call).await
                 }
                 Work::Read | Work::ReadRecords | Work::ReadMetrics | Work::Change => {
                     self.monitoring.call(context, call).await

@@ -9,6 +9,7 @@ mod key_store_jobs;
 mod key_store_metrics;
 pub(crate) mod operations;
 mod service_events;
+mod tagging_api;
 mod usage;
 
 use std::sync::Arc;

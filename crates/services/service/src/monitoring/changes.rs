@@ -2,12 +2,9 @@
 
 use std::time::Duration;
 
-use meridian_audit::{AuditRecord, JsonText, UserIdentity};
 use meridian_crypto::SecretBinding;
 use meridian_identity::CallContext;
 use meridian_model::{AccountId, ErrorCode, ServiceError};
-use meridian_monitoring::metrics::series::MERIDIAN;
-use meridian_monitoring::metrics::{Cell, Series, minute_of};
 use meridian_monitoring::topics::{Signer, seal_if_required};
 use meridian_monitoring::{MonitoringCall, Plan, Reply};
 use meridian_state::records::monitoring::{
@@ -15,9 +12,8 @@ use meridian_state::records::monitoring::{
 };
 use meridian_state::{CommandResult, Op};
 use meridian_system::workload::{Claim, Lane};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::audit::own_record;
 use crate::audit_context::AuditContext;
 use crate::changes::commit::Rejected;
 use crate::changes::plan::{CommittedChange, LeaderReply};
@@ -122,7 +118,9 @@ impl Monitoring {
                 claim.run_step(move || service.local.store.add(samples)).await?;
                 Ok(Value::Null)
             }
-            Reply::Done(_) | Reply::Search(_) => Err(ServiceError::internal().into()),
+            Reply::Done(_) | Reply::Search(_) | Reply::Tag(_) => {
+                Err(ServiceError::internal().into())
+            }
         }
     }
 

@@ -19,6 +19,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use meridian_audit::{AuditRecord, EventType, JsonText, RecordedError, SourceAddress, ids};
 use meridian_aws_protocol::documents::code_in_records;
 use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
@@ -36,13 +37,14 @@ use crate::audit::{identity, tls_details};
 use crate::audit_context::AuditContext;
 use crate::authorization::service_calls::check_direct;
 use crate::changes::forwarding::ChangeRequest;
+use crate::changes::plan::LeaderReply;
 use crate::iam::Iam;
 use crate::monitoring::local_state::LocalState;
 use crate::node::NodeContext;
 use crate::queries::unless_abandoned;
 
 /// The execution of one request.
-pub(crate) type Execution<'a> = futures::future::BoxFuture<'a, Result<Value, ServiceError>>;
+pub(crate) type Execution<'a> = BoxFuture<'a, Result<Value, ServiceError>>;
 
 /// CloudWatch, CloudTrail, EventBridge, SNS, Service Quotas and Tagging on one node.
 #[derive(Clone, Debug)]
@@ -159,14 +161,8 @@ impl Monitoring {
     ) -> Result<Value, ServiceError> {
         match call.operation.work {
             Work::Change => {
-                self.await_monitoring_format().await?;
                 let as_leader = || self.change_monitoring_as_leader(context, call).boxed();
-                let unused = &mut AuditContext::default();
-                let (body, _) = self
-                    .node
-                    .change(context, ChangeRequest::Monitoring, unused, &as_leader)
-                    .await?;
-                return serde_json::from_slice(&body).map_err(|_| ServiceError::outcome_unknown());
+                return self.change_on_leader(context, &as_leader).await;
             }
             // Records and metrics matter most during a failure, so they need no leader if this node
             // may use keys without one.
@@ -186,11 +182,24 @@ impl Monitoring {
         match self.run_operation(context, call).await? {
             Reply::Done(response) => Ok(response),
             Reply::Search(lookup) => self.look_up_events(&context.caller, &lookup).await,
-            Reply::Change(..) | Reply::Record(_) => Err(ServiceError::internal()),
+            Reply::Change(..) | Reply::Record(_) | Reply::Tag(_) => Err(ServiceError::internal()),
         }
     }
 
-    async fn run_operation(
+    /// Forwards a change to the leader, or calls `as_leader` if this node leads.
+    pub(crate) async fn change_on_leader<'a>(
+        &self,
+        context: &CallContext,
+        as_leader: &(dyn Fn() -> BoxFuture<'a, LeaderReply> + Sync),
+    ) -> Result<Value, ServiceError> {
+        self.await_monitoring_format().await?;
+        let unused = &mut AuditContext::default();
+        let (body, _) =
+            self.node.change(context, ChangeRequest::Monitoring, unused, as_leader).await?;
+        serde_json::from_slice(&body).map_err(|_| ServiceError::outcome_unknown())
+    }
+
+    pub(crate) async fn run_operation(
         &self,
         context: &CallContext,
         call: &MonitoringCall,

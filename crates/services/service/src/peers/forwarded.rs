@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use meridian_aws_protocol::sigv4::MonitoringService;
 use meridian_consensus::ForwardHandler;
 use meridian_identity::CallContext;
 use meridian_model::{NodeName, ServiceError};
@@ -126,6 +127,14 @@ impl Services {
         let (name, reply) = match &signed {
             VerifiedRequest::Keys(request) => {
                 (request.operation().name(), self.kms.change_keys_here(&context, request).await)
+            }
+            VerifiedRequest::Monitoring(call)
+                if call.operation.service == MonitoringService::Tagging =>
+            {
+                (
+                    call.operation.name,
+                    Box::pin(self.kms.change_tags_as_leader(&context, call)).await,
+                )
             }
             VerifiedRequest::Monitoring(call) => (
                 call.operation.name,
