@@ -12,6 +12,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use crate::Result;
+use crate::recording::is_recorded;
 use crate::text::shortened;
 
 /// The end of the year 9999, in seconds.
@@ -56,6 +57,7 @@ impl Input {
     }
 
     fn take(&mut self, name: &str) -> Option<Value> {
+        debug_assert!(is_recorded(&self.path, name), "audit records would lack {name}");
         self.members.remove(name).filter(|value| !value.is_null())
     }
 

@@ -19,6 +19,7 @@ pub mod operations;
 mod pages;
 mod plan;
 pub mod quotas;
+mod recording;
 mod resources;
 mod scope;
 pub mod shapes;

@@ -10,7 +10,7 @@ use meridian_aws_protocol::sigv4::MonitoringService::{
 };
 use meridian_model::Timestamp;
 use meridian_state::records::monitoring::Definition;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use crate::input::{Input, invalid};
 use crate::pages::Pages;
@@ -176,11 +176,6 @@ impl fmt::Debug for MonitoringCall {
     }
 }
 
-/// The longest parameters in an audit record, in bytes.
-const RECORDED_BYTES_MAX: usize = 64 << 10;
-/// The same for the operations of the console, which change nothing and are frequent.
-const OWN_RECORDED_BYTES_MAX: usize = 4 << 10;
-
 impl MonitoringCall {
     /// Decodes a request.
     ///
@@ -204,6 +199,7 @@ impl MonitoringCall {
     /// # Errors
     /// The errors of the API.
     pub fn run(&self, scope: Scope<'_>) -> Result<Reply> {
+        self.require_recordable()?;
         let pages = Pages::of(scope.account, self.operation.name, &self.parameters);
         let mut input = Input::new(self.parameters.clone());
         let context = Context { scope, operation: self.operation, pages };
@@ -218,53 +214,6 @@ impl MonitoringCall {
     #[must_use]
     pub fn page_token(&self, account: meridian_model::AccountId, position: &[u8]) -> String {
         Pages::of(account, self.operation.name, &self.parameters).token_of_bytes(position)
-    }
-
-    /// Returns the parameters for the audit record, without messages and the URLs of webhooks.
-    #[must_use]
-    pub fn recorded_parameters(&self) -> Value {
-        let mut parameters = self.parameters.clone();
-        for (name, value) in &mut parameters {
-            // The path or the query of a webhook is often its secret.
-            // The other Region records the parameters of a read there.
-            let hidden = ["Message", "Subject", "MessageAttributes", "Endpoint", "Parameters"];
-            if hidden.iter().any(|hidden| hidden.eq_ignore_ascii_case(name)) {
-                *value = "HIDDEN_DUE_TO_SECURITY_REASONS".into();
-            }
-        }
-        if let Some(asked) = parameters.get_mut("Permissions") {
-            *asked = asked.as_array().map(Vec::len).into();
-        }
-        let recorded = with_lower_names(Value::Object(parameters));
-        let is_own = self.operation.service == Meridian;
-        let most = if is_own { OWN_RECORDED_BYTES_MAX } else { RECORDED_BYTES_MAX };
-        if recorded.to_string().len() > most {
-            return json!({"omitted": "too long to be recorded"});
-        }
-        recorded
-    }
-
-    /// Returns the part of a response that its audit record has.
-    #[must_use]
-    pub fn recorded_response(&self, response: &Value) -> Option<Value> {
-        let is_recorded = self.operation.work == Work::Change && !response.is_null();
-        is_recorded.then(|| with_lower_names(meridian_aws_protocol::documents::to_json(response)))
-    }
-}
-
-/// Returns a value whose names begin with a small letter, as in CloudTrail.
-fn with_lower_names(value: Value) -> Value {
-    let member = |(mut name, value): (String, Value)| {
-        let is_map = matches!(name.as_str(), "Attributes" | "InputPathsMap");
-        if let Some(first) = name.get_mut(..1) {
-            first.make_ascii_lowercase();
-        }
-        (name, if is_map { value } else { with_lower_names(value) })
-    };
-    match value {
-        Value::Object(members) => Value::Object(members.into_iter().map(member).collect()),
-        Value::Array(items) => items.into_iter().map(with_lower_names).collect(),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value,
     }
 }
 
