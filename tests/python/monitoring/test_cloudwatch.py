@@ -256,7 +256,7 @@ def test_metric_data_is_ordered_and_paged(user, clock, order):
     whole = results(user, *queries, **request)
     assert whole["a"] == {
         "Id": "a",
-        "Label": label,
+        "Label": "red <é> & |",
         "Timestamps": [clock.minute - age * MINUTE for age in (4, 3, 1, 0)][::step],
         "Values": [1, 2, 4, 5][::step],
         "StatusCode": "Complete",
@@ -268,6 +268,20 @@ def test_metric_data_is_ordered_and_paged(user, clock, order):
     for name in whole:
         values = [v for page in pages for it in page if it["Id"] == name for v in it["Values"]]
         assert values == whole[name]["Values"]
+
+
+def test_a_series_has_only_one_unit(user, clock):
+    def put(name, *units):
+        data = [{"MetricName": name, "Value": 1, "Unit": unit} for unit in units]
+        user.cloudwatch.put_metric_data(Namespace="Tests", MetricData=data)
+
+    put("old", "Bytes")
+    with fails("InvalidParameterValue"):
+        put("old", "Seconds")
+    with fails("InvalidParameterValue"):
+        put("new", "Bytes", "Seconds")
+    put("old", "Bytes")
+    assert [user.total(metric("Tests", name), clock.minute) for name in ("old", "new")] == [2, 0]
 
 
 def test_expressions(user, clock):
@@ -299,7 +313,7 @@ def test_expressions(user, clock):
         "calls * 600 / SERVICE_QUOTA(calls)": [0, 0, 2],
     }.items():
         assert compute(expression) == values, expression
-    for wrong in ["a +", "unknown", "e + 1", "SEARCH('a', 'Sum')", "(" * 500 + "a" + ")" * 500]:
+    for wrong in ["a +", "unknown", "e + 1", "UNKNOWN(a)", "(" * 500 + "a" + ")" * 500]:
         with fails("ValidationError"):
             compute(wrong)
 
@@ -467,6 +481,42 @@ def test_each_transition_has_one_action_and_one_item_of_history(user, clock):
     assert new == ["OK", "ALARM", "OK", "ALARM"]
     assert len(history(user, HistoryItemType="Action")) == 3
     assert history(user, HistoryItemType="StateUpdate", EndDate=clock.minute) == updates[-1:]
+
+
+@pytest.mark.parametrize("sender", ["Publish", "rule"])
+def test_failed_deliveries_are_counted_and_raise_an_alarm(user, clock, sender):
+    published, delivered, failed = (
+        metric("AWS/SNS", f"NumberOf{name}", TopicName="topic")
+        for name in ("MessagesPublished", "NotificationsDelivered", "NotificationsFailed")
+    )
+    put_alarm(user, "a", **failed, Threshold=0, TreatMissingData="notBreaching")
+    with Webhook(500) as failing, Webhook() as working:
+        user.subscribe(user.topic(), working.url)
+        user.route(failing.url, {"detail": {"eventName": ["CreateKey"]}}, "topic")
+        if sender == "rule":
+            user.key()
+        else:
+            user.sns.publish(TopicArn=user.topic(), Message="text")
+        wait_until(lambda: user.total(failed, clock.minute), "a counted failure", 10)
+        clock.tick()
+        assert states(user) == {"a": "ALARM"}
+        wait_until(lambda: user.total(failed, clock.minute) >= 2, "a counted retry")
+        failing.behaviour = 200
+        wait_until(lambda: clock.tick() or failing.accepted(), "a successful retry")
+        wait_until(lambda: user.total(delivered, clock.minute) == 2, "both counted deliveries")
+    assert user.total(failed, clock.minute) == [it.behaviour for it in failing.requests].count(500)
+    assert user.total(published, clock.minute) == 1
+
+
+def test_a_dropped_message_counts_as_a_failure(user, clock):
+    topic = user.topic("gone")
+    user.events.put_rule(Name="r", EventPattern='{"detail-type": ["KMS CMK Rotation"]}')
+    user.events.put_targets(Rule="r", Targets=[{"Id": "t", "Arn": topic}])
+    user.sns.delete_topic(TopicArn=topic)
+    user.kms.rotate_key_on_demand(KeyId=user.key())
+    for name in [("Meridian", "DroppedNotifications"), ("AWS/SNS", "NumberOfNotificationsFailed")]:
+        of = metric(*name, TopicName="gone")
+        assert wait_until(lambda of=of: user.total(of, clock.minute), name, 10) == 1
 
 
 def test_accounts_share_no_metric_or_alarm(user, stranger, clock):
