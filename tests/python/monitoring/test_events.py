@@ -13,6 +13,7 @@ from cryptography.hazmat.primitives.asymmetric import padding
 from meridian_kms import Cluster
 
 from key_store_support import fails
+from local_cluster import catch_up
 from monitored_accounts import API_CALL, DELETION, EXPIRY, REGION, ROTATION, Account, body, paged
 from processes import wait_until
 from webhooks import ENDLESS, ENDLESS_HEADERS, HANG, Redirect, Webhook
@@ -75,6 +76,16 @@ def test_a_topic_from_creation_to_deletion(user, hook):
         sns.publish(TopicArn=arn, Message="text")
     with fails("ResourceNotFound"):
         sns.list_tags_for_resource(ResourceArn=arn)
+
+
+def test_create_topic_accepts_a_subset_of_the_existing_tags(user):
+    tags = [{"Key": "a", "Value": "1"}, {"Key": "b", "Value": "2"}]
+    arn = user.sns.create_topic(Name="t", Tags=tags)["TopicArn"]
+    assert user.sns.create_topic(Name="t", Tags=tags[1:])["TopicArn"] == arn
+    for other in [{"Key": "a", "Value": "2"}, {"Key": "c", "Value": "1"}]:
+        with fails("InvalidParameter"):
+            user.sns.create_topic(Name="t", Tags=[other])
+    assert user.sns.list_tags_for_resource(ResourceArn=arn)["Tags"] == tags
 
 
 def test_a_subscription_is_confirmed_at_once_and_ends(user, hook):
@@ -220,6 +231,20 @@ def test_eventbridge_refuses_what_it_cannot_do(user, stranger):
     assert events.list_targets_by_rule(Rule="r")["Targets"] == []
 
 
+def test_a_rule_that_would_never_match_is_refused(user):
+    misspelled = {"detail-type": ["KMS Key Deletion"]}
+    for pattern in [OF_KMS | misspelled, {"source": ["aws.iam"], "detail-type": [DELETION]}]:
+        with fails("InvalidEventPatternException", "would never"):
+            user.events.put_rule(Name="r", EventPattern=json.dumps(pattern))
+    for pattern in [
+        OF_KMS | {"$or": [misspelled, {"detail-type": [DELETION]}]},
+        OF_KMS | {"detail-type": [{"prefix": "KMS"}]},
+        # Only `meridian dev` accepts this one.
+        {"source": ["com.example.shop"], "detail-type": ["Order Placed"]},
+    ]:
+        user.events.put_rule(Name="r", EventPattern=json.dumps(pattern))
+
+
 def test_patterns_can_be_tried(user):
     event = dict.fromkeys(["id", "account", "time", "region", "detail-type"], "1")
     text = json.dumps(event | {"source": "aws.kms", "detail": {"size": 5}})
@@ -301,6 +326,45 @@ def test_reads_are_events_only_for_rules_that_ask(local, user, hook):
         assert disabled.requests == []
     assert {it.event["detail"]["requestID"] for it in hook.requests} == set(ids)
     assert {it.event["detail-type"] for it in hook.requests} == {API_CALL}
+
+
+def test_an_enabled_rule_gets_the_reads_that_it_names(user, hook):
+    key = user.key()
+    asking = {
+        "exact": {"eventName": ["Encrypt"]},
+        "prefix": {"eventName": [{"prefix": "Enc"}]},
+        "suffix": {"eventName": [{"suffix": "crypt"}]},
+        "wildcard": {"eventName": [{"wildcard": "E*t"}]},
+        "either": {"$or": [{"eventName": ["Encrypt"]}, {"errorCode": ["AccessDenied"]}]},
+        "flag": {"readOnly": [True]},
+    }
+    for name, detail in asking.items():
+        user.route(f"{hook.url}/{name}", OF_KMS | {"detail": detail}, name)
+    with Webhook() as changes:
+        user.route(changes.url, OF_KMS | {"detail": {"eventName": [{"anything-but": "CreateKey"}]}})
+        catch_up(user.kms)
+        for _ in range(3):
+            user.kms.encrypt(KeyId=key, Plaintext=b"x")
+        for _ in range(3):
+            user.kms.enable_key(KeyId=key)
+        assert names(changes.wait(3)) == ["EnableKey"] * 3
+    uses = hook.wait(3 * len(asking), lambda it: names([it]) == ["Encrypt"], seconds=10)
+    assert sorted(it.target[1:] for it in uses) == sorted([*asking] * 3)
+
+
+def test_a_rule_can_select_calls_by_their_key(user, hook):
+    key, other = user.key(), user.key()
+    user.kms.create_alias(AliasName="alias/watched", TargetKeyId=key)
+    blob = user.kms.encrypt(KeyId=other, Plaintext=b"x")["CiphertextBlob"]
+    pattern = {"resources": [key], "detail": {"eventName": ["ReEncrypt", "DisableKey"]}}
+    user.route(hook.url, pattern, state=WITH_READS)
+    catch_up(user.kms)
+    user.kms.re_encrypt(CiphertextBlob=blob, DestinationKeyId="alias/watched")
+    for arn in (other, key):
+        user.kms.disable_key(KeyId=arn.split("/")[1])
+    events = [it.event for it in hook.wait(2, seconds=10)]
+    found = sorted((it["detail"]["eventName"], sorted(it["resources"])) for it in events)
+    assert found == [("DisableKey", [key]), ("ReEncrypt", sorted([key, other]))]
 
 
 def test_text_of_users_cannot_change_the_structure_of_an_input(user, hook):
