@@ -182,4 +182,19 @@ def test_wrong_and_unsupported_requests_are_refused(kms: BaseClient, tagging: Ba
     with refused(INVALID):
         tagging.get_tag_values()
     with refused("UnknownOperationException"):
-        tagging.tag_resources(ResourceARNList=[key], Tags={"team": "blue"})
+        tagging.get_compliance_summary()
+
+
+def test_one_request_changes_up_to_20_resources(kms: BaseClient, tagging: BaseClient) -> None:
+    keys, tags = [new_key(kms) for _ in range(21)], {"Team": "Zürich", "empty": ""}
+    for wrong in (keys, []):
+        with refused(INVALID):
+            tagging.tag_resources(ResourceARNList=wrong, Tags=tags)
+        with refused(INVALID):
+            tagging.untag_resources(ResourceARNList=wrong, TagKeys=["Team"])
+    assert tagging.tag_resources(ResourceARNList=keys[:20], Tags=tags)["FailedResourcesMap"] == {}
+    assert resources(tagging) == dict.fromkeys(keys[:20], tags)
+    bucket = "arn:aws:s3:::bucket"
+    answer = tagging.untag_resources(ResourceARNList=[bucket, *keys[1:20]], TagKeys=list(tags))
+    assert list(answer["FailedResourcesMap"]) == [bucket]
+    assert resources(tagging) == {keys[0]: tags}
