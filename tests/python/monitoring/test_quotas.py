@@ -6,6 +6,7 @@ The virtual clock keeps a window of a request rate open until a test ends it.
 import collections
 import concurrent.futures
 import json
+import os
 import pathlib
 import time
 from collections.abc import Callable, Iterator
@@ -17,6 +18,7 @@ from botocore.client import BaseClient
 from key_store_support import toml
 from kms_checks import key_state, refused, wait_for_state
 from local_cluster import catch_up
+from monitored_accounts import Account
 from operated_regions import (
     User,
     VirtualRegions,
@@ -32,6 +34,7 @@ from own_deployment import REGION, Json, OwnDeployment, deployed, eventually, me
 from processes import wait_until
 from raw_wire import Wire
 from scripted_proxy import CREDENTIAL, ScriptedProxy
+from simple_alarms import put_alarm
 from tls_files import certificate
 
 SECOND_REGION = "eu-north-1"
@@ -306,6 +309,83 @@ def test_key_stores_are_limited(kms: BaseClient, set_quota: SetQuota) -> None:
     create("second")
 
 
+def large_key(user: Account) -> str:
+    """Creates a key whose policy takes 30 kB."""
+    return user.key(Policy=policy(allow_account(user.id) | {"Sid": os.urandom(15_000).hex()}))
+
+
+def test_a_full_account_can_only_disable_revoke_and_delete(
+    dev: VirtualRegions, account: str, kms: BaseClient, set_quota: SetQuota
+) -> None:
+    user = Account(kms.meta.endpoint_url, account)
+    iam, ann, topic = user.client("iam"), user.user("ann", allow("kms:*")), user.topic()
+    key, *others = (large_key(user) for _ in range(37))
+    grant = {"GranteePrincipal": f"arn:aws:iam::{account}:root", "Operations": ["Decrypt"]}
+    grant_id = kms.create_grant(KeyId=key, **grant)["GrantId"]
+    small, longer = user.key(), policy(*[allow_account(account)] * 20)
+    set_quota("StoredMebibytes", 1)
+    for code, call in [
+        (EXCEEDED, kms.create_key),
+        (EXCEEDED, lambda: kms.put_key_policy(KeyId=small, Policy=longer)),
+        (EXCEEDED, lambda: kms.create_grant(KeyId=key, **grant)),
+        (EXCEEDED, lambda: kms.create_alias(AliasName="alias/a", TargetKeyId=key)),
+        (EXCEEDED, lambda: kms.tag_resource(KeyId=key, Tags=[{"TagKey": "a", "TagValue": "b"}])),
+        (EXCEEDED, lambda: user.events.put_rule(Name="r", EventPattern='{"source": ["aws.kms"]}')),
+        ("LimitExceeded", lambda: iam.create_user(UserName="bob")),
+        ("LimitExceeded", lambda: put_alarm(user, "a")),
+        ("TopicLimitExceeded", lambda: user.topic("second")),
+    ]:
+        with refused(code):
+            call()
+    new_key(dev.client("9" + account[1:]))
+    kms.encrypt(KeyId=key, Plaintext=b"text")
+    kms.revoke_grant(KeyId=key, GrantId=grant_id)
+    kms.disable_key(KeyId=key)
+    iam.update_access_key(UserName="ann", AccessKeyId=ann.id, Status="Inactive")
+    iam.delete_user_policy(UserName="ann", PolicyName="own")
+    user.sns.delete_topic(TopicArn=topic)
+    for doomed in others[:25]:
+        kms.schedule_key_deletion(KeyId=doomed, PendingWindowInDays=7)
+    dev.advance("8d")
+    eventually(kms.create_key)
+
+
+def test_monitoring_data_counts_towards_the_storage_quota(
+    account: str, kms: BaseClient, set_quota: SetQuota
+) -> None:
+    user = Account(kms.meta.endpoint_url, account)
+    target = {"Arn": user.topic(), "Input": json.dumps("x" * 8000)}
+    targets = [target | {"Id": name} for name in "abcde"]
+    for name in map(str, range(28)):
+        user.events.put_rule(Name=name, EventPattern='{"source": ["aws.kms"]}', State="DISABLED")
+        user.events.put_targets(Rule=name, Targets=targets)
+    set_quota("StoredMebibytes", 1)
+    with refused(EXCEEDED):
+        kms.create_key()
+    set_quota("StoredMebibytes", 4)
+    kms.create_key()
+
+
+@pytest.mark.parametrize(
+    ("quota", "method", "parameters"),
+    [
+        ("DisableKey", "disable_key", {}),
+        ("DescribeKey", "describe_key", {}),
+        (SYMMETRIC, "encrypt", {"Plaintext": b"text"}),
+    ],
+)
+def test_denied_requests_do_not_use_up_a_rate(
+    account: str, kms: BaseClient, set_quota: SetQuota, quota: str, method: str, parameters: Json
+) -> None:
+    ann = Account(kms.meta.endpoint_url, account).user("ann")
+    request = parameters | {"KeyId": new_key(kms)}
+    set_quota(quota, 2)
+    for _ in NODES:
+        with refused("AccessDeniedException"):
+            getattr(ann.kms, method)(**request)
+    assert admitted(lambda: getattr(kms, method)(**request), 4) == 2
+
+
 def test_rates_apply_only_when_an_operator_sets_them(
     dev: VirtualRegions, account: str, kms: BaseClient, quotas: BaseClient, set_quota: SetQuota
 ) -> None:
@@ -379,6 +459,9 @@ def test_enforced_rates_include_the_changes_of_one_key(
         ask_for(quotas, CREATE_KEY, 7)
         dev.advance("1s")
         assert admitted(kms.create_key, 9) == 7
+        denied = User(dev.client, account, "ann").client()
+        with refused("AccessDeniedException"):
+            denied.enable_key(KeyId=key)
         # Each of the two operations stays below its own rate.
         for change in [kms.disable_key, kms.enable_key] * 2 + [kms.disable_key]:
             change(KeyId=key)
@@ -456,6 +539,11 @@ def test_wrong_commands_change_nothing(own: OwnDeployment, own_account: str) -> 
         meridian("quota", "set", name, given, own_account, own.socket(), fails=error)
     meridian("quota", "deny", "absent", own.socket(), fails="no request absent")
     assert listed(own, own_account) == before
+
+
+def test_an_account_can_store_256_mib_by_default(own: OwnDeployment, own_account: str) -> None:
+    quotas = listed(own, own_account)["quotas"]
+    assert [it["value"] for it in quotas if it["code"] == "L-MERIDIAN1"] == [256]
 
 
 def test_nodes_enforce_rates_if_configured(own: OwnDeployment, own_account: str) -> None:
