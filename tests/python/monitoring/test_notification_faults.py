@@ -311,6 +311,43 @@ def test_https_needs_a_certificate_of_the_configured_authority(own, receivers):
     assert untrusted.requests == [] and user.waiting(bad) == 1
 
 
+def written(own):
+    """Returns the contents of all files in the deployment."""
+    contents = []
+    for file in filter(lambda it: it.is_file(), own.folder.rglob("*")):
+        with contextlib.suppress(FileNotFoundError):
+            data = file.read_bytes()
+            contents.append(gzip.decompress(data) if file.suffix == ".gz" else data)
+    return b"".join(contents)
+
+
+def test_messages_for_an_encrypted_topic_are_sealed_until_delivery(own, hook):
+    user, hook.behaviour = admin(own), 503
+    name, message, subject, attribute, unprotected = (unique() for _ in range(5))
+    encrypted = {"KmsMasterKeyId": "alias/aws/sns"}
+    topic = user.sns.create_topic(Name=name, Attributes=encrypted)["TopicArn"]
+    # The rule itself is stored in plaintext, so the test looks for the expanded template.
+    template = {"InputPathsMap": {"source": "$.source"}, "InputTemplate": f'"{name} <source>"'}
+    url, event = f"{hook.url}/hooks", f"{name} aws.kms"
+    subscription = user.route(url, {"detail-type": [ROTATION]}, name, InputTransformer=template)
+    user.kms.rotate_key_on_demand(KeyId=user.key())
+    attributes = {"a": {"DataType": "String", "StringValue": attribute}}
+    user.sns.publish(TopicArn=topic, Message=message, Subject=subject, MessageAttributes=attributes)
+    user.subscribe(user.topic(), url)
+    user.sns.publish(TopicArn=user.topic(), Message=unprotected)
+    wait_until(lambda: user.waiting(subscription) == 2, "both messages")
+
+    own.kill(*NODES)
+    stored, hook.behaviour = written(own), 200
+    own.start(*NODES)
+    envelopes = {it.message.strip('"'): it.envelope for it in hook.wait(3)}
+    assert set(envelopes) == {message, event, unprotected}
+    assert envelopes[message]["Subject"] == subject
+    assert envelopes[message]["MessageAttributes"] == {"a": {"Type": "String", "Value": attribute}}
+    texts = (message, subject, attribute, event, unprotected)
+    assert [text for text in texts if text.encode() in stored] == [unprotected]
+
+
 def test_the_password_of_a_url_is_written_nowhere(own, hook):
     user, password = admin(own), unique()
     topic, url = user.topic(unique()), hook.url.replace("//", f"//ann:{password}@")
@@ -323,17 +360,9 @@ def test_the_password_of_a_url_is_written_nowhere(own, hook):
     assert hook.wait_for_attempts()[0].headers["Authorization"] == f"Basic {credentials}"
     wait_until(lambda: subscription[-36:] in own.log(), "the warning about the failure")
 
-    def written():
-        contents = []
-        for file in filter(lambda it: it.is_file(), own.folder.rglob("*")):
-            with contextlib.suppress(FileNotFoundError):
-                data = file.read_bytes()
-                contents.append(gzip.decompress(data) if file.suffix == ".gz" else data)
-        return b"".join(contents)
-
-    wait_until(lambda: last.encode() in written(), "the audit records")
-    everything = written() + repr(user.sns.list_subscriptions()).encode()
-    assert b"//ann:****@" in written()
+    wait_until(lambda: last.encode() in written(own), "the audit records")
+    everything = written(own) + repr(user.sns.list_subscriptions()).encode()
+    assert b"//ann:****@" in written(own)
     assert password.encode() not in everything and credentials.encode() not in everything
 
 
@@ -389,6 +418,8 @@ def test_only_cluster_accounts_see_the_metrics_of_the_cluster(tmp_path):
         ('allowed_urls = ["https://ann:hunter2@localhost"]', "no user"),
         ('allowed_urls = ["https://localhost/a/../b"]', ".."),
         ('allowed_url = ["https://localhost"]', "allowed_url"),
+        ('suspended_accounts = ["111122223333"]', None),
+        ('suspended_accounts = ["1111"]', "suspended_accounts"),
         ('ca = "missing.pem"', "missing.pem"),
     ],
 )
