@@ -37,6 +37,8 @@ enum Benchmark {
     Monitoring,
     /// The first page of the console, its search, and Encrypt while it is open.
     Console,
+    /// Encrypt and alarms beside an account that does its worst, and the cost of monitoring.
+    Neighbours,
 }
 
 impl Benchmark {
@@ -48,13 +50,14 @@ impl Benchmark {
             Self::Gateway => "tests/benchmarks/benchmark_gateway.py",
             Self::Monitoring => "tests/benchmarks/benchmark_monitoring.py",
             Self::Console => "tests/benchmarks/benchmark_console.py",
+            Self::Neighbours => "tests/benchmarks/benchmark_neighbours.py",
         }
     }
 
     const fn tools(self) -> &'static [Tool] {
         match self {
             Self::Vault => &[tools::WRK, tools::VAULT],
-            Self::Requests | Self::Monitoring | Self::Console => &[tools::WRK],
+            Self::Requests | Self::Monitoring | Self::Console | Self::Neighbours => &[tools::WRK],
             Self::Elections => &[tools::WRK, tools::STRACE],
             Self::Gateway => &[tools::WRK, tools::HAPROXY],
         }
