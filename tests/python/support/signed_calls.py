@@ -63,7 +63,8 @@ class Response:
 
     def __repr__(self) -> str:
         text = re.sub(r"(.)\1{20,}", r"\1...", self.body[:20_000].decode(errors="replace"))
-        return f"{self.call.service} {self.call.operation}: {self.status} {' '.join(text.split())[:700]}"
+        text = " ".join(text.split())[:700]
+        return f"{self.call.service} {self.call.operation}: {self.status} {text}"
 
 
 @dataclasses.dataclass(repr=False)
