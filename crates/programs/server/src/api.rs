@@ -8,6 +8,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use bytes::Bytes;
 use futures::FutureExt as _;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, DATE, HOST, REFERER, USER_AGENT};
 use http::request::Parts;
@@ -347,7 +348,7 @@ impl<'a> IncomingCall<'a> {
             Err(error) => return self.error_response(operation.name(), None, &error.into()),
         };
         let (region, endpoint) = self.api.endpoint(&verified.region);
-        let body_bytes = body.bytes.len();
+        let body_bytes = body.len();
         let refused = move |error| self.error_response(operation.name(), Some(region), &error);
         let is_ordinary =
             Route::of(operation) == Route::Cryptography && body_bytes <= ORDINARY_BYTES_MAX;
@@ -374,13 +375,12 @@ impl<'a> IncomingCall<'a> {
         self,
         operation: Operation,
         endpoint: &dyn Endpoint,
-        body: Body<'_>,
+        body: Bytes,
         caller: Arc<Caller>,
     ) -> Result<Vec<u8>, ServiceError> {
-        match ApiRequest::decode(operation, &body.bytes) {
+        match ApiRequest::decode(operation, &body) {
             Ok(request) => {
                 let signed = endpoint.is_changed_by(&request).then(|| self.signed_request(&body));
-                drop(body); // releases its memory reservation
                 endpoint.call(self.context(caller, signed), request).await
             }
             Err(error) => {
@@ -396,7 +396,7 @@ impl<'a> IncomingCall<'a> {
         self,
         body: BodySource,
         services: &[Service],
-    ) -> Result<(Body<'a>, Verified), AuthenticationError> {
+    ) -> Result<(Bytes, Verified), AuthenticationError> {
         let Api {
             limits,
             body_memory: room,
@@ -422,7 +422,8 @@ impl<'a> IncomingCall<'a> {
         let body =
             read.map_err(|error| AuthenticationError::Body(error.to_service_error(limits)))?;
         let verified = verifier.verify(self.parts, &body.bytes, clock.now(), accepted);
-        verified.map(|verified| (body, verified)).map_err(AuthenticationError::Signature)
+        // From here on, the body counts against its caller, and not against all clients.
+        verified.map(|verified| (body.bytes, verified)).map_err(AuthenticationError::Signature)
     }
 
     pub(crate) fn is_signed(self) -> bool {
@@ -499,8 +500,8 @@ impl<'a> IncomingCall<'a> {
     }
 
     /// Returns the signed request, for other nodes that verify the signature again.
-    pub(crate) fn signed_request(self, body: &Body<'_>) -> Arc<SignedRequest> {
-        Arc::new(SignedRequest::new(self.parts, &body.bytes, self.api.clock.now()))
+    pub(crate) fn signed_request(self, body: &[u8]) -> Arc<SignedRequest> {
+        Arc::new(SignedRequest::new(self.parts, body, self.api.clock.now()))
     }
 }
 

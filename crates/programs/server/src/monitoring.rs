@@ -1,5 +1,6 @@
 //! Requests to the services for monitoring. The crate `monitoring` decodes and encodes them.
 
+use bytes::Bytes;
 use http::StatusCode;
 use meridian_aws_protocol::documents::{Protocol, code_in_records};
 use meridian_aws_protocol::sigv4::Service;
@@ -13,7 +14,7 @@ use meridian_system::workload::Claim;
 use crate::admission::within_share;
 use crate::answer::{Answer, PLAIN, document, of_monitoring};
 use crate::api::{HandledCall, IncomingCall, UNKNOWN_OPERATION};
-use crate::body::Body;
+
 use crate::body::BodySource;
 use crate::endpoint::Endpoint;
 
@@ -30,7 +31,7 @@ pub(crate) async fn handle(
     let (region, endpoint) = call.endpoint(&verified.region);
     let handled = async {
         let claim = endpoint.claim(&verified.caller)?;
-        let body_bytes = MonitoringCall::plain_bytes(call.parts(), &body.bytes);
+        let body_bytes = MonitoringCall::plain_bytes(call.parts(), &body);
         let handle = Box::pin(execute(call, protocol, &claim, body, verified));
         within_share(&claim, body_bytes, handle).await
     };
@@ -44,12 +45,12 @@ async fn execute<'a>(
     call: IncomingCall<'a>,
     protocol: Protocol,
     claim: &Claim,
-    body: Body<'_>,
+    body: Bytes,
     verified: Verified,
 ) -> HandledCall<'a> {
     let (region, endpoint) = call.endpoint(&verified.region);
     let parts = call.parts().clone();
-    let bytes = body.bytes.clone();
+    let bytes = body.clone();
     let decode = move || MonitoringCall::decode(protocol, &parts, &bytes);
     let request = match claim.run_step(decode).await.flatten() {
         Ok(request) => request,
@@ -58,7 +59,6 @@ async fn execute<'a>(
     let operation = request.operation;
     let signed = matches!(operation.work, Work::Change | Work::InOtherRegion)
         .then(|| call.signed_request(&body));
-    drop(body); // releases its memory reservation
     let response = async {
         let output =
             endpoint.call_monitoring(call.context(verified.caller, signed), request).await?;

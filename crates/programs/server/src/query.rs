@@ -38,14 +38,13 @@ pub(crate) async fn handle(call: IncomingCall<'_>, body: BodySource) -> HandledC
     let refused =
         |error: QueryError| error_response(call, service, UNKNOWN_OPERATION, Some(region), &error);
     let claim = endpoint.claim(&caller);
-    let body_bytes = body.bytes.len();
+    let body_bytes = body.len();
     let handle = async move {
-        let form = match parse_form(call, &body.bytes) {
+        let form = match parse_form(call, &body) {
             Ok(form) => form,
             Err(error) => return refused(error),
         };
         let signed = (service == Service::Iam).then(|| call.signed_request(&body));
-        drop(body); // releases its memory reservation
         if is_web_identity(&form) && service == Service::Sts {
             return Box::pin(with_web_identity(call, region, endpoint, form)).await;
         }

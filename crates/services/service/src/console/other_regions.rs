@@ -104,7 +104,7 @@ impl ConsoleBackend {
         }
         check(&read)?;
         origin.complete(&signed);
-        let claim = self.node.claim(&caller, Lane::Requests);
+        let claim = self.node.claim(&caller, Lane::Forwarded);
         let admission = claim.admit(signed.request.body().len()).await?;
         admission.serve(self.execute_as_caller(origin.into_context(caller, None), read)).await
     }

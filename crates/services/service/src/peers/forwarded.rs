@@ -107,7 +107,7 @@ impl Services {
             }
         };
         origin.complete(&attachment);
-        let claim = self.node.claim(&caller, Lane::Requests);
+        let claim = self.node.claim(&caller, Lane::Forwarded);
         let admission = claim.admit(attachment.request.body().len()).await;
         let context = origin.into_context(caller, Some(attachment.request));
         match admission {
