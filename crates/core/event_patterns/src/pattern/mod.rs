@@ -87,19 +87,22 @@ impl Pattern {
         (!part.combinations.is_empty()).then_some(part)
     }
 
+    /// Returns false if every combination refuses an event whose only value at `path` is `value`.
+    #[must_use]
+    pub fn may_match_path(&self, path: &str, value: &Value) -> bool {
+        let conditions = self.fields.get(path).into_iter().flatten();
+        let mut failed = ConditionSet::default();
+        for condition in conditions.filter(|condition| !condition.accepts(value)) {
+            failed.insert(condition.index);
+        }
+        self.combinations.iter().any(|combination| combination.intersection(failed).is_empty())
+    }
+
     /// Returns false only if no event can match whose top-level `field` is the string `value`.
     #[must_use]
     pub fn may_match_field(&self, field: &str, value: &str) -> bool {
         // Nested keys can give a second value to a field whose name has a dot.
-        let Some(conditions) = self.fields.get(field).filter(|_| !field.contains('.')) else {
-            return true;
-        };
-        let value = Value::from(value);
-        let mut failed = ConditionSet::default();
-        for condition in conditions.iter().filter(|condition| !condition.accepts(&value)) {
-            failed.insert(condition.index);
-        }
-        self.combinations.iter().any(|combination| combination.intersection(failed).is_empty())
+        field.contains('.') || self.may_match_path(field, &value.into())
     }
 }
 

@@ -1,16 +1,20 @@
 //! Rules that are ready for matching. A pattern is compiled once for each revision of its rule.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
+use meridian_aws_protocol::query::{self, Effect};
+use meridian_aws_protocol::sigv4::Service;
 use meridian_event_patterns::Pattern;
-use meridian_model::AccountId;
+use meridian_model::{AccountId, Operation};
 use meridian_state::RegionState;
 use meridian_state::records::monitoring::{Body, Definition, Kind, RuleState};
 use meridian_system::workload::{Budget, Overload};
 use parking_lot::Mutex;
+use serde_json::Value;
 
 use crate::events::event::{API_CALL, SERVICE_EVENT};
+use crate::operations::{OPERATIONS, Work};
 use crate::resources::name_in;
 use crate::shapes::events::Target;
 
@@ -23,7 +27,8 @@ pub(super) struct Compiled {
     pub(super) targets: Vec<(String, Target)>,
     /// False if no event about an audit record can match.
     pub(super) gets_records: bool,
-    gets_all_reads: bool,
+    /// A read-only call must match one of these instead.
+    pub(super) read_patterns: Vec<Pattern>,
 }
 
 impl Compiled {
@@ -42,18 +47,32 @@ impl Compiled {
             row: Arc::clone(row),
             targets: rule.targets.values().filter_map(target).collect(),
             gets_records: may_match(API_CALL) || may_match(SERVICE_EVENT),
-            gets_all_reads: rule.state == RuleState::EnabledWithReads
-                || pattern.asks_for("detail.readOnly", &true.into()),
+            read_patterns: read_patterns(&pattern, rule.state),
             pattern,
         })
     }
-
-    /// Returns whether the rule gets a read-only call with this name. On AWS, a rule that names
-    /// Decrypt in the default state silently never fires.
-    pub(super) fn gets_read(&self, name: &serde_json::Value) -> bool {
-        self.gets_all_reads || self.pattern.asks_for("detail.eventName", name)
-    }
 }
+
+/// In the default state, a rule gets the reads that it clearly asks for. On AWS, such a rule never
+/// fires. A suffix like `Key` doesn't ask for GenerateDataKey, because it also matches changes.
+fn read_patterns(pattern: &Pattern, state: RuleState) -> Vec<Pattern> {
+    if state == RuleState::EnabledWithReads {
+        return vec![pattern.clone()];
+    }
+    let by_name = pattern.asking_beyond("detail.eventName", &CHANGES);
+    by_name.into_iter().chain(pattern.asking_beyond("detail.readOnly", &[false.into()])).collect()
+}
+
+/// The names of all operations that change something.
+static CHANGES: LazyLock<Vec<Value>> = LazyLock::new(|| {
+    let of_kms = Operation::ALL.iter().filter(|operation| !operation.is_read_only());
+    let of_iam = query::actions(Service::Iam)
+        .into_keys()
+        .filter(|name| query::iam_effect(name).is_some_and(|effect| effect != Effect::Read));
+    let others = OPERATIONS.iter().filter(|operation| operation.work == Work::Change);
+    let names = of_kms.map(|operation| operation.name()).chain(of_iam);
+    names.chain(others.map(|operation| operation.name)).map(Value::from).collect()
+});
 
 /// The compiled rules on a node, by account and revision.
 #[derive(Debug, Default)]

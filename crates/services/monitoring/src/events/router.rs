@@ -92,15 +92,12 @@ impl<'a> Router<'a> {
             .split_once("\"eventName\":\"")
             .and_then(|(_, rest)| rest.split('"').next())
             .into();
-        let may_match = rules.clone().any(|rule| rule.gets_read(&name))
+        let mut for_reads = rules.clone().flat_map(|rule| &rule.read_patterns);
+        let may_match = for_reads.any(|pattern| pattern.may_match_path("detail.eventName", &name))
             || found.record.contains("\"readOnly\":false");
         if may_match && let Some(event) = Event::of_record(self.account, found.time, &found.record)
         {
-            self.route_by(
-                rules.filter(|rule| !event.is_read() || rule.gets_read(&name)),
-                &event,
-                &mut plan,
-            );
+            self.route_by(rules, &event, &mut plan);
         }
         plan
     }
@@ -116,7 +113,14 @@ impl<'a> Router<'a> {
         let mut steps_left = STEPS_PER_EVENT;
         let mut spent = Spent::default();
         for rule in rules {
-            let matches = rule.pattern.matches_within(&json, &mut steps_left);
+            let patterns = if event.is_read() {
+                rule.read_patterns.as_slice()
+            } else {
+                std::slice::from_ref(&rule.pattern)
+            };
+            let matches = patterns.iter().try_fold(false, |has_matched, pattern| {
+                Some(has_matched || pattern.matches_within(&json, &mut steps_left)?)
+            });
             for (topic, target) in rule.targets.iter().filter(|_| matches != Some(false)) {
                 if matches.is_none() || spent.is_at_limit() {
                     *plan.dropped.entry((self.account, topic.clone())).or_default() += 1;
