@@ -17,8 +17,9 @@ use crate::monitoring::tallies::{DELIVERED, FAILED};
 
 /// Pause of a task that has nothing to send.
 pub(super) const IDLE: Duration = Duration::from_millis(100);
-/// The memory of one connection, which also limits their number.
-const CONNECTION_BYTES: usize = 128 << 10;
+/// The subscriptions share these connections equally, so those that hang can't take them all.
+const CONNECTIONS_MAX: usize = 1_000;
+const CONNECTION_BYTES: usize = 32 << 10;
 /// The memory of a request for each byte of its message, with escapes.
 const REQUEST_FACTOR: usize = 8;
 
@@ -71,16 +72,17 @@ impl<P: Copy + Ord + Send + 'static> Courier<P> {
     fn start_attempts(&mut self) {
         let node = &self.service.node;
         let now = node.now();
+        let connections = (CONNECTIONS_MAX / self.mailboxes.len().max(1)).max(1);
         for (name, mailbox) in self.mailboxes.iter_mut().filter(|(_, own)| !own.is_sending) {
             let (positions, messages): (Vec<_>, Vec<_>) =
-                mailbox.retries.due(now).into_iter().unzip();
+                mailbox.retries.due(now).into_iter().take(connections).unzip();
             if positions.is_empty() {
                 continue;
             }
             let row = node.state().definition(self.account, Kind::Subscription, name).cloned();
             let Some(row) = row else { continue };
             mailbox.is_sending = true;
-            // Receivers that hang can use up only their half of the account's connections.
+            // Receivers that hang can use up only their half of the account's memory.
             let group = if mailbox.is_failing { "failing receivers" } else { "receivers" };
             let claim = node.workload().claim(self.account, Lane::Deliveries, group);
             let attempt =

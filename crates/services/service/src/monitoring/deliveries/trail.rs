@@ -1,7 +1,7 @@
 //! The events about API calls. They are made of this node's audit records, and never enter Raft.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use meridian_model::{AccountId, ServiceError, Timestamp};
@@ -52,6 +52,8 @@ struct Follower {
     start: u64,
     /// Where the last round has ended. Subscriptions at different positions take turns.
     turn: u64,
+    /// The messages in the mailboxes with their sizes, each once however many mailboxes share it.
+    held: Vec<(Weak<Notification>, usize)>,
 }
 
 impl Monitoring {
@@ -88,6 +90,7 @@ impl Monitoring {
             version: (0, 0),
             start,
             turn: 0,
+            held: Vec::new(),
         };
         let mut has_failed = false;
         loop {
@@ -215,6 +218,7 @@ impl Follower {
 
     /// Reads on for the subscriptions whose turn it is. Returns whether much more is left.
     async fn read(&mut self) -> Result<bool, ServiceError> {
+        self.held.retain(|(message, _)| message.strong_count() > 0);
         let Some(first) = self.next_position() else { return Ok(false) };
         let account = self.account;
         self.turn = first; // a damaged place must not hold up the subscriptions beyond it
@@ -228,6 +232,11 @@ impl Follower {
             }
         };
         self.distribute(&routed, first, last);
+        let messages =
+            routed.values().flat_map(BTreeMap::values).flat_map(|record| &record.messages);
+        self.held.extend(
+            messages.map(|message| (Arc::downgrade(message), MESSAGE_BYTES + message.bytes())),
+        );
         self.turn = last;
         let newest = self.service.node.trail().reader().newest();
         Ok(last > first && newest.saturating_sub(last) > SMALL_BACKLOG)
@@ -237,7 +246,7 @@ impl Follower {
         let newest = self.service.node.trail().reader().newest();
         let mailboxes = self.courier.mailboxes.values();
         // Each subscription can exceed its part by one record.
-        if mailboxes.clone().map(memory).sum::<usize>() >= 2 * WINDOW_BYTES {
+        if self.held.iter().map(|(_, bytes)| bytes).sum::<usize>() >= 2 * WINDOW_BYTES {
             return None;
         }
         let count = mailboxes.len();
