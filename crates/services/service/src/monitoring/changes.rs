@@ -7,6 +7,7 @@ use meridian_identity::CallContext;
 use meridian_model::{AccountId, ErrorCode, ServiceError};
 use meridian_monitoring::topics::{Signer, seal_if_required};
 use meridian_monitoring::{MonitoringCall, Plan, Reply};
+use meridian_state::RegionState;
 use meridian_state::records::monitoring::{
     Edit, Kind, MONITORING_FORMAT, MonitoringChange, NotificationKey, topic_of,
 };
@@ -155,11 +156,7 @@ impl Monitoring {
                 self.node.ring()?.seal_secret(&state, place, plain)
             })?;
         }
-        let deliveries = plan.deliveries(&state);
-        let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-        claim.charge(
-            TIME_PER_ROW * count(deliveries.rows) + TIME_PER_KIB * count(deliveries.bytes >> 10),
-        );
+        claim.charge(storage_time(&state, &plan));
         self.commit_monitoring(plan.change).await?;
         for ((account, topic), count) in plan.dropped {
             self.count_dropped(account, &topic, count, BEYOND_EVENT_LIMITS);
@@ -185,4 +182,10 @@ impl Monitoring {
         }
         Ok(())
     }
+}
+
+pub(super) fn storage_time(state: &RegionState, plan: &Plan) -> Duration {
+    let deliveries = plan.deliveries(state);
+    let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
+    TIME_PER_ROW * count(deliveries.rows) + TIME_PER_KIB * count(deliveries.bytes >> 10)
 }

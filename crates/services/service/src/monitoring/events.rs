@@ -11,6 +11,7 @@ use meridian_system::workload::Lane;
 
 use crate::changes::commit::Rejected;
 use crate::monitoring::Monitoring;
+use crate::monitoring::changes::storage_time;
 use crate::monitoring::tallies::ANY_SUBSCRIPTION;
 
 impl Monitoring {
@@ -37,7 +38,9 @@ impl Monitoring {
         let claim = self.node.workload().region_claim(Lane::Deliveries, "events");
         let routing = claim.run(move |budget| {
             payer.measure(|| {
+                let before = storage_time(&state, &plan);
                 Router::new(&local.rules, &state, event.account, budget)?.route(&event, &mut plan);
+                payer.charge(storage_time(&state, &plan).saturating_sub(before));
                 Ok(plan)
             })
         });
