@@ -27,7 +27,7 @@ use crate::text::shortened;
 const DELAY_MILLIS: u64 = 20_000;
 /// Periods of all series that are read in one pass.
 const PERIODS_PER_PASS: usize = 200_000;
-const ALARMS_PER_PASS: usize = 200;
+
 /// Values in the reason of a state.
 const SHOWN_VALUES: usize = 5;
 
@@ -58,22 +58,25 @@ pub struct Evaluation<'a> {
 }
 
 impl<'a> Evaluation<'a> {
-    /// Evaluates some alarms from the name `first` on. Returns their changes, and the name with which
-    /// the next pass begins. An alarm that can't be evaluated gets `INSUFFICIENT_DATA`. Blocks.
+    /// Evaluates up to `most` alarms from the name `first` on. Returns their changes, and the name
+    /// with which the next pass begins. An alarm that can't be evaluated gets `INSUFFICIENT_DATA`.
     ///
     /// # Errors
-    /// If the account's rules can't be compiled within the budget.
-    pub fn pass(&self, first: &str) -> Result<(Plan, Option<String>)> {
+    /// If the budget isn't enough to compile the rules, or to read the metrics of several alarms.
+    pub fn pass(&self, first: &str, most: usize) -> Result<(Plan, Option<String>)> {
         let Self { state, now, budget, .. } = *self;
         let router = Router::new(self.rules, state, self.account, budget)?;
         let mut alarms = state.definitions(self.account, Kind::Alarm, first).filter_map(stored);
-        let pending = self.take_pending(&mut alarms);
+        let pending = self.take_pending(alarms.by_ref().take(most));
         let mut wanted: Vec<Wanted> = Vec::new();
         for prepared in pending.iter().flat_map(|(.., prepared)| prepared) {
             wanted.extend(prepared.queries.wanted(&prepared.window(due_minute(now))));
         }
         let mut values =
             reader::read(self.metrics, state, now, &wanted, budget).map(Vec::into_iter);
+        if let (Err(overload), 2..) = (&values, pending.len()) {
+            return Err((*overload).into());
+        }
         let mut plan = Plan::default();
         for (index, (alarm, settings, prepared)) in pending.into_iter().enumerate() {
             let present = &alarm.1.state;
@@ -82,7 +85,7 @@ impl<'a> Evaluation<'a> {
                 let own: Vec<Values> = all.take(prepared.queries.periods().count()).collect();
                 budget.temporarily(|| self.new_state(&prepared, &own, present.value))
             });
-            let is_out_of_time = index > 0 && values.is_ok() && budget.check().is_err();
+            let is_out_of_time = index > 0 && budget.check().is_err();
             if is_out_of_time || plan.is_full(state) {
                 return Ok((plan, Some(alarm.0.name.clone())));
             }
@@ -104,7 +107,7 @@ impl<'a> Evaluation<'a> {
     fn take_pending(&self, alarms: impl Iterator<Item = Stored<'a>>) -> Vec<Pending<'a>> {
         let mut pending = Vec::new();
         let mut periods = 0;
-        for alarm in alarms.take(ALARMS_PER_PASS) {
+        for alarm in alarms {
             let own = AlarmSettings::of(alarm.1).unwrap_or_default();
             let prepared = own.prepare(self.account, self.settings);
             // Parsed expressions take about as much memory per byte as a value does per period.

@@ -17,6 +17,8 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// Time for which an evaluation waits for the values of another node.
 const FETCH_TIME: Duration = Duration::from_secs(2);
 
+const ALARMS_PER_PASS: usize = 200;
+
 impl Monitoring {
     /// Evaluates the alarms while this node leads, until the future is dropped.
     pub(crate) async fn run_alarms(&self) {
@@ -62,7 +64,8 @@ impl Monitoring {
         let claim = self.node.workload().claim(account, Lane::Alarms, "evaluation");
         let mut outcome = Ok(());
         let mut next = Some(String::new());
-        while let Some(first) = next {
+        let mut most = ALARMS_PER_PASS;
+        while let Some(first) = next.clone() {
             let service = self.clone();
             let pass = claim.run(move |budget| {
                 let evaluation = Evaluation {
@@ -74,9 +77,15 @@ impl Monitoring {
                     budget,
                     now: service.node.now(),
                 };
-                evaluation.pass(&first)
+                evaluation.pass(&first, most)
             });
-            let (plan, rest) = pass.await?;
+            let (plan, rest) = match pass.await {
+                Err(_) if most > 1 => {
+                    most = most.div_ceil(16);
+                    continue;
+                }
+                outcome => outcome?,
+            };
             next = rest;
             if plan.change.edits.is_empty() {
                 continue;
