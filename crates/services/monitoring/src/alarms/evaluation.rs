@@ -131,8 +131,11 @@ impl<'a> Evaluation<'a> {
         present: AlarmValue,
     ) -> Result<Option<AlarmState>> {
         // A stored sum of several metrics must keep firing on those that exist.
-        if values.iter().all(|metric| metric.cells.is_empty()) {
-            prepared.queries.require_published(self.settings.is_for_development)?;
+        let mut unpublished = prepared.queries.unpublished(self.settings.is_for_development);
+        if unpublished.len() == values.len()
+            && let Some(reason) = unpublished.pop()
+        {
+            return Err(reason);
         }
         let window = prepared.window(due_minute(self.now));
         let mut lines =

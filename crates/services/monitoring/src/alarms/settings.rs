@@ -78,7 +78,7 @@ impl AlarmSettings {
             )));
         }
         let window = prepared.window(crate::metrics::minute_of(context.now));
-        prepared.queries.require_published(true)?;
+        prepared.queries.unpublished(true).pop().map_or(Ok(()), Err)?;
         let values = vec![Values::default(); prepared.queries.periods().count()];
         if prepared
             .queries

@@ -102,6 +102,13 @@ fn require_possible(context: &Context<'_>, pattern: &Pattern) -> Result<()> {
         || !pattern.may_match_field("account", &context.account.to_string())
     {
         "a rule gets only the events of its own account and Region".to_owned()
+    } else if !matching.iter().any(|(source, _)| {
+        pattern.may_match_path(
+            "detail.eventSource",
+            &format!("{}.amazonaws.com", source.trim_start_matches("aws.")).into(),
+        )
+    }) {
+        "the source of an API call is its own service, such as aws.kms".to_owned()
     } else {
         return Ok(());
     };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use meridian_model::{KeyArn, KeyId, Operation};
+use meridian_model::{KeyArn, KeyId, Operation, Route};
 
 use crate::metrics::cell::Statistic;
 use crate::metrics::series::{KMS, MERIDIAN, OF_CLUSTER, SNS, Series, USAGE};
@@ -10,7 +10,8 @@ use crate::quotas::QUOTAS;
 use crate::resources::is_name;
 
 /// The namespaces of the services that Meridian has.
-const NAMESPACES: [&str; 5] = [KMS, SNS, USAGE, MERIDIAN, "AWS/Events"];
+const NAMESPACES: [&str; 5] = [KMS, SNS, USAGE, MERIDIAN, EVENTS];
+const EVENTS: &str = "AWS/Events";
 
 /// Namespace, name, unit, and each set of dimensions.
 type Row = (&'static str, &'static str, &'static str, &'static [&'static str]);
@@ -69,6 +70,12 @@ pub(super) fn mistake(series: &Series, statistic: Statistic, unit: Option<&str>)
     else {
         let names: Vec<&str> = in_namespace.map(|(_, name, ..)| *name).collect();
         return Some(match METRICS.iter().find(|(_, name, ..)| *name == series.name) {
+            _ if series.namespace == EVENTS => {
+                format!("watch DroppedNotifications in {MERIDIAN} instead")
+            }
+            None if series.namespace == KMS && series.name.contains("ErrorCount") => {
+                format!("watch Errors in {MERIDIAN} instead")
+            }
             _ if names.is_empty() => {
                 format!("the namespaces are {KMS}, {SNS}, {USAGE} and {MERIDIAN}")
             }
@@ -100,7 +107,10 @@ fn wrong_value(series: &Series) -> Option<&'static str> {
     if series.namespace == USAGE
         && !usages.any(|usage| usage.name == series.name && usage.dimensions == series.dimensions)
     {
-        return Some("no quota has this usage metric; ListServiceQuotas shows those that exist");
+        return Some(
+            "ListServiceQuotas shows the usage metrics that exist; Encrypt and Decrypt count in a \
+             Resource such as CryptographicOperationsSymmetric",
+        );
     }
     series.dimensions.iter().find_map(|(name, value)| match name.as_str() {
         "KeyId" if value.parse::<KeyId>().is_err() => {
@@ -111,6 +121,12 @@ fn wrong_value(series: &Series) -> Option<&'static str> {
         }
         "Operation" if Operation::from_name(value).is_none() => {
             Some("Operation must be a KMS operation, such as Decrypt")
+        }
+        "Operation"
+            if series.namespace == KMS
+                && Operation::from_name(value).map(Route::of) != Some(Route::Cryptography) =>
+        {
+            Some("it counts only cryptographic operations")
         }
         "TopicName" if !is_name(value, "-_") => Some("TopicName must be a name, not an ARN"),
         _ => None,

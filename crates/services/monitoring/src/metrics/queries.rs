@@ -5,7 +5,7 @@ mod math;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_model::AccountId;
+use meridian_model::{AccountId, ServiceError};
 use meridian_state::RegionState;
 use meridian_system::workload::Budget;
 
@@ -245,20 +245,18 @@ impl Queries {
         self.metrics.len() + self.expressions.len()
     }
 
-    /// Refuses a metric that Meridian never publishes. Namespaces of other services and of
-    /// `PutMetricData` pass if `allows_others` is set.
-    pub(crate) fn require_published(&self, allows_others: bool) -> Result<()> {
+    /// Returns an error for each metric that Meridian never publishes. Namespaces of other services
+    /// and of `PutMetricData` pass if `allows_others` is set.
+    pub(crate) fn unpublished(&self, allows_others: bool) -> Vec<ServiceError> {
         let checked =
             self.metrics.iter().filter(|(_, series, ..)| !allows_others || catalog::is_own(series));
-        for (_, series, statistic, stat) in checked {
-            if let Some(mistake) = catalog::mistake(series, *statistic, stat.unit.as_deref()) {
-                let name = &series.name;
-                return Err(invalid(format!(
-                    "The metric {name} would never have data: {mistake}."
-                )));
-            }
-        }
-        Ok(())
+        let errors = checked.filter_map(|(id, series, statistic, stat)| {
+            let mistake = catalog::mistake(series, *statistic, stat.unit.as_deref())?;
+            let place = if self.metrics.len() > 1 { format!(" in {id}") } else { String::new() };
+            let name = &series.name;
+            Some(invalid(format!("The metric {name}{place} would never have data: {mistake}.")))
+        });
+        errors.collect()
     }
 
     /// Returns the period of each metric, in minutes.
