@@ -3,6 +3,7 @@
 use super::reader::at;
 use super::{Found, SearchError, TrailReader};
 use crate::blocks::{Cut, Record};
+use crate::chain::Line;
 use crate::source::Source;
 
 impl TrailReader {
@@ -10,17 +11,26 @@ impl TrailReader {
     /// are deleted, it begins with the oldest record that is kept. The texts have at most
     /// `bytes_max` bytes together, but the first record is always returned.
     ///
+    /// Also returns the last sequence number that it has passed. Unless `wants_reads` is set, it
+    /// skips blocks that have only read-only records, without verifying them.
+    ///
     /// A call that continues a recent one reads only the new lines, and nothing if there are none.
     ///
     /// # Errors
     /// [`SearchError`] if the following part of the trail is unreadable or damaged.
-    pub fn read_after(&self, sequence: u64, bytes_max: usize) -> Result<Vec<Found>, SearchError> {
+    pub fn read_after(
+        &self,
+        sequence: u64,
+        bytes_max: usize,
+        wants_reads: bool,
+    ) -> Result<(Vec<Found>, u64), SearchError> {
         if sequence >= self.newest() {
-            return Ok(Vec::new());
+            return Ok((Vec::new(), sequence));
         }
         let mut following = Following {
             reader: self,
             sequence,
+            wants_reads,
             free_bytes: bytes_max,
             found: Vec::new(),
             is_full: false,
@@ -30,7 +40,8 @@ impl TrailReader {
         if let Some(end) = following.end {
             self.shared.cursors.note(end);
         }
-        Ok(following.found)
+        let last = following.found.last().map_or(sequence, |found| found.sequence);
+        Ok((following.found, last.max(following.sequence)))
     }
 }
 
@@ -38,10 +49,11 @@ impl TrailReader {
 struct Following<'a> {
     reader: &'a TrailReader,
     sequence: u64,
+    wants_reads: bool,
     free_bytes: usize,
     found: Vec<Found>,
     is_full: bool,
-    /// The place after the last record of `found`.
+    /// The place after the last record that was found or skipped.
     end: Option<Cut>,
 }
 
@@ -70,6 +82,20 @@ impl Following<'_> {
                 continue;
             }
             source.read(block, &mut content).map_err(at(&source.path))?;
+            if !self.wants_reads
+                && has_only_reads(&content, block.last() - block.first() + 1)
+                && let Some(line) = last_line(&content)
+            {
+                self.sequence = block.last();
+                // The last block of a file ends without a hash, but the file may still grow.
+                self.end = Some(Cut { head: line.head, ..block.end });
+                self.free_bytes = self.free_bytes.saturating_sub(content.len() / SKIPPING_SPEED);
+                self.is_full = self.free_bytes == 0;
+                if self.is_full {
+                    break;
+                }
+                continue;
+            }
             let mut records = self.reader.records(&source, block, &content)?;
             records.retain(|record| record.sequence > self.sequence);
             let mut last = None;
@@ -88,5 +114,34 @@ impl Following<'_> {
             }
         }
         Ok(())
+    }
+}
+
+/// About how many times faster a block is skipped than read.
+const SKIPPING_SPEED: usize = 8;
+
+fn last_line(content: &[u8]) -> Option<Line<'_>> {
+    content.strip_suffix(b"\n")?.rsplit(|byte| *byte == b'\n').next().and_then(Line::parse)
+}
+
+/// Returns false if a record changes something, or if damage may have destroyed such a record.
+fn has_only_reads(content: &[u8], records: u64) -> bool {
+    const FIELD: &[u8] = b"\"readOnly\":";
+    let mut fields = memchr::memmem::find_iter(content, FIELD);
+    let reads = fields.try_fold(0, |count, at| {
+        content[at + FIELD.len()..].starts_with(b"true").then_some(count + 1)
+    });
+    reads == Some(records)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_cannot_pass_for_a_read() {
+        assert!(has_only_reads(br#"{"readOnly":true} {"readOnly":true}"#, 2));
+        assert!(!has_only_reads(br#"{"readOnly":true} {"damaged"#, 2));
+        assert!(!has_only_reads(br#"{"tags":{"readOnly":true},"readOnly":false}"#, 1));
     }
 }

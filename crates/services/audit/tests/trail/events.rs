@@ -148,7 +148,7 @@ pub(crate) fn gap_bounds(reader: &TrailReader, filter: &Filter) -> Vec<(Option<u
 pub(crate) fn follow(reader: &TrailReader, mut sequence: u64, bytes_max: usize) -> Vec<u64> {
     let mut sequences = Vec::new();
     loop {
-        let found = reader.read_after(sequence, bytes_max).unwrap();
+        let found = reader.read_after(sequence, bytes_max, true).unwrap().0;
         let bytes: usize = found.iter().map(|found| found.record.len()).sum();
         assert!(found.len() == 1 || bytes <= bytes_max);
         let Some(last) = found.last() else { return sequences };

@@ -58,12 +58,12 @@ async fn an_open_trail_records_the_gap_and_readers_go_on() {
         let parent = tempfile::tempdir().unwrap();
         let config = anchored(parent.path());
         let (trail, file) = with_two_records(&config).await;
-        assert_eq!(trail.reader().read_after(0, 1).unwrap().len(), 1);
+        assert_eq!(trail.reader().read_after(0, 1, true).unwrap().0.len(), 1);
         accident(&file);
         wait_for("the gap is noticed", || trail.head().sequence > 2);
         record(&trail, "later").await.unwrap();
 
-        let found = trail.reader().read_after(1, 1 << 20).unwrap();
+        let found = trail.reader().read_after(1, 1 << 20, true).unwrap().0;
         assert!(found.last().unwrap().record.contains("later"));
         assert_eq!(gaps(&config.directory), [(0, 2)]);
         assert!(matches!(gap_bounds(&trail.reader(), &Filter::default())[..], [(None, _)]));
@@ -127,4 +127,14 @@ async fn another_directory_begins_a_new_trail() {
     with_two_records(&config).await.0.close().await.unwrap();
     let trail = Trail::open(TrailConfig { directory: parent.path().join("other"), ..config });
     assert_eq!(trail.unwrap().unacknowledged_gap(), None);
+}
+
+#[tokio::test]
+async fn a_reader_continues_after_skipped_reads_without_seeing_a_gap() {
+    let parent = tempfile::tempdir().unwrap();
+    let (trail, _) = with_two_records(&anchored(parent.path())).await;
+    assert_eq!(trail.reader().read_after(0, 1 << 20, false).unwrap(), (Vec::new(), 2));
+    record(&trail, "later").await.unwrap();
+    let (found, last) = trail.reader().read_after(2, 1 << 20, true).unwrap();
+    assert_eq!((found.len(), last), (1, 3));
 }

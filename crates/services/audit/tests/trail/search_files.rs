@@ -174,7 +174,7 @@ async fn damage_of_closed_files_is_an_error_until_it_is_accepted() {
         }
         let trail = Trail::open(config).unwrap();
         wait_for_indexes(directory.path(), files(directory.path(), ".jsonl").len() - 1);
-        assert!(trail.reader().read_after(0, 1 << 20).is_err());
+        assert!(trail.reader().read_after(0, 1 << 20, true).is_err());
         let result = find(&trail.reader(), &of_key("one"), 9);
         let Err(SearchError::Damaged { mark, .. }) = result else { panic!("{result:?}") };
         fs::write(mark, "").unwrap();
@@ -348,8 +348,8 @@ async fn following_the_end_reads_only_new_lines() {
     assert_eq!(follow(&reader, 1, 1 << 20), [2]);
     trail.close().await.unwrap(); // an open trail would record a gap
     fs::remove_file(file).unwrap();
-    assert_eq!(reader.read_after(2, 1 << 20).unwrap(), []);
-    assert!(matches!(reader.read_after(1, 1 << 20), Err(SearchError::Io { .. })));
+    assert_eq!(reader.read_after(2, 1 << 20, true).unwrap().0, []);
+    assert!(matches!(reader.read_after(1, 1 << 20, true), Err(SearchError::Io { .. })));
 }
 
 #[test]

@@ -71,6 +71,12 @@ impl<'a> Router<'a> {
         self.route_by(self.rules.iter(), event, plan);
     }
 
+    /// Returns whether any rule gets read-only calls.
+    #[must_use]
+    pub fn wants_reads(&self) -> bool {
+        self.rules.iter().any(|rule| rule.gets_records && !rule.read_patterns.is_empty())
+    }
+
     /// Returns the topics that can get events about audit records.
     #[must_use]
     pub fn record_topics(&self) -> BTreeSet<&str> {

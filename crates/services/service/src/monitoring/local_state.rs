@@ -27,8 +27,8 @@ pub(super) struct LocalState {
     pub(super) signer: OnceLock<Signer>,
     pub(super) rules: RuleCache,
     pub(super) tallies: Mutex<Tallies>,
-    /// Locked while new records are read.
-    pub(super) feed: tokio::sync::Mutex<Feed>,
+    /// One that may skip read-only records, and one that has all. Locked while records are read.
+    pub(super) feeds: [tokio::sync::Mutex<Feed>; 2],
     /// The record up to which the trail was sent to each subscription, by account and name.
     pub(super) positions: Mutex<BTreeMap<String, u64>>,
     /// Locked while it is written.
@@ -61,7 +61,7 @@ impl LocalState {
             signer: OnceLock::new(),
             rules: RuleCache::default(),
             tallies: Mutex::default(),
-            feed: tokio::sync::Mutex::default(),
+            feeds: Default::default(),
             positions: Mutex::new(positions.unwrap_or_default()),
             positions_file: Mutex::new(positions_file),
             witnessed: WitnessStore::new(folder.join("audit-heads-1")),

@@ -26,10 +26,9 @@ struct Batch {
 }
 
 impl Batch {
-    fn of(after: u64, found: Vec<Found>) -> Self {
-        let mut batch = Self { after, last: after, bytes: 0, records: BTreeMap::new() };
+    fn of(after: u64, (found, last): (Vec<Found>, u64)) -> Self {
+        let mut batch = Self { after, last, bytes: size_of::<Self>(), records: BTreeMap::new() };
         for found in found {
-            batch.last = found.sequence;
             batch.bytes += found.record.len();
             // Parameters can have a field with this name too, but they come earlier.
             let rest = found.record.rsplit_once("\"recipientAccountId\":\"");
@@ -62,8 +61,10 @@ impl Feed {
         {
             self.bytes -= oldest.bytes;
         }
-        self.bytes += batch.bytes;
-        self.batches.extend(Some(batch).filter(|batch| batch.bytes > 0));
+        if batch.last > batch.after {
+            self.bytes += batch.bytes;
+            self.batches.push_back(batch);
+        }
     }
 
     /// Returns `None` if the record after `position` is no longer kept.
@@ -84,28 +85,35 @@ impl Monitoring {
         claim: &Claim,
         account: AccountId,
         position: u64,
+        wants_reads: bool,
     ) -> Result<Records, ServiceError> {
-        let mut feed = self.local.feed.lock().await;
+        let mut feed = self.local.feeds[usize::from(wants_reads)].lock().await;
         if feed.last().is_none_or(|last| last <= position) {
             let shared = self.node.workload().region_claim(Lane::Deliveries, "feed");
-            feed.push(self.read_batch(&shared, position).await?);
+            feed.push(self.read_batch(&shared, position, wants_reads).await?);
         }
         if let Some(records) = feed.after(account, position) {
             return Ok(records);
         }
         drop(feed);
-        let mut batch = self.read_batch(claim, position).await?;
+        let mut batch = self.read_batch(claim, position, wants_reads).await?;
         Ok((batch.records.remove(&account).unwrap_or_default(), batch.last))
     }
 
-    async fn read_batch(&self, claim: &Claim, after: u64) -> Result<Batch, ServiceError> {
+    async fn read_batch(
+        &self,
+        claim: &Claim,
+        after: u64,
+        wants_reads: bool,
+    ) -> Result<Batch, ServiceError> {
         let reader = self.node.trail().reader().clone();
-        let reading = claim.run(move |_| match reader.read_after(after, BATCH_BYTES) {
-            Ok(found) => Ok(Batch::of(after, found)),
-            Err(error) => {
-                Err(ServiceError { message: with_causes(&error), ..ServiceError::internal() })
-            }
-        });
+        let reading =
+            claim.run(move |_| match reader.read_after(after, BATCH_BYTES, wants_reads) {
+                Ok(found) => Ok(Batch::of(after, found)),
+                Err(error) => {
+                    Err(ServiceError { message: with_causes(&error), ..ServiceError::internal() })
+                }
+            });
         reading.await
     }
 }
@@ -120,7 +128,7 @@ mod tests {
         let record =
             format!(r#"{{"a":{{"recipientAccountId":"{OWN}"}},"recipientAccountId":"{account}"}}"#);
         let found = Found { sequence, time: meridian_model::Timestamp::default(), record };
-        Batch::of(sequence - 1, vec![found])
+        Batch::of(sequence - 1, (vec![found], sequence))
     }
 
     fn after(feed: &Feed, position: u64) -> Option<(Vec<u64>, u64)> {

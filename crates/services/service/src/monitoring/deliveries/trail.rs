@@ -48,6 +48,7 @@ struct Follower {
     courier: Courier<Position>,
     /// The number of the account's rules and subscriptions, and their highest revision.
     version: (usize, u64),
+    wants_reads: bool,
     /// The end of the trail before that version was checked. New subscriptions begin there.
     start: u64,
     /// Where the last round has ended. Subscriptions at different positions take turns.
@@ -88,6 +89,7 @@ impl Monitoring {
             claim: claim.clone(),
             courier,
             version: (0, 0),
+            wants_reads: true,
             start,
             turn: 0,
             held: Vec::new(),
@@ -170,9 +172,10 @@ impl Follower {
                     .record_topics()
                     .into_iter()
                     .flat_map(|topic| state.subscriptions_of(account, topic));
-                Ok(rows.map(|row| row.name.clone()).collect())
+                Ok((rows.map(|row| row.name.clone()).collect(), router.wants_reads()))
             });
-            let names = listing.await?;
+            let (names, wants_reads) = listing.await?;
+            self.wants_reads = wants_reads;
             self.set_subscriptions(names, newest);
             self.version = version;
             // A node that is killed after the first attempt must find the positions again.
@@ -222,7 +225,11 @@ impl Follower {
         let Some(first) = self.next_position() else { return Ok(false) };
         let account = self.account;
         self.turn = first; // a damaged place must not hold up the subscriptions beyond it
-        let (routed, last) = match self.service.records_after(&self.claim, account, first).await? {
+        let (routed, last) = match self
+            .service
+            .records_after(&self.claim, account, first, self.wants_reads)
+            .await?
+        {
             (records, last) if records.is_empty() => (RoutedRecords::new(), last),
             records => {
                 let service = self.service.clone();
@@ -231,6 +238,8 @@ impl Follower {
                     .await?
             }
         };
+        // Later records may meet a new rule that wants the reads among them.
+        let last = if self.wants_reads { last } else { last.min(self.start) };
         self.distribute(&routed, first, last);
         let messages =
             routed.values().flat_map(BTreeMap::values).flat_map(|record| &record.messages);
@@ -276,7 +285,7 @@ impl Follower {
             let topic = topic_of(name);
             let Some(records) = routed.get(topic) else { continue };
             let Some(row) = state.definition(*account, Kind::Subscription, name) else { continue };
-            let records = records.range(after + 1..);
+            let records = records.range(after + 1..=last);
             for (&sequence, record) in
                 records.filter(|(_, record)| row.created_at.since(record.time).as_secs() == 0)
             {
