@@ -198,12 +198,34 @@ def test_templates_that_repeat_a_large_event_are_bounded(node, neighbour, bystan
 
 
 @pytest.mark.long
-def test_parsed_policies_do_not_fill_the_memory(node, neighbour):
-    """A parsed policy is many times larger than its text, which is all that quotas count."""
+@pytest.mark.parametrize(
+    "patterns", [["*?" * 16_000], ["${a}x" * 6_400], ["a"] * 6_000], ids=lambda own: own[0][:5]
+)
+def test_parsed_policies_do_not_fill_the_memory(node, neighbour, patterns):
+    """A policy is parsed at its first use, and is then many times larger than its text."""
     for number in range(1500):
-        like = {"kms:EncryptionContext:c": ["*?" * 16_000, str(number)]}
-        worst.encrypt_unless(neighbour, {"StringLike": like}, {}).expect(OK)
+        like = {"StringLike": {"kms:EncryptionContext:c": [*patterns, str(number)]}}
+        allowed = {"Effect": "Allow", "Principal": "*", "Action": "kms:*", "Resource": "*"}
+        policy = worst.policy(allowed, allowed | {"Condition": like})
+        created = neighbour.sign("kms", "CreateKey", Policy=policy).expect(OK, QUOTA_REACHED)
+        if not created.is_one_of(OK):
+            break
+    for key in neighbour.call("kms", "ListKeys", Limit=1000)["Keys"]:
+        neighbour.call("kms", "DescribeKey", KeyId=key["KeyId"])
     Bystander(node).assert_served()
+
+
+def test_a_dead_topic_does_not_hold_up_the_others_of_its_account(node, neighbour):
+    dead = worst.subscribed_topic(neighbour, "dead", node.broken_webhook.url, 100)
+    healthy = worst.subscribed_topic(neighbour, "healthy", node.webhook.url, 1)
+    pattern = {"detail": {"eventName": ["DeleteAlarms"]}}
+    for rule in "ab":
+        worst.put_rule(neighbour, rule, pattern, [{"Id": name, "Arn": dead} for name in "abcde"])
+    worst.put_rule(neighbour, "c", pattern, [{"Id": "a", "Arn": healthy}])
+    names = ["\N{EURO SIGN}" * 250 + str(number) for number in range(99)]
+    for count in (1, 2):
+        neighbour.call("cloudwatch", "DeleteAlarms", AlarmNames=names)
+        node.webhook.wait(count)
 
 
 @pytest.mark.slow

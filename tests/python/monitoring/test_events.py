@@ -334,14 +334,16 @@ def test_an_enabled_rule_gets_the_reads_that_it_names(user, hook):
         "exact": {"eventName": ["Encrypt"]},
         "prefix": {"eventName": [{"prefix": "Enc"}]},
         "suffix": {"eventName": [{"suffix": "crypt"}]},
-        "wildcard": {"eventName": [{"wildcard": "E*t"}]},
+        "wildcard": {"eventName": [{"wildcard": "En*pt"}]},
         "either": {"$or": [{"eventName": ["Encrypt"]}, {"errorCode": ["AccessDenied"]}]},
         "flag": {"readOnly": [True]},
     }
     for name, detail in asking.items():
         user.route(f"{hook.url}/{name}", OF_KMS | {"detail": detail}, name)
     with Webhook() as changes:
-        user.route(changes.url, OF_KMS | {"detail": {"eventName": [{"anything-but": "CreateKey"}]}})
+        broad = [{"anything-but": "CreateKey"}, {"prefix": "En"}]
+        branches = [{"eventName": broad}, {"eventName": ["Encrypt"], "errorCode": ["Other"]}]
+        user.route(changes.url, OF_KMS | {"detail": {"$or": branches}})
         catch_up(user.kms)
         for _ in range(3):
             user.kms.encrypt(KeyId=key, Plaintext=b"x")

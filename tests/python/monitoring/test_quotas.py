@@ -319,14 +319,16 @@ def test_a_full_account_can_only_disable_revoke_and_delete(
 ) -> None:
     user = Account(kms.meta.endpoint_url, account)
     iam, ann, topic = user.client("iam"), user.user("ann", allow("kms:*")), user.topic()
-    key, *others = (large_key(user) for _ in range(37))
+    key, *others = (large_key(user) for _ in range(18))
     grant = {"GranteePrincipal": f"arn:aws:iam::{account}:root", "Operations": ["Decrypt"]}
     grant_id = kms.create_grant(KeyId=key, **grant)["GrantId"]
-    small, longer = user.key(), policy(*[allow_account(account)] * 20)
+    small = user.key()
+    like = {"StringLike": {"aws:UserAgent": "${a}x" * 1000}}  # short, but large once it is parsed
+    costly = policy(allow_account(account), allow_account(account) | {"Condition": like})
     set_quota("StoredMebibytes", 1)
     for code, call in [
         (EXCEEDED, kms.create_key),
-        (EXCEEDED, lambda: kms.put_key_policy(KeyId=small, Policy=longer)),
+        (EXCEEDED, lambda: kms.put_key_policy(KeyId=small, Policy=costly)),
         (EXCEEDED, lambda: kms.create_grant(KeyId=key, **grant)),
         (EXCEEDED, lambda: kms.create_alias(AliasName="alias/a", TargetKeyId=key)),
         (EXCEEDED, lambda: kms.tag_resource(KeyId=key, Tags=[{"TagKey": "a", "TagValue": "b"}])),
@@ -339,12 +341,13 @@ def test_a_full_account_can_only_disable_revoke_and_delete(
             call()
     new_key(dev.client("9" + account[1:]))
     kms.encrypt(KeyId=key, Plaintext=b"text")
+    kms.put_key_policy(KeyId=small, Policy=policy(*[allow_account(account)] * 5))
     kms.revoke_grant(KeyId=key, GrantId=grant_id)
     kms.disable_key(KeyId=key)
     iam.update_access_key(UserName="ann", AccessKeyId=ann.id, Status="Inactive")
     iam.delete_user_policy(UserName="ann", PolicyName="own")
     user.sns.delete_topic(TopicArn=topic)
-    for doomed in others[:25]:
+    for doomed in others[:10]:
         kms.schedule_key_deletion(KeyId=doomed, PendingWindowInDays=7)
     dev.advance("8d")
     eventually(kms.create_key)
