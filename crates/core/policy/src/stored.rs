@@ -38,6 +38,26 @@ impl StoredPolicy {
         compiled
     }
 
+    /// Estimates the memory of the compiled policy, which can be forty times that of its text.
+    #[must_use]
+    pub fn compiled_bytes(&self) -> usize {
+        let policy = self.text();
+        let has_escapes = policy.contains("\\u"); // they can spell anything
+        let has_variables = has_escapes || policy.contains("${");
+        let has_arn_patterns =
+            has_escapes || ["ArnE", "ArnL", "ArnN"].iter().any(|start| policy.contains(start));
+        let sizes = policy.bytes().map(|byte| match byte {
+            b',' => 100,
+            b':' if has_arn_patterns => 80,
+            b':' => 16,
+            b'$' | b'\\' => 256,
+            b'*' | b'?' if has_variables => 144,
+            b'*' => 40,
+            _ => 1,
+        });
+        sizes.sum()
+    }
+
     /// The number of characters that are not white space, which the quotas of IAM count.
     #[must_use]
     pub fn size(&self) -> usize {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use meridian_model::{AccountId, KeyId};
+use meridian_policy::StoredPolicy;
 use serde::Serialize;
 
 use crate::records::identities::Policies;
@@ -112,7 +113,7 @@ fn size(row: &Row) -> Option<usize> {
         Row::Alias(alias) => 3 * alias.name.as_str().len(),
         Row::Tags(row) => encoded(row) + 64 * row.tags.len(),
         Row::Policy(row) => {
-            row.policy.text().len() + compiled(row.policy.text()).saturating_sub(FREE_POLICY_BYTES)
+            row.policy.text().len() + row.policy.compiled_bytes().saturating_sub(FREE_POLICY_BYTES)
         }
         Row::Grant(grant) => 2 * encoded(grant) + 64 * context_pairs(grant),
         Row::Definition(definition) => definition_size(definition)?,
@@ -139,33 +140,15 @@ fn definition_size(definition: &Definition) -> Option<usize> {
 
 fn compiled_in(row: &IdentityRow) -> usize {
     let inline = |policies: &Policies| -> usize {
-        policies.inline.values().map(|policy| compiled(policy.text())).sum()
+        policies.inline.values().map(StoredPolicy::compiled_bytes).sum()
     };
     match row {
         IdentityRow::User(user) => inline(&user.policies),
         IdentityRow::Group(group) => inline(&group.policies),
-        IdentityRow::Role(role) => inline(&role.policies) + compiled(role.trust.text()),
-        IdentityRow::PolicyVersion(version) => compiled(version.document.text()),
+        IdentityRow::Role(role) => inline(&role.policies) + role.trust.compiled_bytes(),
+        IdentityRow::PolicyVersion(version) => version.document.compiled_bytes(),
         _ => 0,
     }
-}
-
-/// Estimates the memory of a policy once it is compiled, which can be forty times that of its text.
-fn compiled(policy: &str) -> usize {
-    let has_escapes = policy.contains("\\u"); // they can spell anything
-    let has_variables = has_escapes || policy.contains("${");
-    let has_arn_patterns =
-        has_escapes || ["ArnE", "ArnL", "ArnN"].iter().any(|start| policy.contains(start));
-    let sizes = policy.bytes().map(|byte| match byte {
-        b',' => 100,
-        b':' if has_arn_patterns => 80,
-        b':' => 16,
-        b'$' | b'\\' => 256,
-        b'*' | b'?' if has_variables => 144,
-        b'*' => 40,
-        _ => 1,
-    });
-    sizes.sum()
 }
 
 fn encoded(value: &impl Serialize) -> usize {

@@ -11,6 +11,7 @@ use lru::LruCache;
 use meridian_crypto::{SecretBinding, SessionKey, SessionKeyId};
 use meridian_identity::AccessKey;
 use meridian_model::{ServiceError, Timestamp, UniqueId};
+use meridian_policy::StoredPolicy;
 use meridian_state::RegionState;
 use meridian_state::records::identities::{AccessKeyRecord, AccessKeyStatus, SessionKeyRecord};
 use parking_lot::{Mutex, MutexGuard};
@@ -48,6 +49,9 @@ pub(super) enum Holder {
 /// Maximum number of decrypted access keys on one node. Decrypting another one takes a few
 /// microseconds.
 const OPENED_MAX: NonZeroUsize = NonZeroUsize::new(4_096).expect("not zero");
+
+/// A session isn't kept if its compiled policies are larger, which ordinary ones never are.
+const POLICY_BYTES_MAX: usize = 20 << 10;
 
 /// There are at most two session keys, and for a short time a third one that is being replaced.
 const SESSION_KEYS_MAX: NonZeroUsize = NonZeroUsize::new(4).expect("not zero");
@@ -87,6 +91,10 @@ impl CredentialCache {
     }
 
     pub(super) fn put(&self, id: &str, origin: CredentialSource, key: &AccessKey) {
+        let policies = key.caller.session.iter().flat_map(|session| &session.policies);
+        if policies.map(StoredPolicy::compiled_bytes).sum::<usize>() > POLICY_BYTES_MAX {
+            return;
+        }
         let evicted =
             self.access_keys().push(id.into(), CachedAccessKey { origin, key: key.clone() });
         drop(evicted); // wiped outside of the lock
