@@ -86,6 +86,11 @@ impl Glob {
         required_keys(if let Self::WithVariables(pieces) = self { pieces } else { &[] })
     }
 
+    /// Returns the most work that [`Self::matches_without_context`] takes.
+    pub(crate) fn steps_without_context(&self, text: &str) -> usize {
+        if let Self::Fixed(pattern) = self { pattern.steps(text) } else { COMPARISON_STEPS }
+    }
+
     /// Returns whether the pattern matches `text`; `None` if that depends on the values of
     /// variables.
     pub(crate) fn matches_without_context(&self, text: &str) -> Option<bool> {

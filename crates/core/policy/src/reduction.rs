@@ -9,9 +9,11 @@ use meridian_model::KeyArn;
 
 use crate::Action;
 use crate::action::number_of;
+use crate::context::{ConditionContext as _, NoContext};
 use crate::document::{Policy, PolicyKind};
 use crate::pattern::Glob;
 use crate::statement::{Effect, Statement, Targets};
+use crate::steps::Steps;
 
 impl Policy {
     /// Returns one policy that gives the same result for `A` on `key` as all `policies` of one
@@ -32,6 +34,20 @@ impl Policy {
         let statements =
             denies.iter().chain(allows).map(|(statement, _)| Arc::clone(statement)).collect();
         Self::of_statements(PolicyKind::Identity, statements)
+    }
+
+    /// Deducts the work of [`Self::reduced`] from `steps`, and returns false if they run out.
+    pub fn spend_on_reduction(policies: &[Arc<Self>], key: &KeyArn, steps: &Steps) -> bool {
+        let resource = key.to_string();
+        let context = steps.limit(&NoContext);
+        policies.iter().flat_map(|policy| policy.statements()).all(|statement| {
+            match &statement.resources {
+                Targets::Only(globs) | Targets::Except(globs) => {
+                    globs.iter().all(|glob| context.spend(glob.steps_without_context(&resource)))
+                }
+                Targets::Missing => true,
+            }
+        })
     }
 
     /// The number of statements.

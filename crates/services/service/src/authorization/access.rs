@@ -258,8 +258,10 @@ impl<'a> Access<'a> {
     /// Checks that the caller may perform `A` on `key`.
     pub(crate) fn allow<A: Action>(&mut self, key: &KeyRecord) -> Result<Allowed<A>, ServiceError> {
         let arn = self.record_key(key);
-        let remembered =
-            self.input.policy_cache.and_then(|cache| cache.of::<A>(&self.state, self.caller, &arn));
+        let remembered = self
+            .input
+            .policy_cache
+            .and_then(|cache| cache.of::<A>(&self.state, self.caller, &arn, &self.steps));
         let of_caller = remembered
             .as_ref()
             .map_or_else(|| self.policies_of_caller(), |caller| &caller.policies);

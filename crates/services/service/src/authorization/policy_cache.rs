@@ -15,6 +15,7 @@ use lru::LruCache;
 use meridian_identity::{Caller, CallerKind};
 use meridian_model::{GrantId, KeyArn, KeyId};
 use meridian_policy::Action;
+use meridian_policy::{Policy, Steps};
 use meridian_state::RegionState;
 use meridian_state::tables::identities::IdentityTable;
 use parking_lot::{Mutex, MutexGuard};
@@ -68,11 +69,13 @@ impl PolicyCache {
 
     /// Returns the cached data of `caller` for `A` on `key`. Returns `None` for callers that are
     /// never cached: those without policies, and those whose session has policies of its own.
+    /// Also returns `None` if filling the cache would exceed `steps`.
     pub(crate) fn of<A: Action>(
         &self,
         state: &RegionState,
         caller: &Caller,
         key: &KeyArn,
+        steps: &Steps,
     ) -> Option<Arc<CachedCaller>> {
         let name = (cacheable_id(caller)?.into(), A::NAME, key.key_id);
         let known = self.lock_for(state).reduced.get(&name).map(Arc::clone);
@@ -80,7 +83,11 @@ impl PolicyCache {
             return known;
         }
         // The lock is not held here, because this takes longer than a lookup.
-        let policies = CallerPolicies::of(state, caller).reduced::<A>(key);
+        let policies = CallerPolicies::of(state, caller);
+        if !Policy::spend_on_reduction(&policies.identity, key, steps) {
+            return None;
+        }
+        let policies = policies.reduced::<A>(key);
         let reduced = Arc::new(CachedCaller { policies, grant: Mutex::default() });
         if reduced.policies.identity.iter().all(|policy| policy.statement_count() <= STATEMENTS_MAX)
         {
@@ -167,15 +174,19 @@ mod tests {
                 .parse()
                 .expect("valid");
         let cache = PolicyCache::new();
-        let first = cache.of::<Encrypt>(&state, &alice, &key).expect("a user");
+        let steps = Steps::new(usize::MAX);
+        let first = cache.of::<Encrypt>(&state, &alice, &key, &steps).expect("a user");
         let is_first =
             |other: Option<Arc<CachedCaller>>| Arc::ptr_eq(&first, &other.expect("a user"));
         run(&mut state, Op::RecordUsage(Vec::new()));
-        assert!(is_first(cache.of::<Encrypt>(&state, &alice, &key)), "no identity has changed");
-        assert!(!is_first(cache.of::<Decrypt>(&state, &alice, &key)));
+        assert!(
+            is_first(cache.of::<Encrypt>(&state, &alice, &key, &steps)),
+            "no identity has changed"
+        );
+        assert!(!is_first(cache.of::<Decrypt>(&state, &alice, &key, &steps)));
         create_user(&mut state, "bob", "AIDA00000000000000002");
-        assert!(!is_first(cache.of::<Encrypt>(&state, &alice, &key)));
+        assert!(!is_first(cache.of::<Encrypt>(&state, &alice, &key, &steps)));
         let root = Caller::root(Partition::Aws, account, "test");
-        assert!(cache.of::<Encrypt>(&state, &root, &key).is_none());
+        assert!(cache.of::<Encrypt>(&state, &root, &key, &steps).is_none());
     }
 }
