@@ -25,6 +25,9 @@ pub(super) struct Browser {
     cookies: BTreeMap<String, String>,
 }
 
+/// A field of two bytes takes about fifty once it is decoded.
+const FIELDS_MAX: usize = 2_000;
+
 impl Browser {
     pub(super) fn new(parts: Parts, client: Client) -> Self {
         let lines = parts.headers.get_all(COOKIE).iter();
@@ -159,8 +162,9 @@ impl Browser {
     pub(super) async fn form(&self, body: Bytes) -> Option<Values> {
         let mut values = Values::default();
         let Ok(boundary) = multer::parse_boundary(self.header(&CONTENT_TYPE)?) else {
-            form_urlencoded::parse(&body).for_each(|(name, text)| values.add(&name, &text));
-            return Some(values);
+            let mut fields = form_urlencoded::parse(&body);
+            fields.by_ref().take(FIELDS_MAX).for_each(|(name, text)| values.add(&name, &text));
+            return fields.next().is_none().then_some(values);
         };
         let stream = futures::stream::iter([Ok::<_, std::convert::Infallible>(body)]);
         let mut fields = multer::Multipart::new(stream, boundary);
@@ -186,6 +190,13 @@ mod tests {
         let request = http::Request::builder().header(HOST, host).header(header.0, header.1);
         let client = Client { address: [127, 0, 0, 1].into(), is_secure: true };
         Browser::new(request.body(()).unwrap().into_parts().0, client)
+    }
+
+    #[tokio::test]
+    async fn a_form_has_a_limited_number_of_fields() {
+        let browser = browser("h:1", (CONTENT_TYPE, "application/x-www-form-urlencoded"));
+        assert!(browser.form("&a".repeat(FIELDS_MAX).into()).await.is_some());
+        assert!(browser.form("&a".repeat(FIELDS_MAX + 1).into()).await.is_none());
     }
 
     #[test]

@@ -62,7 +62,11 @@ impl Console {
     #[must_use]
     pub fn new(settings: Settings) -> Self {
         assert!(!settings.regions.is_empty(), "a console needs a Region");
-        let limits = Limits { body_bytes_max: FORM_BYTES_MAX, ..Limits::default() };
+        let limits = Limits {
+            body_bytes_max: FORM_BYTES_MAX,
+            short_bodies_bytes_max: 32 << 20,
+            ..Limits::default()
+        };
         Self(Arc::new(Shared {
             settings: Arc::new(settings),
             memory: Arc::default(),
@@ -83,20 +87,24 @@ impl Console {
         parts: &Parts,
         body: BodySource,
     ) -> Answer {
-        let body = body::read(body, &self.0.limits, &self.0.body_memory).await;
         let browser =
             match connection.client(&parts.headers, &self.0.settings.trusted_gateways).await {
                 Ok(client) => Arc::new(Browser::new(parts.clone(), client)),
-                Err(error) => return error_for(parts, &error),
+                Err(error) => {
+                    body::skip(body, &self.0.limits).await;
+                    return error_for(parts, &error);
+                }
             };
-        let body = match body {
-            Ok(body) => body.bytes,
-            Err(error) => return unreadable(&browser, error),
-        };
         // The task continues if the browser disconnects, so that no action stops half way.
         let console = self.0.clone();
         let own = Arc::clone(&browser);
-        let task = tokio::spawn(async move { console.respond(api, &own, body).await });
+        let task = tokio::spawn(async move {
+            // The body keeps its memory reservation, which stands for the decoded form.
+            match body::read(body, &console.limits, &console.body_memory).await {
+                Ok(body) => console.respond(api, &own, body.bytes.clone()).await,
+                Err(error) => unreadable(&own, error),
+            }
+        });
         task.await.unwrap_or_else(|panic| {
             let id = meridian_audit::ids::unique_id();
             tracing::error!(%panic, request_id = %id, "a page of the console ended in a panic");
