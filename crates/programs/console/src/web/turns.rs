@@ -1,4 +1,4 @@
-//! Limits how many pages and downloads one principal has in progress, over all of its sessions.
+//! Limits how many pages and downloads one principal, and one account, has in progress.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 const TURNS_PER_PRINCIPAL: usize = 4;
+const TURNS_PER_ACCOUNT: usize = 2 * TURNS_PER_PRINCIPAL;
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
@@ -19,21 +20,26 @@ pub(super) struct Turns(Mutex<BTreeMap<String, Arc<Semaphore>>>);
 /// The right to build one response and keep it in memory.
 pub(super) struct Turn {
     body: Bytes,
-    _permit: OwnedSemaphorePermit,
+    _permits: [OwnedSemaphorePermit; 2],
 }
 
 impl Turns {
-    /// Waits for a turn. Returns `None` if the principal's other requests take too long.
-    pub(super) async fn take(&self, principal: &str) -> Option<Turn> {
-        let permit = tokio::time::timeout(WAIT_MAX, self.of(principal).acquire_owned()).await;
-        Some(Turn { body: Bytes::new(), _permit: permit.ok()?.ok()? })
+    /// Waits for a turn. Returns `None` if earlier requests take too long.
+    pub(super) async fn take(&self, principal_arn: &str) -> Option<Turn> {
+        let account = principal_arn.split(':').nth(4).unwrap_or("unknown");
+        let taking = async {
+            let own = self.of(principal_arn, TURNS_PER_PRINCIPAL).acquire_owned().await.ok()?;
+            let shared = self.of(account, TURNS_PER_ACCOUNT).acquire_owned().await.ok()?;
+            Some(Turn { body: Bytes::new(), _permits: [own, shared] })
+        };
+        tokio::time::timeout(WAIT_MAX, taking).await.ok()?
     }
 
-    fn of(&self, principal: &str) -> Arc<Semaphore> {
+    fn of(&self, owner: &str, count: usize) -> Arc<Semaphore> {
         let mut all = self.0.lock();
         all.retain(|_, turns| Arc::strong_count(turns) > 1);
-        let new = || Arc::new(Semaphore::new(TURNS_PER_PRINCIPAL));
-        Arc::clone(all.entry(principal.to_owned()).or_insert_with(new))
+        let new = || Arc::new(Semaphore::new(count));
+        Arc::clone(all.entry(owner.to_owned()).or_insert_with(new))
     }
 }
 
@@ -57,17 +63,20 @@ impl AsRef<[u8]> for Turn {
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn unread_responses_hold_back_only_their_own_principal() {
+    #[tokio::test(start_paused = true)]
+    async fn unread_responses_hold_back_only_their_principal_and_then_its_account() {
         let turns = Turns::default();
         let mut unread = Vec::new();
-        for _ in 0..TURNS_PER_PRINCIPAL {
-            let turn = turns.take("ann").await.unwrap();
-            unread.push(turn.until_sent(Answer::new("page".into())).await);
+        for principal in ["arn:aws:iam::1:user/ann", "arn:aws:iam::1:user/bob"] {
+            for _ in 0..TURNS_PER_PRINCIPAL {
+                let turn = turns.take(principal).await.unwrap();
+                unread.push(turn.until_sent(Answer::new("page".into())).await);
+            }
+            assert!(turns.take(principal).await.is_none());
         }
-        assert_eq!(turns.of("ann").available_permits(), 0);
-        assert!(turns.take("bob").await.is_some());
+        assert!(turns.take("arn:aws:iam::1:root").await.is_none());
+        assert!(turns.take("arn:aws:iam::2:root").await.is_some());
         unread.pop();
-        assert!(turns.take("ann").await.is_some());
+        assert!(turns.take("arn:aws:iam::1:root").await.is_some());
     }
 }
