@@ -237,6 +237,16 @@ def test_calls_continue_from_the_stored_position(own, hook):
     assert len({(it.id, it.message) for it in hook.requests}) == 5
 
 
+def test_a_call_survives_a_kill_before_its_subscription_has_a_position(own, hook):
+    name, node = unique(), leader_of(own) % 3 + 1
+    user = admin(own, node)
+    user.route(f"{hook.url}/hooks", calls(name), name)
+    key = user.key(Description=name)
+    own.kill(node)
+    own.start(node)
+    assert key in created(hook.wait())
+
+
 def test_the_first_call_for_a_new_rule_survives_a_kill(own, hook):
     name, node = unique(), leader_of(own) % 3 + 1
     user = admin(own, node)

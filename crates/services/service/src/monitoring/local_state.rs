@@ -48,7 +48,7 @@ impl fmt::Debug for LocalState {
 impl LocalState {
     pub(super) fn new(folder: &Path, node: u64) -> Self {
         let positions_file = folder.join("positions-1.json");
-        // Without the file, subscriptions continue with the next record.
+        // Without the file, subscriptions continue near the end of the trail.
         let stored = std::fs::read(&positions_file).ok();
         let positions = stored.and_then(|json| serde_json::from_slice(&json).ok());
         Self {

@@ -27,6 +27,10 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// Interval at which changed positions are stored.
 const STORE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// After a start, a subscription without a position begins this many records back, because the node
+/// may have crashed before it stored one. Rules get no records from before their creation.
+const RECHECKED_RECORDS: u64 = 1_000;
+
 impl Monitoring {
     /// Starts the tasks for accounts that have work, until the future is dropped.
     pub(crate) async fn run_deliveries(&self) {
@@ -34,7 +38,7 @@ impl Monitoring {
         let mut trails = AccountTasks::default();
         let mut applied = self.node.group().applied();
         // A call may follow the creation of its rule before this loop sees the rule.
-        let mut position = self.node.trail().reader().newest();
+        let mut position = self.node.trail().reader().newest().saturating_sub(RECHECKED_RECORDS);
         loop {
             drop(tokio::time::timeout(INTERVAL, applied.changed()).await);
             tokio::time::sleep(PAUSE).await;
