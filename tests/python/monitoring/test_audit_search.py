@@ -11,6 +11,7 @@ from botocore.client import BaseClient
 from imitated_stores import KEY, S3, Query, Refusal
 from kms_checks import refused
 from loopback_servers import Request, Response
+from monitored_accounts import Account
 from operated_regions import (
     User,
     VirtualRegions,
@@ -252,6 +253,11 @@ def test_the_command_finds_uses_of_a_key_by_each_of_its_names(
     for name in (key, key_id, key_id.upper(), alias, prefix + alias):
         found = searched(*dev.place(), "--key", name, member="eventName")
         assert sorted(found) == ["CreateAlias", "CreateKey", "Encrypt"], name
+    by_alias = [{"AttributeKey": "ResourceName", "AttributeValue": alias}]
+    with refused("InvalidLookupAttributesException"):
+        Account(kms.meta.endpoint_url, account).client("cloudtrail").lookup_events(
+            LookupAttributes=by_alias
+        )
     table = meridian("audit", "search", *dev.place(), "--key", key)
     header, *rows = map(str.split, table.splitlines())
     assert header == ["TIME", "OPERATION", "PRINCIPAL", "SOURCE", "KEY", "ERROR"]

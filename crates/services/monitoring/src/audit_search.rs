@@ -132,6 +132,10 @@ fn read_term(input: &mut Input) -> Result<Term> {
             let flag = value.to_ascii_lowercase().parse();
             Term::ReadOnly(flag.map_err(|_| input.violation("AttributeValue", "be true or false"))?)
         }
+        // An empty result would make the key look unused.
+        "ResourceName" if value.starts_with("alias/") || value.contains(":alias/") => {
+            return Err(input.violation("AttributeValue", "be a key's ID or ARN, not an alias"));
+        }
         "ResourceName" => Term::ResourceName(value),
         "ResourceType" => Term::ResourceType(value),
         "Username" => Term::Username(value),
