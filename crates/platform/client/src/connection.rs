@@ -14,7 +14,6 @@ use serde_json::Value;
 
 use crate::call::Refusal;
 use crate::endpoint::{Endpoint, Stream};
-use crate::response_memory::ResponseMemory;
 
 /// An HTTP request of the client.
 pub type OutgoingRequest = Request<Full<Bytes>>;
@@ -34,9 +33,6 @@ pub enum TransportError {
     /// The response ended early, or is too long.
     #[error("the response is incomplete or too long")]
     Body(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// The response doesn't fit into the [`ResponseMemory`].
-    #[error("there is no memory for the response")]
-    NoMemory,
     /// The response did not arrive within this time.
     #[error("the time limit of {0:?} has passed")]
     Timeout(Duration),
@@ -153,13 +149,12 @@ impl Connection {
         &mut self,
         request: OutgoingRequest,
     ) -> Result<HttpResponse, TransportError> {
-        self.exchange_whole(request, None).await.map(HttpResponse::from)
+        self.exchange_whole(request).await.map(HttpResponse::from)
     }
 
     pub(crate) async fn exchange_whole(
         &mut self,
         request: OutgoingRequest,
-        memory: Option<&ResponseMemory>,
     ) -> Result<Response<Bytes>, TransportError> {
         let sender = &mut self.sender;
         let bytes_max = self.response_bytes_max;
@@ -167,11 +162,6 @@ impl Connection {
             sender.ready().await.map_err(TransportError::Transport)?;
             let response = sender.send_request(request).await.map_err(TransportError::Transport)?;
             let (head, body) = response.into_parts();
-            if let Some(memory) = memory.filter(|_| ResponseMemory::applies_to(&body)) {
-                // Boxed, because it is large and rare.
-                let body = memory.read(body, bytes_max).boxed().await?;
-                return Ok(Response::from_parts(head, body));
-            }
             let body =
                 Limited::new(body, bytes_max).collect().await.map_err(TransportError::Body)?;
             Ok(Response::from_parts(head, body.to_bytes()))

@@ -18,7 +18,6 @@ use tokio::time::{Instant, timeout};
 
 use crate::connection::{Connection, HttpResponse, OutgoingRequest, TransportError};
 use crate::endpoint::Endpoint;
-use crate::response_memory::ResponseMemory;
 
 /// Connections are replaced after this time, so that new addresses and expired certificates take
 /// effect. A connection that has been idle for as long is closed.
@@ -35,7 +34,6 @@ const IDLE_MAX: usize = 128;
 pub struct Pool {
     endpoints: Vec<Endpoint>,
     response_bytes_max: usize,
-    memory: Option<ResponseMemory>,
     /// Counts requests that needed a new connection; the servers take turns.
     turn: AtomicUsize,
     /// By thread, because the socket of another thread's event loop costs a wake-up per response.
@@ -74,13 +72,7 @@ impl Pool {
         assert!(!endpoints.is_empty(), "a pool needs a server");
         let certificates = Mutex::new(vec![None; endpoints.len()]);
         let (turn, idle) = Default::default();
-        Self { endpoints, response_bytes_max, memory: None, turn, idle, certificates }
-    }
-
-    /// Makes large responses count against `memory` until their bodies are dropped.
-    #[must_use]
-    pub fn with_memory(self, memory: ResponseMemory) -> Self {
-        Self { memory: Some(memory), ..self }
+        Self { endpoints, response_bytes_max, turn, idle, certificates }
     }
 
     /// Sends a request and reads the whole response.
@@ -176,7 +168,7 @@ impl Pool {
         mut kept: Kept,
         request: OutgoingRequest,
     ) -> Result<Response<Bytes>, TransportError> {
-        let response = kept.connection.exchange_whole(request, self.memory.as_ref()).await?;
+        let response = kept.connection.exchange_whole(request).await?;
         kept.used_at = Instant::now();
         let mut idle = self.idle.lock();
         let own = idle.entry(thread::current().id()).or_default();

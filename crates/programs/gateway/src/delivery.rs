@@ -108,7 +108,7 @@ impl<'a, N: Node> Delivery<'a, N> {
                     round.lacks_node = true;
                 }
                 Err(Undelivered::NoMemory) => {
-                    let reason = "has answered, but the gateway has no memory for the response.";
+                    let reason = "has answered, but you have too many unread responses.";
                     return Some(self.unanswered(reason));
                 }
                 Err(Undelivered::NotSent) => round.lacks_node = true,

@@ -19,6 +19,7 @@ mod observation;
 mod process;
 mod recorder;
 mod remote;
+mod response_memory;
 mod unserved;
 mod upstream;
 

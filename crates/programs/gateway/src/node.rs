@@ -44,7 +44,7 @@ pub enum Undelivered {
     NotSent,
     /// The node may have executed it.
     NoResponse,
-    /// The node has executed it, but the gateway has no memory for the response.
+    /// The node has executed it, but the caller has too many unread responses.
     NoMemory,
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use futures::future::join_all;
-use meridian_client::{Endpoint, ResponseMemory};
+use meridian_client::Endpoint;
 use meridian_console::{Access, Console, WithConsole};
 use meridian_model::Region;
 use meridian_server::{AllowedPages, Limits, Listener, reload_on_hangup, tls};
@@ -25,7 +25,7 @@ use crate::control::Control;
 use crate::delivery::Counters;
 use crate::handler::{Gateway, Settings};
 use crate::node::{Condition, Node, Regions};
-use crate::remote::{CHECK_INTERVAL, RESPONSE_MEMORY_BYTES, RemoteNode};
+use crate::remote::{CHECK_INTERVAL, RemoteNode};
 use crate::upstream::{SharedService, Upstream};
 
 /// Run one endpoint for all Regions, which survives the loss of nodes.
@@ -83,7 +83,7 @@ fn parse_nodes(text: &str) -> Result<(Region, Vec<String>), String> {
 
 impl GatewayArguments {
     fn regions(&self) -> Result<Regions<RemoteNode>> {
-        let memory = ResponseMemory::new(RESPONSE_MEMORY_BYTES);
+        let workload = Arc::default();
         let mut seen = BTreeSet::new();
         let mut regions = Vec::new();
         for (region, urls) in &self.nodes {
@@ -95,7 +95,12 @@ impl GatewayArguments {
             for url in urls {
                 ensure!(seen.insert(url), "--nodes has {url} twice");
                 let endpoint = Endpoint::parse(url, self.ca.as_deref()).context("--nodes")?;
-                nodes.push(RemoteNode::new(url.clone(), region.clone(), endpoint, memory.clone()));
+                nodes.push(RemoteNode::new(
+                    url.clone(),
+                    region.clone(),
+                    endpoint,
+                    Arc::clone(&workload),
+                ));
             }
             regions.push((region.clone(), nodes));
         }

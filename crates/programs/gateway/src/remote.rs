@@ -4,6 +4,7 @@
 //! need both. New connections alone depend on DNS, certificates and `api.trusted_gateways`.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -12,8 +13,7 @@ use http::header::{AUTHORIZATION, CONNECTION, HOST, UPGRADE};
 use http::request::Parts;
 use http::{HeaderValue, Method, Uri};
 use meridian_client::{
-    Endpoint, HttpResponse, LastingConnection, OutgoingRequest, Pool, ResponseMemory,
-    TransportError,
+    Endpoint, HttpResponse, LastingConnection, OutgoingRequest, Pool, TransportError,
 };
 use meridian_faults::api::{Failover, ListedFault};
 use meridian_faults::{FaultClient, FaultError, Nodes, Target};
@@ -24,10 +24,12 @@ use meridian_server::{CLIENT_HEADER, NodeReadiness};
 use meridian_system::RateLimit;
 use meridian_system::error_text::with_causes;
 use meridian_system::time_text::millis;
+use meridian_system::workload::Workload;
 use parking_lot::{Mutex, RwLock};
 use tokio::time::{sleep, timeout};
 
 use crate::node::{Condition, Node, Request, Undelivered};
+use crate::response_memory;
 
 /// Time between two checks of a node, and of a request that waits for it.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -46,8 +48,6 @@ const REQUEST_LIMIT: Duration = Duration::from_mins(1);
 
 /// More than any response that a node sends.
 const RESPONSE_BYTES_MAX: usize = 128 << 20;
-/// The memory for large responses from all nodes.
-pub(crate) const RESPONSE_MEMORY_BYTES: usize = 2 * RESPONSE_BYTES_MAX;
 /// The usual reasons why a node has never answered.
 const FIRST_CONTACT: &str = "; check http or https, the port of [api], and that --ca has the \
                              authority of the API, such as api-ca.pem";
@@ -58,6 +58,8 @@ pub(crate) struct RemoteNode {
     region: Region,
     pub(crate) endpoint: Endpoint,
     pool: Pool,
+    /// Counts the unread responses from all nodes.
+    workload: Arc<Workload>,
     origin: Instant,
     /// The time of the last response, in milliseconds since `origin`.
     answered_ms: AtomicU64,
@@ -81,12 +83,13 @@ impl RemoteNode {
         url: String,
         region: Region,
         endpoint: Endpoint,
-        memory: ResponseMemory,
+        workload: Arc<Workload>,
     ) -> Self {
         Self {
             url,
             region,
-            pool: Pool::new(vec![endpoint.clone()], RESPONSE_BYTES_MAX).with_memory(memory),
+            pool: Pool::new(vec![endpoint.clone()], RESPONSE_BYTES_MAX),
+            workload,
             endpoint,
             origin: Instant::now(),
             answered_ms: AtomicU64::new(0),
@@ -253,9 +256,10 @@ impl Node for RemoteNode {
         match response {
             Ok(response) => {
                 self.note_response();
-                Ok(relayed(response))
+                let client = request.connection.client_header().as_bytes();
+                let held = response_memory::hold(&self.workload, client, relayed(response)).await;
+                held.map_err(|_| Undelivered::NoMemory)
             }
-            Err(TransportError::NoMemory) => Err(Undelivered::NoMemory),
             // A pooled connection was closed before the request was written to it.
             Err(TransportError::Transport(error))
                 if request.is_repeatable && (error.is_canceled() || error.is_closed()) =>

@@ -20,9 +20,8 @@ use meridian_aws_protocol::sigv4::{
     requested_operation,
 };
 use meridian_identity::{CallContext, Caller, CredentialStore, SignedRequest, Verified, Verifier};
-use meridian_model::Route;
 use meridian_model::{
-    Clock, ErrorCode, Operation, Region, Request as ApiRequest, ServiceError, Timestamp,
+    Clock, ErrorCode, Operation, Region, Request as ApiRequest, Route, ServiceError, Timestamp,
 };
 use meridian_monitoring::topics::CERTIFICATE_PATH;
 use meridian_system::metrics;

@@ -30,6 +30,7 @@ mod reload;
 mod threads;
 pub mod tls;
 mod trust;
+pub mod unread;
 
 pub use api::{Api, SharedVerifier, is_about_faults, is_call, is_query};
 pub use connection::Connection;

@@ -6,15 +6,13 @@ use meridian_aws_protocol::documents::{Protocol, code_in_records};
 use meridian_aws_protocol::sigv4::Service;
 use meridian_identity::Verified;
 use meridian_model::{Region, ServiceError};
-use meridian_monitoring::MonitoringCall;
-use meridian_monitoring::Work;
+use meridian_monitoring::{MonitoringCall, Work};
 use meridian_system::metrics;
 use meridian_system::workload::Claim;
 
 use crate::admission::within_share;
 use crate::answer::{Answer, PLAIN, document, of_monitoring};
 use crate::api::{HandledCall, IncomingCall, UNKNOWN_OPERATION};
-
 use crate::body::BodySource;
 use crate::endpoint::Endpoint;
 

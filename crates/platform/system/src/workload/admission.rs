@@ -47,11 +47,25 @@ impl Claim {
     /// # Errors
     /// If too many requests wait, or this one has waited too long.
     pub async fn admit(&self, body_bytes: usize) -> Result<Admission, Overload> {
-        self.require_room()?;
-        let _waiting = self.hold(REQUEST_BYTES + body_bytes);
-        let memory = self.reserve(4 * REQUEST_BYTES + DECODED_BYTES * body_bytes).await?;
-        drop(self.turn().await?);
+        let needed_bytes = 4 * REQUEST_BYTES + DECODED_BYTES * body_bytes;
+        let memory = self.queue(REQUEST_BYTES + body_bytes, needed_bytes).await?;
         Ok(Admission { claim: self.clone(), _memory: memory })
+    }
+
+    /// Waits for `needed_bytes` of memory and for the CPU share, while holding `waiting_bytes`.
+    ///
+    /// # Errors
+    /// If too many requests wait, or this one has waited too long.
+    pub async fn queue(
+        &self,
+        waiting_bytes: usize,
+        needed_bytes: usize,
+    ) -> Result<Permit, Overload> {
+        self.require_room()?;
+        let _waiting = self.hold(waiting_bytes);
+        let memory = self.reserve(needed_bytes).await?;
+        drop(self.turn().await?);
+        Ok(memory)
     }
 
     /// Checks that the principal may hold more bytes.

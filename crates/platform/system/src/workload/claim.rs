@@ -72,7 +72,6 @@ impl AccountShare {
             machine,
             account,
             lane,
-
             principals: Mutex::default(),
         }
     }
@@ -91,7 +90,7 @@ impl AccountShare {
             new
         });
         drop(principals);
-        Claim { share: self, own }
+        Claim { share: self, own, principal: principal.into() }
     }
 }
 
@@ -100,6 +99,7 @@ impl AccountShare {
 pub struct Claim {
     share: Arc<AccountShare>,
     own: Arc<Allowance>,
+    principal: Arc<str>,
 }
 
 /// A turn or a memory reservation, which ends when it is dropped.
@@ -112,6 +112,12 @@ pub struct Permit {
 }
 
 impl Claim {
+    /// Names the account and the principal. The Region's own work has no owner.
+    #[must_use]
+    pub fn owner(&self) -> Option<String> {
+        Some(format!("{}/{}", self.share.account?, self.principal))
+    }
+
     /// Runs `job` on a pool thread when the principal's turn comes. Dropping the future cancels the
     /// job at its next use of the budget.
     ///

@@ -42,6 +42,8 @@ pub enum Lane {
     Forwarded,
     /// Answering queries, and planning changes to alarms, topics and rules.
     Queries,
+    /// Rendering console pages, whose API calls count in the other lanes.
+    Pages,
     /// Evaluating alarms.
     Alarms,
     /// Matching API calls against rules, and calling webhooks.
@@ -52,7 +54,7 @@ impl Lane {
     /// Background work has no client that could retry, so it waits as long as it takes.
     const fn patience(self) -> Duration {
         match self {
-            Self::Requests | Self::Queries | Self::Forwarded => WAIT_MAX,
+            Self::Requests | Self::Queries | Self::Forwarded | Self::Pages => WAIT_MAX,
             Self::Alarms | Self::Deliveries => Duration::MAX,
         }
     }
@@ -60,7 +62,9 @@ impl Lane {
     /// How long a job may run, including its pauses.
     const fn time_limit(self) -> Duration {
         match self {
-            Self::Requests | Self::Queries | Self::Forwarded => Duration::from_secs(10),
+            Self::Requests | Self::Queries | Self::Forwarded | Self::Pages => {
+                Duration::from_secs(10)
+            }
             Self::Alarms | Self::Deliveries => Duration::from_mins(1),
         }
     }
@@ -108,7 +112,7 @@ pub struct Workload {
 #[derive(Debug)]
 struct Machine {
     /// By lane.
-    threads: [Arc<Semaphore>; 5],
+    threads: [Arc<Semaphore>; 6],
     cores_per_share: f64,
     key_users: Mutex<KeyUsers>,
 }
@@ -136,6 +140,13 @@ impl Workload {
     #[must_use]
     pub fn region_claim(&self, lane: Lane, task: &str) -> Claim {
         self.share(None, lane).claim(task)
+    }
+
+    /// Returns the claim of a principal that another process has named with [`Claim::owner`].
+    #[must_use]
+    pub fn claim_of_owner(&self, owner: &str, lane: Lane) -> Option<Claim> {
+        let (account, principal) = owner.split_once('/')?;
+        Some(self.claim(account.parse().ok()?, lane, principal))
     }
 
     /// Notes a cryptographic operation, which makes other accounts keep to their CPU share.
