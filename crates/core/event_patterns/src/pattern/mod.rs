@@ -62,8 +62,8 @@ impl Pattern {
         self.matches_within(event, &mut unlimited) == Some(true)
     }
 
-    /// Like [`Self::matches`], but deducts its work from `steps_left`, and returns `None` if they run
-    /// out. A step is about the cost of comparing one character.
+    /// Like [`Self::matches`], but deducts its work from `steps_left`, and returns `None` if they
+    /// run out. A step is about the cost of comparing one character.
     pub fn matches_within(&self, event: &Value, steps_left: &mut usize) -> Option<bool> {
         if event.is_object() { matching::matches(self, event, steps_left) } else { Some(false) }
     }

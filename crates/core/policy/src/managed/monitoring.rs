@@ -18,6 +18,20 @@ macro_rules! policy {
     };
 }
 
+const EVENTS_READ_ONLY: ManagedPolicy = policy!(
+    "AmazonEventBridgeReadOnlyAccess",
+    "Provides read only access to EventBridge.",
+    [
+        "events:DescribeEventBus",
+        "events:DescribeRule",
+        "events:ListEventBuses",
+        "events:ListRules",
+        "events:ListTagsForResource",
+        "events:ListTargetsByRule",
+        "events:TestEventPattern"
+    ]
+);
+
 pub(super) const POLICIES: &[ManagedPolicy] = &[
     policy!(
         "CloudWatchReadOnlyAccess",
@@ -58,33 +72,9 @@ pub(super) const POLICIES: &[ManagedPolicy] = &[
         ["sns:GetSubscriptionAttributes", "sns:GetTopicAttributes", "sns:List*"]
     ),
     policy!("AmazonSNSFullAccess", "Provides full access to SNS.", ["sns:*"]),
-    policy!(
-        "AmazonEventBridgeReadOnlyAccess",
-        "Provides read only access to EventBridge.",
-        [
-            "events:DescribeEventBus",
-            "events:DescribeRule",
-            "events:ListEventBuses",
-            "events:ListRules",
-            "events:ListTagsForResource",
-            "events:ListTargetsByRule",
-            "events:TestEventPattern"
-        ]
-    ),
+    EVENTS_READ_ONLY,
     policy!("AmazonEventBridgeFullAccess", "Provides full access to EventBridge.", ["events:*"]),
-    policy!(
-        "CloudWatchEventsReadOnlyAccess",
-        "Provides read only access to EventBridge.",
-        [
-            "events:DescribeEventBus",
-            "events:DescribeRule",
-            "events:ListEventBuses",
-            "events:ListRules",
-            "events:ListTagsForResource",
-            "events:ListTargetsByRule",
-            "events:TestEventPattern"
-        ]
-    ),
+    ManagedPolicy { name: "CloudWatchEventsReadOnlyAccess", ..EVENTS_READ_ONLY },
     policy!("CloudWatchEventsFullAccess", "Provides full access to EventBridge.", ["events:*"]),
     policy!(
         "AWSCloudTrail_ReadOnlyAccess",

@@ -1,8 +1,8 @@
 //! An index of how much memory each account's resources take. The quotas that count resources
 //! don't limit this: 100,000 keys may have 50,000 grants each.
 //!
-//! Always true: a row counts while both it and its key or managed policy exist, whichever was stored
-//! first. No rule reads the index, so its estimates can change without a new storage format.
+//! Always true: a row counts while both it and its key or managed policy exist, whichever was
+//! stored first. No rule reads the index, so its estimates can change without a new storage format.
 
 use std::sync::Arc;
 

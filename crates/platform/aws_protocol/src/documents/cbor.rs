@@ -37,7 +37,8 @@ pub(super) fn decode(mut body: &[u8]) -> Result<Value> {
 fn measure(mut body: &[u8]) -> Size {
     let mut size = Size::default();
     while let Some((&first, rest)) = body.split_first() {
-        let (major, minor) = (first >> 5, first & 0x1f);
+        let major = first >> 5;
+        let minor = first & 0x1f;
         let width = if (24..28).contains(&minor) { 1 << (minor - 24) } else { 0 };
         let Some((argument, rest)) = rest.split_at_checked(width) else { break };
         let content_bytes = match major {

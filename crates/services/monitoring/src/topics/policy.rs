@@ -57,7 +57,8 @@ fn actions_needing_tls(text: &str, arn: &str) -> std::result::Result<Vec<String>
         denials.map(|statement| denied_without_tls(statement, arn)).collect();
     actions.map(|lists| lists.concat()).ok_or(
         "the only Deny that Meridian evaluates in a topic policy is one for all principals on this \
-         topic when aws:SecureTransport is false. Put any other Deny into an identity-based policy.",
+         topic when aws:SecureTransport is false. Put any other Deny into an identity-based \
+         policy.",
     )
 }
 

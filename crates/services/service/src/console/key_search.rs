@@ -94,7 +94,8 @@ fn search(
         matches.reverse();
     }
     let limit = request.limit.unwrap_or(KEYS_PER_PAGE).min(KEYS_PER_PAGE);
-    let mut visible = budget.limit(matches.iter()).filter(|it| is_visible(access, request, it));
+    let mut visible =
+        budget.limit(matches.iter()).filter(|found| is_visible(access, request, found));
     let skipped = visible.by_ref().take(request.offset).count();
     let page: Vec<&Match<'_>> = visible.by_ref().take(limit).collect();
     let has_more = visible.next().is_some();
@@ -109,7 +110,7 @@ fn search(
     // Without this, the presence of a total would show that no hidden description has the text.
     let total = total.filter(|_| !has_more || text.is_empty());
     FoundKeys {
-        keys: budget.limit(page).map(|it| describe(access, it.key, reads_tags)).collect(),
+        keys: budget.limit(page).map(|found| describe(access, found.key, reads_tags)).collect(),
         has_more,
         total,
         counts: request.with_counts.then(|| count(access, request, &matches, budget)),

@@ -147,8 +147,8 @@ impl Monitoring {
         Ok(Some(NotificationKey { sealed, certificate }))
     }
 
-    /// Commits a plan. Its deliveries are stored on threads that all accounts share, so `claim` pays
-    /// for them in advance.
+    /// Commits a plan. Its deliveries are stored on threads that all accounts share, so `claim`
+    /// pays for them in advance.
     pub(super) async fn commit_plan(&self, claim: &Claim, mut plan: Plan) -> Result<(), Rejected> {
         let state = self.node.state();
         for message in &mut plan.change.notifications {

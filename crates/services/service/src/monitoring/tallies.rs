@@ -52,7 +52,11 @@ impl Monitoring {
 
     pub(super) fn count_skipped_evaluations(&self, account: AccountId, minutes: u64) {
         if minutes > 0 {
-            tracing::warn!(%account, minutes, "the account's alarms are too slow to be evaluated every minute");
+            tracing::warn!(
+                %account,
+                minutes,
+                "the account's alarms are too slow to be evaluated every minute"
+            );
             self.tally(account, SKIPPED, None, minutes);
         }
     }

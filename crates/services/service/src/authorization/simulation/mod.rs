@@ -400,7 +400,7 @@ impl SimulatedRequest<'_> {
         let uses = inquiry
             .policies_in_order(target)
             .flat_map(|(_, policy)| policy.key_uses_about(&action));
-        let assumed = uses.filter_map(|it| context.assumption(it.key));
+        let assumed = uses.filter_map(|usage| context.assumption(usage.key));
         self.warnings.borrow_mut().extend(assumed.chain(warnings));
         report::decision(resource, &explanation, &names, grants)
     }

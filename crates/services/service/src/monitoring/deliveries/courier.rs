@@ -103,7 +103,12 @@ impl<P: Copy + Ord + Send + 'static> Courier<P> {
             Err(error) => Some(error.message.clone()),
         };
         if let Some(error) = failure.as_ref().filter(|_| !mailbox.is_failing) {
-            tracing::warn!(%account, subscription, error, "a notification was not delivered; retrying");
+            tracing::warn!(
+                %account,
+                subscription,
+                error,
+                "a notification was not delivered; retrying"
+            );
         }
         let (webhook, results) = attempt.ok().unzip();
         mailbox.webhook = webhook;

@@ -99,7 +99,11 @@ impl Monitoring {
             drop(claim.turn().await);
             let round = claim.meter(Duration::ZERO, follower.round()).await;
             if let (Err(error), false) = (&round, has_failed) {
-                tracing::warn!(%account, %error, "the audit trail cannot be read for a subscription");
+                tracing::warn!(
+                    %account,
+                    %error,
+                    "the audit trail cannot be read for a subscription"
+                );
             }
             has_failed = round.is_err();
         }
