@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use futures::future::join_all;
-use meridian_client::Endpoint;
+use meridian_client::{Endpoint, LastingConnection};
 use meridian_console::{Access, Console, WithConsole};
 use meridian_model::Region;
 use meridian_server::{AllowedPages, Limits, Listener, reload_on_hangup, tls};
@@ -199,7 +199,7 @@ pub async fn run(
     let expiry = gateway.certificate_expiry.clone();
     expiry.set(arguments.certificate_expiry()?);
     let ready = register(&metrics, &gateway);
-    join_all(regions.nodes().map(RemoteNode::check_once)).await;
+    let connections = join_all(regions.nodes().map(RemoteNode::check_once)).await;
     tracing::info!(address = %socket.local_addr()?, "serving");
     let gateway = Arc::new(WithConsole::new(gateway, arguments.console()));
     let shutdown = CancellationToken::new();
@@ -209,7 +209,8 @@ pub async fn run(
             stop.await;
             shutdown.cancel();
         };
-        let watching = join_all(regions.nodes().map(|node| watch(node, &ready)));
+        let nodes = regions.nodes().zip(connections);
+        let watching = join_all(nodes.map(|(node, connection)| watch(node, connection, &ready)));
         let reloading =
             reload_on_hangup(hangups, || arguments.reload(&listener, &regions, &expiry));
         tokio::join!(watching, sharing, reloading, stopping)
@@ -223,7 +224,7 @@ pub async fn run(
 /// The gauge for each node, by its URL.
 type NodeGauges = Family<[(&'static str, String); 1], Gauge>;
 
-async fn watch(node: &RemoteNode, ready: &NodeGauges) {
+async fn watch(node: &RemoteNode, connection: LastingConnection, ready: &NodeGauges) {
     let is_ready = ready.get_or_create(&[("node", node.url.clone())]).clone();
     let publishing = async {
         loop {
@@ -232,7 +233,7 @@ async fn watch(node: &RemoteNode, ready: &NodeGauges) {
         }
     };
     tokio::select! {
-        () = node.keep_checking() => {}
+        () = node.keep_checking(connection) => {}
         () = publishing => {}
     }
 }

@@ -98,14 +98,16 @@ impl RemoteNode {
         }
     }
 
-    /// Finds out the state of the node before the gateway serves its first request.
-    pub(crate) async fn check_once(&self) {
-        self.check(&mut self.new_connection()).await;
+    /// Finds out the state of the node before the gateway serves its first request, and returns
+    /// the connection for later checks.
+    pub(crate) async fn check_once(&self) -> LastingConnection {
+        let mut connection = self.new_connection();
+        self.check(&mut connection).await;
+        connection
     }
 
     /// Keeps the state of the node up to date. Never returns.
-    pub(crate) async fn keep_checking(&self) {
-        let mut connection = self.new_connection();
+    pub(crate) async fn keep_checking(&self, mut connection: LastingConnection) {
         // This connection is never replaced while it works, so that it shares the fate of the
         // pooled ones, for example when a firewall forgets them.
         let checking = async {
