@@ -28,5 +28,7 @@ mod settings;
 mod ui;
 mod web;
 
-pub use settings::{Access, Credentials, Entered, Operator, PATH, Refused, Sessions, Settings};
+pub use settings::{
+    Access, Credentials, Entered, Operator, PATH, Refused, Session, Sessions, Settings,
+};
 pub use web::{Console, WithConsole, is_console, random_code, region_of};

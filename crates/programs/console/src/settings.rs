@@ -11,6 +11,7 @@ use meridian_identity::VpcEndpoint;
 use meridian_model::{Clock, Region};
 use meridian_server::TrustedGateways;
 use meridian_system::SystemClock;
+use meridian_system::workload::Claim;
 
 /// The path of the first page.
 pub const PATH: &str = "/console/";
@@ -84,6 +85,14 @@ pub struct Credentials {
     pub token: Option<String>,
 }
 
+/// A signed-in user or role.
+pub struct Session {
+    /// The credentials for API calls.
+    pub credentials: Credentials,
+    /// The share of the node to which pages are charged.
+    pub claim: Claim,
+}
+
 /// The content of the sign-in form, and its origin.
 pub struct Entered<'a> {
     /// The access key ID.
@@ -124,15 +133,15 @@ pub trait Sessions: Send + Sync {
         entered: Entered<'a>,
     ) -> BoxFuture<'a, Result<Credentials, Refused>>;
 
-    /// Returns the credentials of the session with this token.
+    /// Returns the session with this token.
     ///
     /// # Errors
     /// The session has ended, or cannot be checked.
-    fn resume(&self, region: &Region, token: &str) -> Result<Credentials, Refused>;
+    fn resume(&self, region: &Region, token: &str) -> Result<Session, Refused>;
 
     /// Opens a session of a user or role without its credentials.
     ///
     /// # Errors
     /// The principal does not exist, or the cluster is not for development.
-    fn danger_act_as(&self, region: &Region, arn: &str) -> Result<Credentials, Refused>;
+    fn danger_act_as(&self, region: &Region, arn: &str) -> Result<Session, Refused>;
 }

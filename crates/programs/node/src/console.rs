@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use meridian_aws_protocol::sigv4::ClientCredentials;
-use meridian_console::{Credentials, Entered, Refused, Sessions};
+use meridian_console::{Credentials, Entered, Refused, Session, Sessions};
 use meridian_identity::CredentialFault;
 use meridian_model::Region;
 use meridian_server::Endpoint as _;
 use meridian_service::{Services, SignIn, SignInError, TemporaryCredentials};
+use meridian_system::workload::Claim;
 
 use crate::endpoint::RegionEndpoint;
 
@@ -40,13 +41,17 @@ impl Sessions for RegionSessions {
         })
     }
 
-    fn resume(&self, region: &Region, token: &str) -> Result<Credentials, Refused> {
-        self.node(region)?.console.resume_console(token).map(credentials).map_err(of_fault)
+    fn resume(&self, region: &Region, token: &str) -> Result<Session, Refused> {
+        self.node(region)?.console.resume_console(token).map(session).map_err(of_fault)
     }
 
-    fn danger_act_as(&self, region: &Region, arn: &str) -> Result<Credentials, Refused> {
-        self.node(region)?.console.danger_act_as(arn).map(credentials).map_err(refused)
+    fn danger_act_as(&self, region: &Region, arn: &str) -> Result<Session, Refused> {
+        self.node(region)?.console.danger_act_as(arn).map(session).map_err(refused)
     }
+}
+
+fn session((temporary, claim): (TemporaryCredentials, Claim)) -> Session {
+    Session { credentials: credentials(temporary), claim }
 }
 
 fn credentials(session: TemporaryCredentials) -> Credentials {

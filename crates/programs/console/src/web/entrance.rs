@@ -9,9 +9,10 @@ use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_identity::credentials::DEV_ACCESS_KEY;
 use meridian_model::{Region, Timestamp};
 use meridian_server::answer::Answer;
+use meridian_system::workload::Claim;
 
 use crate::context::RequestContext;
-use crate::settings::{Access, Credentials, Refused, Sessions, Settings};
+use crate::settings::{Access, Credentials, Refused, Session, Sessions, Settings};
 use crate::ui::Tone;
 use crate::web::browser::Browser;
 use crate::web::response::{redirect, with_cookies};
@@ -21,7 +22,8 @@ use crate::web::{Shared, is_same, random_code};
 const OPERATOR_TIME: Duration = Duration::from_hours(12);
 
 pub(super) enum Entry {
-    Admitted(Box<RequestContext>),
+    /// Operators and the administrator of a local cluster need no claim.
+    Admitted(Box<RequestContext>, Option<Claim>),
     /// The browser gets this instead of the page.
     Stopped(Box<Answer>),
 }
@@ -65,13 +67,9 @@ pub(super) fn of_administrator() -> Credentials {
     Credentials { key: ClientCredentials::new(DEV_ACCESS_KEY, DEV_ACCESS_KEY), token: None }
 }
 
-pub(super) fn admitted(
-    mut context: RequestContext,
-    viewer: String,
-    credentials: Option<Credentials>,
-) -> Entry {
-    context.client.credentials = credentials;
-    Entry::Admitted(Box::new(RequestContext { viewer, ..context }))
+pub(super) fn admitted(mut context: RequestContext, viewer: String, session: Session) -> Entry {
+    context.client.credentials = Some(session.credentials);
+    Entry::Admitted(Box::new(RequestContext { viewer, ..context }), Some(session.claim))
 }
 
 impl Shared {
@@ -139,7 +137,7 @@ impl Shared {
                 return redirect(crate::settings::PATH).into();
             }
             OperatorLink::Opened(value, _) if has(value) => {
-                return admitted(context, String::new(), None);
+                return Entry::Admitted(Box::new(context), None);
             }
             OperatorLink::Unused => {
                 "Open the link that `meridian console` has printed at this start."
@@ -163,7 +161,7 @@ pub(super) fn is_sign_out(context: &RequestContext) -> bool {
 /// Admits a browser as the administrator, or as the principal that it has switched to.
 fn as_developer(
     browser: &Browser,
-    context: RequestContext,
+    mut context: RequestContext,
     sessions: Option<&dyn Sessions>,
     name: &str,
 ) -> Entry {
@@ -172,10 +170,11 @@ fn as_developer(
         .and_then(|arn| String::from_utf8(arn).ok())
         .filter(|_| context.segments != ["switch"]);
     let Some((arn, sessions)) = arn.zip(sessions) else {
-        return admitted(context, String::new(), Some(of_administrator()));
+        context.client.credentials = Some(of_administrator());
+        return Entry::Admitted(Box::new(context), None);
     };
     match sessions.danger_act_as(context.region(), &arn) {
-        Ok(credentials) => admitted(context, arn, Some(credentials)),
+        Ok(session) => admitted(context, arn, session),
         Err(refused) => {
             let reason = match refused {
                 Refused::Credentials => format!("{} does not know {arn}.", context.region()),

@@ -11,7 +11,6 @@ mod serving;
 mod sign_in;
 mod submitted;
 mod switch;
-mod turns;
 
 use std::sync::Arc;
 
@@ -20,7 +19,7 @@ use http::request::Parts;
 use http::{Method, StatusCode};
 use meridian_model::Region;
 use meridian_server::answer::{Answer, error_for, method_not_allowed};
-use meridian_server::body::{self, BodyError, BodyMemory, BodySource};
+use meridian_server::body::{self, Body, BodyError, BodyMemory, BodySource};
 use meridian_server::{Connection, Limits};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
@@ -30,7 +29,6 @@ use self::attempts::Attempts;
 use self::browser::Browser;
 use self::entrance::{Entry, OperatorLink};
 use self::submitted::SubmittedForms;
-use self::turns::Turns;
 use crate::client::{Client, Transport};
 use crate::context::{DISMISS, Dismissed, Memory, RequestContext, Values};
 use crate::pages::Examples;
@@ -50,7 +48,6 @@ struct Shared {
     memory: Arc<Memory>,
     attempts: Attempts,
     submitted: SubmittedForms,
-    turns: Turns,
     link: Mutex<OperatorLink>,
     examples: Examples,
     limits: Limits,
@@ -72,7 +69,6 @@ impl Console {
             memory: Arc::default(),
             attempts: Attempts::default(),
             submitted: SubmittedForms::default(),
-            turns: Turns::default(),
             link: Mutex::default(),
             examples: Examples::default(),
             body_memory: BodyMemory::new(&limits),
@@ -99,9 +95,8 @@ impl Console {
         let console = self.0.clone();
         let own = Arc::clone(&browser);
         let task = tokio::spawn(async move {
-            // The body keeps its memory reservation, which stands for the decoded form.
             match body::read(body, &console.limits, &console.body_memory).await {
-                Ok(body) => console.respond(api, &own, body.bytes.clone()).await,
+                Ok(body) => console.respond(api, &own, body).await,
                 Err(error) => unreadable(&own, error),
             }
         });
@@ -115,12 +110,7 @@ impl Console {
 }
 
 impl Shared {
-    async fn respond(
-        &self,
-        api: Arc<dyn Transport>,
-        browser: &Browser,
-        body: bytes::Bytes,
-    ) -> Answer {
+    async fn respond(&self, api: Arc<dyn Transport>, browser: &Browser, body: Body<'_>) -> Answer {
         let is_post = browser.parts.method == Method::POST;
         if !is_post && !matches!(browser.parts.method, Method::GET | Method::HEAD) {
             return method_not_allowed("GET, HEAD, POST");
@@ -141,14 +131,18 @@ impl Shared {
         let session = browser.cookie(&entrance::session_cookie(&self.settings, &region));
         let form_token =
             hex::encode(Sha256::digest(format!("{seed} {}", session.unwrap_or_default())));
-        let posted = if is_post { browser.form(body).await } else { None };
+        let posted = if is_post { browser.form(body.bytes.clone()).await } else { None };
         if is_post && !posted.as_ref().is_some_and(|form| is_genuine(browser, form, &form_token)) {
             let message = browser.form_refusal();
             return browser.refusal(StatusCode::FORBIDDEN, "The form was refused", &message);
         }
         let context = self.context(api, browser, region, form_token, posted);
         let answer = match self.enter(browser, context).await {
-            Entry::Admitted(context) => self.serve(browser, *context).await,
+            Entry::Admitted(context, Some(claim)) => {
+                drop(body); // the form now counts against its sender, and not against all clients
+                self.serve_within_share(browser, *context, &claim).await
+            }
+            Entry::Admitted(context, None) => self.serve(browser, *context).await,
             Entry::Stopped(answer) => *answer,
         };
         response::with_cookies(answer, new_cookie)

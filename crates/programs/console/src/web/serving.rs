@@ -1,8 +1,12 @@
 //! Pages and their forms, for a browser that was admitted.
 
+use std::time::Duration;
+
 use http::StatusCode;
 use maud::html;
 use meridian_server::answer::Answer;
+use meridian_server::unread;
+use meridian_system::workload::Claim;
 
 use crate::client::{Failure, Kind};
 use crate::context::{DISMISS, RequestContext};
@@ -12,9 +16,34 @@ use crate::settings::Access;
 use crate::ui::{self, Card, Width};
 use crate::web::browser::Browser;
 use crate::web::response::{SCHEME, download, redirect, with_cookies};
-use crate::web::{Shared, switch};
+use crate::web::{FORM_BYTES_MAX, Shared, switch};
+
+/// The memory for one page or download. A principal's share has room for four.
+const PAGE_BYTES: usize = 16 << 20;
+/// The most memory that a waiting request takes without a form.
+const REQUEST_BYTES: usize = 128 << 10;
+/// The same with the largest form, once it is decoded.
+const FORM_REQUEST_BYTES: usize = 4 * FORM_BYTES_MAX;
 
 impl Shared {
+    pub(super) async fn serve_within_share(
+        &self,
+        browser: &Browser,
+        context: RequestContext,
+        claim: &Claim,
+    ) -> Answer {
+        let waiting_bytes =
+            if context.posted.is_some() { FORM_REQUEST_BYTES } else { REQUEST_BYTES };
+        let Ok(memory) = claim.queue(waiting_bytes, PAGE_BYTES).await else {
+            let message = "Your other pages and downloads are still loading. Nothing was changed.";
+            return browser.refusal(StatusCode::TOO_MANY_REQUESTS, "Too many requests", message);
+        };
+        let mut answer = claim.meter(Duration::ZERO, Box::pin(self.serve(browser, context))).await;
+        unread::name_owner(&mut answer, claim);
+        unread::keep_until_sent(&mut answer, memory).await;
+        answer
+    }
+
     pub(super) async fn serve(&self, browser: &Browser, context: RequestContext) -> Answer {
         let is_switch = context.segments == ["switch"]
             && matches!(self.settings.access, Access::Development(Some(_)));
@@ -34,22 +63,7 @@ impl Shared {
             }
             Some(_) | None => {}
         }
-        let mut context = context.begin().await;
-        // Operators and the administrator of a local cluster have the console to themselves.
-        if context.viewer.is_empty() {
-            return self.render(browser, &context, is_switch).await;
-        }
-        let arrived = tokio::time::Instant::now();
-        let principal = context.caller.as_ref().map_or("", |caller| &caller.entity_arn);
-        let Some(turn) = self.turns.take(principal).await else {
-            let message = "Your other pages and downloads are still loading. Nothing was changed.";
-            return browser.refusal(StatusCode::TOO_MANY_REQUESTS, "Too many requests", message);
-        };
-        context.deadline += arrived.elapsed();
-        turn.until_sent(self.render(browser, &context, is_switch).await).await
-    }
-
-    async fn render(&self, browser: &Browser, context: &RequestContext, is_switch: bool) -> Answer {
+        let context = &context.begin().await;
         let outcome = if is_switch {
             switch::page(context).await.map(Reply::from)
         } else {

@@ -36,13 +36,13 @@ impl Shared {
             return form(browser, &context, StatusCode::UNAUTHORIZED, None).into();
         };
         match sessions.resume(context.region(), &token) {
-            Ok(credentials) if is_sign_out(&context) => {
-                context.client.credentials = Some(credentials);
+            Ok(session) if is_sign_out(&context) => {
+                context.client.credentials = Some(session.credentials);
                 let ended = context.client.send(&Call::of(SignOut {})).await;
                 signed_out(browser, &context, cookie, ended.err().map(|it| it.message)).into()
             }
-            Ok(credentials) => {
-                admitted(context, credentials.key.access_key_id.clone(), Some(credentials))
+            Ok(session) => {
+                admitted(context, session.credentials.key.access_key_id.clone(), session)
             }
             Err(refused) if is_sign_out(&context) => {
                 let failure = (refused != Refused::Credentials).then(|| refused.to_string());

@@ -9,6 +9,7 @@ use meridian_audit::{AuditRecord, EventType, JsonText, RecordedError, SourceAddr
 use meridian_aws_protocol::sigv4::SecretAccessKey;
 use meridian_identity::{Caller, CredentialFault};
 use meridian_model::ServiceError;
+use meridian_system::workload::{Claim, Lane};
 
 use crate::audit::{identity, own_record};
 use crate::console::ConsoleBackend;
@@ -80,17 +81,22 @@ impl ConsoleBackend {
     ///
     /// # Errors
     /// The principal does not exist, or the cluster is not for development.
-    pub fn danger_act_as(&self, arn: &str) -> Result<TemporaryCredentials, SignInError> {
+    pub fn danger_act_as(&self, arn: &str) -> Result<(TemporaryCredentials, Claim), SignInError> {
         let session = self.open_console(Source::Principal(arn.to_owned()))?;
         self.resume_console(&session.session_token).map_err(SignInError::Credentials)
     }
 
-    /// Returns the credentials of the session with this token.
+    /// Returns the credentials of the session with this token, and the claim for its pages.
     ///
     /// # Errors
     /// The session has ended or is not of this Region, or this node cannot check it.
-    pub fn resume_console(&self, token: &str) -> Result<TemporaryCredentials, CredentialFault> {
-        self.authenticator.look_up(|lookup| lookup.resume_console(token))
+    pub fn resume_console(
+        &self,
+        token: &str,
+    ) -> Result<(TemporaryCredentials, Claim), CredentialFault> {
+        let (credentials, caller) =
+            self.authenticator.look_up(|lookup| lookup.resume_console(token))?;
+        Ok((credentials, self.node.claim(&caller, Lane::Pages)))
     }
 
     fn open_console(&self, source: Source) -> Result<TemporaryCredentials, ServiceError> {

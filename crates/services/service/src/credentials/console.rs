@@ -79,19 +79,20 @@ impl Lookup<'_> {
         Ok(credentials(id, secret, STANDARD.encode(token), issued_at.plus(DURATION)))
     }
 
-    /// Returns the credentials of a session of this Region that has not ended. The token of another
-    /// kind of session is refused: it travels in every request, and must not reveal its secret.
+    /// Returns the credentials and the caller of a session of this Region that has not ended. The
+    /// token of another kind of session is refused: it travels in every request, and must not
+    /// reveal its secret.
     pub(crate) fn resume_console(
         &self,
         token: &str,
-    ) -> Result<TemporaryCredentials, CredentialFault> {
+    ) -> Result<(TemporaryCredentials, Arc<Caller>), CredentialFault> {
         let (_, opened) = self.open_token(token)?;
         let payload = Payload::decode(opened.expose());
         let payload = payload.filter(|it| it.region == *self.state.region());
         let payload = payload.ok_or(CredentialFault::Unrecognized)?;
-        let AccessKey { secret, .. } = self.console_key(&payload)?;
+        let AccessKey { secret, caller } = self.console_key(&payload)?;
         let expires_at = payload.issued_at.plus(DURATION);
-        Ok(credentials(payload.id.to_owned(), secret, token.to_owned(), expires_at))
+        Ok((credentials(payload.id.to_owned(), secret, token.to_owned(), expires_at), caller))
     }
 
     pub(super) fn console_key(&self, payload: &Payload<'_>) -> Result<AccessKey, CredentialFault> {
