@@ -13,6 +13,10 @@ use crate::decision::RequestContext;
 use crate::grant::{
     Constraints, ContextConstraint, ContextPairs, GrantTerms, has_encryption_context,
 };
+use crate::steps::COMPARISON_STEPS;
+
+/// The cost of finding one scope in an index.
+const SEEK_STEPS: usize = 1_000;
 
 /// Operations and needs. In the scope of a grant, requests must satisfy the needs; in the scope of
 /// a request, the request satisfies them.
@@ -76,6 +80,20 @@ impl GrantScope {
     #[must_use]
     pub fn includes(&self, wanted: &Self) -> bool {
         self.is_met_by(wanted) && wanted.operations.is_subset(&self.operations)
+    }
+
+    /// Returns the most work that finding this scope and checking its grant can take.
+    #[must_use]
+    pub fn steps_against(&self, wanted: &Self) -> usize {
+        let steps = self.needs.iter().map(|need| {
+            let bytes = match need {
+                Need::Source(arn) => arn.len(),
+                Need::Pairs(_) => 0,
+                Need::Pair(name, value) => name.len() + value.len(),
+            };
+            bytes + wanted.needs.len() * (COMPARISON_STEPS + bytes / 16)
+        });
+        SEEK_STEPS + steps.sum::<usize>()
     }
 
     /// True if `wanted` satisfies all needs.

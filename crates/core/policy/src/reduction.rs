@@ -9,7 +9,6 @@ use meridian_model::KeyArn;
 
 use crate::Action;
 use crate::action::number_of;
-use crate::context::{ConditionContext as _, NoContext};
 use crate::document::{Policy, PolicyKind};
 use crate::pattern::Glob;
 use crate::statement::{Effect, Statement, Targets};
@@ -39,11 +38,10 @@ impl Policy {
     /// Deducts the work of [`Self::reduced`] from `steps`, and returns false if they run out.
     pub fn spend_on_reduction(policies: &[Arc<Self>], key: &KeyArn, steps: &Steps) -> bool {
         let resource = key.to_string();
-        let context = steps.limit(&NoContext);
         policies.iter().flat_map(|policy| policy.statements()).all(|statement| {
             match &statement.resources {
                 Targets::Only(globs) | Targets::Except(globs) => {
-                    globs.iter().all(|glob| context.spend(glob.steps_without_context(&resource)))
+                    globs.iter().all(|glob| steps.spend(glob.steps_without_context(&resource)))
                 }
                 Targets::Missing => true,
             }

@@ -26,13 +26,20 @@ impl Steps {
     }
 
     /// Returns the steps for one decision.
-    pub(crate) const fn of_decision() -> Self {
+    #[must_use]
+    pub const fn of_decision() -> Self {
         Self::new(DECISION_STEPS_MAX)
     }
 
     /// Returns a context whose work is deducted from these steps.
     pub fn limit<'a>(&'a self, context: &'a dyn ConditionContext) -> impl ConditionContext + 'a {
         Limited { context, steps: self }
+    }
+
+    /// Deducts `steps`, and returns false if too few are left.
+    pub fn spend(&self, steps: usize) -> bool {
+        self.0.set(self.0.get().and_then(|left| left.checked_sub(steps)));
+        !self.are_exceeded()
     }
 
     /// Returns whether a comparison was skipped, which might have matched a `Deny`.
@@ -52,8 +59,9 @@ impl ConditionContext for Limited<'_> {
     }
 
     fn spend(&self, steps: usize) -> bool {
-        let left = self.steps.0.get().and_then(|left| left.checked_sub(steps));
-        self.steps.0.set(left.filter(|_| self.context.spend(steps)));
+        if self.steps.spend(steps) && !self.context.spend(steps) {
+            self.steps.0.set(None);
+        }
         !self.steps.are_exceeded()
     }
 }

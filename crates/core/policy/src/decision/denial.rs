@@ -115,8 +115,8 @@ impl fmt::Display for Denial {
             }
             Cause::NoAllow(layer) => write!(f, "because no {layer} allows the {action} action"),
             Cause::TooComplex => f.write_str(
-                "because the policies are too complex to evaluate for this request; use fewer \
-                 wildcards and variables, or shorter values",
+                "because the policies or grants are too complex to evaluate for this request; use \
+                 fewer wildcards, variables and overlapping constraints, or shorter values",
             ),
             Cause::Hidden => f.write_str(
                 "because the resource does not exist in this Region, no resource-based policies \

@@ -39,15 +39,16 @@ impl GrantIndex {
     }
 
     /// Returns one grant of the key for `grantee` for each scope that includes `wanted`. Other
-    /// grants with the same scope allow the same.
+    /// grants with the same scope allow the same. The search ends early if `spend` refuses steps.
     pub(crate) fn allowing(
         &self,
         key_id: KeyId,
         grantee: Arc<str>,
         wanted: Arc<GrantScope>,
-    ) -> impl Iterator<Item = GrantId> + '_ {
+        spend: impl Fn(usize) -> bool,
+    ) -> impl Iterator<Item = GrantId> {
         let start = Entry { key_id, grantee, scope: GrantScope::default(), grant_id: LOWEST };
-        search(start, wanted, |from| self.0.range((from, Bound::Unbounded)).next())
+        search(&self.0, start, wanted, spend)
     }
 }
 
@@ -63,20 +64,23 @@ fn entries(grant: &GrantRecord) -> impl Iterator<Item = Entry> {
     })
 }
 
-/// Skips from one scope that may include `wanted` to the next. `first` returns the first entry from
-/// a given position on.
-fn search<'a>(
+/// Skips from one scope that may include `wanted` to the next.
+fn search(
+    entries: &OrdSet<Entry>,
     start: Entry,
     wanted: Arc<GrantScope>,
-    mut first: impl FnMut(Bound<Entry>) -> Option<&'a Entry>,
+    spend: impl Fn(usize) -> bool,
 ) -> impl Iterator<Item = GrantId> {
     let key_id = start.key_id;
     let grantee = Arc::clone(&start.grantee);
     let mut from = Some(Bound::Included(start));
     std::iter::from_fn(move || {
         loop {
-            let entry = first(from.take()?)
-                .filter(|entry| entry.key_id == key_id && entry.grantee == grantee)?;
+            let entry = entries
+                .range((from.take()?, Bound::Unbounded))
+                .next()
+                .filter(|entry| entry.key_id == key_id && entry.grantee == grantee)
+                .filter(|entry| spend(entry.scope.steps_against(&wanted)))?;
             from = if entry.scope.is_met_by(&wanted) {
                 Some(Bound::Excluded(Entry { grant_id: HIGHEST, ..entry.clone() }))
             } else {
@@ -165,17 +169,11 @@ mod tests {
             reads.set(0);
             let context = RequestContext { encryption_context: context, source_arn: None };
             let wanted = Arc::new(GrantScope::of_request(operation, &context));
-            let start = Entry {
-                key_id: key_id(),
-                grantee: ROLE.into(),
-                scope: GrantScope::default(),
-                grant_id: LOWEST,
-            };
-            search(start, wanted, |from| {
+            let count = |_| {
                 reads.set(reads.get() + 1);
-                index.0.range((from, Bound::Unbounded)).next()
-            })
-            .count()
+                true
+            };
+            index.allowing(key_id(), ROLE.into(), wanted, count).count()
         };
         for (operation, context, expected) in [
             (GrantOperation::Decrypt, Some(volume(20_000)), 1),
@@ -255,7 +253,8 @@ mod tests {
                     && grant.terms.covers(&child)
             };
             let found = |wanted: GrantScope| {
-                let ids: Vec<_> = index.allowing(key_id(), ROLE.into(), Arc::new(wanted)).collect();
+                let ids: Vec<_> =
+                    index.allowing(key_id(), ROLE.into(), Arc::new(wanted), |_| true).collect();
                 grants.iter().filter(move |grant| ids.contains(&grant.grant_id))
             };
             let of_request = GrantScope::of_request(operation, &request);

@@ -64,16 +64,19 @@ impl GrantTable {
     }
 
     /// Returns the grants of a key that may allow `wanted` to a principal with any of the names
-    /// `grantees`. Of several grants with the same scope, only one is returned.
+    /// `grantees`. Of several grants with the same scope, only one is returned. The search ends
+    /// early if `spend` refuses steps.
     pub fn allowing(
         &self,
         key_id: KeyId,
         grantees: Vec<String>,
         wanted: GrantScope,
-    ) -> impl Iterator<Item = &Arc<GrantRecord>> + '_ {
+        spend: impl Fn(usize) -> bool + Copy,
+    ) -> impl Iterator<Item = &Arc<GrantRecord>> {
         let wanted = Arc::new(wanted);
-        let of_grantee =
-            move |name: String| self.by_scope.allowing(key_id, name.into(), Arc::clone(&wanted));
+        let of_grantee = move |name: String| {
+            self.by_scope.allowing(key_id, name.into(), Arc::clone(&wanted), spend)
+        };
         grantees
             .into_iter()
             .flat_map(of_grantee)

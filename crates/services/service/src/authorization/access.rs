@@ -272,12 +272,15 @@ impl<'a> Access<'a> {
             let wanted =
                 || Some(GrantScope::of_request(GrantOperation::from_wire(A::NAME)?, &context));
             let first = remembered.as_ref().and_then(|caller| caller.grant());
-            let grants = self.grants_on(key.key_id, first, wanted).inspect(|grant| {
+            let search = Steps::of_decision();
+            let grants = self.grants_on(key.key_id, first, &search, wanted).inspect(|grant| {
                 if let Some(caller) = &remembered {
                     caller.set_grant(grant.grant_id);
                 }
             });
-            inquiry.authorize::<A>(arn, &context, grants.map(|grant| &grant.terms))
+            inquiry
+                .authorize::<A>(arn, &context, grants.map(|grant| &grant.terms))
+                .map_err(|denial| after_search(denial, &search))
         });
         self.record_denial(decision)
     }
@@ -291,8 +294,12 @@ impl<'a> Access<'a> {
         let arn = self.record_key(key);
         let decision = self.decide_on_key(CreateGrant::NAME, key, |inquiry| {
             let context = self.request_context(CreateGrant::NAME);
-            let grants = self.grants_on(key.key_id, None, || Some(GrantScope::of_parent(terms)));
-            inquiry.authorize_grant_creation(arn, &context, grants.map(|grant| &grant.terms), terms)
+            let search = Steps::of_decision();
+            let grants =
+                self.grants_on(key.key_id, None, &search, || Some(GrantScope::of_parent(terms)));
+            inquiry
+                .authorize_grant_creation(arn, &context, grants.map(|grant| &grant.terms), terms)
+                .map_err(|denial| after_search(denial, &search))
         });
         self.record_denial(decision)
     }
@@ -538,11 +545,12 @@ impl<'a> Access<'a> {
 
     /// Returns the grants on a key that can allow `wanted` to the caller. The order is: grants
     /// named by tokens, `first` if it still exists, all others. Nothing is searched before the
-    /// first item is requested.
+    /// first item is requested, or after `search` is used up.
     pub(super) fn grants_on(
         &self,
         key_id: KeyId,
         first: Option<GrantId>,
+        search: &Steps,
         wanted: impl FnOnce() -> Option<GrantScope>,
     ) -> impl Iterator<Item = &Arc<GrantRecord>> {
         let grants = self.state.grants();
@@ -552,8 +560,9 @@ impl<'a> Access<'a> {
             .chain(first)
             .filter_map(move |grant_id| grants.get(key_id, grant_id));
         let names = || self.principal().names(self.state.partition()).collect();
+        let spend = move |steps| self.steps.spend(steps) && search.spend(steps);
         let of_caller =
-            std::iter::once_with(move || Some(grants.allowing(key_id, names(), wanted()?)));
+            std::iter::once_with(move || Some(grants.allowing(key_id, names(), wanted()?, spend)));
         by_id.chain(of_caller.flatten().flatten())
     }
 
@@ -564,4 +573,9 @@ impl<'a> Access<'a> {
     ) -> Result<&Arc<KeyRecord>, ServiceError> {
         resolve(&self.state, self.account(), identifier, forms)
     }
+}
+
+/// A denial must not claim that no grant allows the request if the search was cut short.
+fn after_search(denial: Denial, search: &Steps) -> Denial {
+    if search.are_exceeded() { Denial { cause: Cause::TooComplex, ..denial } } else { denial }
 }

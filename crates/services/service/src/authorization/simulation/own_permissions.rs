@@ -2,7 +2,7 @@
 
 use meridian_model::{GrantOperation, WireEnum as _};
 use meridian_model::{KeySpec, KeyUsageType, OriginType};
-use meridian_policy::{GrantScope, Mismatch};
+use meridian_policy::{GrantScope, Mismatch, Steps};
 use meridian_policy::{GrantTerms, Inquiry, RequestContext, Target, action};
 
 use super::action_name;
@@ -58,7 +58,8 @@ pub(crate) fn could_be_allowed(access: &Access<'_>, action: &str, resource: &str
     let arn = access.state.key_arn(&key);
     let request = RequestContext { encryption_context: None, source_arn: None };
     let wanted = || Some(GrantScope::of_request(GrantOperation::from_wire(name)?, &request));
-    let grants = access.grants_on(key.key_id, None, wanted).take(GRANTS_MAX);
+    let search = Steps::of_decision();
+    let grants = access.grants_on(key.key_id, None, &search, wanted).take(GRANTS_MAX);
     let grants: Vec<&GrantTerms> = grants.map(|grant| &grant.terms).collect();
     access.decide_on_key(name, &key, |it| decide(Target::Key { key: &arn, request }, &grants, it))
 }
