@@ -1,11 +1,12 @@
 //! Table of grants, with its indexes.
 
+use std::hash::{DefaultHasher, Hasher as _};
 use std::ops::Bound;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use meridian_model::{GrantId, KeyId};
-use meridian_policy::{GrantScope, Party};
+use meridian_policy::{GrantScope, GrantTerms, Party};
 
 use crate::records::command::CreateGrant;
 use crate::records::grants::GrantRecord;
@@ -16,7 +17,7 @@ use crate::tables::storage::{Rows, Table};
 #[derive(Clone, Debug, Default)]
 pub struct GrantTable {
     rows: OrdMap<(KeyId, GrantId), Arc<GrantRecord>>,
-    // Indexes, derived from the table above. The text is the name of a principal or of a grant.
+    // Indexes, derived from the table above. The text is the name of a principal, or a fingerprint.
     by_grantee: OrdSet<(KeyId, Arc<str>, GrantId)>,
     by_retiring: OrdSet<(Arc<str>, KeyId, GrantId)>,
     by_name: OrdSet<(KeyId, Arc<str>, GrantId)>,
@@ -106,7 +107,8 @@ impl GrantTable {
         let is_same = |row: &&Arc<GrantRecord>| {
             row.issuing_account == create.issuing_account && row.terms == create.terms
         };
-        self.named(&self.by_name, create.key_id, name.into(), None).find(is_same)
+        self.named(&self.by_name, create.key_id, fingerprint(name, &create.terms), None)
+            .find(is_same)
     }
 
     fn named<'a>(
@@ -143,7 +145,7 @@ impl Table for GrantTable {
             self.by_retiring.insert((retiring, key_id, grant_id));
         }
         if let Some(name) = row.name.as_deref() {
-            self.by_name.insert((key_id, name.into(), grant_id));
+            self.by_name.insert((key_id, fingerprint(name, &row.terms), grant_id));
         }
         self.by_scope.insert(&row);
         *self.counts.entry(key_id).or_default() += 1;
@@ -158,7 +160,7 @@ impl Table for GrantTable {
             self.by_retiring.remove(&(retiring, key_id, grant_id));
         }
         if let Some(name) = former.name.as_deref() {
-            self.by_name.remove(&(key_id, Arc::from(name), grant_id));
+            self.by_name.remove(&(key_id, fingerprint(name, &former.terms), grant_id));
         }
         self.by_scope.remove(&former);
         let count = self.counts.entry(key_id).or_default();
@@ -171,6 +173,13 @@ impl Table for GrantTable {
     fn rows(&self) -> Rows<'_, Arc<GrantRecord>> {
         Table::rows(&self.rows)
     }
+}
+
+/// All grants of a key can have the same name, so the name alone would not narrow a search.
+fn fingerprint(name: &str, terms: &GrantTerms) -> Arc<str> {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(&postcard::to_stdvec(&(name, terms)).expect("postcard can encode every row"));
+    format!("{:x}", hasher.finish()).into()
 }
 
 fn retiring_name(row: &GrantRecord) -> Option<Arc<str>> {
