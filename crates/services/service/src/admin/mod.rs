@@ -62,6 +62,9 @@ use crate::kms::Kms;
 use crate::monitoring::Monitoring;
 use crate::node::NodeContext;
 
+/// The operator name under which the console asks for a status on behalf of an account.
+pub(crate) const CONSOLE_OPERATOR: &str = "console";
+
 /// A request that the leader has executed.
 struct Executed {
     response: Response,
@@ -168,7 +171,7 @@ impl Admin {
                 match self.node.forward_administration(forwarded, effects_of(request)).await {
                     // The known leader does not respond. A status can also come from this node.
                     Err(_) if matches!(request, Administration::Status { .. }) => {
-                        return self.read_status(request).await;
+                        return self.read_status(operator, request).await;
                     }
                     reply => from_leader_reply(reply?),
                 }
@@ -183,11 +186,13 @@ impl Admin {
                 // Without a leader, this node reports the status itself, so that operators see that
                 // there is no leader.
                 Err(Rejected::NotLeader) if request.is_read_only() && !self.has_leader() => {
-                    return self.read_status(request).await;
+                    return self.read_status(operator, request).await;
                 }
                 Err(Rejected::NotLeader) => {
                     match self.node.await_leader(&mut leadership, deadline).await {
-                        Err(_) if request.is_read_only() => return self.read_status(request).await,
+                        Err(_) if request.is_read_only() => {
+                            return self.read_status(operator, request).await;
+                        }
                         waited => waited?,
                     }
                 }
@@ -294,7 +299,7 @@ impl Admin {
             | Administration::CheckPolicies
             | Administration::ListKeyRecords { .. }
             | Administration::Relay { .. } => {
-                self.read_status(request).await.map_err(Rejected::from)
+                self.read_status(operator, request).await.map_err(Rejected::from)
             }
         }
     }
@@ -321,6 +326,7 @@ impl Admin {
 
     pub(crate) async fn read_status(
         &self,
+        operator: &Operator,
         request: &Administration,
     ) -> Result<Response, ServiceError> {
         if let Administration::Status { key_set: None } = request {
@@ -330,7 +336,7 @@ impl Admin {
         self.node.refuse_if_diverged(ErrorCode::ServiceUnavailable)?;
         match request {
             Administration::Status { key_set: Some(key_id) } => {
-                Ok(Response::KeySet(Box::new(self.key_set_status(key_id)?)))
+                Ok(Response::KeySet(Box::new(self.key_set_status(operator, key_id)?)))
             }
             Administration::ListKeyRecords { after } => {
                 Ok(Response::KeyRecords(key_records::page(&self.node.state(), *after)))

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use meridian_api_types::admin::{
     GrantScope, Health, IncomingLink, KeyAccess, KeySetLag, KeySetStatus, LISTED_MAX, Lag, Link,
-    Listed, OutgoingLink, PendingPrimary, PendingVersion, RegionStatus, ReservedReplica,
+    Listed, Operator, OutgoingLink, PendingPrimary, PendingVersion, RegionStatus, ReservedReplica,
 };
 use meridian_consensus::{GroupStatus, MemberStatus, Surveyed};
 use meridian_failover::{Gaps, members};
@@ -196,7 +196,11 @@ impl Admin {
     }
 
     /// Returns the status of the set `key_id`.
-    pub(crate) fn key_set_status(&self, key_id: &str) -> Result<KeySetStatus, ServiceError> {
+    pub(crate) fn key_set_status(
+        &self,
+        operator: &Operator,
+        key_id: &str,
+    ) -> Result<KeySetStatus, ServiceError> {
         let state = self.node.state();
         let parsed: Result<KeyId, _> = key_id.parse();
         let key = parsed.ok().and_then(|key_id| state.key(key_id));
@@ -232,7 +236,8 @@ impl Admin {
                 .iter()
                 .map(set_lag)
                 .collect(),
-            access: Some(key_access(&state, key)),
+            // This reads all grants, and no account's share would pay for it.
+            access: (operator.name != super::CONSOLE_OPERATOR).then(|| key_access(&state, key)),
             readiness_gaps: None,
         })
     }

@@ -25,7 +25,7 @@ use meridian_policy::action;
 use serde_json::Value;
 pub use sign_in::{SignIn, SignInError};
 
-use crate::admin::Admin;
+use crate::admin::{Admin, CONSOLE_OPERATOR};
 use crate::authenticator::Authenticator;
 use crate::authorization::access::IdentifierForms;
 use crate::credentials::check_current;
@@ -153,12 +153,12 @@ impl ConsoleBackend {
 
     /// Returns the status of the Region or of a key set, from the leader if it answers in time.
     async fn status_for_console(&self, key_set: Option<String>) -> Result<Value, ServiceError> {
-        let operator = Operator { name: "console".to_owned(), source: None };
+        let operator = Operator { name: CONSOLE_OPERATOR.to_owned(), source: None };
         let request = Administration::Status { key_set };
         let of_leader = Box::pin(self.admin.execute_on_any_node(&operator, &request));
         let response: Response = match tokio::time::timeout(LEADER_TIME, of_leader).await {
             Ok(response) => response?,
-            Err(_) => self.admin.read_status(&request).await?,
+            Err(_) => self.admin.read_status(&operator, &request).await?,
         };
         let json = response.into_json().and_then(|json| serde_json::from_slice(&json));
         json.map_err(|_| ServiceError::internal())
