@@ -1,6 +1,6 @@
-//! Sums of the digests of shared keys, by Region and bucket.
+//! Sums of the digests of shared keys, by Region and bucket, and of identities.
 //!
-//! An index of the state, so that no command has to read all keys to compare them with another
+//! An index of the state, so that no command has to read all rows to compare them with another
 //! Region.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use crate::records::keys::{
     AutomaticRotation, KeyRecord, MultiRegion, ReplicaStatus, Rotated, created,
 };
 use crate::records::ownership::Rank;
-use crate::records::rows::IdentityRowId;
+use crate::records::rows::IdentityRow;
 use crate::tables::region_state::RegionState;
 
 /// Properties that all keys of a set have in common.
@@ -181,12 +181,12 @@ pub(crate) fn of_home(state: &RegionState, home: &Region) -> u64 {
     if let Some(record) = state.identity_record() {
         return of_identities_at(state, &record.rank);
     }
-    fingerprint(&(state.next_home_generation(), sum_of_identities(state, |_| true)))
+    fingerprint(&(state.next_home_generation(), state.identities().sums.total()))
 }
 
 /// Returns the same for the present rows under `rank`.
 pub(crate) fn of_identities_at(state: &RegionState, rank: &Rank) -> u64 {
-    fingerprint(&(rank, sum_of_identities(state, |_| true)))
+    fingerprint(&(rank, state.identities().sums.total()))
 }
 
 /// Returns the sums for one Region, one per bucket.
@@ -200,15 +200,33 @@ pub(crate) fn buckets(sums: &OrdMap<(Region, u8), u64>, with: &Region) -> Vec<u6
 
 /// Returns the digest of the identities that Regions of all versions have.
 pub(crate) fn identities(state: &RegionState) -> u64 {
-    sum_of_identities(state, IdentityRowId::is_known_to_all)
+    state.identities().sums.known_to_all
 }
 
 /// Returns the digest of the other identities.
 pub(crate) fn newer_identities(state: &RegionState) -> u64 {
-    sum_of_identities(state, |id| !id.is_known_to_all())
+    state.identities().sums.newer
 }
 
-fn sum_of_identities(state: &RegionState, is_included: fn(&IdentityRowId) -> bool) -> u64 {
-    let rows = state.identities().shared_rows().filter(|row| is_included(&row.id()));
-    rows.map(|row| fingerprint(&IdentityMessage::about(&row))).fold(0, u64::wrapping_add)
+/// Sums of the hashes of the identities that Regions share.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct IdentitySums {
+    known_to_all: u64,
+    newer: u64,
+}
+
+impl IdentitySums {
+    /// Adds a row, or removes it.
+    pub(super) fn count(&mut self, row: &IdentityRow, is_added: bool) {
+        if matches!(row, IdentityRow::Regions(_)) {
+            return;
+        }
+        let sum = if row.id().is_known_to_all() { &mut self.known_to_all } else { &mut self.newer };
+        let hash = fingerprint(&IdentityMessage::about(row));
+        *sum = if is_added { sum.wrapping_add(hash) } else { sum.wrapping_sub(hash) };
+    }
+
+    const fn total(self) -> u64 {
+        self.known_to_all.wrapping_add(self.newer)
+    }
 }
