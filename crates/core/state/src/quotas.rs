@@ -65,6 +65,9 @@ pub const LOST_CHANGES: usize = 10_000;
 /// tick executes the rest.
 pub const DUE_PER_TICK: usize = 100;
 
+/// Changed rows after which a tick executes no further action. A key can have 50,000 grants.
+pub const ROWS_PER_TICK: usize = 10_000;
+
 // Identities (AWS IAM User Guide, "IAM and AWS STS quotas"): the default quotas of an account.
 // Sizes of policies are in characters, not counting white space.
 

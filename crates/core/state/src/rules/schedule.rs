@@ -7,7 +7,8 @@
 use std::collections::BTreeSet;
 
 use crate::draft::{CommandResult, Draft};
-use crate::quotas::DUE_PER_TICK;
+use crate::quotas::{DUE_PER_TICK, ROWS_PER_TICK};
+use crate::records::monitoring::BOUNDED_QUEUES_FORMAT;
 use crate::rules::{deletion, import};
 use crate::tables::schedule::Due;
 
@@ -20,6 +21,9 @@ pub(crate) fn tick(draft: &mut Draft<'_>) -> CommandResult {
         draft.state.due(draft.now).filter(Due::is_done_by_tick).take(DUE_PER_TICK).collect();
     let mut deleted = BTreeSet::new();
     for due in due {
+        if draft.changes.len() >= ROWS_PER_TICK && draft.state.format() >= BOUNDED_QUEUES_FORMAT {
+            break;
+        }
         match due {
             Due::Deletion(key_id) => {
                 deletion::delete(draft, key_id);
