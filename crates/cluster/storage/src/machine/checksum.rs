@@ -21,6 +21,8 @@ const KEPT: usize = 4096;
 /// Minimum distance between two readings of all rows, in entries. With more keys the distance is
 /// the next power of two above their number, so that each applied entry costs only a few rows.
 const INTERVAL_MIN: u64 = 1024;
+/// A state with few keys can still be large, so this much data counts like one key.
+const BYTES_PER_KEY: usize = 2 << 10;
 
 /// The checksum of all rows of a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,7 +87,7 @@ impl Checksums {
             known.changes.pop_front();
         }
         known.changes.push_back((index, sum));
-        if index.is_multiple_of(interval(state.total_keys())) && !known.is_reading {
+        if is_reading_due(state, index) && !known.is_reading {
             self.read_rows(known, state, sum);
         }
     }
@@ -118,6 +120,11 @@ impl Checksums {
     fn lock(&self) -> MutexGuard<'_, Known> {
         self.known.lock()
     }
+}
+
+fn is_reading_due(state: &RegionState, index: u64) -> bool {
+    let size = || state.total_keys().max(state.total_stored_bytes() / BYTES_PER_KEY);
+    index.is_multiple_of(INTERVAL_MIN) && index.is_multiple_of(interval(size()))
 }
 
 fn interval(keys: usize) -> u64 {

@@ -32,6 +32,12 @@ impl RegionState {
         self.stored_bytes.0.get(&account).copied().unwrap_or_default()
     }
 
+    /// Returns the same for all accounts together.
+    #[must_use]
+    pub fn total_stored_bytes(&self) -> usize {
+        self.stored_bytes.0.values().sum()
+    }
+
     /// Updates the index for a change that is about to be stored.
     pub(super) fn count_bytes(&mut self, change: &Change) {
         let (former, new) = match change {
