@@ -18,6 +18,10 @@ use crate::tables::region_state::RegionState;
 
 /// The memory of a row and its index entries, besides its content.
 const ROW_BYTES: usize = 300;
+/// The further index entries of a grant.
+const GRANT_INDEX_BYTES: usize = 1_000;
+/// The first node of a map of strings, however few entries it has.
+const MAP_BYTES: usize = 550;
 /// The part of a compiled key policy that doesn't count, so that all 100,000 keys can have a short
 /// policy of their own.
 const FREE_POLICY_BYTES: usize = 2 << 10;
@@ -117,11 +121,11 @@ fn size(row: &Row) -> Option<usize> {
         Row::Key(key) => key.description.len(),
         Row::Material(material) => encoded(material),
         Row::Alias(alias) => 3 * alias.name.as_str().len(),
-        Row::Tags(row) => encoded(row) + 64 * row.tags.len(),
+        Row::Tags(row) => encoded(row) + MAP_BYTES + 64 * row.tags.len(),
         Row::Policy(row) => {
             row.policy.text().len() + row.policy.compiled_bytes().saturating_sub(FREE_POLICY_BYTES)
         }
-        Row::Grant(grant) => 2 * encoded(grant) + 64 * context_pairs(grant),
+        Row::Grant(grant) => GRANT_INDEX_BYTES + 2 * encoded(grant) + context_bytes(grant),
         Row::Definition(definition) => definition_size(definition)?,
         Row::Identity(identity) => encoded(identity) + compiled_in(identity),
         _ => return None,
@@ -129,10 +133,10 @@ fn size(row: &Row) -> Option<usize> {
     Some(ROW_BYTES + content)
 }
 
-fn context_pairs(grant: &crate::GrantRecord) -> usize {
+fn context_bytes(grant: &crate::GrantRecord) -> usize {
     use meridian_policy::ContextConstraint::{Equals, Subset};
     let constraint = grant.terms.constraints.encryption_context.as_ref();
-    constraint.map_or(0, |(Equals(pairs) | Subset(pairs))| pairs.len())
+    constraint.map_or(0, |(Equals(pairs) | Subset(pairs))| MAP_BYTES + 128 * pairs.len())
 }
 
 fn definition_size(definition: &Definition) -> Option<usize> {
