@@ -331,11 +331,10 @@ impl<T> Cache<T> {
     }
 
     fn forget(&self, is_unusable: impl Fn((KeyId, KeyMaterialId)) -> bool) {
-        let mut cached = self.lock();
-        let unusable: Vec<_> =
-            cached.iter().map(|(slot, _)| *slot).filter(|slot| is_unusable(*slot)).collect();
-        for slot in unusable {
-            cached.pop(&slot);
+        // Every cryptographic operation needs the lock, so it isn't held during the tests.
+        let slots: Vec<_> = self.lock().iter().map(|(slot, _)| *slot).collect();
+        for slot in slots.into_iter().filter(|slot| is_unusable(*slot)) {
+            self.lock().pop(&slot);
         }
     }
 
