@@ -98,6 +98,18 @@ impl Admission {
     }
 }
 
+/// Waits for the CPU share of the current request, if it has an admission. Call this before costly
+/// work that follows a wait, because many requests can be admitted before any of them is charged.
+///
+/// # Errors
+/// If the request has waited too long.
+pub async fn await_share() -> Result<(), Overload> {
+    match CURRENT.try_with(Arc::clone) {
+        Ok(admission) => admission.claim.turn().await.map(drop),
+        Err(_) => Ok(()),
+    }
+}
+
 /// Prepares part of the current request for another task. That task is charged like the request,
 /// and keeps its memory reserved, so a client gains nothing by disconnecting.
 pub fn in_current_admission<T>(work: impl Future<Output = T>) -> impl Future<Output = T> {

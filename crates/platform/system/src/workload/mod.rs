@@ -20,7 +20,7 @@ use meridian_model::{AccountId, ErrorCode, ServiceError};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-pub use self::admission::{Admission, HeldBytes, in_current_admission};
+pub use self::admission::{Admission, HeldBytes, await_share, in_current_admission};
 pub use self::budget::Budget;
 use self::claim::AccountShare;
 pub use self::claim::{Claim, Permit};

@@ -55,6 +55,7 @@ use meridian_identity::CallContext;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::{Op, RegionState};
+use meridian_system::workload::await_share;
 use tokio::sync::Semaphore;
 
 use crate::audit_context::AuditContext;
@@ -263,6 +264,7 @@ impl Iam {
         if matches!(call.request, IamRequest::CreateAccessKey { .. }) {
             self.node.ensure_domain_key().await?;
         }
+        await_share().await.map_err(ServiceError::from)?;
         let authority = self.authority(context)?;
         let planned = changes::plan(&authority, self.node.ring()?, call);
         audit_context.is_unrecorded = authority.is_denied_by_endpoint_alone();

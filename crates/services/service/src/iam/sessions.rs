@@ -19,6 +19,7 @@ use meridian_model::{AccountId, EntityName, ErrorCode, PolicyArn, ServiceError};
 use meridian_policy::{Policy, PolicyKind, StoredPolicy, managed};
 use meridian_state::RegionState;
 use meridian_state::records::identities::RoleRecord;
+use meridian_system::workload::await_share;
 
 use crate::audit_context::AuditContext;
 use crate::credentials::check_current;
@@ -51,6 +52,7 @@ impl Iam {
             return Ok(Some(caller_identity(&context.caller)));
         }
         self.node.await_current_state().await?;
+        await_share().await.map_err(ServiceError::from)?;
         let authority = self.authority(context)?;
         let answer = self.answer_with(&authority, &call.request);
         audit_context.is_unrecorded = authority.is_denied_by_endpoint_alone();

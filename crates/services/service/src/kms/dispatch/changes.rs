@@ -6,6 +6,7 @@ use futures::future::BoxFuture;
 use meridian_identity::CallContext;
 use meridian_model::{CreateKeyRequest, KeyId, Request, Response, Route, ServiceError, route};
 use meridian_state::CommandResult;
+use meridian_system::workload::await_share;
 
 use crate::audit_context::AuditContext;
 use crate::authorization::access::{Access, AuthorizationInput};
@@ -38,6 +39,9 @@ impl Kms {
         context: &CallContext,
         request: &Request,
     ) -> LeaderReply {
+        if let Err(overload) = await_share().await {
+            return LeaderReply::Refused(overload.into(), AuditContext::default());
+        }
         if !self.node.is_leader() {
             return LeaderReply::NotLeader;
         }

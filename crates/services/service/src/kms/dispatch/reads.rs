@@ -3,6 +3,7 @@
 
 use meridian_identity::CallContext;
 use meridian_model::{Request, Response, ServiceError, route};
+use meridian_system::workload::await_share;
 
 use crate::audit_context::AuditContext;
 use crate::authorization::access::Access;
@@ -21,6 +22,7 @@ impl Kms {
         audit_context: &mut AuditContext,
     ) -> Result<Response, ServiceError> {
         self.node.await_current_state().await?;
+        await_share().await?;
         let named_grants = NamedGrants::of(self.node.ring()?.grant_tokens(), request);
         let mut access = Access::open(
             self.node.state(),
