@@ -17,6 +17,7 @@ use meridian_state::records::command::ReserveReplica;
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::rules::key_states::Requirement;
 use meridian_state::{KeyRecord, Op, RegionState, ReplicaStatus};
+use meridian_system::workload::{Claim, Lane};
 use tokio::time::{Instant, timeout_at};
 
 use crate::audit::identity;
@@ -148,13 +149,18 @@ impl Kms {
         let call = question.as_ref().ok().and_then(RegionRequest::call).cloned();
         let answer: Answer = match question {
             Ok(RegionRequest::CreateReplica { partition, account, key_id, replica, call }) => {
-                let state = self.node.state();
-                check_partition(&state, partition)
-                    .and_then(|()| self.authorize_replica(&state, key_id, replica, call))
-                    .and_then(|()| check_replica(&state, account, key_id))
+                let claim = self.node.claim(&call.caller, Lane::Forwarded);
+                let decide = || {
+                    let state = self.node.state();
+                    check_partition(&state, partition)?;
+                    self.authorize_replica(&state, key_id, replica, call)?;
+                    check_replica(&state, account, key_id)
+                };
+                in_turn(&claim, decide).await
             }
             Ok(RegionRequest::BecomePrimary { key_id, call }) => {
-                self.can_become_primary(key_id, call)
+                let claim = self.node.claim(&call.caller, Lane::Forwarded);
+                in_turn(&claim, || self.can_become_primary(key_id, call)).await
             }
             Ok(RegionRequest::MultiRegionRole { account }) => {
                 self.iam.create_multi_region_role(account).await
@@ -205,6 +211,12 @@ impl Kms {
         }
         Ok(question)
     }
+}
+
+/// The policies here may cost much more than those in the Region that has admitted the request.
+async fn in_turn(claim: &Claim, decide: impl FnOnce() -> Answer) -> Answer {
+    let _turn = claim.turn().await?;
+    claim.measure(decide)
 }
 
 impl Kms {
