@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::document::{Policy, PolicyKind, policy_size};
+use crate::steps::COMPARISON_STEPS;
 
 /// A policy document that was accepted. Documents with equal text are equal. Serialised as the
 /// text.
@@ -36,6 +37,12 @@ impl StoredPolicy {
             self.0.compiled.get_or_init(|| Arc::new(Policy::parse_stored(self.text(), kind)));
         debug_assert!(compiled.kind() == kind, "a document must always have the same kind");
         compiled
+    }
+
+    /// Returns the work that the next call of [`Self::compiled`] takes.
+    #[must_use]
+    pub fn compiling_steps(&self) -> usize {
+        if self.0.compiled.get().is_some() { 0 } else { self.text().len() * COMPARISON_STEPS }
     }
 
     /// Estimates the memory of the compiled policy, which can be forty times that of its text.

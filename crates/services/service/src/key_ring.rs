@@ -441,7 +441,8 @@ mod tests {
             let arn = "arn:aws:iam::111122223333:root";
             let kind = PrincipalKind::Root;
             let principal = Principal { account: key.account, arn, kind, unique_id: None };
-            let policy = crate::authorization::key_policies::compiled(&self.state, key);
+            let steps = meridian_policy::Steps::of_decision();
+            let policy = crate::authorization::key_policies::compiled(&self.state, key, &steps);
             let policies = PolicySet { resource: Some(&policy), ..PolicySet::default() };
             let inquiry = Inquiry { principal, policies, context: &NoContext };
             let arn = self.state.key_arn(key);

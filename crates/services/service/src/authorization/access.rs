@@ -265,7 +265,7 @@ impl<'a> Access<'a> {
         let of_caller = remembered
             .as_ref()
             .map_or_else(|| self.policies_of_caller(), |caller| &caller.policies);
-        let policy = key_policies::compiled(&self.state, key);
+        let policy = key_policies::compiled(&self.state, key, &self.steps);
         let subject = Subject::Key(&self.state, key);
         let decision = self.decide_by(of_caller, A::NAME, subject, Some(&policy), |inquiry| {
             let context = self.request_context(A::NAME);
@@ -409,7 +409,7 @@ impl<'a> Access<'a> {
         key: &KeyRecord,
         decide: impl FnOnce(&Inquiry<'_>) -> T,
     ) -> T {
-        let policy = key_policies::compiled(&self.state, key);
+        let policy = key_policies::compiled(&self.state, key, &self.steps);
         self.decide(action, Subject::Key(&self.state, key), Some(&policy), decide)
     }
 
@@ -420,7 +420,7 @@ impl<'a> Access<'a> {
         terms: &GrantTerms,
         decide: impl FnOnce(&Inquiry<'_>) -> T,
     ) -> T {
-        let policy = key_policies::compiled(&self.state, key);
+        let policy = key_policies::compiled(&self.state, key, &self.steps);
         let subject = Subject::Grant(&self.state, key, terms);
         self.decide(RetireGrant::NAME, subject, Some(&policy), decide)
     }
@@ -436,7 +436,7 @@ impl<'a> Access<'a> {
     }
 
     fn policies_of_caller(&self) -> &CallerPolicies {
-        self.policies.get_or_init(|| CallerPolicies::of(&self.state, self.caller))
+        self.policies.get_or_init(|| CallerPolicies::within(&self.state, self.caller, &self.steps))
     }
 
     /// Collects all inputs of a decision. This is the only function that does so.

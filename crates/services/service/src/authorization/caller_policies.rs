@@ -4,7 +4,9 @@ use std::sync::{Arc, LazyLock};
 
 use meridian_identity::{Caller, CallerKind, Session};
 use meridian_model::{EntityKind, KeyArn};
-use meridian_policy::{Action, Policy, PolicyKind, Principal, PrincipalKind, managed};
+use meridian_policy::{
+    Action, Policy, PolicyKind, Principal, PrincipalKind, Steps, StoredPolicy, managed,
+};
 use meridian_state::RegionState;
 use meridian_state::records::identities::{RoleRecord, Tags, UserRecord};
 use meridian_state::tables::identities::{
@@ -52,6 +54,22 @@ impl CallerPolicies {
         };
         let session = caller.session.as_ref().map(|session| session_policies(identities, session));
         Self { session: session.unwrap_or_default(), ..own }
+    }
+
+    /// Like [`Self::of`], but denies everything if compiling the policies would exceed `steps`.
+    pub(crate) fn within(state: &RegionState, caller: &Caller, steps: &Steps) -> Self {
+        let identities = state.identities();
+        let of_user =
+            || Some(identities.policies_of_user(identities.user_by_id(caller.user_id()?)?));
+        let of_role =
+            || Some(identities.policies_of_role(identities.role_by_id(caller.entity_id()?)?));
+        let attached = of_user().or_else(of_role).unwrap_or_default().identity;
+        let documents = attached.iter().filter_map(|policy| policy.document);
+        if steps.spend(documents.map(StoredPolicy::compiling_steps).sum()) {
+            Self::of(state, caller)
+        } else {
+            Self::deny_all()
+        }
     }
 
     fn of_user(identities: &IdentityTable, user: Option<&Arc<UserRecord>>) -> Self {

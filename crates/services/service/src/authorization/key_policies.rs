@@ -4,14 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_model::{AccountId, Partition};
-use meridian_policy::{Policy, PolicyKind, document};
+use meridian_policy::{Policy, PolicyKind, Steps, document};
 use meridian_state::{KeyRecord, RegionState};
 use parking_lot::RwLock;
 
-/// Returns the compiled policy of a key.
-pub(crate) fn compiled(state: &RegionState, key: &KeyRecord) -> Arc<Policy> {
+/// Returns the compiled policy of a key, or one that denies everything if compiling it would
+/// exceed `steps`.
+pub(crate) fn compiled(state: &RegionState, key: &KeyRecord, steps: &Steps) -> Arc<Policy> {
     match state.key_policy(key.key_id) {
-        Some(policy) => Arc::clone(policy.compiled(PolicyKind::Key)),
+        Some(policy) if steps.spend(policy.compiling_steps()) => {
+            Arc::clone(policy.compiled(PolicyKind::Key))
+        }
+        Some(_) => Arc::new(Policy::parse_stored("", PolicyKind::Key)),
         None => compiled_default(state.partition(), key.account),
     }
 }

@@ -83,8 +83,8 @@ impl PolicyCache {
             return known;
         }
         // The lock is not held here, because this takes longer than a lookup.
-        let policies = CallerPolicies::of(state, caller);
-        if !Policy::spend_on_reduction(&policies.identity, key, steps) {
+        let policies = CallerPolicies::within(state, caller, steps);
+        if steps.are_exceeded() || !Policy::spend_on_reduction(&policies.identity, key, steps) {
             return None;
         }
         let policies = policies.reduced::<A>(key);

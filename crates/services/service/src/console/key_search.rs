@@ -13,6 +13,7 @@ use meridian_identity::CallContext;
 use meridian_model::{
     KeyId, KeySpec, KeyState, OriginType, ServiceError, Timestamp, WireEnum as _,
 };
+use meridian_policy::Steps;
 use meridian_policy::{Action, action};
 use meridian_state::{KeyRecord, RegionState};
 use meridian_system::workload::Budget;
@@ -192,7 +193,9 @@ fn has_properties(state: &RegionState, key: &KeyRecord, request: &SearchKeys) ->
 
 fn has_finding(state: &RegionState, key: &KeyRecord, finding: Finding) -> bool {
     match finding {
-        Finding::PublicPolicy => key_policies::compiled(state, key).is_public(),
+        Finding::PublicPolicy => {
+            key_policies::compiled(state, key, &Steps::of_decision()).is_public()
+        }
         Finding::RotationOff => {
             let could_rotate = (key.spec, key.origin, key.state)
                 == (KeySpec::SymmetricDefault, OriginType::AwsKms, KeyState::Enabled);
