@@ -8,7 +8,7 @@ use meridian_model::{
     KeyMaterialId, KeySpec, KeyUsageType, OriginType, Partition, Timestamp,
 };
 use meridian_policy::{Constraints, ContextConstraint, GrantTerms, Party, PrincipalArn};
-use meridian_state::quotas::GRANTS_PER_KEY;
+use meridian_state::quotas::{GRANTS_PER_KEY, ROWS_PER_TICK};
 use meridian_state::records::command::{CreateGrant, CreateKey, NewMaterial};
 use meridian_state::{Command, CommandResult, Op, RegionState, UsageRecord, apply};
 use proptest::prelude::*;
@@ -269,5 +269,26 @@ proptest! {
         let region = "us-east-1".parse().expect("valid");
         let restored = RegionState::from_rows(region, Partition::Aws, state.rows());
         prop_assert!(restored.expect("valid rows").rows().eq(state.rows()));
+    }
+}
+
+#[test]
+fn one_tick_deletes_only_one_key_with_many_grants() {
+    let mut state = empty();
+    run(&mut state, Op::RaiseFormat(15)).expect("raised");
+    for key in [1, 2] {
+        run(&mut state, create_key(key)).expect("created");
+    }
+    for number in 0..ROWS_PER_TICK {
+        created(&mut state, grant(1, number.try_into().expect("small"), None));
+    }
+    for (key, window_days) in [(1, 7), (2, 8)] {
+        run(&mut state, Op::ScheduleKeyDeletion { key_id: key_id(key), window_days })
+            .expect("scheduled");
+    }
+    let tick = Command { at: Timestamp::from_millis(1_800_000_000_000), op: Op::Tick };
+    for keys_left in [1, 0] {
+        apply(&mut state, &tick).outcome.expect("time passes");
+        assert_eq!(state.total_keys(), keys_left);
     }
 }
