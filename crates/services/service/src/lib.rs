@@ -34,6 +34,7 @@ mod audit;
 mod audit_context;
 mod authenticator;
 mod authorization;
+mod backlog;
 mod changes;
 mod configuration;
 mod console;

@@ -20,12 +20,13 @@ use meridian_replication::{InvalidAddress, PeersChanged, Replicator};
 use meridian_state::RegionState;
 use meridian_state::records::identities::ClusterRegions;
 use meridian_system::workload::{Claim, Lane, Workload, in_current_admission};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use crate::backlog::Backlog;
 use crate::configuration::{Configuration, SettingDigests, setting_digest};
 use crate::exclusion::Exclusion;
 use crate::issuer_keys::{IssuerKeys, NoIssuers};
@@ -153,6 +154,7 @@ struct Inner {
     failover: OnceLock<Failover>,
     refusal_rates: RefusalRates,
     workload: Workload,
+    backlog: Mutex<Backlog>,
     /// Set once the node has tried to reach the other Regions after its start.
     has_greeted: watch::Sender<bool>,
     /// Runtime of the node.
@@ -241,6 +243,7 @@ impl NodeContext {
             failover: OnceLock::new(),
             refusal_rates: RefusalRates::new(),
             workload: Workload::default(),
+            backlog: Mutex::default(),
             has_greeted: watch::Sender::new(false),
             runtime: Handle::current(),
         }))
@@ -253,6 +256,10 @@ impl NodeContext {
         work: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
         self.0.runtime.spawn(in_current_admission(work))
+    }
+
+    pub(crate) fn backlog(&self) -> MutexGuard<'_, Backlog> {
+        self.0.backlog.lock()
     }
 
     pub(crate) fn workload(&self) -> &Workload {

@@ -42,6 +42,24 @@ impl RegionState {
         self.stored_bytes.0.values().sum()
     }
 
+    /// Returns the size of the rows that a change with this result has stored. A managed policy
+    /// and its newest version are stored together.
+    #[must_use]
+    pub fn bytes_stored_with(&self, result: &IdentityRow) -> usize {
+        let companion = match result {
+            IdentityRow::Policy(policy) => {
+                Some(IdentityRowId::PolicyVersion(policy.id.clone(), policy.newest_version))
+            }
+            IdentityRow::PolicyVersion(version) => {
+                Some(IdentityRowId::Policy(version.policy.clone()))
+            }
+            _ => None,
+        };
+        let companion = companion.and_then(|id| self.identities().row(&id));
+        let rows = companion.into_iter().chain([result.clone()]);
+        rows.filter_map(|row| size(&Row::Identity(row))).sum()
+    }
+
     /// Updates the index for a change that is about to be stored.
     pub(super) fn count_bytes(&mut self, change: &Change) {
         let (former, new) = match change {

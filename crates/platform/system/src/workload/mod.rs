@@ -48,6 +48,8 @@ pub enum Lane {
     Alarms,
     /// Matching API calls against rules, and calling webhooks.
     Deliveries,
+    /// Keeping the messages about changes until they are sent.
+    Outboxes,
 }
 
 impl Lane {
@@ -55,7 +57,7 @@ impl Lane {
     const fn patience(self) -> Duration {
         match self {
             Self::Requests | Self::Queries | Self::Forwarded | Self::Pages => WAIT_MAX,
-            Self::Alarms | Self::Deliveries => Duration::MAX,
+            Self::Alarms | Self::Deliveries | Self::Outboxes => Duration::MAX,
         }
     }
 
@@ -65,7 +67,7 @@ impl Lane {
             Self::Requests | Self::Queries | Self::Forwarded | Self::Pages => {
                 Duration::from_secs(10)
             }
-            Self::Alarms | Self::Deliveries => Duration::from_mins(1),
+            Self::Alarms | Self::Deliveries | Self::Outboxes => Duration::from_mins(1),
         }
     }
 }
@@ -112,7 +114,7 @@ pub struct Workload {
 #[derive(Debug)]
 struct Machine {
     /// By lane.
-    threads: [Arc<Semaphore>; 6],
+    threads: [Arc<Semaphore>; 7],
     cores_per_share: f64,
     key_users: Mutex<KeyUsers>,
 }

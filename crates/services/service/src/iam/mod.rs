@@ -279,7 +279,7 @@ impl Iam {
         self.node.require_format_for_client(plan.change.format())?;
         let op = Op::Identity(Box::new(plan.change));
         require_room_for(&self.node.state(), context.caller.account, &op)?;
-        let committed = self.node.commit_shared(op).await?;
+        let committed = self.node.commit_for(&context.caller, op).await?;
         Ok(((plan.reply)(&self.node.state(), &committed.result), committed.log_index))
     }
 }

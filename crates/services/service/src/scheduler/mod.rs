@@ -258,7 +258,11 @@ impl Scheduler {
             self.publish(row).await?;
             plan = self.monitoring.route_event(&state, row, plan).await?;
         }
-        self.monitoring.commit_events(plan).await
+        self.monitoring.commit_events(plan).await?;
+        if state.outbox_for(state.region()).nth(EVENTS_PER_ROUND).is_some() {
+            self.wakeup.notify_one();
+        }
+        Ok(())
     }
 
     async fn publish(&self, row: &OutboxRow) -> Result<(), ServiceError> {

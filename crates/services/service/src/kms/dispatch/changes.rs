@@ -121,7 +121,7 @@ impl Kms {
         self.monitoring.charge_key(request, &access.audit_context.keys)?;
         let owner = access.audit_context.keys.last().map_or(access.account(), |key| key.account);
         require_room_for(&access.state, owner, &plan.op)?;
-        let committed = self.node.commit_shared(plan.op).await?;
+        let committed = self.node.commit_for(access.caller, plan.op).await?;
         let state = self.node.state();
         if is_creation && let CommandResult::Key(key) = &committed.result {
             access.audit_context.keys.push(state.key_arn(key));

@@ -1,0 +1,67 @@
+//! Throttles a caller whose changes fill the outboxes faster than they drain.
+
+use std::time::Duration;
+
+use meridian_identity::Caller;
+use meridian_model::{ErrorCode, ServiceError};
+use meridian_replication::Replicator;
+use meridian_state::{CommandResult, IdentityChange, Op};
+use meridian_system::workload::Lane;
+
+use crate::changes::commit::{Committed, Rejected};
+use crate::node::NodeContext;
+
+/// Much more than its memory, because each key event also delays those of other accounts.
+const KEY_EVENT_BYTES: usize = 32 << 10;
+/// How long messages wait for a disconnected Region before a full share discards them.
+const OUTAGE_MIN: Duration = Duration::from_mins(1);
+
+impl NodeContext {
+    /// Commits a client's command, unless too many of its earlier changes wait in outboxes.
+    pub(crate) async fn commit_for(&self, caller: &Caller, op: Op) -> Result<Committed, Rejected> {
+        if self.state().shared_role(&op).is_none() || can_stop_a_caller(&op) {
+            return self.commit_shared(op).await;
+        }
+        let claim = self.claim(caller, Lane::Outboxes);
+        self.backlog().release(&self.state());
+        if claim.require_room().is_err() {
+            Box::pin(self.trim_stalled_outboxes()).await?;
+            let message = "Too many of your changes are still waiting to be replicated. Try again \
+                           in a minute.";
+            return Err(ServiceError::new(ErrorCode::Throttling, message).into());
+        }
+        let is_about_a_key = !matches!(op, Op::Identity(_));
+        let committed = self.commit_shared(op).await?;
+        let state = self.state();
+        if let CommandResult::Identity(row) = &committed.result {
+            let held = claim.hold(state.bytes_stored_with(row));
+            self.backlog().identities.push_back((state.clock(), held));
+        } else if is_about_a_key {
+            self.backlog().key_events.push_back((state.clock(), claim.hold(KEY_EVENT_BYTES)));
+        }
+        Ok(committed)
+    }
+
+    /// Otherwise, the caller would stay throttled for as long as another Region is down.
+    async fn trim_stalled_outboxes(&self) -> Result<(), Rejected> {
+        let links: Vec<_> = self.replicator().into_iter().flat_map(Replicator::status).collect();
+        for link in links.into_iter().filter(|link| !link.outgoing.connected) {
+            let oldest = self.state().outbox_for(&link.peer).next().cloned();
+            if let Some(row) = oldest.filter(|row| self.now().since(row.committed_at) >= OUTAGE_MIN)
+            {
+                tracing::warn!(to = %link.peer, "too many changes wait, so the outbox is trimmed");
+                self.commit(Op::TrimOutbox { to: link.peer, through: row.sequence }).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// An administrator must be able to stop the users who have filled the account's share.
+fn can_stop_a_caller(op: &Op) -> bool {
+    let Op::Identity(change) = op else { return false };
+    matches!(
+        **change,
+        IdentityChange::DeleteAccessKey { .. } | IdentityChange::UpdateAccessKey { .. }
+    )
+}
