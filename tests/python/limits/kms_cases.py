@@ -1,6 +1,6 @@
 """The largest requests to KMS, on keys with the largest policy, description and tags."""
 
-from key_import import FOR_EVER, wrap
+from key_import import FOR_EVER, new_material, wrap
 from largest_requests import Cases
 from own_regions import EU
 from processes import wait_until
@@ -92,8 +92,8 @@ def shared_secrets(cases: Cases) -> None:
     cases.run("Decapsulate", SharedSecretCiphertextBlob=blob)
 
 
-def imported_material(cases: Cases) -> None:
-    use_new_key(cases, Origin="EXTERNAL")
+def import_rsa_key(cases: Cases, usage: str) -> None:
+    use_new_key(cases, Origin="EXTERNAL", KeySpec="RSA_4096", KeyUsage=usage)
     algorithm = "RSA_AES_KEY_WRAP_SHA_256"
     given = cases.run(
         "GetParametersForImport", WrappingAlgorithm=algorithm, WrappingKeySpec="RSA_2048"
@@ -101,9 +101,20 @@ def imported_material(cases: Cases) -> None:
     cases.run(
         "ImportKeyMaterial",
         ImportToken=given["ImportToken"],
-        EncryptedKeyMaterial=wrap(algorithm, given["PublicKey"], bytes(range(32))),
+        EncryptedKeyMaterial=wrap(algorithm, given["PublicKey"], new_material("RSA_4096")),
+        KeyMaterialDescription=None,
         **FOR_EVER,
     )
+
+
+def imported_rsa_keys(cases: Cases) -> None:
+    import_rsa_key(cases, "SIGN_VERIFY")
+    cases.defaults |= {"Message": MESSAGE, "SigningAlgorithm": "RSASSA_PSS_SHA_512"}
+    cases.run("Verify", Signature=cases.run("Sign")["Signature"])
+    import_rsa_key(cases, "ENCRYPT_DECRYPT")
+    cases.defaults["EncryptionAlgorithm"] = "RSAES_OAEP_SHA_1"
+    encrypted = cases.run("Encrypt", Plaintext=bytes(470))
+    cases.run("Decrypt", CiphertextBlob=encrypted["CiphertextBlob"])
     cases.run("DeleteImportedKeyMaterial")
 
 
@@ -147,7 +158,7 @@ KMS = [
     symmetric_encryption,
     signatures_and_macs,
     shared_secrets,
-    imported_material,
+    imported_rsa_keys,
     replicas,
     key_stores,
 ]
