@@ -1,0 +1,59 @@
+"""IAM changes can't pile up without limit while another Region is down."""
+
+import pytest
+
+import worst_inputs as worst
+from own_regions import linked
+from processes import wait_until
+from signed_calls import OK, THROTTLED, Caller
+
+#: Its parsed form takes about 700 KiB.
+POLICY = worst.policy(worst.ALLOW_ALL | {"Resource": "arn:aws:s3:::${aws:userid}" + "*?" * 2400})
+
+
+@pytest.fixture
+def regions(tmp_path):
+    with linked(tmp_path) as regions:
+        yield regions
+
+
+def throttled_change(us, eu):
+    """Stops `eu`, and repeats a user's change until it is throttled."""
+    account = us.client("sts").get_caller_identity()["Account"]
+    administrator = Caller(us.url(), account, us.access_key)
+    user = administrator.new_user("user")
+    administrator.call("iam", "CreateGroup", GroupName="group")
+    eu.kill(1)
+    for number in range(100):
+        document = POLICY.replace("s3:::", f"s3:::{number}")
+        members = {"GroupName": "group", "PolicyName": "policy", "PolicyDocument": document}
+        call = user.sign("iam", "PutGroupPolicy", **members)
+        if not call.expect(OK, *THROTTLED).is_one_of(OK):
+            assert number > 30
+            administrator.call("iam", "CreateUser", UserName="during-the-outage")
+            user.call("kms", "DisableKey", KeyId=user.new_key())
+            return call
+    pytest.fail("the user was never throttled")
+
+
+def assert_caught_up(us, eu):
+    eu.spawn(1)
+    eu.await_ready(1)
+
+    def identities(region):
+        details = region.client("iam").get_account_authorization_details()
+        return details["UserDetailList"], details["GroupDetailList"]
+
+    wait_until(lambda: identities(eu) == identities(us), "the same identities", 60)
+
+
+def test_a_user_is_throttled_until_the_other_region_returns(regions):
+    call = throttled_change(*regions)
+    assert_caught_up(*regions)
+    call.expect(OK)
+
+
+@pytest.mark.slow
+def test_a_long_outage_does_not_keep_a_user_throttled(regions):
+    throttled_change(*regions).expect(OK)
+    assert_caught_up(*regions)
