@@ -147,6 +147,8 @@ def test_forged_forms_change_nothing(regions):
     ]
     assert [it.status for it in refusals] == [403] * len(refusals)
     assert visitor.post(disable, {"file": "x" * 300_000}).status == 413
+    for address in ["aliases?q=" + "!" * 2_000, "access?" + "a&" * 600, "a/" * 600]:
+        assert visitor.send(address).status == 414
     assert visitor.send(f"{disable}&_token={visitor.token}").status == 200
     assert state(us, key_id) == "Enabled"
     back = visitor.post("scheme", {"scheme": "dark", "back": "//other.example/console/"})

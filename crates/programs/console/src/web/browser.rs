@@ -27,12 +27,14 @@ pub(super) struct Browser {
 
 /// A field of two bytes takes about fifty once it is decoded.
 const FIELDS_MAX: usize = 2_000;
+/// The most cookies, and the most path segments and parameters in an address.
+const ITEMS_MAX: usize = 500;
 
 impl Browser {
     pub(super) fn new(parts: Parts, client: Client) -> Self {
         let lines = parts.headers.get_all(COOKIE).iter();
         let lines = lines.map(|line| String::from_utf8_lossy(line.as_bytes()).into_owned());
-        let cookies = lines.flat_map(Cookie::split_parse).flatten();
+        let cookies = lines.flat_map(Cookie::split_parse).take(ITEMS_MAX).flatten();
         let cookies = cookies.map(|it| (it.name().to_owned(), it.value().to_owned())).collect();
         Self { parts, client, cookies }
     }
@@ -97,6 +99,13 @@ impl Browser {
             headers.extend(last.map(|value| (name, value.clone())));
         }
         headers
+    }
+
+    /// Returns whether the address has few enough parts to be decoded before anyone pays for it.
+    pub(super) fn has_simple_address(&self) -> bool {
+        let uri = &self.parts.uri;
+        let mut items = uri.path().split('/').chain(uri.query().unwrap_or_default().split('&'));
+        items.nth(ITEMS_MAX).is_none()
     }
 
     pub(super) fn segments(&self) -> Vec<String> {

@@ -36,6 +36,8 @@ use crate::settings::Settings;
 
 /// The longest form with its files.
 const FORM_BYTES_MAX: usize = 256 << 10;
+/// The longest address of a page with its filters. A table can repeat it in a thousand links.
+const LINK_BYTES_MAX: usize = 4 << 10;
 /// The cookie with a random value, from which the token of forms is derived.
 const FORM_COOKIE: &str = "form";
 
@@ -121,6 +123,9 @@ impl Shared {
         if browser.parts.uri.path() == "/console" {
             return response::redirect(crate::settings::PATH);
         }
+        if !browser.has_simple_address() {
+            return address_too_long(browser);
+        }
         let region = match self.check_way(browser).and_then(|()| self.region(browser)) {
             Ok(region) => region,
             Err((status, message)) => {
@@ -137,6 +142,9 @@ impl Shared {
             return browser.refusal(StatusCode::FORBIDDEN, "The form was refused", &message);
         }
         let context = self.context(api, browser, region, form_token, posted);
+        if !fits_into_links(&context) {
+            return address_too_long(browser);
+        }
         let answer = match self.enter(browser, context).await {
             Entry::Admitted(context, Some(claim)) => {
                 drop(body); // the form now counts against its sender, and not against all clients
@@ -214,6 +222,18 @@ fn is_same(given: &str, expected: &str) -> bool {
 
 fn is_genuine(browser: &Browser, form: &Values, token: &str) -> bool {
     browser.is_from_own_page() && is_same(form.text("_token"), token)
+}
+
+/// The key wizard and the access check keep a form in their address, but don't repeat it in rows.
+fn fits_into_links(context: &RequestContext) -> bool {
+    context.segments == ["keys", "new"]
+        || context.segments == ["access"]
+        || context.here().to_string().len() <= LINK_BYTES_MAX
+}
+
+fn address_too_long(browser: &Browser) -> Answer {
+    let message = "Use a shorter search or fewer filters. Nothing was changed.";
+    browser.refusal(StatusCode::URI_TOO_LONG, "The address is too long", message)
 }
 
 fn unreadable(browser: &Browser, error: BodyError) -> Answer {
