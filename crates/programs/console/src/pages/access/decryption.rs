@@ -109,19 +109,21 @@ fn breadth(policy: &Value, keys: &[String]) -> Option<bool> {
 
 /// Returns whether a text matches a pattern with `*` and `?`.
 fn is_match(pattern: &str, text: &str) -> bool {
-    // For each length, whether the pattern so far matches that many bytes of the text.
-    let mut reached: Vec<bool> = (0..=text.len()).map(|length| length == 0).collect();
-    for wanted in pattern.bytes() {
-        let Some(first) = reached.iter().position(|it| *it) else { return false };
-        reached = if wanted == b'*' {
-            (0..=text.len()).map(|length| length >= first).collect()
-        } else {
-            let fits =
-                |(byte, is_reached): (u8, bool)| is_reached && [byte, b'?'].contains(&wanted);
-            [false].into_iter().chain(text.bytes().zip(reached).map(fits)).collect()
+    let [mut pattern, mut text] = [pattern, text].map(str::as_bytes);
+    // Where to continue if the last `*` has to take one more byte.
+    let mut retry = None;
+    while let [next, rest @ ..] = text {
+        (pattern, text) = match (pattern, retry) {
+            ([b'*', after @ ..], _) => {
+                retry = Some((pattern, rest));
+                (after, text)
+            }
+            ([wanted, after @ ..], _) if wanted == next || *wanted == b'?' => (after, rest),
+            (_, Some(positions)) => positions,
+            (_, None) => return false,
         };
     }
-    reached.last() == Some(&true)
+    pattern.iter().all(|wanted| *wanted == b'*')
 }
 
 #[cfg(test)]
