@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::{Duration, Instant};
 
 use meridian_model::{AccountId, ServiceError};
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 
 use super::ledger::Ledger;
@@ -154,6 +155,27 @@ impl Claim {
         on_thread(move || claim.measure(step)).await
     }
 
+    /// Awaits `work`, and does everything between its waits with [`Self::run_step`].
+    ///
+    /// # Errors
+    /// If the work panics, or the node is stopping.
+    pub async fn run_in_steps<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T, ServiceError> {
+        let wakeup = Arc::new(Wakeup(Notify::new()));
+        let mut work = Box::pin(work);
+        loop {
+            let waker = Waker::from(Arc::clone(&wakeup));
+            let step = move || (work.as_mut().poll(&mut Context::from_waker(&waker)), work);
+            match self.run_step(step).await? {
+                (Poll::Ready(result), _) => return Ok(result),
+                (Poll::Pending, rest) => work = rest,
+            }
+            wakeup.0.notified().await;
+        }
+    }
+
     /// Waits for the principal's earlier work, and for the account's CPU share.
     ///
     /// # Errors
@@ -230,6 +252,14 @@ impl Claim {
             Permit { _parts: parts, _claim: self.clone() }
         };
         timeout(self.share.lane.patience(), acquiring).await.map_err(|_| Overload::Busy)
+    }
+}
+
+struct Wakeup(Notify);
+
+impl Wake for Wakeup {
+    fn wake(self: Arc<Self>) {
+        self.0.notify_one();
     }
 }
 

@@ -72,3 +72,14 @@ fn light_users_pause_for_each_other_but_not_for_heavy_ones() {
     assert!(!pauses("administrator", 1));
     assert!((0..100).any(|user| pauses(&user.to_string(), 100)));
 }
+
+#[tokio::test]
+async fn work_in_steps_never_runs_on_the_thread_of_its_caller() {
+    let work = async {
+        let before = std::thread::current().id();
+        tokio::task::yield_now().await;
+        [before, std::thread::current().id()]
+    };
+    let threads = claim(&Workload::default(), 1, "reader").run_in_steps(work).await.unwrap();
+    assert!(!threads.contains(&std::thread::current().id()));
+}

@@ -102,17 +102,17 @@ impl Console {
                 Err(error) => unreadable(&own, error),
             }
         });
-        task.await.unwrap_or_else(|panic| {
-            let id = meridian_audit::ids::unique_id();
-            tracing::error!(%panic, request_id = %id, "a page of the console ended in a panic");
-            let message = format!("The log of the server has the cause under the request `{id}`.");
-            browser.refusal(StatusCode::INTERNAL_SERVER_ERROR, "This page has failed", &message)
-        })
+        task.await.unwrap_or_else(|panic| panicked(&browser, &panic))
     }
 }
 
 impl Shared {
-    async fn respond(&self, api: Arc<dyn Transport>, browser: &Browser, body: Body<'_>) -> Answer {
+    async fn respond(
+        self: &Arc<Self>,
+        api: Arc<dyn Transport>,
+        browser: &Arc<Browser>,
+        body: Body<'_>,
+    ) -> Answer {
         let is_post = browser.parts.method == Method::POST;
         if !is_post && !matches!(browser.parts.method, Method::GET | Method::HEAD) {
             return method_not_allowed("GET, HEAD, POST");
@@ -148,7 +148,7 @@ impl Shared {
         let answer = match self.enter(browser, context).await {
             Entry::Admitted(context, Some(claim)) => {
                 drop(body); // the form now counts against its sender, and not against all clients
-                self.serve_within_share(browser, *context, &claim).await
+                Arc::clone(self).serve_within_share(browser, *context, &claim).await
             }
             Entry::Admitted(context, None) => self.serve(browser, *context).await,
             Entry::Stopped(answer) => *answer,
@@ -234,6 +234,13 @@ fn fits_into_links(context: &RequestContext) -> bool {
 fn address_too_long(browser: &Browser) -> Answer {
     let message = "Use a shorter search or fewer filters. Nothing was changed.";
     browser.refusal(StatusCode::URI_TOO_LONG, "The address is too long", message)
+}
+
+fn panicked(browser: &Browser, panic: &dyn std::fmt::Display) -> Answer {
+    let id = meridian_audit::ids::unique_id();
+    tracing::error!(%panic, request_id = %id, "a page of the console ended in a panic");
+    let message = format!("The log of the server has the cause under the request `{id}`.");
+    browser.refusal(StatusCode::INTERNAL_SERVER_ERROR, "This page has failed", &message)
 }
 
 fn unreadable(browser: &Browser, error: BodyError) -> Answer {

@@ -1,6 +1,6 @@
 //! Pages and their forms, for a browser that was admitted.
 
-use std::time::Duration;
+use std::sync::Arc;
 
 use http::StatusCode;
 use maud::html;
@@ -16,7 +16,7 @@ use crate::settings::Access;
 use crate::ui::{self, Card, Width};
 use crate::web::browser::Browser;
 use crate::web::response::{SCHEME, download, redirect, with_cookies};
-use crate::web::{FORM_BYTES_MAX, Shared, switch};
+use crate::web::{FORM_BYTES_MAX, Shared, panicked, switch};
 
 /// The memory for one page or download. A principal's share has room for four.
 const PAGE_BYTES: usize = 16 << 20;
@@ -27,8 +27,8 @@ const FORM_REQUEST_BYTES: usize = 4 * FORM_BYTES_MAX;
 
 impl Shared {
     pub(super) async fn serve_within_share(
-        &self,
-        browser: &Browser,
+        self: Arc<Self>,
+        browser: &Arc<Browser>,
         context: RequestContext,
         claim: &Claim,
     ) -> Answer {
@@ -38,7 +38,9 @@ impl Shared {
             let message = "Your other pages and downloads are still loading. Nothing was changed.";
             return browser.refusal(StatusCode::TOO_MANY_REQUESTS, "Too many requests", message);
         };
-        let mut answer = claim.meter(Duration::ZERO, Box::pin(self.serve(browser, context))).await;
+        let own = Arc::clone(browser);
+        let rendering = claim.run_in_steps(async move { self.serve(&own, context).await });
+        let mut answer = rendering.await.unwrap_or_else(|error| panicked(browser, &error));
         unread::name_owner(&mut answer, claim);
         unread::keep_until_sent(&mut answer, memory).await;
         answer
