@@ -1,8 +1,11 @@
 //! Limits the large responses that each caller can leave unread in the gateway.
 
 use meridian_server::answer::Answer;
-use meridian_server::unread::{self, OWNER_HEADER, SMALL_BYTES_MAX};
+use meridian_server::unread::{self, OWNER_HEADER};
 use meridian_system::workload::{Lane, Overload, Workload};
+
+/// Nodes name no caller for cryptographic operations or style sheets, which stay below this size.
+const UNNAMED_BYTES_MAX: usize = 64 << 10;
 
 /// Counts `answer` against the caller that the node has named, or else against the `client`
 /// address.
@@ -12,10 +15,10 @@ pub(crate) async fn hold(
     mut answer: Answer,
 ) -> Result<Answer, Overload> {
     let length = unread::length(&answer);
-    if length <= SMALL_BYTES_MAX {
+    let owner = answer.headers_mut().remove(OWNER_HEADER);
+    if owner.is_none() && length <= UNNAMED_BYTES_MAX {
         return Ok(answer);
     }
-    let owner = answer.headers_mut().remove(OWNER_HEADER);
     let claim = owner
         .and_then(|owner| workload.claim_of_owner(owner.to_str().ok()?, Lane::Requests))
         .unwrap_or_else(|| workload.region_claim(Lane::Requests, &String::from_utf8_lossy(client)));
@@ -26,11 +29,13 @@ pub(crate) async fn hold(
 
 #[cfg(test)]
 mod tests {
+    use meridian_server::unread::SMALL_BYTES_MAX;
+
     use super::*;
 
     #[tokio::test]
     async fn unread_responses_hold_back_only_their_principal_and_then_its_account() {
-        const LARGE: usize = 32 << 20;
+        const LARGE: usize = 70 << 20;
         let gateway = Workload::default();
         let relay = async |account: &str, principal, length| {
             let claim = Workload::default().claim(account.parse().unwrap(), Lane::Pages, principal);

@@ -10,8 +10,8 @@ use crate::answer::Answer;
 
 /// Tells a gateway whose large response it is holding, because it can't authenticate callers.
 pub const OWNER_HEADER: HeaderName = HeaderName::from_static("x-meridian-caller");
-/// The largest response without [`OWNER_HEADER`]. Cryptographic operations stay well below it.
-pub const SMALL_BYTES_MAX: usize = 32 << 10;
+/// The largest response without [`OWNER_HEADER`]. An open request takes more memory than this.
+pub const SMALL_BYTES_MAX: usize = 2 << 10;
 
 struct UnreadBody<R> {
     content: Bytes,

@@ -78,8 +78,10 @@ impl Claim {
         if is_full { Err(Overload::Busy) } else { Ok(()) }
     }
 
-    /// Counts bytes that are already in memory.
+    /// Counts bytes that are already in memory. One huge response can't fill more than the
+    /// principal's half of the account.
     pub fn hold(&self, bytes: usize) -> HeldBytes {
+        let bytes = bytes.min(HELD_BYTES_MAX);
         for allowance in self.allowances() {
             *allowance.held_bytes.lock() += bytes;
         }
