@@ -9,7 +9,7 @@ import pytest
 
 import worst_inputs as worst
 from capped_nodes import capped_node
-from console_requests import Visitor
+from console_requests import Visitor, exchange
 from gateway_process import gateway
 from own_regions import US
 from processes import wait_until
@@ -66,6 +66,7 @@ def test_the_gateway_counts_unread_responses_against_their_caller(node, tmp_path
                 stack, 503, "POST", request.url, request.data, request.headers
             )
             assert count == (32 << 20) // size + 1
+            assert "unanswered_requests_total 0" in exchange(f"{url}/metrics", "GET").text
             large_read(root).expect(OK)
             large_read(other_account).expect(OK)
             user.call("kms", "Encrypt", KeyId=user.new_key(), Plaintext=b"x")

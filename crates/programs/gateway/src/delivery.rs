@@ -109,7 +109,7 @@ impl<'a, N: Node> Delivery<'a, N> {
                 }
                 Err(Undelivered::NoMemory) => {
                     let reason = "has answered, but you have too many unread responses.";
-                    return Some(self.unanswered(reason));
+                    return Some(self.unavailable(reason));
                 }
                 Err(Undelivered::NotSent) => round.lacks_node = true,
             }
@@ -120,6 +120,10 @@ impl<'a, N: Node> Delivery<'a, N> {
 
     fn unanswered(&self, predicate: &str) -> Answer {
         self.counters.unanswered.inc();
+        self.unavailable(predicate)
+    }
+
+    fn unavailable(&self, predicate: &str) -> Answer {
         let text = format!("The Region {} {predicate}", self.region.region);
         own_error(self.request.parts, &ServiceError::new(ErrorCode::ServiceUnavailable, text))
     }
