@@ -14,11 +14,11 @@ use crate::limits::{BODY_BYTES_SMALL, Limits};
 ///
 /// A short body reserves memory for the bytes that have arrived. It is refused if too little is
 /// left, and does not wait: while waiting, it would keep its reservation from other bodies. A long
-/// body waits for one of the permits.
+/// body waits until the longest one would fit, and returns the surplus once it is complete.
 pub struct BodyMemory {
     /// One permit per KiB of short bodies.
     short: Semaphore,
-    /// One permit per long body.
+    /// One permit per KiB of long bodies.
     long: Semaphore,
 }
 
@@ -28,22 +28,25 @@ impl BodyMemory {
     pub fn new(limits: &Limits) -> Self {
         Self {
             short: Semaphore::new(limits.short_bodies_bytes_max / KIB),
-            long: Semaphore::new(limits.large_bodies_max),
+            long: Semaphore::new(limits.large_bodies_max * limits.body_bytes_max.div_ceil(KIB)),
         }
     }
 
     /// Reserves memory for `length` more bytes of a short body.
     fn reserve_short(&self, length: usize) -> Result<SemaphorePermit<'_>, BodyError> {
-        let size = u32::try_from(length.div_ceil(KIB)).unwrap_or(u32::MAX);
-        self.short.try_acquire_many(size).map_err(|_| BodyError::NoMemory)
+        self.short.try_acquire_many(permits(length)).map_err(|_| BodyError::NoMemory)
     }
 
-    async fn reserve_long(&self) -> SemaphorePermit<'_> {
-        self.long.acquire().await.expect("the semaphore is never closed")
+    async fn reserve_long(&self, length: usize) -> SemaphorePermit<'_> {
+        self.long.acquire_many(permits(length)).await.expect("the semaphore is never closed")
     }
 }
 
 const KIB: usize = 1 << 10;
+
+fn permits(length: usize) -> u32 {
+    length.div_ceil(KIB).try_into().unwrap_or(u32::MAX)
+}
 
 /// The body of a request.
 pub enum BodySource {
@@ -170,13 +173,15 @@ async fn collect<'a>(
         if length <= BODY_BYTES_SMALL {
             taken.merge(room.reserve_short(length.saturating_sub(taken.num_permits() * KIB))?);
         } else if !is_long {
-            taken = room.reserve_long().await;
+            taken = room.reserve_long(bytes_max).await;
             is_long = true;
         }
         all.extend_from_slice(&bytes);
         piece = next(body).await?;
     }
-    Ok(Body { bytes: all.into(), _reservation: Some(taken) })
+    // A gateway keeps the body for as long as the request waits on a node.
+    all.shrink_to_fit();
+    Ok(Body { _reservation: taken.split(all.len().div_ceil(KIB)), bytes: all.into() })
 }
 
 /// Returns the next piece of data. Ignores trailers.

@@ -30,7 +30,7 @@ pub struct Limits {
     pub connections_per_address_max: usize,
     /// Maximum number of concurrent requests on one HTTP/2 connection.
     pub streams_max: u32,
-    /// Maximum number of bodies longer than [`BODY_BYTES_SMALL`] in memory at once, over all
+    /// Maximum number of bodies longer than [`BODY_BYTES_SMALL`] that arrive at once, over all
     /// connections.
     pub large_bodies_max: usize,
     /// Maximum memory for shorter bodies that arrive in pieces, over all connections. By default
