@@ -33,6 +33,7 @@ function around(event, selector) {
  */
 async function load(url, options) {
   const response = await fetch(url, { signal: AbortSignal.timeout(15000), ...options });
+  if (response.status === 429) throw new Error("too many requests");
   return new DOMParser().parseFromString(await response.text(), "text/html");
 }
 
