@@ -237,7 +237,7 @@ def test_built_in_scenarios_are_listed():
     meridian("chaos", "run", "region_lost", fails="neither a file nor one of leader-lost")
 
 
-@pytest.mark.slow
+@pytest.mark.timed
 @pytest.mark.parametrize(
     ("scenario", "example"),
     [
