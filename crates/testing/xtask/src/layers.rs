@@ -89,7 +89,7 @@ const CRATES: [(&str, Layers<'static>); 7] = [
             &["audit", "freshness", "queries"],
             &["node"],
             &["authorization"],
-            &["credentials", "pending_usage", "refusal_rates"],
+            &["backlog", "credentials", "pending_usage", "refusal_rates"],
             &["key_workers", "key_ring"],
             &["audit_context", "configuration", "exclusion", "issuer_keys", "pages"],
         ],
