@@ -296,6 +296,13 @@ mod tests {
             run(&plan(&server, 50), || Ok(source(&server, "/healthz"))).await.expect("measured");
         assert_eq!((measured.samples.len(), measured.answers.len(), measured.sent), (50, 50, 50));
         assert!(measured.errors.is_empty() && measured.window < Duration::from_mins(1));
+        // The server may not have accepted the connection of a client that got none of the budget.
+        let accepted = async {
+            while server.connections() < 3 {
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(30), accepted).await.expect("all have connected");
         assert_eq!(server.connections(), 3, "connections are kept alive");
     }
 
