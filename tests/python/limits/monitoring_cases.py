@@ -6,6 +6,7 @@ from largest_requests import CPU_SECONDS_MAX, Cases
 from monitored_accounts import metric, query
 from own_regions import EU
 from processes import wait_until
+from signed_calls import OK
 from signed_calls import Caller
 from worst_inputs import QUOTA_REACHED, REQUESTS, compact, last_days, name, names
 
@@ -84,7 +85,11 @@ def alarms(cases: Cases) -> None:
     assert cases.run("DescribeAlarmsForMetric", **REQUESTS)["MetricAlarms"]
     assert cases.run("DescribeAlarmHistory")["AlarmHistoryItems"]
     cases.defaults["AlarmNames"] = names(100, 255)
-    cases.run_each("DescribeAlarms", "DisableAlarmActions", "EnableAlarmActions", "DeleteAlarms")
+    for operation in ("DisableAlarmActions", "EnableAlarmActions"):
+        cases.run(operation, AlarmNames=names(50, 255))
+        # All 100 fit into one change only once an evaluation has replaced their long reasons.
+        cases.run(operation, OK, "more than one change may")
+    cases.run_each("DescribeAlarms", "DeleteAlarms")
     cases.run("DeleteAlarms", AlarmNames=names(100, 254))
 
 
