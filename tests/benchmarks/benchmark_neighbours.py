@@ -51,6 +51,11 @@ def report(figure: str, target: str, is_met: bool) -> bool:
     return is_met
 
 
+def report_share(situation: str, rate: float, alone: float) -> bool:
+    figure = f"Encrypt {situation}: {rate:.0f}/s, or {rate / alone:.0%}"
+    return report(figure, "at least 50%", rate >= alone / 2)
+
+
 def measure_monitoring(rounds: int) -> bool:
     """Loads two nodes in turn. Work that a node does after its turn counts too."""
     with new_victim() as plain, new_victim() as monitored:
@@ -120,6 +125,16 @@ def fill_quotas(node: CappedNode, caller: Caller, seconds: int) -> None:
         fill(caller, action, members, deadline)
 
 
+def largest_key_pair(caller: Caller) -> Call:
+    return caller.sign("kms", "GenerateDataKeyPair", KeyId=caller.new_key(), KeyPairSpec="RSA_4096")
+
+
+def largest_signature(caller: Caller) -> Call:
+    key = caller.new_key(KeySpec="RSA_4096", KeyUsage="SIGN_VERIFY")
+    algorithm = "RSASSA_PSS_SHA_512"
+    return caller.sign("kms", "Sign", KeyId=key, Message=bytes(4096), SigningAlgorithm=algorithm)
+
+
 def expensive_calls(caller: Caller) -> list[Call]:
     """Each kind of request comes from a user of its own, to get the account's whole share."""
     builders = [
@@ -132,6 +147,7 @@ def expensive_calls(caller: Caller) -> list[Call]:
         lambda user: worst.wildcard_conditions(user, patterns=50),
         worst.set_conditions,
         worst.policy_variables,
+        largest_signature,
         lambda user: user.sign("meridian", "SearchKeys", Text=worst.name(2048, 1)),
         lambda user: user.sign("meridian", "SearchAudit", Limit=1000),
         lambda user: user.sign("kms", "DisableKey", KeyId=user.new_key()),
@@ -153,6 +169,8 @@ def repeating(calls: list[Call]) -> Iterator[list[str]]:
                 outcomes.append("unanswered")
                 continue
             kind = {2: "served", 4: "refused"}.get(response.status // 100, "failed")
+            if b"DependencyTimeoutException" in response.body:
+                kind = "timed out waiting for an RSA key"
             outcomes.append("throttled" if response.is_one_of(*THROTTLED) else kind)
 
     for call in calls:
@@ -171,6 +189,7 @@ def measure_neighbour(fill_seconds: int) -> bool:
         print(f"Encrypt alone: {alone:.0f}/s")
         node, neighbour = victim.node, victim.node.new_account()
         calls = expensive_calls(neighbour)
+        key_pair = largest_key_pair(neighbour)
         fill_quotas(node, neighbour, fill_seconds)
         with repeating(calls) as outcomes:
             encrypt_rate(victim, 2 * WARM_UP_SECONDS)  # the neighbour uses up its burst
@@ -178,11 +197,14 @@ def measure_neighbour(fill_seconds: int) -> bool:
             rate = encrypt_rate(victim, CONTENDED_SECONDS)
             while not alarm.done():
                 encrypt_rate(victim, 1)
-            counts = collections.Counter(outcomes)
+            with repeating([key_pair]) as key_pairs:
+                rate_with_rsa = encrypt_rate(victim, CONTENDED_SECONDS // 2)
+            counts = collections.Counter(outcomes + key_pairs)
     print("the neighbour's requests:", ", ".join(f"{n} {kind}" for kind, n in counts.items()))
-    share, late, peak = rate / alone, alarm.result(), node.peak_mib
+    late, peak = alarm.result(), node.peak_mib
     verdicts = [
-        report(f"Encrypt beside them: {rate:.0f}/s, or {share:.0%}", "at least 50%", share >= 0.5),
+        report_share("beside the neighbour", rate, alone),
+        report_share("while it also generates RSA keys", rate_with_rsa, alone),
         report(f"alarm lateness at the webhook: {late:.1f} s", "under 5 s", late < 5),
         report(f"peak node memory: {peak:.0f} MiB", "under 1 GiB", peak < MEMORY_MIB_MAX),
         report(f"server errors for the neighbour: {counts['failed']}", "0", not counts["failed"]),
