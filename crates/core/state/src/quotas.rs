@@ -125,7 +125,7 @@ pub const MANAGED_POLICY_SIZE: usize = 6_144;
 /// Size of the trust policy of a role.
 pub const TRUST_POLICY_SIZE: usize = 2_048;
 
-/// Revocations of access keys that a Region keeps.
+/// Revocations that a Region keeps for each owner, and without a known owner.
 pub const REVOCATIONS: usize = 100_000;
 
 /// Changes that a restore lists as missing. One further line counts the others.

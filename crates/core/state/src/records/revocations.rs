@@ -13,7 +13,7 @@
 //! | `STATUS`, ID, time, `A` | The access key was activated, which lifts earlier deactivations. |
 
 use meridian_crypto::SessionKeyId;
-use meridian_model::{AccessKeyId, Timestamp, UniqueId};
+use meridian_model::{AccessKeyId, AccountId, Timestamp, UniqueId};
 use serde::{Deserialize, Serialize};
 
 use crate::records::identities::AccessKeyStatus;
@@ -27,6 +27,15 @@ pub struct Revocation {
     pub id: AccessKeyId,
 }
 
+/// Whose revocation it is. Each owner has a list of its own, so none can displace another's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum RevocationOwner {
+    /// The account that had the user, role or access key when the revocation arrived here.
+    Account(AccountId),
+    /// The cluster, for its session keys.
+    Cluster,
+}
+
 pub(crate) fn name_of_principal(id: &UniqueId) -> AccessKeyId {
     id.as_str().parse().expect("16 to 128 letters and digits")
 }
@@ -37,6 +46,10 @@ pub(crate) fn name_of_session_key(id: SessionKeyId) -> AccessKeyId {
 
 pub(crate) fn name_of_session_cutoff(at: Timestamp) -> AccessKeyId {
     format!("SESSIONSBEFORE{:020}", at.as_millis()).parse().expect("34 letters and digits")
+}
+
+pub(crate) fn is_about_session_keys(name: &AccessKeyId) -> bool {
+    ["SESSIONKEY", "SESSIONSBEFORE"].iter().any(|prefix| name.as_str().starts_with(prefix))
 }
 
 /// The status that an access key was given at some time.
@@ -58,14 +71,20 @@ impl StatusMark {
     }
 
     pub(crate) fn from_name(name: &AccessKeyId) -> Option<Self> {
+        Self::with_key(name).map(|(mark, _)| mark)
+    }
+
+    /// Also returns the key's ID, of which a name has the first 101 characters.
+    pub(crate) fn with_key(name: &AccessKeyId) -> Option<(Self, &str)> {
         let rest = name.as_str().strip_prefix("STATUS")?;
-        let (millis, letter) = rest[rest.len().checked_sub(21)?..].split_at(20);
+        let (key, mark) = rest.split_at(rest.len().checked_sub(21)?);
+        let (millis, letter) = mark.split_at(20);
         let status = match letter {
             "A" => AccessKeyStatus::Active,
             "I" => AccessKeyStatus::Inactive,
             _ => return None,
         };
-        Some(Self { at: Timestamp::from_millis(millis.parse().ok()?), status })
+        Some((Self { at: Timestamp::from_millis(millis.parse().ok()?), status }, key))
     }
 
     pub(crate) fn deactivates(self) -> bool {

@@ -38,7 +38,7 @@ use crate::records::promotion::Dispute;
 use crate::records::quorum::ActionRequest;
 use crate::records::recovery::{LastBackup, RecoveryRecipient, Restore};
 use crate::records::resync::ResyncProgress;
-use crate::records::revocations::Revocation;
+use crate::records::revocations::{Revocation, RevocationOwner};
 use crate::records::signed_promotions::{Role, SignedPromotions};
 use crate::records::table_list::{identity_tables, region_tables};
 use crate::records::timeline::TimelinePage;

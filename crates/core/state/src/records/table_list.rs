@@ -171,7 +171,7 @@ macro_rules! region_tables {
             47 UsedApprovals(Arc<ActionRequest>), version |_| 10,
                 id (action: String) = |row| row.action.clone(),
                 in used_approvals: OrdMap<String, Arc<ActionRequest>>;
-            /// A deleted access key.
+            /// A revocation whose owner isn't known here.
             48 Revocation(Revocation), version |_| 11,
                 id (id: AccessKeyId) = |row| row.id.clone(),
                 in revocations: RevocationTable;
@@ -326,6 +326,10 @@ macro_rules! region_tables {
             92 StandbyProgress((PlanId, u64)), version |_| 15,
                 id (owner: Region) = |row| row.0.owner.clone(),
                 in standby_progress: OrdMap<Region, (PlanId, u64)>;
+            /// A revocation whose owner is known here.
+            93 OwnedRevocation((RevocationOwner, Revocation)), version |_| 15,
+                id (id: AccessKeyId) = |row| row.1.id.clone(),
+                in owned_revocations: OwnedRevocationTable;
         }
     };
 }

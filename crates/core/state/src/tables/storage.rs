@@ -37,7 +37,7 @@ use crate::records::promotion::Dispute;
 use crate::records::quorum::ActionRequest;
 use crate::records::recovery::{LastBackup, RecoveryRecipient, Restore};
 use crate::records::resync::ResyncProgress;
-use crate::records::revocations::Revocation;
+use crate::records::revocations::{Revocation, RevocationOwner};
 use crate::records::rows::{IdentityRow, IdentityRowId, Meta, Row, RowId};
 use crate::records::signed_promotions::{Role, SignedPromotions};
 use crate::records::table_list::{identity_tables, region_tables};
@@ -48,7 +48,7 @@ use crate::tables::identities::IdentityTable;
 use crate::tables::key_stores::StoreKeyTable;
 use crate::tables::keys::{AliasTable, DomainKeyTable, KeyTable};
 use crate::tables::monitoring::{DefinitionTable, DeliveryTable, HistoryTable};
-use crate::tables::revocations::RevocationTable;
+use crate::tables::revocations::{OwnedRevocationTable, RevocationTable};
 
 /// Rows of one table, in the order of their ids.
 pub(crate) type Rows<'a, R> = Box<dyn Iterator<Item = R> + Send + 'a>;

@@ -10,6 +10,7 @@
 //!   revocations. Nothing else changes a row outside of a rank.
 //! - A revocation travels ahead of the rows that show its effect. A Region that has seen the effect
 //!   can therefore never be set back by an older copy.
+//! - Once a revocation has taken effect here, only those of the same owner can displace it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +24,8 @@ use crate::records::identities::AccessKeyStatus;
 use crate::records::messages::Message;
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::revocations::{
-    Revocation, StatusMark, name_of_session_cutoff, name_of_session_key,
+    Revocation, RevocationOwner, StatusMark, is_about_session_keys, name_of_session_cutoff,
+    name_of_session_key,
 };
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
 use crate::rules::key_sets::resync::{self, Scope};
@@ -190,7 +192,7 @@ fn spread(draft: &mut Draft<'_>, revocations: &[Revocation], except: Option<&Reg
     }
 }
 
-/// Stores revocations, and drops the oldest ones above the limit. Returns those that were added.
+/// Stores revocations, each in its owner's list. Returns those that were added.
 fn keep(draft: &mut Draft<'_>, revocations: &[Revocation]) -> Vec<Revocation> {
     let state = draft.state;
     // A time in the future would keep a row from being dropped, and displace later ones.
@@ -200,18 +202,64 @@ fn keep(draft: &mut Draft<'_>, revocations: &[Revocation]) -> Vec<Revocation> {
         .filter(|given| !state.is_revoked(&given.id))
         .map(|given| (&given.id, given.at.min(latest)))
         .collect();
-    let mut new: BTreeSet<Revocation> =
-        unknown.into_iter().map(|(id, at)| Revocation { at, id: id.clone() }).collect();
-    let excess = (state.revocations().len() + new.len()).saturating_sub(REVOCATIONS);
+    let mut lists: BTreeMap<Option<RevocationOwner>, BTreeSet<Revocation>> = BTreeMap::new();
+    for (id, at) in unknown {
+        let (owner, at) = place_of(state, id, at);
+        lists.entry(owner).or_default().insert(Revocation { at, id: id.clone() });
+    }
+    lists.into_iter().flat_map(|(owner, new)| extend_list(draft, owner, new)).collect()
+}
+
+/// Returns the list for a new revocation, and its time there. Messages don't name the owner, so
+/// each Region finds it in its own rows.
+fn place_of(
+    state: &RegionState,
+    name: &AccessKeyId,
+    at: Timestamp,
+) -> (Option<RevocationOwner>, Timestamp) {
+    if state.format() < OWNERSHIP_FORMAT {
+        return (None, at);
+    }
+    if let Some(owner) = owner_of(state.identities(), name.as_str()) {
+        // However late a deletion arrives, a full list must not drop it before it takes effect.
+        let list = state.revocation_table().list_of(Some(owner));
+        let end = list.get_max().map_or(at, |newest| newest.at.plus(Duration::from_millis(1)));
+        return (Some(owner), at.max(end));
+    }
+    match StatusMark::with_key(name) {
+        Some((_, key)) => (owner_of(state.identities(), key), at),
+        None => (is_about_session_keys(name).then_some(RevocationOwner::Cluster), at),
+    }
+}
+
+fn owner_of(identities: &IdentityTable, id: &str) -> Option<RevocationOwner> {
+    let of_key = identities.access_key(id).map(|key| key.account);
+    let of_user = identities.user_by_id(id).map(|user| user.account);
+    let of_role = identities.role_by_id(id).map(|role| role.account);
+    of_key.or(of_user).or(of_role).map(RevocationOwner::Account)
+}
+
+/// Drops the oldest revocations above the limit, and returns those that were added.
+fn extend_list(
+    draft: &mut Draft<'_>,
+    owner: Option<RevocationOwner>,
+    mut new: BTreeSet<Revocation>,
+) -> BTreeSet<Revocation> {
+    let list = draft.state.revocation_table().list_of(owner);
+    let excess = (list.len() + new.len()).saturating_sub(REVOCATIONS);
     let oldest: BTreeSet<Revocation> =
-        state.revocations().take(excess).chain(new.iter().take(excess)).cloned().collect();
+        list.iter().take(excess).chain(new.iter().take(excess)).cloned().collect();
+    let row = |revocation| match owner {
+        Some(owner) => Row::OwnedRevocation((owner, revocation)),
+        None => Row::Revocation(revocation),
+    };
     for dropped in oldest.into_iter().take(excess) {
         if !new.remove(&dropped) {
-            draft.changes.push(Change::Delete(RowId::Revocation(dropped.id)));
+            draft.changes.push(Change::Delete(row(dropped).id()));
         }
     }
-    draft.changes.extend(new.iter().cloned().map(Row::Revocation).map(Change::Put));
-    new.into_iter().collect()
+    draft.changes.extend(new.iter().cloned().map(row).map(Change::Put));
+    new
 }
 
 /// Even if this Region's clock is behind, a cutoff must retire the session keys that are here.

@@ -1,5 +1,7 @@
 //! What revocations from another Region do to the rows here.
 
+use std::time::Duration;
+
 use meridian_model::{EntityKind, Timestamp};
 use meridian_state::records::identity_changes::{Membership, NewSessionKey};
 use meridian_state::records::messages::{Delivered, Message};
@@ -7,6 +9,7 @@ use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::revocations::Revocation;
 use meridian_state::{IdentityChange, Op};
 
+use crate::golden_files::assert_rows;
 use crate::identity_world::*;
 
 fn home_with_principals(format: u8) -> Place {
@@ -17,10 +20,10 @@ fn home_with_principals(format: u8) -> Place {
     home
 }
 
-fn deliver(place: &mut Place, revocations: Vec<Revocation>) {
+fn deliver(place: &mut Place, sequence: u64, revocations: Vec<Revocation>) {
     let message = Delivered::Plain(Message::Revoked(revocations));
     let from = region("eu-west-1");
-    place.run(Op::ApplyMessage { from, sequence: 1, committed_at: place.now(), message }).unwrap();
+    place.run(Op::ApplyMessage { from, sequence, committed_at: place.now(), message }).unwrap();
 }
 
 #[test]
@@ -37,7 +40,7 @@ fn nothing_refers_to_a_revoked_user_or_role() {
         home.done(create_profile("machine"));
         home.done(add_role("machine", "worker"));
 
-        deliver(&mut home, other.state.revocations().cloned().collect());
+        deliver(&mut home, 1, other.state.revocations().cloned().collect());
         if format < OWNERSHIP_FORMAT {
             assert!(home.state.identities().exists(&entity(EntityKind::User, "alice")));
             home.run(Op::RaiseFormat(OWNERSHIP_FORMAT)).unwrap();
@@ -56,8 +59,76 @@ fn nothing_refers_to_a_revoked_user_or_role() {
 fn no_region_retires_future_session_keys() {
     let mut home = home_with_principals(OWNERSHIP_FORMAT);
     let id = format!("SESSIONSBEFORE{}", u64::MAX).parse().unwrap();
-    deliver(&mut home, vec![Revocation { at: Timestamp::from_millis(u64::MAX), id }]);
+    deliver(&mut home, 1, vec![Revocation { at: Timestamp::from_millis(u64::MAX), id }]);
     let id = session_key_id(1);
     home.done(IdentityChange::AddSessionKey(NewSessionKey { id, sealed: sealed() }));
     assert_eq!(home.state.identities().session_key(id).unwrap().created_at, home.now());
+}
+
+/// Returns one more activation of an access key than a list can hold.
+fn flood(place: &mut Place, key: u8) -> Vec<Revocation> {
+    place.wait(Duration::from_secs(1));
+    let key = access_key_id(key);
+    let name = |number| format!("STATUS{}{number:020}A", key.as_str()).parse().unwrap();
+    (0..=100_000).map(|number| Revocation { at: place.now(), id: name(number) }).collect()
+}
+
+/// Access keys 1 and 2 belong to one account, and 3 to another.
+fn home_with_two_accounts() -> Place {
+    let mut home = home_with_principals(OWNERSHIP_FORMAT);
+    home.done(create_access_key(Some("alice"), 1));
+    home.done(create_access_key(None, 2));
+    home.done(create_administrator("neighbour", 3));
+    home
+}
+
+#[test]
+fn a_late_deletion_takes_effect_although_the_lists_are_full() {
+    // The flood comes from the same account, from another one, or from an unknown one.
+    for flooding_key in [2, 3, 4] {
+        let mut home = home_with_two_accounts();
+        let deletion = Revocation { at: home.now(), id: access_key_id(1) };
+        let newer = flood(&mut home, flooding_key);
+        deliver(&mut home, 1, newer);
+        deliver(&mut home, 2, vec![deletion.clone()]);
+        assert!(home.state.identities().access_key(deletion.id.as_str()).is_none());
+        assert!(home.state.revocations().any(|kept| kept.id == deletion.id));
+    }
+}
+
+fn one_revocation_of_each_kind(at: Timestamp) -> Vec<Revocation> {
+    let names = [
+        "AKIA0000000000000001",
+        "AIDA0000000000ALICE",
+        "AROA000000000WORKER",
+        "STATUSAKIA000000000000000200000001700000000000I",
+        "SESSIONKEY01010101010101010101010101010101",
+        "SESSIONSBEFORE00000001700000000000",
+    ];
+    names.map(|name| Revocation { at, id: name.parse().unwrap() }).into()
+}
+
+#[test]
+fn no_account_displaces_the_revocations_of_others() {
+    for flooding_key in [3, 4] {
+        let mut home = home_with_two_accounts();
+        let earlier = one_revocation_of_each_kind(home.now());
+        deliver(&mut home, 1, earlier.clone());
+        let mut newer = flood(&mut home, flooding_key);
+        let last = newer.split_off(100_000);
+        deliver(&mut home, 2, newer);
+        deliver(&mut home, 3, last);
+        for revocation in &earlier {
+            assert!(home.state.is_revoked(&revocation.id), "{revocation:?}");
+        }
+        assert_eq!(home.state.revocations().len(), earlier.len() + 100_000);
+    }
+}
+
+#[test]
+fn the_encoding_of_owned_revocations_stays_the_same() {
+    let mut home = home_with_two_accounts();
+    let revocations = one_revocation_of_each_kind(home.now());
+    deliver(&mut home, 1, revocations);
+    assert_rows(&home.state, include_str!("../../golden/owned-revocation-rows-v15.hex"));
 }
