@@ -231,6 +231,17 @@ def test_eventbridge_refuses_what_it_cannot_do(user, stranger):
     assert events.list_targets_by_rule(Rule="r")["Targets"] == []
 
 
+def test_a_rule_must_name_a_resource_that_events_can_have(user):
+    key = user.key()
+    start, key_id = key.split("key/")
+    for wrong in [key_id, "alias/orders", f"{start}alias/orders", user.topic()]:
+        with fails("InvalidEventPatternException", "would never"):
+            user.events.put_rule(Name="r", EventPattern=json.dumps({"resources": [wrong]}))
+    alarm = f"arn:aws:cloudwatch:{REGION}:{user.id}:alarm:a:b"
+    for resources in [[key_id, key], [{"suffix": key_id}], [alarm]]:
+        user.events.put_rule(Name="r", EventPattern=json.dumps({"resources": resources}))
+
+
 def test_a_rule_that_would_never_match_is_refused(user):
     misspelled = {"detail-type": ["KMS Key Deletion"]}
     for pattern in [OF_KMS | misspelled, {"source": ["aws.iam"], "detail-type": [DELETION]}]:

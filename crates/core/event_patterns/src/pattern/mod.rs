@@ -23,7 +23,7 @@ use serde_json::Value;
 use self::condition_set::ConditionSet;
 pub use self::error::PatternError;
 use self::json::Json;
-use self::operator::Operator;
+use self::operator::{Operator, TextOperator};
 use crate::limits::PATTERN_CHARS_MAX;
 
 /// A validated event pattern.
@@ -90,9 +90,23 @@ impl Pattern {
     /// Returns false if every combination refuses an event whose only value at `path` is `value`.
     #[must_use]
     pub fn may_match_path(&self, path: &str, value: &Value) -> bool {
+        self.may_hold(path, |condition| condition.accepts(value))
+    }
+
+    /// Returns false if every combination needs an exact string at `path` that isn't possible.
+    #[must_use]
+    pub fn may_match_strings(&self, path: &str, is_possible: impl Fn(&str) -> bool) -> bool {
+        let may_accept = |operator: &Operator| {
+            let Operator::Text(TextOperator::Equals(text)) = operator else { return true };
+            is_possible(text)
+        };
+        self.may_hold(path, |condition| condition.operators.iter().any(may_accept))
+    }
+
+    fn may_hold(&self, path: &str, can_hold: impl Fn(&Condition) -> bool) -> bool {
         let conditions = self.fields.get(path).into_iter().flatten();
         let mut failed = ConditionSet::default();
-        for condition in conditions.filter(|condition| !condition.accepts(value)) {
+        for condition in conditions.filter(|condition| !can_hold(condition)) {
             failed.insert(condition.index);
         }
         self.combinations.iter().any(|combination| combination.intersection(failed).is_empty())

@@ -109,6 +109,10 @@ fn require_possible(context: &Context<'_>, pattern: &Pattern) -> Result<()> {
         )
     }) {
         "the source of an API call is its own service, such as aws.kms".to_owned()
+    } else if !pattern.may_match_strings("resources", |text| may_be_resource(context, text)) {
+        "resources contains only the ARNs of keys, alarms and assumed roles. Use the key's ARN \
+         instead of its ID or alias, and detail.requestParameters for anything else"
+            .to_owned()
     } else {
         return Ok(());
     };
@@ -116,6 +120,18 @@ fn require_possible(context: &Context<'_>, pattern: &Pattern) -> Result<()> {
         ErrorCode::InvalidEventPattern,
         format!("The rule would never match: {reason}."),
     ))
+}
+
+fn may_be_resource(context: &Context<'_>, text: &str) -> bool {
+    let parts: Vec<&str> = text.splitn(6, ':').collect();
+    let ["arn", _, service, _, _, resource] = parts[..] else { return false };
+    match service {
+        "kms" => resource.starts_with("key/"),
+        "cloudwatch" => resource.starts_with("alarm:"),
+        "iam" => resource.starts_with("role/"),
+        "sns" | "events" => false,
+        _ => context.settings.is_for_development,
+    }
 }
 
 pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
