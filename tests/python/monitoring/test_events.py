@@ -348,16 +348,19 @@ def test_an_enabled_rule_gets_the_reads_that_it_names(user, hook):
         "wildcard": {"eventName": [{"wildcard": "En*pt"}]},
         "either": {"$or": [{"eventName": ["Encrypt"]}, {"errorCode": ["AccessDenied"]}]},
         "flag": {"readOnly": [True]},
+        "both-flags": {"readOnly": [True, False]},
+        "context": {"requestParameters": {"encryptionContext": {"a": ["b"]}}},
     }
     for name, detail in asking.items():
         user.route(f"{hook.url}/{name}", OF_KMS | {"detail": detail}, name)
     with Webhook() as changes:
         broad = [{"anything-but": "CreateKey"}, {"prefix": "En"}]
         branches = [{"eventName": broad}, {"eventName": ["Encrypt"], "errorCode": ["Other"]}]
+        branches += [{"requestParameters.encryptionContext.c": [{"exists": False}]}]
         user.route(changes.url, OF_KMS | {"detail": {"$or": branches}})
         catch_up(user.kms)
         for _ in range(3):
-            user.kms.encrypt(KeyId=key, Plaintext=b"x")
+            user.kms.encrypt(KeyId=key, Plaintext=b"x", EncryptionContext={"a": "b"})
         for _ in range(3):
             user.kms.enable_key(KeyId=key)
         assert names(changes.wait(3)) == ["EnableKey"] * 3

@@ -83,8 +83,23 @@ impl Pattern {
                 asking.insert(condition.index);
             }
         }
-        part.combinations.retain(|combination| !combination.intersection(asking).is_empty());
-        (!part.combinations.is_empty()).then_some(part)
+        part.with_any_of(asking)
+    }
+
+    /// Returns the part of the pattern that needs one of the chosen fields to be present.
+    #[must_use]
+    pub fn requiring(&self, is_chosen: impl Fn(&str) -> bool) -> Option<Self> {
+        let fields = self.fields.iter().filter(|(path, _)| is_chosen(path));
+        let mut chosen = ConditionSet::default();
+        for condition in fields.flat_map(|(_, conditions)| conditions) {
+            chosen.insert(condition.index);
+        }
+        self.clone().with_any_of(chosen.without(self.accept_absence))
+    }
+
+    fn with_any_of(mut self, conditions: ConditionSet) -> Option<Self> {
+        self.combinations.retain(|combination| !combination.intersection(conditions).is_empty());
+        (!self.combinations.is_empty()).then_some(self)
     }
 
     /// Returns false if every combination refuses an event whose only value at `path` is `value`.

@@ -60,7 +60,18 @@ fn read_patterns(pattern: &Pattern, state: RuleState) -> Vec<Pattern> {
         return vec![pattern.clone()];
     }
     let by_name = pattern.asking_beyond("detail.eventName", &CHANGES);
-    by_name.into_iter().chain(pattern.asking_beyond("detail.readOnly", &[false.into()])).collect()
+    let by_flag = pattern.asking_beyond("detail.readOnly", &[false.into()]);
+    let by_parameter = pattern.requiring(is_cryptographic_parameter);
+    [by_name, by_flag, by_parameter].into_iter().flatten().collect()
+}
+
+/// No change has an encryption context or an algorithm among its top-level parameters.
+fn is_cryptographic_parameter(path: &str) -> bool {
+    let Some(rest) = path.strip_prefix("detail.requestParameters.") else { return false };
+    let name = rest.split_once('.').map_or(rest, |(name, _)| name);
+    name == "encryptionContext"
+        || name.ends_with("EncryptionContext")
+        || name.ends_with("Algorithm")
 }
 
 /// The names of all operations that change something.
