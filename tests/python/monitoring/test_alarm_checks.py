@@ -116,3 +116,18 @@ def test_the_whole_history_leaves_out_denied_alarms(user):
         with fails("AccessDenied"):
             alarms_in_history(ann, AlarmName=name)
     assert alarms_in_history(ann) == {"first", "last"}
+
+
+def test_lists_of_alarms_leave_out_denied_ones(user):
+    for name in ("a-named", "a-open", "a-tagged"):
+        put_alarm(user, name, Tags=[{"Key": "name", "Value": name}])
+    deny = {"Effect": "Deny", "Action": "cloudwatch:*", "Resource": "*"}
+    ann = user.user(
+        "ann",
+        allow("cloudwatch:*"),
+        deny | {"Resource": alarm_arn(user.id, "a-named")},
+        deny | {"Condition": {"StringEquals": {"aws:ResourceTag/name": "a-tagged"}}},
+    )
+    for request in [{}, {"AlarmNamePrefix": "a-"}]:
+        alarms = ann.cloudwatch.describe_alarms(**request)["MetricAlarms"]
+        assert [alarm["AlarmName"] for alarm in alarms] == ["a-open"]

@@ -217,6 +217,7 @@ pub(crate) fn describe(context: &Context<'_>, input: &mut Input) -> Result<Reply
             && row.name >= first
             && value.is_none_or(|value| shown_state(context, alarm).value == value)
             && action.as_ref().is_none_or(|start| has_action(alarm, start))
+            && context.open(Kind::Alarm, &row.name, &Tags::new()).is_ok()
     });
     let (page, next_token) = context.pages.cut(found, limit, |(row, _)| row.name.clone());
     let metric_alarms = page.into_iter().map(|alarm| description(context, alarm)).collect();
