@@ -47,8 +47,9 @@ def set_policy(sns, topic, *statements):
         {},
         {"Principal": {"AWS": "*"}},
         {"Action": ["SNS:Publish"], "Condition": {"Bool": {"aws:SecureTransport": False}}},
+        {"Action": ["SNS:Publish", "SNS:Receive", "SNS:AddPermission"]},
     ],
-    ids=["star", "any AWS principal", "list and Boolean"],
+    ids=["star", "any AWS principal", "list and Boolean", "actions that only AWS has"],
 )
 def test_publish_needs_tls_on_every_node(user, over_tls, spelling):
     topic = user.topic()
@@ -80,6 +81,8 @@ def test_alarms_and_rules_still_publish(user):
 def test_other_deny_statements_are_refused(user, over_tls):
     topic = user.topic()
     for change in [
+        {"Action": "sns:Publsh"},
+        {"Action": ["sns:Subscribe", "sqs:*"]},
         {"Condition": {}},
         {"Condition": {"Bool": {"aws:SecureTransport": "true"}}},
         {"Condition": WITHOUT_TLS | {"StringEquals": {"aws:username": "ann"}}},

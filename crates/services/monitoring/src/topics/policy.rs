@@ -1,18 +1,31 @@
 //! Topic policies. Identity policies decide who may use a topic, so the only statement with an
 //! effect is a `Deny` for requests without TLS. Any other `Deny` is refused.
 
+use meridian_aws_protocol::sigv4::MonitoringService;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::monitoring::{Body, Definition, Kind};
 use serde_json::{Value, json};
 
 use crate::Result;
 use crate::input::invalid;
-use crate::operations::Context;
+use crate::operations::{Context, OPERATIONS};
+
+/// Actions that AWS accepts in a topic policy, and that Meridian has no operation for.
+const ONLY_IN_AWS: [&str; 5] = [
+    "AddPermission",
+    "RemovePermission",
+    "Receive",
+    "GetDataProtectionPolicy",
+    "PutDataProtectionPolicy",
+];
 
 /// Refuses a policy that somebody would rely on in vain, or that its author couldn't change again.
 pub(super) fn check(context: &Context<'_>, topic: &str, text: &str) -> Result<()> {
     let refusal = |reason| invalid(format!("Invalid parameter: Policy Error: {reason}"));
     let actions = actions_needing_tls(text, &context.arn(Kind::Topic, topic)).map_err(refusal)?;
+    if !actions.iter().all(|pattern| matches_an_action(pattern)) {
+        return Err(refusal("a Deny names an action that SNS doesn't have. Check its spelling."));
+    }
     if !context.is_secure && includes(&actions, "SetTopicAttributes") {
         return Err(refusal("it would lock you out, because this request doesn't use TLS."));
     }
@@ -38,11 +51,18 @@ pub(crate) fn enforce(context: &Context<'_>, row: &Definition) -> Result<()> {
     Err(ServiceError::new(ErrorCode::AccessDenied, message))
 }
 
+fn matches_an_action(pattern: &str) -> bool {
+    let own = OPERATIONS.iter().filter(|operation| operation.service == MonitoringService::Sns);
+    own.map(|operation| operation.name).chain(ONLY_IN_AWS).any(|name| matches(pattern, name))
+}
+
 fn includes(patterns: &[String], operation: &str) -> bool {
+    patterns.iter().any(|pattern| matches(pattern, operation))
+}
+
+fn matches(pattern: &str, operation: &str) -> bool {
     let action = format!("sns:{operation}").to_ascii_lowercase();
-    patterns.iter().any(|pattern| {
-        pattern.strip_suffix('*').map_or(*pattern == action, |start| action.starts_with(start))
-    })
+    pattern.strip_suffix('*').map_or(pattern == action, |start| action.starts_with(start))
 }
 
 /// Returns the action patterns of all `Deny` statements, in lower case.
