@@ -3,7 +3,7 @@
 import pytest
 
 from key_store_support import fails
-from monitored_accounts import Account, metric, paged, query
+from monitored_accounts import MINUTE, Account, metric, now, paged, query
 from operated_regions import allow
 from simple_alarms import ABOVE_ZERO, alarm_arn, put_alarm
 
@@ -84,6 +84,20 @@ def test_every_listed_metric_accepts_an_alarm_with_its_unit(user):
     assert {it["Namespace"] for it in listed} >= {"Meridian", "AWS/KMS", "AWS/Usage"}
     for of in listed:
         put_alarm(user, "a", of, Unit=user.points(of)[0]["Unit"])
+
+
+def test_a_metric_that_only_aws_counts_does_not_look_like_zero(user):
+    def messages(of):
+        period = {"StartTime": now() - 5 * MINUTE, "EndTime": now()}
+        data = user.cloudwatch.get_metric_data(MetricDataQueries=[query("m", of)], **period)
+        return [message["Code"] for message in data["Messages"]]
+
+    invocations = metric("AWS/Events", "Invocations", RuleName="rule")
+    for of in [invocations, FAILURES | {"MetricName": "PublishSize"}]:
+        with fails("InvalidParameterValue", "its value is unknown"):
+            user.points(of)
+        assert messages(of) == ["UnsupportedMetric"]
+    assert user.points(FAILURES) == messages(FAILURES) == []
 
 
 def alarms_in_history(user, **request):

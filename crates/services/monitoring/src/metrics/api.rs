@@ -8,6 +8,7 @@ use meridian_aws_protocol::documents::{Entries, Time};
 
 use crate::Result;
 use crate::input::{Input, contradiction, invalid, unsupported};
+use crate::metrics::catalog;
 use crate::metrics::cell::{Cell, Statistic};
 use crate::metrics::queries::{read_dimensions, read_period, read_unit, statistic};
 use crate::metrics::reader::{self, Wanted, Window, expiration_series};
@@ -138,6 +139,9 @@ pub(crate) fn get_statistics(context: &Context<'_>, input: &mut Input) -> Result
     }
     context.allow("*")?;
     let series = metric.series(context.account, context.settings);
+    if let Some(reason) = catalog::uncounted(&series) {
+        return Err(invalid(reason));
+    }
     let kept = kept_minutes(context, &minutes, period);
     let wanted = Wanted { series, window: Window::whole(minutes), period };
     let values =

@@ -62,6 +62,15 @@ pub(super) fn is_own(series: &Series) -> bool {
     NAMESPACES.iter().any(|namespace| namespace.eq_ignore_ascii_case(&series.namespace))
 }
 
+/// Returns a warning if only AWS may count this. An empty result would pass for "nothing happened",
+/// and cleanup tools would then delete rules and topics that are in use.
+pub(super) fn uncounted(series: &Series) -> Option<String> {
+    let Series { namespace, name, .. } = series;
+    let is_counted = METRICS.iter().any(|row| (row.0, row.1) == (namespace, name));
+    ([EVENTS, SNS].contains(&namespace.as_str()) && !is_counted)
+        .then(|| format!("Meridian doesn't count {name} in {namespace}, so its value is unknown."))
+}
+
 /// Returns the reason why Meridian never publishes a value for this query.
 pub(super) fn mistake(series: &Series, statistic: Statistic, unit: Option<&str>) -> Option<String> {
     let in_namespace = METRICS.iter().filter(|(namespace, ..)| *namespace == series.namespace);

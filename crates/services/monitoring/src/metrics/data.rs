@@ -81,7 +81,7 @@ pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     Ok(Reply::done(MetricData {
         metric_data_results: results.skip(completed).collect(),
         next_token: next.as_ref().map(|next| context.pages.token(next)),
-        messages: warning.into_iter().collect(),
+        messages: warning.into_iter().chain(queries.uncounted()).collect(),
     }))
 }
 

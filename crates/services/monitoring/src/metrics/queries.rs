@@ -259,6 +259,12 @@ impl Queries {
         errors.collect()
     }
 
+    /// Returns a warning for each metric that only AWS counts. An error would hide the others.
+    pub(crate) fn uncounted(&self) -> impl Iterator<Item = MessageData> {
+        let reasons = self.metrics.iter().filter_map(|(_, series, ..)| catalog::uncounted(series));
+        reasons.map(|value| MessageData { code: "UnsupportedMetric".to_owned(), value })
+    }
+
     /// Returns the period of each metric, in minutes.
     pub(crate) fn periods(&self) -> impl Iterator<Item = u64> + '_ {
         self.metrics.iter().map(|(.., stat)| u64::from(stat.period / 60))
