@@ -23,6 +23,7 @@ def throttled_change(us, eu):
     administrator = Caller(us.url(), account, us.access_key)
     user = administrator.new_user("user")
     administrator.call("iam", "CreateGroup", GroupName="group")
+    spare = administrator.call("iam", "CreateAccessKey", UserName="user")["AccessKey"]
     eu.kill(1)
     for number in range(100):
         document = POLICY.replace("s3:::", f"s3:::{number}")
@@ -32,8 +33,20 @@ def throttled_change(us, eu):
             assert number > 30
             administrator.call("iam", "CreateUser", UserName="during-the-outage")
             user.call("kms", "DisableKey", KeyId=user.new_key())
+            assert_can_only_take_access_away(user, spare["AccessKeyId"])
             return call
     pytest.fail("the user was never throttled")
+
+
+def assert_can_only_take_access_away(user, key_id):
+    for operation, members, outcomes in [
+        ("UpdateAccessKey", {"Status": "Active"}, THROTTLED),
+        ("UpdateAccessKey", {"Status": "Inactive"}, [OK]),
+        ("UpdateAccessKey", {"Status": "Inactive"}, THROTTLED),
+        ("DeleteAccessKey", {}, [OK]),
+    ]:
+        response = user.sign("iam", operation, AccessKeyId=key_id, **members).send()
+        assert response.is_one_of(*outcomes), response
 
 
 def assert_caught_up(us, eu):

@@ -5,7 +5,8 @@ use std::time::Duration;
 use meridian_identity::Caller;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_replication::Replicator;
-use meridian_state::{CommandResult, IdentityChange, Op};
+use meridian_state::records::identities::AccessKeyStatus::{Active, Inactive};
+use meridian_state::{CommandResult, IdentityChange, Op, RegionState};
 use meridian_system::workload::Lane;
 
 use crate::changes::commit::{Committed, Rejected};
@@ -19,7 +20,7 @@ const OUTAGE_MIN: Duration = Duration::from_mins(1);
 impl NodeContext {
     /// Commits a client's command, unless too many of its earlier changes wait in outboxes.
     pub(crate) async fn commit_for(&self, caller: &Caller, op: Op) -> Result<Committed, Rejected> {
-        if self.state().shared_role(&op).is_none() || can_stop_a_caller(&op) {
+        if self.state().shared_role(&op).is_none() || can_stop_a_caller(&self.state(), &op) {
             return self.commit_shared(op).await;
         }
         let claim = self.claim(caller, Lane::Outboxes);
@@ -58,10 +59,11 @@ impl NodeContext {
 }
 
 /// An administrator must be able to stop the users who have filled the account's share.
-fn can_stop_a_caller(op: &Op) -> bool {
+/// Neither change can be repeated without one that is throttled.
+fn can_stop_a_caller(state: &RegionState, op: &Op) -> bool {
     let Op::Identity(change) = op else { return false };
-    matches!(
-        **change,
-        IdentityChange::DeleteAccessKey { .. } | IdentityChange::UpdateAccessKey { .. }
-    )
+    if let IdentityChange::UpdateAccessKey { id, status: Inactive, .. } = &**change {
+        return state.identities().access_key(id.as_str()).is_some_and(|key| key.status == Active);
+    }
+    matches!(**change, IdentityChange::DeleteAccessKey { .. })
 }
