@@ -522,7 +522,7 @@ impl<'a> ReceiverSession<'a> {
 /// Replaces a message by one without effect if a node of this Region could not read it in the log.
 /// `format` is the newest format that all nodes can read.
 fn readable_by_all_nodes(message: Message, format: u8) -> Message {
-    if message.is_withheld_from(format) { Message::NOTHING } else { message }
+    message.substitute_for(format).unwrap_or(message)
 }
 
 /// Returns the reason for refusing material or a secret that cannot be opened.

@@ -276,11 +276,7 @@ impl<'a> SenderSession<'a> {
                 return Err(LinkProblem::PeerLostState { applied, oldest }.into());
             }
             // Sequence numbers must have no gaps.
-            let is_withheld = row.message.is_withheld_from(self.peer_reads);
-            let substitute = is_withheld.then_some(Message::NOTHING).or_else(|| {
-                let revocation = state.revocation_instead_of(&row.message);
-                revocation.filter(|message| message.format() <= self.peer_reads)
-            });
+            let substitute = state.substitute_on_link(&row.message, self.peer_reads);
             let placeholder =
                 substitute.map(|message| OutboxRow { message, ..OutboxRow::clone(row) });
             let row = placeholder.as_ref().unwrap_or(row);

@@ -26,7 +26,7 @@ use crate::records::lost_changes::{LostChange, LostIdentity};
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::plans::{PLAN_FORMAT, PlanMessage};
 use crate::records::recovery::SAFEGUARD_FORMAT;
-use crate::records::revocations::Revocation;
+use crate::records::revocations::{Revocation, RevocationOwner};
 use crate::records::signed_promotions::{SIGNED_PROMOTION_FORMAT, SignedPromotion};
 use crate::records::timeline::TimelinePage;
 
@@ -232,6 +232,8 @@ pub enum Message {
     KeySet(Box<SetMessage>),
     /// Part of a whole copy of the identities.
     TimelinePage(Arc<TimelinePage>),
+    /// Like [`Message::Revoked`], for revocations whose owner the sender knows.
+    RevokedFor(RevocationOwner, Vec<Revocation>),
 }
 
 /// A message as it is applied: as [`Message`], but with the sealed material or secret.
@@ -315,6 +317,7 @@ impl Message {
             Self::IdentityReport(_)
             | Self::IdentitiesComplete
             | Self::TimelinePage(_)
+            | Self::RevokedFor(..)
             | Self::ReplicaLost(_)
             | Self::KeySet(_) => OWNERSHIP_FORMAT,
         }
@@ -322,12 +325,27 @@ impl Message {
 }
 
 impl Message {
-    /// Returns whether this message is replaced by [`Message::NOTHING`] for a Region that reads
-    /// formats up to `reads`, so that the messages after it do not have to wait. Such a Region does
-    /// not use signed promotions, and it gets all identities and revocations after its upgrade.
+    pub(crate) fn revoked(owner: Option<RevocationOwner>, revocations: Vec<Revocation>) -> Self {
+        match owner {
+            Some(owner) => Self::RevokedFor(owner, revocations),
+            None => Self::Revoked(revocations),
+        }
+    }
+
+    /// Returns what replaces this message for a Region that reads formats up to `reads`, so that
+    /// the messages after it do not have to wait. A Region that gets [`Message::NOTHING`] does not
+    /// use signed promotions, and it gets all identities and revocations after its upgrade.
     #[must_use]
-    pub fn is_withheld_from(&self, reads: u8) -> bool {
-        self.format() >= SIGNED_PROMOTION_FORMAT && self.format() > reads
+    pub fn substitute_for(&self, reads: u8) -> Option<Self> {
+        if self.format() <= reads || self.format() < SIGNED_PROMOTION_FORMAT {
+            return None;
+        }
+        if let Self::RevokedFor(_, revocations) = self
+            && reads >= SAFEGUARD_FORMAT
+        {
+            return Some(Self::Revoked(revocations.clone()));
+        }
+        Some(Self::NOTHING)
     }
 }
 

@@ -30,7 +30,7 @@ pub struct Revocation {
 /// Whose revocation it is. Each owner has a list of its own, so none can displace another's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum RevocationOwner {
-    /// The account that had the user, role or access key when the revocation arrived here.
+    /// The account that had the user, role or access key.
     Account(AccountId),
     /// The cluster, for its session keys.
     Cluster,

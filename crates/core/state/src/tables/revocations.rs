@@ -10,6 +10,7 @@ use crate::records::identities::AccessKeyStatus;
 use crate::records::identity_messages::{IdentityMessage, SecretReference};
 use crate::records::messages::Message;
 use crate::records::ownership::OWNERSHIP_FORMAT;
+use crate::records::recovery::SAFEGUARD_FORMAT;
 use crate::records::revocations::{
     Revocation, RevocationOwner, StatusMark, name_of_session_cutoff, name_of_session_key,
 };
@@ -97,6 +98,15 @@ impl Revocations<'_> {
             self.unowned.to_mut().put(revocation.id.clone(), revocation.clone());
         }
         self
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.owned.rows.is_empty() && self.unowned.rows.is_empty()
+    }
+
+    /// Returns the owner of each list.
+    pub(crate) fn owners(&self) -> impl Iterator<Item = Option<RevocationOwner>> {
+        self.owned.by_age.keys().copied().map(Some).chain([None])
     }
 
     /// Returns one owner's revocations. The copy shares its memory with the table.
@@ -194,10 +204,18 @@ impl RegionState {
         self.revocation_table().contains(id.as_str())
     }
 
+    /// Returns what a link sends in place of a message, to a Region that reads up to this format.
+    #[must_use]
+    pub fn substitute_on_link(&self, message: &Message, reads: u8) -> Option<Message> {
+        match self.revocation_instead_of(message).filter(|_| reads >= SAFEGUARD_FORMAT) {
+            Some(revocation) => Some(revocation.substitute_for(reads).unwrap_or(revocation)),
+            None => message.substitute_for(reads),
+        }
+    }
+
     /// Returns what a link sends in place of a secret that has been revoked meanwhile. Otherwise
     /// the receiver would lack the row without knowing why, and couldn't tell the other Regions.
-    #[must_use]
-    pub fn revocation_instead_of(&self, message: &Message) -> Option<Message> {
+    fn revocation_instead_of(&self, message: &Message) -> Option<Message> {
         let Message::Identity(message) = message else { return None };
         let IdentityMessage::Secret(reference) = &**message else { return None };
         let name = match reference {
@@ -205,7 +223,8 @@ impl RegionState {
             SecretReference::SessionKey { id, .. } => name_of_session_key(*id),
         };
         let revocation = self.revocation_table().get(name.as_str())?.clone();
-        self.identity_record().map(|_| Message::Revoked(vec![revocation]))
+        let owner = self.tables.owned_revocations.rows.get(&name).map(|(owner, _)| *owner);
+        self.identity_record().map(|_| Message::revoked(owner, vec![revocation]))
     }
 
     /// Returns what may be stored of a row, under the revocations that this storage format knows.

@@ -50,8 +50,7 @@ impl World {
     fn deliver(&mut self, from: &str, to: &str) {
         while let Some(row) = self.waiting(from, to) {
             let reads = self.state(to).format();
-            let is_withheld = row.message.is_withheld_from(reads);
-            let sent = if is_withheld { Message::NOTHING } else { row.message.clone() };
+            let sent = row.message.substitute_for(reads).unwrap_or_else(|| row.message.clone());
             assert!(sent.format() <= reads, "{to} cannot read {sent:?}");
             let message = carried(self.state(from), &sent);
             let from_region = region(from);

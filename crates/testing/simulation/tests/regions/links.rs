@@ -149,16 +149,15 @@ impl World {
         let (from, message) = op.delivery()?;
         let from = self.position(from);
         let is_replaced = matches!(op, Op::ApplyMessageOf(group, _) if *group != self.group(from));
-        (!is_replaced && !matches!(message, Delivered::Plain(Message::Revoked(_)))).then_some(from)
+        (!is_replaced
+            && !matches!(message, Delivered::Plain(Message::Revoked(_) | Message::RevokedFor(..))))
+        .then_some(from)
     }
 
     fn delivered(&mut self, from: usize, to: usize, row: &OutboxRow) -> Delivered {
-        if row.message.is_withheld_from(self.groups[to].format()) {
-            return Delivered::Plain(Message::NOTHING);
-        }
         let sender = &self.groups[from];
-        if let Some(revocation) = sender.revocation_instead_of(&row.message) {
-            return Delivered::Plain(revocation);
+        if let Some(message) = sender.substitute_on_link(&row.message, self.groups[to].format()) {
+            return Delivered::Plain(message);
         }
         let sealed = match &row.message {
             Message::TransferMaterial(reference) => sender

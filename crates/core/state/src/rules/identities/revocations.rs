@@ -10,7 +10,7 @@
 //!   revocations. Nothing else changes a row outside of a rank.
 //! - A revocation travels ahead of the rows that show its effect. A Region that has seen the effect
 //!   can therefore never be set back by an older copy.
-//! - Once a revocation has taken effect here, only those of the same owner can displace it.
+//! - Only revocations of the same owner can displace one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,6 +35,9 @@ use crate::tables::region_state::RegionState;
 /// Revocations in one message; each takes less than 150 bytes.
 const PER_MESSAGE: usize = 400;
 
+/// Revocations by their owner, if that is known.
+type Lists = BTreeMap<Option<RevocationOwner>, BTreeSet<Revocation>>;
+
 /// Checks that a deletion outside of the home would take effect everywhere.
 pub(super) fn require_readers(state: &RegionState) -> Result<(), ServiceError> {
     let Some(region) = state.other_regions().find(|region| !state.reads_revocations(region)) else {
@@ -49,13 +52,13 @@ pub(super) fn require_readers(state: &RegionState) -> Result<(), ServiceError> {
 
 /// Adds revocations here, and in all other Regions. Call it once per command.
 pub(super) fn revoke(draft: &mut Draft<'_>, names: impl IntoIterator<Item = AccessKeyId>) {
-    spread(draft, &dated(names, draft.now), None);
+    spread(draft, None, &dated(names, draft.now), None);
 }
 
 /// Revokes the session keys that a Region may have got from this one before its removal.
 pub(crate) fn revoke_session_keys_of(draft: &mut Draft<'_>, removed: &Region) {
     if draft.state.removal_revokes_session_keys(removed) {
-        spread(draft, &dated(session_keys_until_now(draft), draft.now), Some(removed));
+        spread(draft, None, &dated(session_keys_until_now(draft), draft.now), Some(removed));
     }
 }
 
@@ -67,8 +70,8 @@ pub(crate) fn session_keys_until_now(draft: &Draft<'_>) -> Vec<AccessKeyId> {
 
 /// Adds revocations to a backup. The other Regions get them when they admit the restored one.
 pub(crate) fn repeat(draft: &mut Draft<'_>, names: impl IntoIterator<Item = AccessKeyId>) {
-    let new = keep(draft, &dated(names, draft.now));
-    enforce_new(draft, &new);
+    let new = keep(draft, None, &dated(names, draft.now));
+    enforce_new(draft, new);
 }
 
 /// Keeps an access key inactive in every copy, unless it has been activated since.
@@ -97,7 +100,8 @@ pub(crate) fn enforce_all(draft: &mut Draft<'_>) {
     enforce(draft, &[], draft.state.identities().shared_rows());
 }
 
-fn enforce_new(draft: &mut Draft<'_>, new: &[Revocation]) {
+fn enforce_new(draft: &mut Draft<'_>, lists: Lists) {
+    let new: &[Revocation] = &lists.into_values().flatten().collect::<Vec<_>>();
     let identities = draft.state.identities();
     let names = new.iter().map(|revocation| &revocation.id);
     // A mark may have a shortened ID. Only restores and rollbacks deactivate, so this scan is rare.
@@ -135,10 +139,15 @@ fn enforce(draft: &mut Draft<'_>, new: &[Revocation], rows: impl Iterator<Item =
     }
 }
 
-/// Processes [`Message::Revoked`].
-pub(crate) fn receive(draft: &mut Draft<'_>, from: &Region, revocations: &[Revocation]) {
+/// Processes [`Message::Revoked`] and [`Message::RevokedFor`].
+pub(crate) fn receive(
+    draft: &mut Draft<'_>,
+    from: &Region,
+    owner: Option<RevocationOwner>,
+    revocations: &[Revocation],
+) {
     let state = draft.state;
-    spread(draft, revocations, Some(from));
+    spread(draft, owner, revocations, Some(from));
     if state.reads_revocations(from) {
         return;
     }
@@ -152,7 +161,7 @@ pub(crate) fn receive(draft: &mut Draft<'_>, from: &Region, revocations: &[Revoc
 
 /// Sends all revocations, in at least one message.
 pub(crate) fn send_all(draft: &mut Draft<'_>, to: &Region) {
-    if draft.state.revocations().len() == 0 {
+    if draft.state.revocation_table().is_empty() {
         draft.send(to, Message::Revoked(Vec::new()));
     }
     send_ahead_of_copy(draft, to);
@@ -160,24 +169,39 @@ pub(crate) fn send_all(draft: &mut Draft<'_>, to: &Region) {
 
 /// Sends all revocations, if there are any.
 pub(crate) fn send_ahead_of_copy(draft: &mut Draft<'_>, to: &Region) {
-    let all: Vec<Revocation> = draft.state.revocations().cloned().collect();
-    send(draft, to, &all);
-}
-
-fn send(draft: &mut Draft<'_>, to: &Region, revocations: &[Revocation]) {
-    for part in revocations.chunks(PER_MESSAGE) {
-        draft.send(to, Message::Revoked(part.to_vec()));
+    let table = draft.state.revocation_table();
+    for owner in table.owners() {
+        send(draft, to, owner, table.list_of(owner).iter());
     }
 }
 
-fn spread(draft: &mut Draft<'_>, revocations: &[Revocation], except: Option<&Region>) {
+fn send<'a>(
+    draft: &mut Draft<'_>,
+    to: &Region,
+    owner: Option<RevocationOwner>,
+    list: impl Iterator<Item = &'a Revocation>,
+) {
+    let revocations: Vec<Revocation> = list.cloned().collect();
+    for part in revocations.chunks(PER_MESSAGE) {
+        draft.send(to, Message::revoked(owner, part.to_vec()));
+    }
+}
+
+fn spread(
+    draft: &mut Draft<'_>,
+    stated_owner: Option<RevocationOwner>,
+    revocations: &[Revocation],
+    except: Option<&Region>,
+) {
     let state = draft.state;
-    let new = keep(draft, revocations);
+    let new = keep(draft, stated_owner, revocations);
     for region in state.other_regions().filter(|region| Some(*region) != except) {
-        send(draft, region, &new);
+        for (owner, list) in &new {
+            send(draft, region, *owner, list.iter());
+        }
     }
     if state.format() >= OWNERSHIP_FORMAT {
-        enforce_new(draft, &new);
+        enforce_new(draft, new);
     }
     for Revocation { id, .. } in revocations {
         if state.identities().access_key(id.as_str()).is_none() {
@@ -193,7 +217,11 @@ fn spread(draft: &mut Draft<'_>, revocations: &[Revocation], except: Option<&Reg
 }
 
 /// Stores revocations, each in its owner's list. Returns those that were added.
-fn keep(draft: &mut Draft<'_>, revocations: &[Revocation]) -> Vec<Revocation> {
+fn keep(
+    draft: &mut Draft<'_>,
+    stated_owner: Option<RevocationOwner>,
+    revocations: &[Revocation],
+) -> Lists {
     let state = draft.state;
     // A time in the future would keep a row from being dropped, and displace later ones.
     let latest = latest_plausible_time(draft);
@@ -202,16 +230,15 @@ fn keep(draft: &mut Draft<'_>, revocations: &[Revocation]) -> Vec<Revocation> {
         .filter(|given| !state.is_revoked(&given.id))
         .map(|given| (&given.id, given.at.min(latest)))
         .collect();
-    let mut lists: BTreeMap<Option<RevocationOwner>, BTreeSet<Revocation>> = BTreeMap::new();
+    let mut lists = Lists::new();
     for (id, at) in unknown {
         let (owner, at) = place_of(state, id, at);
-        lists.entry(owner).or_default().insert(Revocation { at, id: id.clone() });
+        lists.entry(owner.or(stated_owner)).or_default().insert(Revocation { at, id: id.clone() });
     }
-    lists.into_iter().flat_map(|(owner, new)| extend_list(draft, owner, new)).collect()
+    lists.into_iter().map(|(owner, new)| (owner, extend_list(draft, owner, new))).collect()
 }
 
-/// Returns the list for a new revocation, and its time there. Messages don't name the owner, so
-/// each Region finds it in its own rows.
+/// Returns a new revocation's owner, if the rows here show it, and its time in that owner's list.
 fn place_of(
     state: &RegionState,
     name: &AccessKeyId,

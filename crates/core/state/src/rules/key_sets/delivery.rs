@@ -86,7 +86,10 @@ fn receive(draft: &mut Draft<'_>, from: &Region, message: &Message) {
         }
         Message::TimelinePage(page) => identities::receiving::timeline_page(draft, from, page),
         Message::IdentitiesComplete => identities::receiving::complete(draft, from),
-        Message::Revoked(revocations) => identities::revocations::receive(draft, from, revocations),
+        Message::Revoked(list) => identities::revocations::receive(draft, from, None, list),
+        Message::RevokedFor(owner, list) => {
+            identities::revocations::receive(draft, from, Some(*owner), list);
+        }
         Message::Plan(message) => plans::receive(draft, from, message),
         Message::KeySet(message) if draft.state.has_set_records() => {
             receiving::message(draft, from, message);

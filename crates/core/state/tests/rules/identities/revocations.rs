@@ -6,7 +6,7 @@ use meridian_model::{EntityKind, Timestamp};
 use meridian_state::records::identity_changes::{Membership, NewSessionKey};
 use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
-use meridian_state::records::revocations::Revocation;
+use meridian_state::records::revocations::{Revocation, RevocationOwner};
 use meridian_state::{IdentityChange, Op};
 
 use crate::golden_files::assert_rows;
@@ -21,7 +21,11 @@ fn home_with_principals(format: u8) -> Place {
 }
 
 fn deliver(place: &mut Place, sequence: u64, revocations: Vec<Revocation>) {
-    let message = Delivered::Plain(Message::Revoked(revocations));
+    deliver_message(place, sequence, Message::Revoked(revocations));
+}
+
+fn deliver_message(place: &mut Place, sequence: u64, message: Message) {
+    let message = Delivered::Plain(message);
     let from = region("eu-west-1");
     place.run(Op::ApplyMessage { from, sequence, committed_at: place.now(), message }).unwrap();
 }
@@ -128,7 +132,39 @@ fn no_account_displaces_the_revocations_of_others() {
 #[test]
 fn the_encoding_of_owned_revocations_stays_the_same() {
     let mut home = home_with_two_accounts();
+    // With other Regions, the outbox rows cover the encoding of the messages too.
+    home.done(regions("us-east-1", &["us-east-1", "us-west-2"]));
     let revocations = one_revocation_of_each_kind(home.now());
     deliver(&mut home, 1, revocations);
     assert_rows(&home.state, include_str!("../../golden/owned-revocation-rows-v15.hex"));
+}
+
+#[test]
+fn a_region_that_never_had_the_keys_keeps_the_accounts_apart() {
+    let mut home = home_with_two_accounts();
+    let mut revocations = vec![Revocation { at: home.now(), id: access_key_id(1) }];
+    revocations.extend(flood(&mut home, 3));
+    home.done(regions("us-east-1", &["us-east-1", "eu-west-1", "us-west-2"]));
+    deliver(&mut home, 1, revocations);
+
+    let mut other = Place::home();
+    other.run(Op::RaiseFormat(OWNERSHIP_FORMAT)).unwrap();
+    other.wait(Duration::from_mins(1));
+    let west = region("us-west-2");
+    let sent = home.state.outbox_for(&west).map(|row| row.message.clone());
+    let sent = sent.filter(|it| matches!(it, Message::Revoked(_) | Message::RevokedFor(..)));
+    for (sequence, message) in (1..).zip(sent) {
+        deliver_message(&mut other, sequence, message);
+    }
+    assert!(other.state.is_revoked(&access_key_id(1)));
+    assert_eq!(other.state.revocations().len(), 100_001);
+}
+
+#[test]
+fn an_earlier_version_gets_revocations_without_their_owner() {
+    let list = one_revocation_of_each_kind(Timestamp::from_millis(1));
+    let message = Message::RevokedFor(RevocationOwner::Account(account()), list.clone());
+    let plain = Some(Message::Revoked(list));
+    let sent = [10, 11, 14, 15].map(|reads| message.substitute_for(reads));
+    assert_eq!(sent, [Some(Message::NOTHING), plain.clone(), plain, None]);
 }
