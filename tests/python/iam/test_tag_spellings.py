@@ -1,4 +1,4 @@
-"""Tags whose keys differ only in letter case never give more access."""
+"""Tags and encryption contexts whose keys differ only in letter case never give more access."""
 
 import json
 
@@ -68,6 +68,20 @@ def test_every_spelling_must_pass(client_for, account, kms, guarded, name, guard
             is_allowed(own_kms.tag_resource, KeyId=key, Tags=key_tags),
             is_allowed(own_kms.untag_resource, KeyId=key, TagKeys=list(tags)),
         ] == [expected] * 3, tags
+
+
+@pytest.mark.parametrize("guard", GUARDS, ids="-".join)
+def test_every_spelling_in_an_encryption_context_must_pass(kms, guarded, guard):
+    effect, operator, operand = guard
+    key = kms.create_key()["KeyMetadata"]["Arn"]
+    own = guarded(effect, {operator: {"kms:EncryptionContext:Stage": operand}})("kms")
+    for context, expected in CASES:
+        request = {"KeyId": key, "EncryptionContext": context}
+        ciphertext = kms.encrypt(Plaintext=b"x", **request)["CiphertextBlob"]
+        assert [
+            is_allowed(own.encrypt, Plaintext=b"x", **request),
+            is_allowed(own.decrypt, CiphertextBlob=ciphertext, **request),
+        ] == [expected] * 2, context
 
 
 def test_another_spelling_does_not_replace_a_protected_user_tag(guarded):

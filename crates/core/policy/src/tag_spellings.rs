@@ -1,4 +1,4 @@
-//! Tags whose keys differ only in letter case.
+//! Tags, and pairs of an encryption context, whose keys differ only in letter case.
 //!
 //! A resource can have both `Stage` and `stage`, but `aws:ResourceTag/Stage` names them both. A
 //! `Deny` applies if it matches either value, and an `Allow` only if it matches each of them. So
@@ -51,7 +51,7 @@ struct Choice<'a> {
 impl ConditionContext for Choice<'_> {
     fn value(&self, key: &ContextKey) -> Option<ContextValue<'_>> {
         match self.context.value(key)? {
-            ContextValue::Many(values) if values.len() > 1 && is_tag(key) => {
+            ContextValue::Many(values) if values.len() > 1 && has_spellings(key) => {
                 let (tag, count) = self.tag.get_or_init(|| (key.clone(), values.len()));
                 if tag != key || *count > SPELLINGS_MAX {
                     self.is_undecidable.set(true);
@@ -67,6 +67,9 @@ impl ConditionContext for Choice<'_> {
     }
 }
 
-fn is_tag(key: &ContextKey) -> bool {
-    matches!(key.name(), "aws:requesttag" | "aws:resourcetag" | "iam:resourcetag")
+fn has_spellings(key: &ContextKey) -> bool {
+    matches!(
+        key.name(),
+        "aws:requesttag" | "aws:resourcetag" | "iam:resourcetag" | "kms:encryptioncontext"
+    )
 }
