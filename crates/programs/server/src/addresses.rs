@@ -1,47 +1,60 @@
-//! Limits the number of connections per client address, so that no address can use all of them.
+//! Limits what each client address holds, so that no address can take all of it.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
-/// Number of connections of one listener, by address.
-#[derive(Debug, Default)]
-pub(crate) struct ConnectionCounts(Mutex<HashMap<IpAddr, usize>>);
-
-/// A connection that is counted until this value is dropped.
+/// A listener's connections, or the memory of its open requests, shared among addresses.
 #[derive(Debug)]
-pub(crate) struct CountedConnection {
-    addresses: Arc<ConnectionCounts>,
-    network: IpAddr,
+pub(crate) struct AddressShares {
+    total_max: usize,
+    per_address_max: usize,
+    taken: Mutex<Taken>,
 }
 
-impl ConnectionCounts {
-    /// Counts one more connection of `address`. Returns `None` if it already has `max` connections.
-    pub(crate) fn add(self: &Arc<Self>, address: IpAddr, max: usize) -> Option<CountedConnection> {
+#[derive(Debug, Default)]
+struct Taken {
+    total: usize,
+    by_network: HashMap<IpAddr, usize>,
+}
+
+/// An amount that counts against an address until this value is dropped.
+#[derive(Debug)]
+pub(crate) struct Portion {
+    shares: Arc<AddressShares>,
+    network: IpAddr,
+    amount: usize,
+}
+
+impl AddressShares {
+    pub(crate) fn new(total_max: usize, per_address_max: usize) -> Arc<Self> {
+        Arc::new(Self { total_max, per_address_max, taken: Mutex::default() })
+    }
+
+    /// Returns `None` if `amount` would exceed one of the limits.
+    pub(crate) fn take(self: &Arc<Self>, address: IpAddr, amount: usize) -> Option<Portion> {
         let network = network(address);
-        let mut counts = self.counts();
-        let count = counts.entry(network).or_default();
-        if *count >= max {
+        let mut taken = self.taken.lock();
+        let own = taken.by_network.get(&network).copied().unwrap_or_default() + amount;
+        if own > self.per_address_max || taken.total + amount > self.total_max {
             return None;
         }
-        *count += 1;
-        Some(CountedConnection { addresses: Arc::clone(self), network })
-    }
-
-    fn counts(&self) -> MutexGuard<'_, HashMap<IpAddr, usize>> {
-        self.0.lock()
+        taken.by_network.insert(network, own);
+        taken.total += amount;
+        Some(Portion { shares: Arc::clone(self), network, amount })
     }
 }
 
-impl Drop for CountedConnection {
+impl Drop for Portion {
     fn drop(&mut self) {
-        let mut counts = self.addresses.counts();
-        let Some(count) = counts.get_mut(&self.network) else { return };
-        *count -= 1;
-        if *count == 0 {
-            counts.remove(&self.network);
+        let mut taken = self.shares.taken.lock();
+        taken.total -= self.amount;
+        let Some(own) = taken.by_network.get_mut(&self.network) else { return };
+        *own -= self.amount;
+        if *own == 0 {
+            taken.by_network.remove(&self.network);
         }
     }
 }
@@ -63,8 +76,8 @@ mod tests {
 
     #[test]
     fn each_address_has_places_of_its_own_and_gives_them_back() {
-        let addresses = Arc::new(ConnectionCounts::default());
-        let enter = |address: &str| addresses.add(address.parse().unwrap(), 2);
+        let addresses = AddressShares::new(10, 2);
+        let enter = |address: &str| addresses.take(address.parse().unwrap(), 1);
         let first = enter("10.0.0.1");
         let second = enter("::ffff:10.0.0.1");
         assert!(first.is_some() && second.is_some() && enter("10.0.0.1").is_none());
@@ -76,6 +89,16 @@ mod tests {
         assert!(host.iter().all(Option::is_some) && enter("2001:db8::3").is_none());
         assert!(enter("2001:db8:0:1::1").is_some(), "another network");
         drop(host);
-        assert!(addresses.counts().is_empty());
+        assert!(addresses.taken.lock().by_network.is_empty());
+    }
+
+    #[test]
+    fn all_addresses_together_stay_within_the_total() {
+        let shares = AddressShares::new(10, 5);
+        let take = |host: u8, amount| shares.take([10, 0, 0, host].into(), amount);
+        let held = [take(1, 5), take(2, 4)];
+        assert!(held.iter().all(Option::is_some) && take(3, 2).is_none());
+        drop(held);
+        assert!(take(3, 5).is_some());
     }
 }

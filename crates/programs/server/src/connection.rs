@@ -28,6 +28,10 @@ impl Connection {
         Self { peer, tls, activity, is_gateway: AtomicBool::new(false), header: OnceLock::new() }
     }
 
+    pub(crate) const fn address(&self) -> IpAddr {
+        self.peer.address
+    }
+
     /// Returns the value of [`CLIENT_HEADER`] that names the other end of this connection.
     pub fn client_header(&self) -> &HeaderValue {
         self.header.get_or_init(|| self.peer.to_header())

@@ -30,6 +30,8 @@ pub struct Limits {
     pub connections_per_address_max: usize,
     /// Maximum number of concurrent requests on one HTTP/2 connection.
     pub streams_max: u32,
+    /// Maximum memory for open HTTP/2 requests, over all connections. One address can use half.
+    pub streams_bytes_max: usize,
     /// Maximum number of bodies longer than [`BODY_BYTES_SMALL`] that arrive at once, over all
     /// connections.
     pub large_bodies_max: usize,
@@ -52,6 +54,7 @@ impl Default for Limits {
             connections_max: 10_000,
             connections_per_address_max: 5_000,
             streams_max: 32,
+            streams_bytes_max: 256 << 20,
             large_bodies_max: 256,
             short_bodies_bytes_max: 512 << 20,
             shutdown_time_max: Duration::from_secs(10),

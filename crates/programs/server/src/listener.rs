@@ -5,12 +5,14 @@
 //! [`ConnectionThreads`]. A shutdown waits for all of these tasks.
 
 use std::io;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use http::{Method, Request, Response};
+use http::request::Parts;
+use http::{Method, Request, Response, StatusCode, Version};
 use http_body_util::{BodyExt as _, Either, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -27,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::activity::{Activity, ActivityStream};
-use crate::addresses::{ConnectionCounts, CountedConnection};
+use crate::addresses::{AddressShares, Portion};
 use crate::answer::without_body;
 use crate::body::BodySource;
 use crate::connection::Connection;
@@ -35,7 +37,7 @@ use crate::handler::{Handler, Protocol, ProtocolHandler};
 use crate::limits::Limits;
 use crate::relay::{Relay, StreamedBody};
 use crate::threads::ConnectionThreads;
-use crate::tls;
+use crate::{tls, unread};
 
 /// Serves a handler on TCP sockets, with or without TLS.
 #[derive(Clone)]
@@ -92,8 +94,10 @@ impl Listener {
         handler: Arc<impl Handler>,
         shutdown: CancellationToken,
     ) {
-        let permits = Arc::new(Semaphore::new(handler.limits().connections_max));
-        let addresses = Arc::new(ConnectionCounts::default());
+        let limits = handler.limits();
+        let permits = Arc::new(Semaphore::new(limits.connections_max));
+        let addresses = AddressShares::new(usize::MAX, limits.connections_per_address_max);
+        let streams = AddressShares::new(limits.streams_bytes_max, limits.streams_bytes_max / 2);
         let tasks = TaskTracker::new();
         let end = CancellationToken::new();
         let mut warned_at: Option<Instant> = None;
@@ -113,8 +117,7 @@ impl Listener {
                 }
             };
             let Ok(peer) = stream.peer_addr() else { continue }; // already closed
-            let Some(seat) = addresses.add(peer.ip(), handler.limits().connections_per_address_max)
-            else {
+            let Some(seat) = addresses.take(peer.ip(), 1) else {
                 if warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_INTERVAL) {
                     tracing::warn!(
                         address = %peer.ip(),
@@ -136,6 +139,7 @@ impl Listener {
                 handler: Arc::clone(&handler),
                 shutdown: shutdown.clone(),
                 end: end.clone(),
+                streams: Arc::clone(&streams),
                 _permit: permit,
                 _counted: seat,
             };
@@ -143,7 +147,7 @@ impl Listener {
         }
         drop(socket);
         tasks.close();
-        if timeout(handler.limits().shutdown_time_max, tasks.wait()).await.is_err() {
+        if timeout(limits.shutdown_time_max, tasks.wait()).await.is_err() {
             tracing::warn!(
                 connections = tasks.len(),
                 "closing connections whose requests did not finish in time"
@@ -203,8 +207,9 @@ struct ConnectionTask<H> {
     handler: Arc<H>,
     shutdown: CancellationToken,
     end: CancellationToken,
+    streams: Arc<AddressShares>,
     _permit: OwnedSemaphorePermit,
-    _counted: CountedConnection,
+    _counted: Portion,
 }
 
 impl<H: Handler> ConnectionTask<H> {
@@ -257,8 +262,18 @@ impl<H: Handler> ConnectionTask<H> {
         let handler = Arc::clone(&self.handler);
         let connection = Arc::new(connection);
         let relay = self.listener.relay.clone();
+        let streams = Arc::clone(&self.streams);
         let service = service_fn(move |request: Request<Incoming>| {
-            respond(Arc::clone(&handler), relay.clone(), Arc::clone(&connection), request)
+            let (parts, body) = request.into_parts();
+            let memory = StreamMemory::reserve(&streams, connection.address(), &parts);
+            respond(
+                Arc::clone(&handler),
+                relay.clone(),
+                Arc::clone(&connection),
+                memory,
+                parts,
+                body,
+            )
         });
         let mut served = pin!(self.listener.http.serve_connection(io, service));
         let mut checks = interval((limits.head_time_max / 2).max(CHECK_INTERVAL_MIN));
@@ -288,19 +303,52 @@ impl<H: Handler> ConnectionTask<H> {
     }
 }
 
+/// The reservation for one request, from its head until its response has been sent.
+enum StreamMemory {
+    /// HTTP/1.1 has one request at a time, so the number of connections is limit enough.
+    Unneeded,
+    Reserved(Portion),
+    Exhausted,
+}
+
+impl StreamMemory {
+    fn reserve(streams: &Arc<AddressShares>, address: IpAddr, parts: &Parts) -> Self {
+        if parts.version != Version::HTTP_2 {
+            return Self::Unneeded;
+        }
+        let target = parts.uri.path_and_query().map_or(0, |target| target.as_str().len());
+        let host = parts.uri.authority().map_or(0, |host| host.as_str().len());
+        let headers = parts.headers.iter().map(|(name, value)| name.as_str().len() + value.len());
+        let head = parts.method.as_str().len() + host + target + headers.sum::<usize>();
+        let bytes = STREAM_BYTES + head + HEADER_BYTES * parts.headers.len();
+        streams.take(address, bytes).map_or(Self::Exhausted, Self::Reserved)
+    }
+}
+
 /// Has the relay or the handler respond to a request. An error closes the connection.
 async fn respond(
     handler: Arc<impl Handler>,
     relay: Option<Arc<dyn Relay>>,
     connection: Arc<Connection>,
-    request: Request<Incoming>,
+    memory: StreamMemory,
+    parts: Parts,
+    body: Incoming,
 ) -> io::Result<Response<Either<Full<Bytes>, StreamedBody>>> {
+    let reservation = match memory {
+        StreamMemory::Unneeded => None,
+        StreamMemory::Reserved(portion) => Some(portion),
+        StreamMemory::Exhausted => {
+            // A body would stay in memory for as long as the client refuses to read it.
+            let mut refusal = Response::new(Either::Left(Full::default()));
+            *refusal.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+            return Ok(refusal);
+        }
+    };
     let under_way = connection.activity.start_request();
-    let (parts, body) = request.into_parts();
     if let Some(relay) = relay.filter(|relay| relay.takes(&parts)) {
         // The connection is not idle as long as the response is arriving.
         let keep_busy = move |frame| {
-            let _under_way = &under_way;
+            let _held = (&under_way, &reservation);
             frame
         };
         let response = relay.forward(parts, body).await;
@@ -308,10 +356,17 @@ async fn respond(
     }
     let answer = handler.answer(&connection, &parts, BodySource::Incoming(body)).await;
     let answer = answer.ok_or(io::ErrorKind::ConnectionAborted)?;
-    let answer = if parts.method == Method::HEAD { without_body(answer) } else { answer };
+    let mut answer = if parts.method == Method::HEAD { without_body(answer) } else { answer };
+    if let Some(reservation) = reservation {
+        unread::keep_until_sent(&mut answer, reservation).await;
+    }
     Ok(answer.map(Either::Left))
 }
 
+/// What an open request holds besides its head, including an ordinary response.
+const STREAM_BYTES: usize = 16 << 10;
+/// What a header takes besides its name and value.
+const HEADER_BYTES: usize = 128;
 /// Pause after a connection could not be accepted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Minimum time between two warnings that an address has too many connections.
