@@ -11,9 +11,10 @@ import worst_inputs as worst
 from capped_nodes import capped_node
 from console_requests import Visitor, exchange
 from gateway_process import gateway
+from monitored_accounts import Account, metric
 from own_regions import US
 from processes import wait_until
-from signed_calls import OK, Caller
+from signed_calls import OK, THROTTLED, Caller
 
 
 @pytest.fixture
@@ -71,6 +72,17 @@ def test_the_gateway_counts_unread_responses_against_their_caller(node, tmp_path
             large_read(other_account).expect(OK)
             user.call("kms", "Encrypt", KeyId=user.new_key(), Plaintext=b"x")
         wait_until(lambda: call.send().is_one_of(OK), "the gateway to release the memory")
+
+
+def test_a_request_beyond_the_share_counts_as_throttled(node):
+    root = node.new_account()
+    user = root.new_user("user")
+    request = large_read(user).request
+    with contextlib.ExitStack() as stack:
+        count_until_refused(stack, 400, "POST", request.url, request.data, request.headers)
+        assert user.sign("kms", "ListKeys").send().is_one_of(*THROTTLED)
+    throttles = metric("Meridian", "Throttles", Operation="ListKeys")
+    assert Account(node.url, root.account).total(throttles) == 1
 
 
 def test_the_console_counts_unread_pages_against_their_caller(node):

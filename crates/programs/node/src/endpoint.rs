@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Instant;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -216,6 +217,18 @@ impl Endpoint for RegionEndpoint {
             self.next()?.node.record_refusal(&self.context(context.clone()), operation, error).await
         }
         .boxed()
+    }
+
+    fn count_refusal(
+        &self,
+        caller: &Caller,
+        operation: Operation,
+        error: ErrorCode,
+        started: Instant,
+    ) {
+        if let Some((_, first)) = self.nodes().first() {
+            first.monitoring.count_refusal(caller.account, operation, error, started);
+        }
     }
 
     fn is_changed_by(&self, request: &Request) -> bool {

@@ -351,7 +351,7 @@ impl<'a> IncomingCall<'a> {
         let refused = move |error| self.error_response(operation.name(), Some(region), &error);
         let is_ordinary =
             Route::of(operation) == Route::Cryptography && body_bytes <= ORDINARY_BYTES_MAX;
-        let claim = (!is_ordinary).then(|| endpoint.claim(&verified.caller));
+        let caller = (!is_ordinary).then(|| Arc::clone(&verified.caller));
         let handle = async move {
             let served = self.serve(operation, endpoint, body, verified.caller).await;
             served.map_or_else(refused, |body| HandledCall {
@@ -361,13 +361,16 @@ impl<'a> IncomingCall<'a> {
                 code: metrics::OK,
             })
         };
-        match claim {
-            None => handle.await,
-            Some(Ok(claim)) => Box::pin(within_share(&claim, body_bytes, handle.boxed()))
-                .await
-                .unwrap_or_else(refused),
-            Some(Err(error)) => refused(error),
-        }
+        let Some(caller) = caller else { return handle.await };
+        let started = Instant::now();
+        let handled = match endpoint.claim(&caller) {
+            Ok(claim) => Box::pin(within_share(&claim, body_bytes, handle.boxed())).await,
+            Err(error) => Err(error),
+        };
+        handled.unwrap_or_else(|error| {
+            endpoint.count_refusal(&caller, operation, error.code, started);
+            refused(error)
+        })
     }
 
     async fn serve(
@@ -383,8 +386,11 @@ impl<'a> IncomingCall<'a> {
                 endpoint.call(self.context(caller, signed), request).await
             }
             Err(error) => {
+                let started = Instant::now();
                 let context = self.context(caller, None);
-                endpoint.record_refusal(&context, operation, &error).await?;
+                let recorded = endpoint.record_refusal(&context, operation, &error).await;
+                let error = recorded.err().unwrap_or(error);
+                endpoint.count_refusal(&context.caller, operation, error.code, started);
                 Err(error)
             }
         }

@@ -3,11 +3,13 @@
 //! The server handles HTTP and the protocols of the API. An [`Endpoint`] handles the operations of
 //! one Region, with one or more nodes.
 
+use std::time::Instant;
+
 use futures::future::BoxFuture;
 use meridian_aws_protocol::query::{ActionOutput as QueryMembers, Form, QueryError};
 use meridian_aws_protocol::sigv4::Service as IdentityService;
 use meridian_identity::{CallContext, Caller};
-use meridian_model::{Operation, Region, Request, ServiceError};
+use meridian_model::{ErrorCode, Operation, Region, Request, ServiceError};
 use meridian_system::workload::Claim;
 use serde::{Deserialize, Serialize};
 
@@ -84,6 +86,15 @@ pub trait Endpoint: Send + Sync + 'static {
         operation: Operation,
         error: &'a ServiceError,
     ) -> BoxFuture<'a, Result<(), ServiceError>>;
+
+    /// Counts a request in its caller's metrics, if it was refused outside of [`Self::call`].
+    fn count_refusal(
+        &self,
+        caller: &Caller,
+        operation: Operation,
+        error: ErrorCode,
+        started: Instant,
+    );
 
     /// Returns whether `request` can change the Region. If so, [`CallContext::signed`] has the
     /// request as it was signed.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use futures::future::BoxFuture;
 use meridian_aws_protocol::query::{ActionOutput, Form, Members, QueryCall, QueryCode, QueryError};
@@ -157,6 +157,8 @@ impl Endpoint for TestEndpoint {
             is_recordable.then_some(()).ok_or_else(ServiceError::internal)
         })
     }
+
+    fn count_refusal(&self, _: &Caller, _: Operation, _: ErrorCode, _: Instant) {}
 
     fn is_changed_by(&self, _: &Request) -> bool {
         false

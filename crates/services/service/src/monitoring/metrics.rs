@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use meridian_model::{AccountId, ErrorCode, KeyArn, KeyState, NodeId, Request, Route};
+use meridian_model::{AccountId, ErrorCode, KeyArn, KeyState, NodeId, Operation, Request, Route};
 use meridian_monitoring::metrics::series::{KMS, MERIDIAN, OF_CLUSTER};
 use meridian_monitoring::metrics::{self, Cell, Exchange, KeyEvent, Sample, Series, minute_of};
-use meridian_monitoring::quotas::{Quota, Rate};
+use meridian_monitoring::quotas::{Quota, Rate, Rates};
 use meridian_state::RegionState;
 use meridian_state::quotas::ResourceQuota;
 use meridian_system::workload::{Claim, Lane};
@@ -57,6 +57,24 @@ impl Monitoring {
             Some(_) => None,
         });
         self.local.counts.count(counted, started.elapsed(), events);
+    }
+
+    /// Counts a request to KMS that was refused before it was decoded.
+    pub fn count_refusal(
+        &self,
+        account: AccountId,
+        operation: Operation,
+        error: ErrorCode,
+        started: Instant,
+    ) {
+        let counted = metrics::Request {
+            minute: minute_of(self.node.now()),
+            account,
+            operation,
+            error: Some(error),
+            rates: Rates::default(),
+        };
+        self.local.counts.count(counted, started.elapsed(), std::iter::empty());
     }
 
     /// Moves the counts of this node to its store. Blocks.
