@@ -1,4 +1,6 @@
-"""IAM changes can't pile up without limit while another Region is down."""
+"""Shared changes can't pile up without limit while another Region is down."""
+
+import itertools
 
 import pytest
 
@@ -70,3 +72,20 @@ def test_a_user_is_throttled_until_the_other_region_returns(regions):
 def test_a_long_outage_does_not_keep_a_user_throttled(regions):
     throttled_change(*regions).expect(OK)
     assert_caught_up(*regions)
+
+
+@pytest.mark.slow
+def test_changes_to_a_multi_region_key_cannot_pile_up(regions):
+    us, eu = regions
+    key_id = us.share_key(eu)
+    account = us.client("sts").get_caller_identity()["Account"]
+    user = Caller(us.url(), account, us.access_key).new_user("user")
+    for _ in range(20):
+        us.rotate(key_id)
+    us.await_links()
+    eu.kill(1)
+    periods = [{"KeyId": key_id, "RotationPeriodInDays": days} for days in (90, 91)]
+    calls = [user.sign("kms", "EnableKeyRotation", **members) for members in periods]
+    # Each message takes about 7 KiB, so this many exceed the user's 32 MiB.
+    outcomes = (call.expect(OK, *THROTTLED).is_one_of(OK) for call in calls * 2500)
+    assert 1000 < len(list(itertools.takewhile(bool, outcomes))) < 5000

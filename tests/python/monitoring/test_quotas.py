@@ -15,6 +15,7 @@ import botocore.exceptions
 import pytest
 from botocore.client import BaseClient
 
+from key_import import import_material
 from key_store_support import toml
 from kms_checks import key_state, refused, wait_for_state
 from local_cluster import catch_up
@@ -351,6 +352,23 @@ def test_a_full_account_can_only_disable_revoke_and_delete(
         kms.schedule_key_deletion(KeyId=doomed, PendingWindowInDays=7)
     dev.advance("8d")
     eventually(kms.create_key)
+
+
+def test_a_full_account_can_import_only_material_that_its_key_has_had(
+    account: str, kms: BaseClient, set_quota: SetQuota
+) -> None:
+    user = Account(kms.meta.endpoint_url, account)
+    key, material = user.key(Origin="EXTERNAL"), os.urandom(32)
+    import_material(kms, key, material)
+    ciphertext = kms.encrypt(KeyId=key, Plaintext=b"text")["CiphertextBlob"]
+    for _ in range(25):
+        large_key(user)
+    set_quota("StoredMebibytes", 1)
+    with refused(EXCEEDED):
+        import_material(kms, key, os.urandom(32), ImportType="NEW_KEY_MATERIAL")
+    kms.delete_imported_key_material(KeyId=key)
+    import_material(kms, key, material)
+    assert kms.decrypt(CiphertextBlob=ciphertext)["Plaintext"] == b"text"
 
 
 def test_monitoring_data_counts_towards_the_storage_quota(

@@ -14,7 +14,7 @@ pub(crate) struct Backlog {
     /// These wait in the Region's own outbox.
     pub(crate) key_events: Queue,
     /// These wait for other Regions.
-    pub(crate) identities: Queue,
+    pub(crate) replicated: Queue,
 }
 
 impl Backlog {
@@ -22,7 +22,7 @@ impl Backlog {
     pub(crate) fn release(&mut self, state: &RegionState) {
         let oldest = |region| state.outbox_for(region).next().map(|row| row.committed_at);
         release_before(&mut self.key_events, oldest(state.region()));
-        release_before(&mut self.identities, state.other_regions().filter_map(oldest).min());
+        release_before(&mut self.replicated, state.other_regions().filter_map(oldest).min());
     }
 }
 

@@ -90,6 +90,7 @@ impl RegionState {
             Row::Alias(alias) => alias.account,
             Row::Definition(definition) => definition.account,
             Row::Material(material) => of_key(material.key_id)?,
+            Row::Version(version) => of_key(version.key_id)?,
             Row::Tags(tags) => of_key(tags.key_id)?,
             Row::Policy(policy) => of_key(policy.key_id)?,
             Row::Grant(grant) => of_key(grant.key_id)?,
@@ -124,6 +125,7 @@ impl RegionState {
             let ids = [RowId::Tags(key.key_id), RowId::Policy(key.key_id)];
             rows.extend(ids.iter().filter_map(|id| self.tables.get(id)));
             rows.extend(self.materials_of(key.key_id).cloned().map(Row::Material));
+            rows.extend(self.versions_of(key.key_id).cloned().map(Row::Version));
             rows.extend(self.grants().of_key(key.key_id, None).cloned().map(Row::Grant));
         } else if let Row::Identity(IdentityRow::Policy(policy)) = row {
             let versions = self.identities().policy_versions(policy).map(Arc::clone);
@@ -138,6 +140,11 @@ fn size(row: &Row) -> Option<usize> {
     let content = match row {
         Row::Key(key) => key.description.len(),
         Row::Material(material) => encoded(material),
+        Row::Version(version) => {
+            let description =
+                version.import.as_ref().and_then(|import| import.description.as_ref());
+            description.map_or(0, String::len)
+        }
         Row::Alias(alias) => 3 * alias.name.as_str().len(),
         Row::Tags(row) => encoded(row) + MAP_BYTES + 64 * row.tags.len(),
         Row::Policy(row) => {

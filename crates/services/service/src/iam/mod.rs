@@ -64,7 +64,6 @@ use crate::authorization::service_calls::{check_query, lacks_mfa_for_iam};
 use crate::changes::commit::Rejected;
 use crate::changes::forwarding::ChangeRequest;
 use crate::changes::plan::{CommittedChange, LeaderReply};
-use crate::changes::room::require_room_for;
 use crate::iam::authority::Authority;
 use crate::iam::request_conditions::RequestConditions;
 use crate::node::NodeContext;
@@ -278,8 +277,7 @@ impl Iam {
         };
         self.node.require_format_for_client(plan.change.format())?;
         let op = Op::Identity(Box::new(plan.change));
-        require_room_for(&self.node.state(), context.caller.account, &op)?;
-        let committed = self.node.commit_for(&context.caller, op).await?;
+        let committed = self.node.commit_for(&context.caller, context.caller.account, op).await?;
         Ok(((plan.reply)(&self.node.state(), &committed.result), committed.log_index))
     }
 }

@@ -14,7 +14,6 @@ use crate::authorization::grant_tokens::NamedGrants;
 use crate::changes::commit::Rejected;
 use crate::changes::forwarding::ChangeRequest;
 use crate::changes::plan::{CommittedChange, LeaderReply, Plan, ResponseElements};
-use crate::changes::room::require_room_for;
 use crate::kms::Kms;
 use crate::kms::dispatch::unsupported;
 use crate::kms::operations::{aliases, grants, import, key_stores, keys, policies, rotation, tags};
@@ -120,8 +119,7 @@ impl Kms {
         }
         self.monitoring.charge_key(request, &access.audit_context.keys)?;
         let owner = access.audit_context.keys.last().map_or(access.account(), |key| key.account);
-        require_room_for(&access.state, owner, &plan.op)?;
-        let committed = self.node.commit_for(access.caller, plan.op).await?;
+        let committed = self.node.commit_for(access.caller, owner, plan.op).await?;
         let state = self.node.state();
         if is_creation && let CommandResult::Key(key) = &committed.result {
             access.audit_context.keys.push(state.key_arn(key));

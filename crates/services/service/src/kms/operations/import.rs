@@ -119,16 +119,14 @@ impl Kms {
             return Err(ServiceError::material_of_other_id(allowed.key()).into());
         }
         let material_id = shown_material_id(&key, new_material.id);
-        let committed = self
-            .node
-            .commit_shared(Op::ImportMaterial(ImportMaterial {
-                key_id: key.key_id,
-                material: new_material,
-                kind: request.import_type.map(kind),
-                description: request.key_material_description.clone(),
-                valid_to,
-            }))
-            .await?;
+        let op = Op::ImportMaterial(ImportMaterial {
+            key_id: key.key_id,
+            material: new_material,
+            kind: request.import_type.map(kind),
+            description: request.key_material_description.clone(),
+            valid_to,
+        });
+        let committed = self.node.commit_for(access.caller, key.account, op).await?;
         let response = ImportKeyMaterialResponse {
             key_id: allowed.key().to_string(),
             key_material_id: material_id,
