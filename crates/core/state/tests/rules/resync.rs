@@ -32,6 +32,21 @@ fn everything_is_sent_again_after_a_gap() {
 }
 
 #[test]
+fn a_trim_copies_nothing_until_the_receiver_is_back() {
+    let mut world = World::with_set(&[US, EU]);
+    world.hold(US, EU);
+    world.on_demand(US).expect("started");
+    world.trim(US, EU);
+    for row in world.state(US).outbox_for(&region(EU)) {
+        assert!(!matches!(row.message, Message::IdentitiesComplete | Message::KeySet(_)));
+    }
+    world.heal();
+    world.settle();
+    world.assert_converged();
+    assert_eq!(world.currents(), [2, 2]);
+}
+
+#[test]
 fn a_trimmed_outbox_still_tells_which_messages_were_sent() {
     let mut world = World::with_set(&[US, EU]);
     let (key_id, eu) = (world.key_id, region(EU));

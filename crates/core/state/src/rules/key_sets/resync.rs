@@ -55,8 +55,17 @@ pub(crate) fn trim(draft: &mut Draft<'_>, to: &Region, through: u64) -> CommandR
     if !waits || to == draft.state.region() {
         return CommandResult::Nothing; // already done; events of this Region are never dropped
     }
-    if !holds_last_identities(draft.state, to) {
-        restart(draft, to, None);
+    if holds_last_identities(draft.state, to) {
+        return CommandResult::Nothing;
+    }
+    reset_link(draft, to, None);
+    let progress = announce(draft, to, Scope::Everything);
+    if draft.state.format() >= OWNERSHIP_FORMAT {
+        // The first page has all identities, and an account can cause a trim every minute of an
+        // outage. So that page waits for the receiver's first acknowledgement.
+        draft.put(Row::Resync(Arc::new(progress)));
+    } else {
+        start(draft, progress);
     }
     CommandResult::Nothing
 }
@@ -107,6 +116,12 @@ fn delete_messages(draft: &mut Draft<'_>, to: &Region) {
 
 /// Drops all messages for `to`, and starts a resynchronization, with `first` before the state.
 pub(crate) fn restart(draft: &mut Draft<'_>, to: &Region, first: Option<Message>) {
+    reset_link(draft, to, first);
+    begin(draft, to, Scope::Everything);
+}
+
+/// Replaces all messages for `to` with those that precede a resynchronization.
+fn reset_link(draft: &mut Draft<'_>, to: &Region, first: Option<Message>) {
     drop_outbox(draft, to);
     draft.send(to, Message::Resync { page: 0 });
     if let Some(first) = first {
@@ -132,12 +147,17 @@ pub(crate) fn restart(draft: &mut Draft<'_>, to: &Region, first: Option<Message>
     let health = draft.state.link_health(to);
     let trims = health.trims + 1;
     draft.put(Row::LinkHealth((to.clone(), LinkHealth { trims, ..health })));
-    begin(draft, to, Scope::Everything);
 }
 
 /// Starts a resynchronization with `to` and sends the first page. If one is in progress, the part
 /// in the scope starts again.
 pub(crate) fn begin(draft: &mut Draft<'_>, to: &Region, scope: Scope) {
+    let progress = announce(draft, to, scope);
+    start(draft, progress);
+}
+
+/// Tells `to` who the home of the identities is, and returns what remains to be sent.
+fn announce(draft: &mut Draft<'_>, to: &Region, scope: Scope) -> ResyncProgress {
     let former = draft.state.resync(to);
     let keys = match scope {
         Scope::Everything => Some(RemainingKeys::All),
@@ -149,7 +169,7 @@ pub(crate) fn begin(draft: &mut Draft<'_>, to: &Region, scope: Scope) {
     sending::inform(draft, to);
     let is_home = draft.state.identities().is_home(draft.state.region());
     let identities = is_home.then_some(IdentityPart::FIRST);
-    start(draft, ResyncProgress { to: to.clone(), page: 0, identities, keys });
+    ResyncProgress { to: to.clone(), page: 0, identities, keys }
 }
 
 /// Starts sending all identities to `to`, whether or not this Region is their home.
