@@ -234,11 +234,13 @@ def test_eventbridge_refuses_what_it_cannot_do(user, stranger):
 def test_a_rule_must_name_a_resource_that_events_can_have(user):
     key = user.key()
     start, key_id = key.split("key/")
-    for wrong in [key_id, "alias/orders", f"{start}alias/orders", user.topic()]:
+    aliases = ["alias/orders", f"{start}alias/orders", {"prefix": f"{start}alias/"}]
+    for wrong in [key_id, f"{start}key/*", user.topic(), *aliases]:
         with fails("InvalidEventPatternException", "would never"):
             user.events.put_rule(Name="r", EventPattern=json.dumps({"resources": [wrong]}))
     alarm = f"arn:aws:cloudwatch:{REGION}:{user.id}:alarm:a:b"
-    for resources in [[key_id, key], [{"suffix": key_id}], [alarm]]:
+    queue = f"arn:aws:sqs:{REGION}:{user.id}:only-in-dev"
+    for resources in [[key_id, key], [{"suffix": key_id}], [{"prefix": start}], [alarm], [queue]]:
         user.events.put_rule(Name="r", EventPattern=json.dumps({"resources": resources}))
 
 
@@ -252,6 +254,36 @@ def test_a_rule_that_would_never_match_is_refused(user):
         OF_KMS | {"detail-type": [{"prefix": "KMS"}]},
         # Only `meridian dev` accepts this one.
         {"source": ["com.example.shop"], "detail-type": ["Order Placed"]},
+    ]:
+        user.events.put_rule(Name="r", EventPattern=json.dumps(pattern))
+
+
+def test_the_fields_of_a_rule_must_fit_one_kind_of_event(user):
+    def named(name, **detail):
+        return {"detail": {"eventName": [name], **detail}}
+
+    elsewhere = user.key().replace(REGION, "eu-west-1")
+    alarm = f"arn:aws:cloudwatch:{REGION}:{user.id}:alarm:a"
+    service_events = {"detail-type": ["AWS Service Event via CloudTrail"]}
+    for pattern in [
+        *map(named, ["kms:DisableKey", "DisableKeys", "Disable*"]),
+        named("DisableKey") | service_events,
+        named("DisableKey") | {"resources": [elsewhere]},
+        named("DisableKey", readOnly=[True]),
+        named("DeleteAlarms") | {"source": ["aws.cloudwatch"]},
+        named("DeleteAlarms") | {"resources": [alarm]},
+        named("DeleteKey") | {"detail-type": [DELETION]},
+        {"detail": {"eventSource": ["cloudwatch.amazonaws.com"]}},
+        {"source": ["aws.iam"], "resources": [f"arn:aws:iam::{user.id}:role/a"]},
+    ]:
+        with fails("InvalidEventPatternException", "would never"):
+            user.events.put_rule(Name="r", EventPattern=json.dumps(pattern))
+    for pattern in [
+        named("DeleteKey") | service_events,
+        named("DeleteAlarms") | {"source": ["aws.monitoring"]},
+        named("ReplicateKey") | {"resources": [elsewhere]},
+        named({"wildcard": "Disable*"}),
+        OF_KMS | {"detail": {"eventSource": [{"exists": False}]}},
     ]:
         user.events.put_rule(Name="r", EventPattern=json.dumps(pattern))
 
@@ -366,6 +398,36 @@ def test_an_enabled_rule_gets_the_reads_that_it_names(user, hook):
         assert names(changes.wait(3)) == ["EnableKey"] * 3
     uses = hook.wait(3 * len(asking), lambda it: names([it]) == ["Encrypt"], seconds=10)
     assert sorted(it.target[1:] for it in uses) == sorted([*asking] * 3)
+
+
+def test_an_enabled_rule_gets_reads_if_nothing_else_can_match(user, hook):
+    trust = {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": user.id}}
+    document = json.dumps({"Version": "2012-10-17", "Statement": [trust]})
+    role = user.client("iam").create_role(RoleName="r", AssumeRolePolicyDocument=document)["Role"]
+    ann = user.user("ann", {"Effect": "Allow", "Action": "*", "Resource": "*"})
+    for name, pattern in {
+        "role": {"resources": [role["Arn"]]},
+        "service": {"source": ["aws.sts"]},
+        "length": {"detail": {"requestParameters": {"numberOfBytes": [7]}}},
+    }.items():
+        user.route(f"{hook.url}/{name}", pattern, name)
+    catch_up(user.kms)
+    ann.client("sts").assume_role(RoleArn=role["Arn"], RoleSessionName="session")
+    ann.kms.generate_random(NumberOfBytes=7)
+    found = {it.target[1:]: it.event["detail"]["eventName"] for it in hook.wait(3, seconds=10)}
+    assert found == {"role": "AssumeRole", "service": "AssumeRole", "length": "GenerateRandom"}
+
+
+def test_a_rule_can_name_a_denial_as_cloudtrail_does(user, hook):
+    key, ann = user.key(), user.user("ann")
+    for code in ("AccessDenied", "AccessDeniedException"):
+        pattern = {"detail": {"eventName": ["Encrypt"], "errorCode": [code]}}
+        user.route(f"{hook.url}/{code}", pattern, code)
+    catch_up(user.kms)
+    with fails("AccessDeniedException"):
+        ann.kms.encrypt(KeyId=key, Plaintext=b"x")
+    targets = sorted(it.target for it in hook.wait(2, seconds=10))
+    assert targets == ["/AccessDenied", "/AccessDeniedException"]
 
 
 def test_a_rule_can_select_calls_by_their_key(user, hook):

@@ -14,6 +14,7 @@ mod matching;
 mod numeric;
 mod operator;
 mod operator_syntax;
+mod outline;
 mod wildcard;
 
 use std::collections::BTreeMap;
@@ -24,6 +25,7 @@ use self::condition_set::ConditionSet;
 pub use self::error::PatternError;
 use self::json::Json;
 use self::operator::{Operator, TextOperator};
+pub use self::outline::{Literal, Outline, Possible};
 use crate::limits::PATTERN_CHARS_MAX;
 
 /// A validated event pattern.
@@ -105,26 +107,17 @@ impl Pattern {
     /// Returns false if every combination refuses an event whose only value at `path` is `value`.
     #[must_use]
     pub fn may_match_path(&self, path: &str, value: &Value) -> bool {
-        self.may_hold(path, |condition| condition.accepts(value))
+        self.may_match(&[(path, Possible::OneOf(std::slice::from_ref(value)))])
     }
 
-    /// Returns false if every combination needs an exact string at `path` that isn't possible.
-    #[must_use]
-    pub fn may_match_strings(&self, path: &str, is_possible: impl Fn(&str) -> bool) -> bool {
-        let may_accept = |operator: &Operator| {
-            let Operator::Text(TextOperator::Equals(text)) = operator else { return true };
-            is_possible(text)
-        };
-        self.may_hold(path, |condition| condition.operators.iter().any(may_accept))
-    }
-
-    fn may_hold(&self, path: &str, can_hold: impl Fn(&Condition) -> bool) -> bool {
-        let conditions = self.fields.get(path).into_iter().flatten();
-        let mut failed = ConditionSet::default();
-        for condition in conditions.filter(|condition| !can_hold(condition)) {
-            failed.insert(condition.index);
+    /// Lets each list of values at `path` that contains the string `name` accept `synonym` too.
+    pub fn add_synonym(&mut self, path: &str, name: &str, synonym: &str) {
+        let is_name = |operator: &Operator| matches!(operator, Operator::Text(TextOperator::Equals(text)) if text == name);
+        for condition in self.fields.get_mut(path).into_iter().flatten() {
+            if condition.operators.iter().any(is_name) {
+                condition.operators.push(Operator::Text(TextOperator::Equals(synonym.to_owned())));
+            }
         }
-        self.combinations.iter().any(|combination| combination.intersection(failed).is_empty())
     }
 
     /// Returns false only if no event can match whose top-level `field` is the string `value`.

@@ -1,20 +1,17 @@
 //! Rules that are ready for matching. A pattern is compiled once for each revision of its rule.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
-use meridian_aws_protocol::query::{self, Effect};
-use meridian_aws_protocol::sigv4::Service;
 use meridian_event_patterns::Pattern;
-use meridian_model::{AccountId, Operation};
+use meridian_model::{AccountId, Region};
 use meridian_state::RegionState;
 use meridian_state::records::monitoring::{Body, Definition, Kind, RuleState};
 use meridian_system::workload::{Budget, Overload};
 use parking_lot::Mutex;
-use serde_json::Value;
 
 use crate::events::event::{API_CALL, SERVICE_EVENT};
-use crate::operations::{OPERATIONS, Work};
+use crate::events::kinds::{CHANGES, only_for_reads};
 use crate::resources::name_in;
 use crate::shapes::events::Target;
 
@@ -41,13 +38,15 @@ impl Compiled {
             let target: Target = serde_json::from_str(text).ok()?;
             Some((name_in(state, row.account, Kind::Topic, &target.arn)?.to_owned(), target))
         };
-        let pattern = Pattern::parse(&rule.pattern).ok()?;
+        let mut pattern = Pattern::parse(&rule.pattern).ok()?;
+        // CloudTrail records a denied KMS call with the first code, and Meridian with the second.
+        pattern.add_synonym("detail.errorCode", "AccessDenied", "AccessDeniedException");
         let may_match = |kind| pattern.may_match_field("detail-type", kind);
         Some(Self {
             row: Arc::clone(row),
             targets: rule.targets.values().filter_map(target).collect(),
             gets_records: may_match(API_CALL) || may_match(SERVICE_EVENT),
-            read_patterns: read_patterns(&pattern, rule.state),
+            read_patterns: read_patterns(&pattern, rule.state, state.region()),
             pattern,
         })
     }
@@ -55,35 +54,27 @@ impl Compiled {
 
 /// In the default state, a rule gets the reads that it clearly asks for. On AWS, such a rule never
 /// fires. A suffix like `Key` doesn't ask for GenerateDataKey, because it also matches changes.
-fn read_patterns(pattern: &Pattern, state: RuleState) -> Vec<Pattern> {
+fn read_patterns(pattern: &Pattern, state: RuleState, region: &Region) -> Vec<Pattern> {
     if state == RuleState::EnabledWithReads {
         return vec![pattern.clone()];
     }
     let by_name = pattern.asking_beyond("detail.eventName", &CHANGES);
     let by_flag = pattern.asking_beyond("detail.readOnly", &[false.into()]);
     let by_parameter = pattern.requiring(is_cryptographic_parameter);
-    [by_name, by_flag, by_parameter].into_iter().flatten().collect()
+    [by_name, by_flag, by_parameter, only_for_reads(pattern, region)]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
-/// No change has an encryption context or an algorithm among its top-level parameters.
+/// No change has one of these among its top-level parameters.
 fn is_cryptographic_parameter(path: &str) -> bool {
     let Some(rest) = path.strip_prefix("detail.requestParameters.") else { return false };
     let name = rest.split_once('.').map_or(rest, |(name, _)| name);
-    name == "encryptionContext"
+    ["encryptionContext", "keyPairSpec", "messageType", "numberOfBytes"].contains(&name)
         || name.ends_with("EncryptionContext")
         || name.ends_with("Algorithm")
 }
-
-/// The names of all operations that change something.
-static CHANGES: LazyLock<Vec<Value>> = LazyLock::new(|| {
-    let of_kms = Operation::ALL.iter().filter(|operation| !operation.is_read_only());
-    let of_iam = query::actions(Service::Iam)
-        .into_keys()
-        .filter(|name| query::iam_effect(name).is_some_and(|effect| effect != Effect::Read));
-    let others = OPERATIONS.iter().filter(|operation| operation.work == Work::Change);
-    let names = of_kms.map(|operation| operation.name()).chain(of_iam);
-    names.chain(others.map(|operation| operation.name)).map(Value::from).collect()
-});
 
 /// The compiled rules on a node, by account and revision.
 #[derive(Debug, Default)]

@@ -1,7 +1,6 @@
 //! The events of a Region (AWS KMS Developer Guide, "Monitoring with Amazon EventBridge").
 
 use meridian_aws_protocol::documents::to_json;
-use meridian_aws_protocol::sigv4::Service;
 use meridian_model::{AccountId, KeyArn, Timestamp};
 use meridian_state::records::messages::Message;
 use meridian_state::{OutboxRow, RegionState};
@@ -11,30 +10,10 @@ use crate::text::stable_id;
 
 pub(super) const API_CALL: &str = "AWS API Call via CloudTrail";
 pub(super) const SERVICE_EVENT: &str = "AWS Service Event via CloudTrail";
-const KEY_DELETION: &str = "KMS CMK Deletion";
-const KEY_ROTATION: &str = "KMS CMK Rotation";
-const MATERIAL_EXPIRATION: &str = "KMS Imported Key Material Expiration";
+pub(super) const KEY_DELETION: &str = "KMS CMK Deletion";
+pub(super) const KEY_ROTATION: &str = "KMS CMK Rotation";
+pub(super) const MATERIAL_EXPIRATION: &str = "KMS Imported Key Material Expiration";
 pub(crate) const ALARM_STATE_CHANGE: &str = "CloudWatch Alarm State Change";
-
-/// Returns the `source` and the `detail-type` of every kind of event.
-pub(super) fn kinds() -> Vec<(String, &'static str)> {
-    let of_keys = [KEY_DELETION, KEY_ROTATION, MATERIAL_EXPIRATION, SERVICE_EVENT]
-        .map(|kind| ("aws.kms", kind));
-    let others = [
-        ("aws.iam", SERVICE_EVENT),
-        ("aws.cloudwatch", ALARM_STATE_CHANGE),
-        ("aws.signin", SERVICE_EVENT),
-    ];
-    let calls = Service::ALL.into_iter().filter_map(|service| {
-        Some((format!("aws.{}", service.event_source().strip_suffix(".amazonaws.com")?), API_CALL))
-    });
-    of_keys
-        .into_iter()
-        .chain(others)
-        .map(|(source, kind)| (source.to_owned(), kind))
-        .chain(calls)
-        .collect()
-}
 
 /// An event on the bus of an account.
 #[derive(Clone, Debug)]

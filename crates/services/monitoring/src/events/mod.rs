@@ -2,6 +2,7 @@
 
 mod compiled;
 mod event;
+mod kinds;
 mod router;
 pub(crate) mod rules;
 pub(crate) mod targets;

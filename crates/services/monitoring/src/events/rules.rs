@@ -1,16 +1,16 @@
 //! The operations of EventBridge on its one bus and on rules.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_aws_protocol::documents::parse_json;
-use meridian_event_patterns::{EVENT_DEPTH_MAX, Pattern};
-use meridian_model::{ErrorCode, ServiceError};
+use meridian_event_patterns::{EVENT_DEPTH_MAX, Literal, Pattern, Possible};
+use meridian_model::{ErrorCode, Region, ServiceError};
 use meridian_state::records::monitoring::{Body, Definition, Edit, Kind, Rule, RuleState};
 use serde_json::Value;
 
 use crate::Result;
-use crate::events::event::kinds;
+use crate::events::kinds;
 use crate::events::router::STEPS_PER_EVENT;
 use crate::input::{Input, invalid, unsupported};
 use crate::operations::Context;
@@ -85,36 +85,16 @@ fn parse_pattern(text: &str) -> Result<Pattern> {
 /// Refuses a pattern that no event can match. A development cluster accepts rules for other
 /// services, so that a whole stack can be deployed there.
 fn require_possible(context: &Context<'_>, pattern: &Pattern) -> Result<()> {
-    let (matching, others): (Vec<_>, Vec<_>) =
-        kinds().into_iter().partition(|(source, _)| pattern.may_match_field("source", source));
-    let list = |names: BTreeSet<&str>| Vec::from_iter(names).join("', '");
-    let reason = if matching.is_empty() {
-        if context.settings.is_for_development {
-            return Ok(());
-        }
-        format!("the sources are '{}'", list(others.iter().map(|(source, _)| &**source).collect()))
-    } else if !matching.iter().any(|(_, kind)| pattern.may_match_field("detail-type", kind)) {
-        format!(
-            "its source has the detail types '{}'",
-            list(matching.iter().map(|(_, kind)| *kind).collect())
-        )
-    } else if !pattern.may_match_field("region", context.state.region().as_str())
-        || !pattern.may_match_field("account", &context.account.to_string())
-    {
-        "a rule gets only the events of its own account and Region".to_owned()
-    } else if !matching.iter().any(|(source, _)| {
-        pattern.may_match_path(
-            "detail.eventSource",
-            &format!("{}.amazonaws.com", source.trim_start_matches("aws.")).into(),
-        )
-    }) {
-        "the source of an API call is its own service, such as aws.kms".to_owned()
-    } else if !pattern.may_match_strings("resources", |text| may_be_resource(context, text)) {
-        "resources contains only the ARNs of keys, alarms and assumed roles. Use the key's ARN \
-         instead of its ID or alias, and detail.requestParameters for anything else"
-            .to_owned()
-    } else {
+    let region = context.state.region();
+    if context.settings.is_for_development && is_about_another_service(pattern, region) {
         return Ok(());
+    }
+    let is_local = pattern.may_match_field("region", region.as_str())
+        && pattern.may_match_field("account", &context.account.to_string());
+    let reason = match kinds::mistake(pattern, region) {
+        Some(mistake) => mistake,
+        None if is_local => return Ok(()),
+        None => "a rule gets only the events of its own account and Region".to_owned(),
     };
     Err(ServiceError::new(
         ErrorCode::InvalidEventPattern,
@@ -122,16 +102,15 @@ fn require_possible(context: &Context<'_>, pattern: &Pattern) -> Result<()> {
     ))
 }
 
-fn may_be_resource(context: &Context<'_>, text: &str) -> bool {
-    let parts: Vec<&str> = text.splitn(6, ':').collect();
-    let ["arn", _, service, _, _, resource] = parts[..] else { return false };
-    match service {
-        "kms" => resource.starts_with("key/"),
-        "cloudwatch" => resource.starts_with("alarm:"),
-        "iam" => resource.starts_with("role/"),
-        "sns" | "events" => false,
-        _ => context.settings.is_for_development,
-    }
+/// Returns whether a pattern needs the source or a resource of a service that Meridian lacks.
+fn is_about_another_service(pattern: &Pattern, region: &Region) -> bool {
+    let may_be_own = |literal: Literal<'_>| {
+        let (Literal::Exact(text) | Literal::Prefix(text)) = literal;
+        let service = text.strip_prefix("arn:").and_then(|rest| rest.split(':').nth(1));
+        service.is_none_or(|name| ["kms", "cloudwatch", "iam", "sns", "events"].contains(&name))
+    };
+    !kinds::has_own_source(pattern, region)
+        || !pattern.may_match(&[("resources", Possible::Strings(&may_be_own))])
 }
 
 pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Reply> {

@@ -1,0 +1,229 @@
+//! Every kind of event that a rule can get, and what follows from that for a pattern.
+
+use std::collections::BTreeSet;
+use std::slice;
+use std::sync::LazyLock;
+
+use meridian_aws_protocol::query::{self, Effect};
+use meridian_aws_protocol::sigv4::Service;
+use meridian_event_patterns::{Literal, Outline, Pattern, Possible};
+use meridian_model::{KeyId, Operation, Region};
+use serde_json::Value;
+
+use crate::events::event::{
+    ALARM_STATE_CHANGE, API_CALL, KEY_DELETION, KEY_ROTATION, MATERIAL_EXPIRATION, SERVICE_EVENT,
+};
+use crate::operations::{OPERATIONS, Work};
+
+/// The audit records that no operation of the API has: service, `detail-type` and `eventName`.
+const OWN_RECORDS: [(&str, &str, &str); 9] = [
+    ("kms", SERVICE_EVENT, "DeleteExpiredKeyMaterial"),
+    ("kms", SERVICE_EVENT, "DeleteKey"),
+    ("kms", SERVICE_EVENT, "LoseMultiRegionKeyChange"),
+    ("kms", SERVICE_EVENT, "PromoteMultiRegionKey"),
+    ("kms", SERVICE_EVENT, "RepairMultiRegionKey"),
+    ("kms", SERVICE_EVENT, "RotateKey"),
+    ("kms", API_CALL, "SynchronizeMultiRegionKey"),
+    ("iam", SERVICE_EVENT, "LoseIdentityChange"),
+    ("signin", SERVICE_EVENT, "ConsoleLogin"),
+];
+
+/// The last field that a comparison looks at. They are in the same order in an outline.
+#[derive(Clone, Copy)]
+enum UpTo {
+    Source,
+    DetailType,
+    EventSource,
+    EventName,
+    ReadOnly,
+    Resources,
+}
+
+impl UpTo {
+    const ALL: [Self; 6] = [
+        Self::Source,
+        Self::DetailType,
+        Self::EventSource,
+        Self::EventName,
+        Self::ReadOnly,
+        Self::Resources,
+    ];
+}
+
+/// What an event can have in `resources`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Resources {
+    None,
+    Keys,
+    /// The record of an operation that involves two Regions can name the key in both.
+    KeysOfAnyRegion,
+    Alarms,
+    Roles,
+}
+
+struct EventKind {
+    source: Value,
+    detail_type: Value,
+    /// `eventSource`, `eventName` and `readOnly`, if the detail is an audit record.
+    record: Option<[Value; 3]>,
+    resources: Resources,
+}
+
+static KINDS: LazyLock<Vec<EventKind>> = LazyLock::new(|| {
+    let of_keys = [KEY_DELETION, KEY_ROTATION, MATERIAL_EXPIRATION]
+        .map(|detail_type| EventKind::new("kms", detail_type, Resources::Keys));
+    let of_alarms = EventKind::new("cloudwatch", ALARM_STATE_CHANGE, Resources::Alarms);
+    let own = OWN_RECORDS.map(|(service, detail_type, name)| {
+        EventKind::of_record(service, detail_type, name, false)
+    });
+    let calls = calls().map(|(service, name, is_read)| {
+        EventKind::of_record(service.as_str(), API_CALL, name, is_read)
+    });
+    of_keys.into_iter().chain([of_alarms]).chain(own).chain(calls).collect()
+});
+
+/// Returns the service and name of each operation, and whether it is read-only.
+fn calls() -> impl Iterator<Item = (Service, &'static str, bool)> {
+    let supported = |service| {
+        query::actions(service).into_iter().filter_map(|(name, exists)| exists.then_some(name))
+    };
+    let of_kms = Operation::ALL
+        .iter()
+        .map(|operation| (Service::Kms, operation.name(), operation.is_read_only()));
+    let of_iam = supported(Service::Iam)
+        .map(|name| (Service::Iam, name, query::iam_effect(name) == Some(Effect::Read)));
+    let of_sts = supported(Service::Sts).map(|name| (Service::Sts, name, true));
+    let others = OPERATIONS.iter().map(|operation| {
+        (Service::Monitoring(operation.service), operation.name, operation.work != Work::Change)
+    });
+    of_kms.chain(of_iam).chain(of_sts).chain(others)
+}
+
+/// The names of all operations that change something.
+pub(super) static CHANGES: LazyLock<Vec<Value>> = LazyLock::new(|| {
+    calls().filter(|(.., is_read)| !is_read).map(|(_, name, _)| name.into()).collect()
+});
+
+impl EventKind {
+    fn new(service: &str, detail_type: &str, resources: Resources) -> Self {
+        let source = format!("aws.{service}").into();
+        Self { source, detail_type: detail_type.into(), record: None, resources }
+    }
+
+    fn of_record(service: &str, detail_type: &str, name: &str, is_read: bool) -> Self {
+        let resources = match (service, name) {
+            ("kms", "ReplicateKey" | "UpdatePrimaryRegion") => Resources::KeysOfAnyRegion,
+            ("kms", _) => Resources::Keys,
+            ("sts", _) if name.starts_with("Assume") => Resources::Roles,
+            _ => Resources::None,
+        };
+        let record = [format!("{service}.amazonaws.com").into(), name.into(), is_read.into()];
+        Self { record: Some(record), ..Self::new(service, detail_type, resources) }
+    }
+
+    fn is_read(&self) -> bool {
+        self.record.as_ref().is_some_and(|[.., is_read]| *is_read == true)
+    }
+
+    /// Calls `compare` with the outline of this kind of event in a Region.
+    fn outlined<T>(&self, region: &Region, compare: impl FnOnce(&Outline<'_>) -> T) -> T {
+        let only = |value| Possible::OneOf(slice::from_ref(value));
+        let [event_source, name, is_read] = self
+            .record
+            .as_ref()
+            .map_or([Possible::Nothing; 3], |record| record.each_ref().map(only));
+        let is_resource = |literal: Literal<'_>| self.resources.may_include(literal, region);
+        let has_resources = self.resources != Resources::None;
+        let outline: [_; UpTo::ALL.len()] = [
+            ("source", only(&self.source)),
+            ("detail-type", only(&self.detail_type)),
+            ("detail.eventSource", event_source),
+            ("detail.eventName", name),
+            ("detail.readOnly", is_read),
+            (
+                "resources",
+                if has_resources { Possible::Strings(&is_resource) } else { Possible::Nothing },
+            ),
+        ];
+        compare(&outline)
+    }
+}
+
+impl Resources {
+    fn may_include(self, literal: Literal<'_>, own_region: &Region) -> bool {
+        let (Literal::Exact(text) | Literal::Prefix(text)) = literal;
+        let is_prefix = matches!(literal, Literal::Prefix(_));
+        let parts: Vec<&str> = text.splitn(6, ':').collect();
+        let ["arn", _, service, region, _, resource] = parts[..] else {
+            return is_prefix && (text.starts_with("arn:") || "arn:".starts_with(text));
+        };
+        let is_local = region == own_region.as_str();
+        let (is_in_place, start) = match self {
+            Self::None => return false,
+            Self::Keys => (service == "kms" && is_local, "key/"),
+            Self::KeysOfAnyRegion => (service == "kms", "key/"),
+            Self::Alarms => (service == "cloudwatch" && is_local, "alarm:"),
+            Self::Roles => (service == "iam", "role/"),
+        };
+        let has_possible_name = match resource.strip_prefix(start) {
+            Some(id) if service == "kms" && !is_prefix => id.parse::<KeyId>().is_ok(),
+            Some(_) => true,
+            None => is_prefix && start.starts_with(resource),
+        };
+        is_in_place && has_possible_name
+    }
+}
+
+/// Returns the part of a pattern that read-only calls can match, but no other event.
+pub(super) fn only_for_reads(pattern: &Pattern, region: &Region) -> Option<Pattern> {
+    let mut others = KINDS.iter().filter(|kind| !kind.is_read());
+    let rest = others.try_fold(pattern.clone(), |rest, kind| {
+        kind.outlined(region, |outline| rest.apart_from(outline))
+    })?;
+    let is_possible = fitting(&rest, region, UpTo::Resources).next().is_some();
+    is_possible.then_some(rest)
+}
+
+/// Returns whether a pattern can match the source of any event here.
+pub(super) fn has_own_source(pattern: &Pattern, region: &Region) -> bool {
+    fitting(pattern, region, UpTo::Source).next().is_some()
+}
+
+/// Returns the reason why no event can match a pattern.
+pub(super) fn mistake(pattern: &Pattern, region: &Region) -> Option<String> {
+    let rules_out_all = |last: &UpTo| fitting(pattern, region, *last).next().is_none();
+    Some(match UpTo::ALL.into_iter().find(rules_out_all)? {
+        UpTo::Source => format!("the sources are {}", list(KINDS.iter().map(|kind| &kind.source))),
+        UpTo::DetailType => {
+            let types = fitting(pattern, region, UpTo::Source).map(|kind| &kind.detail_type);
+            format!("its source has the detail types {}", list(types))
+        }
+        UpTo::EventSource => "only events via CloudTrail have an eventSource, and it must agree \
+             with their source. CloudWatch calls have monitoring.amazonaws.com and aws.monitoring"
+            .to_owned(),
+        UpTo::EventName => "no event of its source and detail type has that eventName. Write it \
+             like DisableKey, or use the operator prefix or wildcard. CloudWatch calls have the \
+             source aws.monitoring"
+            .to_owned(),
+        UpTo::ReadOnly => "readOnly is true for reads and false for changes, unquoted".to_owned(),
+        UpTo::Resources => "resources contains only full ARNs: this Region's keys in KMS events, \
+             its alarms in state changes, and roles in STS calls. Use detail.requestParameters \
+             for anything else"
+            .to_owned(),
+    })
+}
+
+fn list<'a>(values: impl Iterator<Item = &'a Value>) -> String {
+    let names: BTreeSet<&str> = values.filter_map(Value::as_str).collect();
+    format!("'{}'", Vec::from_iter(names).join("', '"))
+}
+
+/// Returns the kinds of event that a pattern may match, judging by their fields up to `last`.
+fn fitting(
+    pattern: &Pattern,
+    region: &Region,
+    last: UpTo,
+) -> impl Iterator<Item = &'static EventKind> {
+    let may_match = move |outline: &Outline<'_>| pattern.may_match(&outline[..=last as usize]);
+    KINDS.iter().filter(move |kind| kind.outlined(region, may_match))
+}
