@@ -508,6 +508,23 @@ def test_failed_deliveries_are_counted_and_raise_an_alarm(user, clock, sender):
     assert user.total(published, clock.minute) == 1
 
 
+def test_an_alarm_action_without_its_topic_counts_as_dropped(user, clock):
+    topic = user.topic("gone")
+    put_alarm(user, "a", AlarmActions=[topic])
+    user.sns.delete_topic(TopicArn=topic)
+    set_state(user, "a", "ALARM")
+    dropped = metric("Meridian", "DroppedNotifications", TopicName="gone")
+    assert wait_until(lambda: user.total(dropped, clock.minute), "a dropped message", 10) == 1
+
+
+def test_requests_that_cannot_be_decoded_count_as_errors(user, clock):
+    for _ in range(3):
+        with fails("ValidationException"):
+            user.kms.generate_data_key(KeyId="alias/a", KeySpec="UNKNOWN")
+    errors = metric("Meridian", "Errors", Operation="GenerateDataKey")
+    wait_until(lambda: user.total(errors, clock.minute) == 3, "three counted errors", 10)
+
+
 def test_a_dropped_message_counts_as_a_failure(user, clock):
     topic = user.topic("gone")
     user.events.put_rule(Name="r", EventPattern='{"detail-type": ["KMS CMK Rotation"]}')

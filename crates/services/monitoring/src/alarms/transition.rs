@@ -82,9 +82,8 @@ impl Transition<'_> {
 
     fn add_action(&self, change: &mut MonitoringChange, action: &str) {
         let (row, at) = (self.alarm.0, self.new.since);
-        let topic = name_in(self.state, row.account, Kind::Topic, action)
-            .filter(|topic| self.state.definition(row.account, Kind::Topic, topic).is_some());
-        let (summary, outcome) = match topic {
+        let Some(topic) = name_in(self.state, row.account, Kind::Topic, action) else { return };
+        let (summary, outcome) = match self.state.definition(row.account, Kind::Topic, topic) {
             Some(_) => (format!("Successfully executed action {action}"), "Succeeded"),
             None => {
                 (format!("Failed to execute action {action}: the topic does not exist"), "Failed")
@@ -96,7 +95,7 @@ impl Transition<'_> {
             "notificationResource": action,
         });
         change.history.push(history_item(row, at, "Action", &summary, &data));
-        let Some(topic) = topic else { return };
+        // Without its topic, the message is counted as dropped when it is committed.
         let mut message =
             notification(row.account, topic, self.id(action), at, self.message().to_string());
         let name = shortened(&row.name, 50);
