@@ -3,7 +3,7 @@
 import pytest
 
 from key_store_support import fails
-from monitored_accounts import MINUTE, Account, metric, now, paged, query
+from monitored_accounts import MINUTE, REGION, Account, metric, now, paged, query
 from operated_regions import allow
 from simple_alarms import ABOVE_ZERO, alarm_arn, put_alarm
 
@@ -32,6 +32,7 @@ MISTAKES = {
         # Each of these dimensions exists, but no series has both.
         (metric("Meridian", "Throttles", Operation="CreateKey", Resource="CreateKey"), {}),
     ],
+    "value": [(metric("Meridian", "Throttles", Resource="Encrypt"), {})],
     "unit": [
         (EXPIRATION, {"Unit": "Count"}),
         (FAILURES, {"Unit": "Percent"}),
@@ -52,6 +53,30 @@ def test_an_alarm_that_would_never_have_data_is_refused(user, mistake):
         with fails(*NEVER):
             put_alarm(user, "a", of, **settings)
     assert user.cloudwatch.describe_alarms()["MetricAlarms"] == []
+
+
+def test_an_alarm_cannot_watch_a_key_in_another_region(user):
+    def uses(key):
+        return metric("AWS/KMS", "SuccessfulRequest", KeyArn=key, Operation="Encrypt")
+
+    key = user.key()
+    put_alarm(user, "a", uses(key))
+    with fails(*NEVER):
+        put_alarm(user, "a", uses(key.replace(REGION, "eu-west-1")))
+
+
+def test_only_the_sum_of_a_counter_can_exceed_one(user):
+    for statistic in ("Average", "Minimum", "Maximum"):
+        with fails("InvalidParameterValue", "Use Sum"):
+            put_alarm(user, "a", FAILURES, Statistic=statistic, Threshold=1)
+        put_alarm(user, "a", FAILURES, Statistic=statistic, Threshold=0)
+        put_alarm(user, "a", EXPIRATION, Statistic=statistic, Threshold=1)
+    put_alarm(user, "a", FAILURES, Threshold=1)
+
+
+def test_an_action_must_be_able_to_name_a_topic(user):
+    with fails("ValidationError", "not an SNS topic"):
+        put_alarm(user, "a", AlarmActions=[f"{user.topic()}:1234"])
 
 
 def test_the_inputs_of_an_expression_are_checked_too(user):
@@ -98,6 +123,24 @@ def test_a_metric_that_only_aws_counts_does_not_look_like_zero(user):
             user.points(of)
         assert messages(of) == ["UnsupportedMetric"]
     assert user.points(FAILURES) == messages(FAILURES) == []
+    uses = metric("AWS/KMS", "SuccessfulRequest", KeyId=KEY_ID)
+    with fails("InvalidParameterValue", "its dimensions are"):
+        user.points(uses)
+    assert messages(uses) == ["UnsupportedMetric"]
+
+
+def test_a_search_says_when_it_cannot_find_a_metric(user):
+    for terms, warnings in [
+        ('{"AWS/Events","RuleName"} MetricName="FailedInvocations"', 1),
+        ("Namespace=AWS/Events", 1),
+        ('{AWS/SNS,TopicName} MetricName="PublishSize"', 1),
+        ('{AWS/SNS,TopicName} MetricName="NumberOfNotificationsFailed"', 0),
+        ("{Meridian} NOT AWS/Events", 0),
+    ]:
+        queries = [{"Id": "e", "Expression": f"REMOVE_EMPTY(SEARCH('{terms}', 'Sum', 300))"}]
+        period = {"StartTime": now() - 5 * MINUTE, "EndTime": now()}
+        data = user.cloudwatch.get_metric_data(MetricDataQueries=queries, **period)
+        assert [it["Code"] for it in data["Messages"]] == ["UnsupportedMetric"] * warnings, terms
 
 
 def alarms_in_history(user, **request):

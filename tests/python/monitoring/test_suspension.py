@@ -6,10 +6,10 @@ import pytest
 
 from edited_files import edit_configuration
 from key_store_support import fails, toml
-from monitored_accounts import ROTATION, Account, metric
+from monitored_accounts import ROTATION, Account, metric, query
 from own_deployment import deployed, eventually, meridian, run
 from processes import wait_until
-from simple_alarms import describe_alarm, put_alarm, trigger_alarm
+from simple_alarms import ABOVE_ZERO, describe_alarm, put_alarm, trigger_alarm
 from webhooks import Webhook
 
 ACCOUNTS = [f"44445555000{number}" for number in range(6)]
@@ -104,6 +104,16 @@ def test_a_node_refuses_rules_for_other_services(neighbour):
     for service in ("kms", "iam", "sts", "sns", "events", "cloudwatch"):
         pattern = {"source": ["aws.ec2", f"aws.{service}"]}
         neighbour.events.put_rule(Name="r", EventPattern=json.dumps(pattern))
+
+
+def test_an_alarm_cannot_mix_real_metrics_with_another_namespace(neighbour):
+    queries = [
+        query("errors", metric("Meridan", "Errors"), ReturnData=False),
+        query("requests", metric("Meridian", "Requests"), ReturnData=False),
+        {"Id": "percent", "Expression": "100 * errors / requests"},
+    ]
+    with fails("InvalidParameterValue", "would never have data"):
+        neighbour.cloudwatch.put_metric_alarm(AlarmName="a", Metrics=queries, **ABOVE_ZERO)
 
 
 def test_an_alarm_on_another_namespace_never_looks_healthy(own, user, neighbour):

@@ -130,8 +130,8 @@ impl<'a> Evaluation<'a> {
         values: &[Values],
         present: AlarmValue,
     ) -> Result<Option<AlarmState>> {
-        // A stored sum of several metrics must keep firing on those that exist.
-        let mut unpublished = prepared.queries.unpublished(self.settings.is_for_development);
+        let mut unpublished =
+            prepared.queries.unpublished(self.state.region(), self.settings.is_for_development);
         if unpublished.len() == values.len()
             && let Some(reason) = unpublished.pop()
         {
@@ -141,7 +141,10 @@ impl<'a> Evaluation<'a> {
         let mut lines =
             prepared.queries.evaluate(self.state, &window, values, COMPUTED_MAX, self.budget)?;
         let points = lines.pop().map(|returned| returned.line.points).unwrap_or_default();
-        Ok(decide(prepared, points, present, self.now))
+        let new = decide(prepared, points, present, self.now);
+        // A stored sum keeps firing on the metrics that exist, but can't tell that all is well.
+        let is_ok = new.as_ref().map_or(present, |new| new.value) == AlarmValue::Ok;
+        unpublished.pop().filter(|_| is_ok).map_or(Ok(new), Err)
     }
 }
 

@@ -11,7 +11,7 @@ use crate::metrics::queries::{Queries, read_dimensions, read_period, read_unit};
 use crate::metrics::reader::{Values, Window};
 use crate::metrics::series::MINUTES_PER_DAY;
 use crate::operations::Context;
-use crate::resources::name_in;
+use crate::resources::{is_name, name_in};
 use crate::scope::Settings;
 use crate::shapes::cloudwatch::{AlarmSettings, Metric, MetricStat, Query};
 
@@ -31,6 +31,18 @@ impl Prepared {
     /// Returns the periods that count for an evaluation at the beginning of the minute `end`.
     pub(super) fn window(&self, end: u64) -> Window {
         Window::whole(end.saturating_sub(self.condition.range() as u64 * self.period)..end)
+    }
+
+    fn require_reachable_threshold(&self) -> Result<()> {
+        let can_fire = self.condition.missing == Missing::Breaching
+            || [0.0, 1.0].into_iter().any(|value| self.condition.is_breached_by(value));
+        if can_fire || !self.queries.is_one_event_of_a_counter() {
+            return Ok(());
+        }
+        Err(invalid(
+            "The alarm would never fire: this metric counts events, so its Average, Minimum and \
+             Maximum are at most 1. Use Sum.",
+        ))
     }
 }
 
@@ -78,7 +90,12 @@ impl AlarmSettings {
             )));
         }
         let window = prepared.window(crate::metrics::minute_of(context.now));
-        prepared.queries.unpublished(true).pop().map_or(Ok(()), Err)?;
+        // An alarm that is all about another service is accepted, and says that it has no data.
+        let allows_others =
+            context.settings.is_for_development || prepared.queries.are_all_foreign();
+        let mut unpublished = prepared.queries.unpublished(context.state.region(), allows_others);
+        unpublished.pop().map_or(Ok(()), Err)?;
+        prepared.require_reachable_threshold()?;
         let values = vec![Values::default(); prepared.queries.periods().count()];
         if prepared
             .queries
@@ -164,8 +181,10 @@ impl AlarmSettings {
 
 fn read_actions(context: &Context<'_>, input: &mut Input, name: &str) -> Result<Vec<String>> {
     let actions = input.texts(name, 5, 1..=1024)?;
-    let is_topic =
-        |arn: &&String| name_in(context.state, context.account, Kind::Topic, arn).is_some();
+    let is_topic = |arn: &&String| {
+        name_in(context.state, context.account, Kind::Topic, arn)
+            .is_some_and(|name| is_name(name, "-_"))
+    };
     match actions.iter().find(|arn| !is_topic(arn)) {
         Some(other) => Err(ServiceError::validation(format!(
             "The action {other} is not an SNS topic of this account and Region."

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use meridian_model::{KeyArn, KeyId, Operation, Route};
+use meridian_model::{KeyArn, KeyId, Operation, Region, Route};
 
 use crate::metrics::cell::Statistic;
+use crate::metrics::search::Search;
 use crate::metrics::series::{KMS, MERIDIAN, OF_CLUSTER, SNS, Series, USAGE};
 use crate::quotas::QUOTAS;
 use crate::resources::is_name;
@@ -57,22 +58,65 @@ const METRICS: &[Row] = &[
     (KMS, "XksExternalKeyManagerStates", "Count", &["CustomKeyStoreId XksExternalKeyManagerState"]),
 ];
 
+/// The metrics that add a value of 1 for each event.
+const COUNTERS: [&str; 12] = [
+    "CallCount",
+    "DroppedNotifications",
+    "DroppedSeries",
+    "Errors",
+    "NumberOfMessagesPublished",
+    "NumberOfNotificationsDelivered",
+    "NumberOfNotificationsFailed",
+    "PendingDeletionAttempts",
+    "Requests",
+    "SkippedEvaluations",
+    "SuccessfulRequest",
+    "Throttles",
+];
+
+pub(super) fn is_counter(series: &Series) -> bool {
+    is_own(series) && COUNTERS.contains(&series.name.as_str())
+}
+
 /// Returns whether a series is meant to be about one of Meridian's services.
 pub(super) fn is_own(series: &Series) -> bool {
     NAMESPACES.iter().any(|namespace| namespace.eq_ignore_ascii_case(&series.namespace))
 }
 
 /// Returns a warning if only AWS may count this. An empty result would pass for "nothing happened",
-/// and cleanup tools would then delete rules and topics that are in use.
+/// and cleanup tools would then delete keys, rules and topics that are in use.
 pub(super) fn uncounted(series: &Series) -> Option<String> {
     let Series { namespace, name, .. } = series;
-    let is_counted = METRICS.iter().any(|row| (row.0, row.1) == (namespace, name));
-    ([EVENTS, SNS].contains(&namespace.as_str()) && !is_counted)
-        .then(|| format!("Meridian doesn't count {name} in {namespace}, so its value is unknown."))
+    match METRICS.iter().find(|row| (row.0, row.1) == (namespace, name)) {
+        Some((.., sets)) if namespace == KMS && is_counter(series) => {
+            let mistake = wrong_dimensions(series, sets)?;
+            Some(format!("Meridian doesn't count {name} in this way: {mistake}."))
+        }
+        None if [EVENTS, SNS].contains(&namespace.as_str()) => {
+            Some(format!("Meridian doesn't count {name} in {namespace}, so its value is unknown."))
+        }
+        Some(_) | None => None,
+    }
 }
 
-/// Returns the reason why Meridian never publishes a value for this query.
-pub(super) fn mistake(series: &Series, statistic: Statistic, unit: Option<&str>) -> Option<String> {
+/// Like [`uncounted`], for a search.
+pub(super) fn uncounted_in(search: &Search) -> Option<String> {
+    let names_a_metric_of = |namespace: &str| {
+        METRICS.iter().any(|(own, name, ..)| *own == namespace && search.asks_for(name))
+    };
+    let namespace = [EVENTS, SNS]
+        .into_iter()
+        .find(|namespace| search.asks_for(namespace) && !names_a_metric_of(namespace))?;
+    Some(format!("SEARCH can't find the metrics in {namespace} that Meridian doesn't count."))
+}
+
+/// Returns the reason why Meridian never publishes a value for this query in a Region.
+pub(super) fn mistake(
+    series: &Series,
+    statistic: Statistic,
+    unit: Option<&str>,
+    region: &Region,
+) -> Option<String> {
     let in_namespace = METRICS.iter().filter(|(namespace, ..)| *namespace == series.namespace);
     let Some((_, name, own_unit, sets)) =
         in_namespace.clone().find(|(_, name, ..)| *name == series.name)
@@ -92,11 +136,8 @@ pub(super) fn mistake(series: &Series, statistic: Statistic, unit: Option<&str>)
             None => format!("{} has {}", series.namespace, names.join(", ")),
         });
     };
-    let given: BTreeSet<&str> = series.dimensions.keys().map(String::as_str).collect();
-    if !sets.iter().any(|set| given == set.split_whitespace().collect()) {
-        let lists: Vec<_> =
-            sets.iter().map(|set| format!("[{}]", set.replace(' ', ", "))).collect();
-        return Some(format!("its dimensions are {}", lists.join(" or ")));
+    if let Some(mistake) = wrong_dimensions(series, sets) {
+        return Some(mistake);
     }
     if unit.is_some_and(|unit| unit != *own_unit) {
         return Some(format!("its unit is {own_unit}"));
@@ -104,10 +145,19 @@ pub(super) fn mistake(series: &Series, statistic: Statistic, unit: Option<&str>)
     if matches!(statistic, Statistic::Percentile(_)) && !name.ends_with("Latency") {
         return Some("only latencies have percentiles".to_owned());
     }
-    wrong_value(series).map(str::to_owned)
+    wrong_value(series, region).map(str::to_owned)
 }
 
-fn wrong_value(series: &Series) -> Option<&'static str> {
+fn wrong_dimensions(series: &Series, sets: &[&str]) -> Option<String> {
+    let given: BTreeSet<&str> = series.dimensions.keys().map(String::as_str).collect();
+    if sets.iter().any(|set| given == set.split_whitespace().collect()) {
+        return None;
+    }
+    let lists: Vec<_> = sets.iter().map(|set| format!("[{}]", set.replace(' ', ", "))).collect();
+    Some(format!("its dimensions are {}", lists.join(" or ")))
+}
+
+fn wrong_value(series: &Series, region: &Region) -> Option<&'static str> {
     let account = series.account?;
     if OF_CLUSTER.contains(&series.name.as_str()) {
         return Some("this account is not in [console] cluster_accounts");
@@ -121,12 +171,16 @@ fn wrong_value(series: &Series) -> Option<&'static str> {
              Resource such as CryptographicOperationsSymmetric",
         );
     }
+    let is_local = |key: KeyArn| key.account == account && key.region == *region;
     series.dimensions.iter().find_map(|(name, value)| match name.as_str() {
         "KeyId" if value.parse::<KeyId>().is_err() => {
             Some("KeyId must be the ID of a key, not an ARN or an alias")
         }
-        "KeyArn" if !value.parse::<KeyArn>().is_ok_and(|key| key.account == account) => {
-            Some("KeyArn must be the ARN of a key in this account")
+        "KeyArn" if !value.parse::<KeyArn>().is_ok_and(is_local) => {
+            Some("KeyArn must be the ARN of a key in this account and Region")
+        }
+        "Resource" if !QUOTAS.iter().any(|quota| quota.resource == value) => {
+            Some("Resource must name a quota, such as CryptographicOperationsSymmetric")
         }
         "Operation" if Operation::from_name(value).is_none() => {
             Some("Operation must be a KMS operation, such as Decrypt")
@@ -152,7 +206,7 @@ mod tests {
         let id = "1234abcd-12ab-34cd-56ef-1234567890ab";
         let has_mistake = |namespace, name, dimension| {
             let series = Series::new("111122223333".parse().ok(), namespace, name, &[dimension]);
-            mistake(&series, Statistic::Sum, None).is_some()
+            mistake(&series, Statistic::Sum, None, &"us-east-1".parse().unwrap()).is_some()
         };
         assert!(!has_mistake(MERIDIAN, name, ("KeyId", id)));
         assert!(has_mistake("meridian", name, ("KeyId", id)));

@@ -45,7 +45,7 @@ pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     input.structure("LabelOptions", |options| options.text("Timezone", 0..=16))?;
     let position = context.pages.position(input, "NextToken")?;
     context.allow("*")?;
-    let warning = queries.run_searches(context)?;
+    let warnings = queries.run_searches(context)?;
 
     let kept = kept_minutes(context, &minutes, queries.periods().max().unwrap_or(1));
     let Position { rest, first } = position.unwrap_or(Position { rest: kept.clone(), first: None });
@@ -81,7 +81,7 @@ pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     Ok(Reply::done(MetricData {
         metric_data_results: results.skip(completed).collect(),
         next_token: next.as_ref().map(|next| context.pages.token(next)),
-        messages: warning.into_iter().chain(queries.uncounted()).collect(),
+        messages: warnings.into_iter().chain(queries.uncounted()).collect(),
     }))
 }
 

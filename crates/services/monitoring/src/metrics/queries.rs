@@ -5,7 +5,7 @@ mod math;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_model::{AccountId, ServiceError};
+use meridian_model::{AccountId, Region, ServiceError};
 use meridian_state::RegionState;
 use meridian_system::workload::Budget;
 
@@ -142,6 +142,10 @@ impl Query {
     }
 }
 
+fn unsupported_metric(value: String) -> MessageData {
+    MessageData { code: "UnsupportedMetric".to_owned(), value }
+}
+
 /// A time series in the result of a query.
 pub(crate) struct Returned<'a> {
     pub(crate) query: &'a Query,
@@ -198,18 +202,20 @@ impl Queries {
         Ok(Self { account, given: queries, metrics, expressions })
     }
 
-    /// Replaces each `SEARCH` with the list of the metrics that it finds. Returns a warning if
-    /// there are too many.
-    pub(crate) fn run_searches(&mut self, context: &Context<'_>) -> Result<Option<MessageData>> {
+    /// Replaces each `SEARCH` with the list of the metrics that it finds. Returns warnings if
+    /// there are too many, or if it looks for metrics that only AWS counts.
+    pub(crate) fn run_searches(&mut self, context: &Context<'_>) -> Result<Vec<MessageData>> {
         let known =
             std::cell::LazyCell::new(|| known_series(context, None, None, usize::MAX, |_, _| true));
         let mut warning = None;
+        let mut uncounted = None;
         let most = self.metrics.len() + FOUND_MAX;
         for query in &self.given {
             for call in
                 self.expressions.get_mut(&query.id).into_iter().flat_map(Expression::searches)
             {
                 let Expression::Search(search, stat, period) = &*call else { continue };
+                uncounted = uncounted.or_else(|| catalog::uncounted_in(search));
                 let statistic = statistic(stat)?;
                 let period = period.or(query.period).unwrap_or(SEARCH_PERIOD);
                 let mut found = Vec::new();
@@ -238,7 +244,7 @@ impl Queries {
                 *call = Expression::List(found);
             }
         }
-        Ok(warning)
+        Ok(warning.into_iter().chain(uncounted.map(unsupported_metric)).collect())
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -247,11 +253,11 @@ impl Queries {
 
     /// Returns an error for each metric that Meridian never publishes. Namespaces of other services
     /// and of `PutMetricData` pass if `allows_others` is set.
-    pub(crate) fn unpublished(&self, allows_others: bool) -> Vec<ServiceError> {
+    pub(crate) fn unpublished(&self, region: &Region, allows_others: bool) -> Vec<ServiceError> {
         let checked =
             self.metrics.iter().filter(|(_, series, ..)| !allows_others || catalog::is_own(series));
         let errors = checked.filter_map(|(id, series, statistic, stat)| {
-            let mistake = catalog::mistake(series, *statistic, stat.unit.as_deref())?;
+            let mistake = catalog::mistake(series, *statistic, stat.unit.as_deref(), region)?;
             let place = if self.metrics.len() > 1 { format!(" in {id}") } else { String::new() };
             let name = &series.name;
             Some(invalid(format!("The metric {name}{place} would never have data: {mistake}.")))
@@ -259,10 +265,23 @@ impl Queries {
         errors.collect()
     }
 
+    /// Returns whether no metric is about one of Meridian's services.
+    pub(crate) fn are_all_foreign(&self) -> bool {
+        !self.metrics.iter().any(|(_, series, ..)| catalog::is_own(series))
+    }
+
+    /// Returns whether the only query asks for a counter's value for one event, not for a total.
+    pub(crate) fn is_one_event_of_a_counter(&self) -> bool {
+        let [(_, series, statistic, _)] = &self.metrics[..] else { return false };
+        self.expressions.is_empty()
+            && catalog::is_counter(series)
+            && matches!(statistic, Statistic::Average | Statistic::Minimum | Statistic::Maximum)
+    }
+
     /// Returns a warning for each metric that only AWS counts. An error would hide the others.
     pub(crate) fn uncounted(&self) -> impl Iterator<Item = MessageData> {
         let reasons = self.metrics.iter().filter_map(|(_, series, ..)| catalog::uncounted(series));
-        reasons.map(|value| MessageData { code: "UnsupportedMetric".to_owned(), value })
+        reasons.map(unsupported_metric)
     }
 
     /// Returns the period of each metric, in minutes.

@@ -48,6 +48,17 @@ impl Search {
         self.holds(series, account, &names.map(String::as_str).collect::<Vec<_>>())
     }
 
+    /// Returns whether the search asks for a namespace or metric by its whole name.
+    pub(crate) fn asks_for(&self, name: &str) -> bool {
+        match self {
+            Self::Schema(text, _) | Self::Exact(text) => text == name,
+            Self::Partial(wanted) => wanted.concat() == words(name).concat(),
+            Self::Property(_, term) => term.asks_for(name),
+            Self::Not(_) => false,
+            Self::All(terms) | Self::Any(terms) => terms.iter().any(|term| term.asks_for(name)),
+        }
+    }
+
     /// `names` are the strings in which terms are looked for.
     fn holds(&self, series: &Series, account: AccountId, names: &[&str]) -> bool {
         match self {
