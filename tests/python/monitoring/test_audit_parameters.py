@@ -5,7 +5,7 @@ import json
 import pytest
 
 from key_store_support import fails
-from monitored_accounts import Account
+from monitored_accounts import PROTOCOLS, Account
 from processes import wait_until
 from simple_alarms import alarm_arn, put_alarm
 
@@ -56,6 +56,14 @@ def test_ignored_fields_in_a_structure_are_not_recorded(user):
     send_unchanged(user, "tag_resource", {"ResourceARN": arn, "Tags": [tag]})
     expected = {"resourceARN": arn, "tags": [{"key": "stage", "value": "test"}]}
     assert recorded(user, "TagResource") == expected
+
+
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def test_flags_and_numbers_are_recorded_as_they_were_understood(user, protocol):
+    user.speak(protocol)
+    put_alarm(user, "60", ActionsEnabled=False, Threshold=0.5)
+    expected = {"alarmName": "60", "actionsEnabled": False, "threshold": 0.5, "period": 60}
+    assert recorded(user, "PutMetricAlarm").items() >= expected.items()
 
 
 def test_a_denied_call_cannot_hide_its_target(user):

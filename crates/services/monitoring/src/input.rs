@@ -12,7 +12,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use crate::Result;
-use crate::recording::is_recorded;
+use crate::recording::{is_recorded, is_scalar};
 use crate::text::shortened;
 
 /// The end of the year 9999, in seconds.
@@ -59,6 +59,11 @@ impl Input {
     fn take(&mut self, name: &str) -> Option<Value> {
         debug_assert!(is_recorded(&self.path, name), "audit records would lack {name}");
         self.members.remove(name).filter(|value| !value.is_null())
+    }
+
+    fn take_scalar(&mut self, name: &str) -> Option<Value> {
+        debug_assert!(is_scalar(name), "audit records could have {name} as a string");
+        self.take(name)
     }
 
     /// Returns the error for a member that breaks a constraint of the API model.
@@ -132,7 +137,7 @@ impl Input {
         name: &str,
         range: RangeInclusive<u32>,
     ) -> Result<Option<u32>> {
-        let Some(value) = self.take(name) else { return Ok(None) };
+        let Some(value) = self.take_scalar(name) else { return Ok(None) };
         let number = value.as_u64().or_else(|| value.as_str()?.parse().ok());
         let number = number.and_then(|it| u32::try_from(it).ok()).filter(|it| range.contains(it));
         let constraint = || format!("be an integer between {} and {}", range.start(), range.end());
@@ -140,7 +145,7 @@ impl Input {
     }
 
     pub(crate) fn flag(&mut self, name: &str) -> Result<Option<bool>> {
-        let Some(value) = self.take(name) else { return Ok(None) };
+        let Some(value) = self.take_scalar(name) else { return Ok(None) };
         let flag = value.as_bool().or_else(|| value.as_str()?.parse().ok());
         flag.map(Some).ok_or_else(|| self.violation(name, "be true or false"))
     }

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 use meridian_aws_protocol::documents::to_json;
 use meridian_aws_protocol::sigv4::MonitoringService;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Number, Value, json};
 
 use crate::Result;
 use crate::input::invalid;
@@ -35,6 +35,13 @@ const NAMES: &str = "\
     StatisticValues Statistics Status StorageResolution StringValue Subject SubscriptionArn Sum \
     SupportCaseAllowed TagFilters TagKeys Tags TagsPerPage TargetArn Targets Threshold Timestamp \
     Timezone TopicArn TreatMissingData Unit Value Values";
+/// Parameters that are flags or numbers. Any protocol may send them as strings, but a rule must
+/// find them as they were understood. In debug builds, reading another flag or integer panics.
+const SCALARS: &str = "\
+    ActionsEnabled DatapointsToAlarm DesiredValue EvaluationPeriods ExcludeCompliantResources \
+    Force IncludeComplianceDetails IncludeLinkedAccounts Limit MaxDatapoints MaxRecords \
+    MaxResults MaximumEventAgeInSeconds MaximumRetryAttempts Period ResourcesPerPage ReturnData \
+    ReturnSubscriptionArn StorageResolution SupportCaseAllowed TagsPerPage Threshold";
 /// Parameters whose keys are data.
 const MAPS: [&str; 5] =
     ["Attributes", "FailedResourcesMap", "InputPathsMap", "MessageAttributes", "Tags"];
@@ -50,6 +57,11 @@ const CONSOLE_BYTES_MAX: usize = 4 << 10;
 
 fn is_parameter(name: &str) -> bool {
     static KNOWN: LazyLock<BTreeSet<&str>> = LazyLock::new(|| NAMES.split(' ').collect());
+    KNOWN.contains(name)
+}
+
+pub(crate) fn is_scalar(name: &str) -> bool {
+    static KNOWN: LazyLock<BTreeSet<&str>> = LazyLock::new(|| SCALARS.split(' ').collect());
     KNOWN.contains(name)
 }
 
@@ -128,8 +140,19 @@ fn recorded(value: &Value, is_known: fn(&str) -> bool) -> Value {
 }
 
 fn field(name: &str, value: &Value, is_known: fn(&str) -> bool) -> (String, Value) {
-    let is_map = MAPS.contains(&name) && value.is_object();
-    (lower_first(name), if is_map { value.clone() } else { recorded(value, is_known) })
+    let recorded = match value {
+        Value::Object(_) if MAPS.contains(&name) => value.clone(),
+        Value::String(text) if is_scalar(name) => scalar(text).unwrap_or_else(|| value.clone()),
+        _ => recorded(value, is_known),
+    };
+    (lower_first(name), recorded)
+}
+
+fn scalar(text: &str) -> Option<Value> {
+    let flag = text.parse().ok().map(Value::Bool);
+    let integer = || text.parse::<u64>().ok().map(Value::from);
+    let fraction = || Number::from_f64(text.parse().ok()?).map(Value::Number);
+    flag.or_else(integer).or_else(fraction)
 }
 
 /// Names begin with a small letter in CloudTrail.
