@@ -31,7 +31,7 @@ def audit_events(cases: Cases) -> None:
         return len(cases.run("LookupEvents", LookupAttributes=wanted, **last_days(89))["Events"])
 
     wait_until(lambda: count("EventName", "CreateKey") >= min(len(keys), 10), "the audit records")
-    assert count("ResourceName", name(2000)) == 0
+    assert count("Username", name(2000)) == 0
 
 
 def tag_searches(cases: Cases) -> None:

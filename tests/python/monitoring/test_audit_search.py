@@ -253,11 +253,15 @@ def test_the_command_finds_uses_of_a_key_by_each_of_its_names(
     for name in (key, key_id, key_id.upper(), alias, prefix + alias):
         found = searched(*dev.place(), "--key", name, member="eventName")
         assert sorted(found) == ["CreateAlias", "CreateKey", "Encrypt"], name
-    by_alias = [{"AttributeKey": "ResourceName", "AttributeValue": alias}]
-    with refused("InvalidLookupAttributesException"):
-        Account(kms.meta.endpoint_url, account).client("cloudtrail").lookup_events(
-            LookupAttributes=by_alias
-        )
+    trail = Account(kms.meta.endpoint_url, account).client("cloudtrail")
+    for attribute, value in [
+        ("ResourceName", alias),
+        ("ResourceName", "ann"),
+        ("ResourceType", "AWS::KMS::Alias"),
+        ("ResourceType", "AWS::IAM::User"),
+    ]:
+        with refused("InvalidLookupAttributesException"):
+            events(trail, attribute, value)
     table = meridian("audit", "search", *dev.place(), "--key", key)
     header, *rows = map(str.split, table.splitlines())
     assert header == ["TIME", "OPERATION", "PRINCIPAL", "SOURCE", "KEY", "ERROR"]

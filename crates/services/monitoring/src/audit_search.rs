@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use meridian_audit::record::{EVENT_SOURCE_KMS, RESOURCE_KEY};
 use meridian_audit::search::{Filter, Found, GapPeriod, Merged, Summary, Term};
 use meridian_aws_protocol::documents::Time;
-use meridian_model::{ErrorCode, ServiceError};
+use meridian_model::{ErrorCode, KeyArn, KeyId, ServiceError};
 use meridian_system::time_text::iso_seconds;
 use serde_json::Value;
 
@@ -120,6 +120,17 @@ fn with_uses(term: Term, format: u8) -> Vec<Term> {
     if format < KEY_ACTIVITY_FORMAT { vec![wider] } else { vec![wider, Term::KeyActivity] }
 }
 
+fn names_a_key(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    name.parse::<KeyId>().is_ok() || name.parse::<KeyArn>().is_ok()
+}
+
+/// Returns whether Meridian may have events about such resources, although it doesn't list them.
+fn is_unlisted_type(kind: &str) -> bool {
+    let service = kind.split("::").nth(1).unwrap_or_default();
+    kind != RESOURCE_KEY && ["KMS", "IAM", "STS", "SNS", "CloudWatch", "Events"].contains(&service)
+}
+
 fn read_term(input: &mut Input) -> Result<Term> {
     let key = input.required_text("AttributeKey", 1..=64)?;
     let value = input.required_text("AttributeValue", 1..=2000)?;
@@ -132,9 +143,14 @@ fn read_term(input: &mut Input) -> Result<Term> {
             let flag = value.to_ascii_lowercase().parse();
             Term::ReadOnly(flag.map_err(|_| input.violation("AttributeValue", "be true or false"))?)
         }
-        // An empty result would make the key look unused.
-        "ResourceName" if value.starts_with("alias/") || value.contains(":alias/") => {
-            return Err(input.violation("AttributeValue", "be a key's ID or ARN, not an alias"));
+        // An empty result would make the resource look unused.
+        "ResourceName" if !names_a_key(&value) => {
+            let constraint = "be a key's ID or ARN. Find other resources by EventName";
+            return Err(input.violation("AttributeValue", constraint));
+        }
+        "ResourceType" if is_unlisted_type(&value) => {
+            let constraint = "be AWS::KMS::Key. Find other resources by EventSource";
+            return Err(input.violation("AttributeValue", constraint));
         }
         "ResourceName" => Term::ResourceName(value),
         "ResourceType" => Term::ResourceType(value),
