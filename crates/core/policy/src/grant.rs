@@ -127,7 +127,7 @@ impl Constraints {
             (
                 Some(ContextConstraint::Subset(parent)),
                 Some(ContextConstraint::Subset(child) | ContextConstraint::Equals(child)),
-            ) => contains_pairs(child, parent),
+            ) => satisfies_subset(child, parent),
         };
         keeps_source && keeps_context
     }
@@ -142,7 +142,7 @@ impl ContextConstraint {
         let context = context.unwrap_or(&none);
         match self {
             Self::Equals(pairs) => is_same_context(context, pairs),
-            Self::Subset(pairs) => contains_pairs(context, pairs),
+            Self::Subset(pairs) => satisfies_subset(context, pairs),
         }
     }
 }
@@ -151,13 +151,23 @@ fn is_same_context(one: &ContextPairs, other: &ContextPairs) -> bool {
     one.len() == other.len() && contains_pairs(one, other) && contains_pairs(other, one)
 }
 
+/// True if `context` contains all of `pairs`, and no other value under another spelling of their
+/// names. Otherwise, adding `Tenant=a` would open a grant for `tenant=a` to a context of tenant `b`.
+fn satisfies_subset(context: &ContextPairs, pairs: &ContextPairs) -> bool {
+    let is_constrained = |name: &str| pairs.keys().any(|own| own.eq_ignore_ascii_case(name));
+    let mut constrained = context.iter().filter(|(name, _)| is_constrained(name));
+    contains_pairs(context, pairs) && constrained.all(|(name, value)| has_pair(pairs, name, value))
+}
+
 /// True if `context` contains all of `pairs`.
 fn contains_pairs(context: &ContextPairs, pairs: &ContextPairs) -> bool {
-    pairs.iter().all(|(name, value)| {
-        // A context can have several names that differ only in case, so every pair is compared.
-        context.get(name) == Some(value)
-            || context.iter().any(|pair| pair.0.eq_ignore_ascii_case(name) && pair.1 == value)
-    })
+    pairs.iter().all(|(name, value)| has_pair(context, name, value))
+}
+
+fn has_pair(context: &ContextPairs, name: &str, value: &str) -> bool {
+    // A context can have several names that differ only in case, so every pair is compared.
+    context.get(name).is_some_and(|own| own == value)
+        || context.iter().any(|pair| pair.0.eq_ignore_ascii_case(name) && pair.1 == value)
 }
 
 /// True if requests of `operation` have an encryption context.
@@ -233,6 +243,9 @@ mod tests {
             ("subset Department=IT", "Department=IT", true),
             ("subset Department=IT", "Department=IT,Purpose=Test", true),
             ("subset Department=IT", "DEPARTMENT=IT,Purpose=Test", true),
+            ("subset Department=IT", "Department=IT,department=IT", true),
+            ("subset Department=IT", "Department=HR,department=IT", false),
+            ("subset Department=IT,department=HR", "Department=IT,department=HR", true),
             ("subset Department=IT", "Purpose=Test", false),
             ("subset Department=IT", "", false),
             ("subset Department=IT", "Department=it", false),

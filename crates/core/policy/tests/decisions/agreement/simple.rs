@@ -138,7 +138,11 @@ fn constraint_is_met(world: &World, grant: &Grant, operation: &str) -> bool {
             .encryption_context
             .iter()
             .all(|found| constraint.iter().any(|pair| same(pair, found)));
-    has_all && (!grant.exactly || has_no_more)
+    let has_rival = world.encryption_context.iter().any(|found| {
+        constraint.keys().any(|name| name.to_lowercase() == found.0.to_lowercase())
+            && !constraint.iter().any(|pair| same(pair, found))
+    });
+    has_all && !has_rival && (!grant.exactly || has_no_more)
 }
 
 /// The statements of `effect` that apply.
