@@ -33,12 +33,14 @@ impl AddressShares {
         Arc::new(Self { total_max, per_address_max, taken: Mutex::default() })
     }
 
-    /// Returns `None` if `amount` would exceed one of the limits.
+    /// Returns `None` if the address would exceed its limit, or hold more than it leaves free. So
+    /// the first greedy address gets half of the total, the second a quarter, and so on.
     pub(crate) fn take(self: &Arc<Self>, address: IpAddr, amount: usize) -> Option<Portion> {
         let network = network(address);
         let mut taken = self.taken.lock();
         let own = taken.by_network.get(&network).copied().unwrap_or_default() + amount;
-        if own > self.per_address_max || taken.total + amount > self.total_max {
+        let left_free = self.total_max.saturating_sub(taken.total + amount);
+        if own > self.per_address_max.min(left_free) {
             return None;
         }
         taken.by_network.insert(network, own);
@@ -93,12 +95,14 @@ mod tests {
     }
 
     #[test]
-    fn all_addresses_together_stay_within_the_total() {
-        let shares = AddressShares::new(10, 5);
-        let take = |host: u8, amount| shares.take([10, 0, 0, host].into(), amount);
-        let held = [take(1, 5), take(2, 4)];
-        assert!(held.iter().all(Option::is_some) && take(3, 2).is_none());
+    fn greedy_addresses_leave_room_for_the_next_one() {
+        let shares = AddressShares::new(64, usize::MAX);
+        let take_all = |host: u8| -> Vec<Portion> {
+            std::iter::from_fn(|| shares.take([10, 0, 0, host].into(), 1)).collect()
+        };
+        let held = [1, 2, 3].map(take_all);
+        assert_eq!(held.each_ref().map(Vec::len), [32, 16, 8]);
         drop(held);
-        assert!(take(3, 5).is_some());
+        assert_eq!(take_all(3).len(), 32);
     }
 }

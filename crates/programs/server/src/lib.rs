@@ -27,6 +27,7 @@ pub mod other_services;
 mod query;
 pub mod relay;
 mod reload;
+mod streams;
 mod threads;
 pub mod tls;
 mod trust;

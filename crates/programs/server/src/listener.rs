@@ -5,14 +5,13 @@
 //! [`ConnectionThreads`]. A shutdown waits for all of these tasks.
 
 use std::io;
-use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::request::Parts;
-use http::{Method, Request, Response, StatusCode, Version};
+use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Either, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -36,6 +35,7 @@ use crate::connection::Connection;
 use crate::handler::{Handler, Protocol, ProtocolHandler};
 use crate::limits::Limits;
 use crate::relay::{Relay, StreamedBody};
+use crate::streams::{StreamMemory, Streams};
 use crate::threads::ConnectionThreads;
 use crate::{tls, unread};
 
@@ -97,7 +97,7 @@ impl Listener {
         let limits = handler.limits();
         let permits = Arc::new(Semaphore::new(limits.connections_max));
         let addresses = AddressShares::new(usize::MAX, limits.connections_per_address_max);
-        let streams = AddressShares::new(limits.streams_bytes_max, limits.streams_bytes_max / 2);
+        let streams = AddressShares::new(limits.streams_bytes_max, usize::MAX);
         let tasks = TaskTracker::new();
         let end = CancellationToken::new();
         let mut warned_at: Option<Instant> = None;
@@ -262,10 +262,10 @@ impl<H: Handler> ConnectionTask<H> {
         let handler = Arc::clone(&self.handler);
         let connection = Arc::new(connection);
         let relay = self.listener.relay.clone();
-        let streams = Arc::clone(&self.streams);
+        let streams = Streams::new(Arc::clone(&self.streams), connection.address());
         let service = service_fn(move |request: Request<Incoming>| {
             let (parts, body) = request.into_parts();
-            let memory = StreamMemory::reserve(&streams, connection.address(), &parts);
+            let memory = streams.reserve(&parts);
             respond(
                 Arc::clone(&handler),
                 relay.clone(),
@@ -303,28 +303,6 @@ impl<H: Handler> ConnectionTask<H> {
     }
 }
 
-/// The reservation for one request, from its head until its response has been sent.
-enum StreamMemory {
-    /// HTTP/1.1 has one request at a time, so the number of connections is limit enough.
-    Unneeded,
-    Reserved(Portion),
-    Exhausted,
-}
-
-impl StreamMemory {
-    fn reserve(streams: &Arc<AddressShares>, address: IpAddr, parts: &Parts) -> Self {
-        if parts.version != Version::HTTP_2 {
-            return Self::Unneeded;
-        }
-        let target = parts.uri.path_and_query().map_or(0, |target| target.as_str().len());
-        let host = parts.uri.authority().map_or(0, |host| host.as_str().len());
-        let headers = parts.headers.iter().map(|(name, value)| name.as_str().len() + value.len());
-        let head = parts.method.as_str().len() + host + target + headers.sum::<usize>();
-        let bytes = STREAM_BYTES + head + HEADER_BYTES * parts.headers.len();
-        streams.take(address, bytes).map_or(Self::Exhausted, Self::Reserved)
-    }
-}
-
 /// Has the relay or the handler respond to a request. An error closes the connection.
 async fn respond(
     handler: Arc<impl Handler>,
@@ -334,21 +312,17 @@ async fn respond(
     parts: Parts,
     body: Incoming,
 ) -> io::Result<Response<Either<Full<Bytes>, StreamedBody>>> {
-    let reservation = match memory {
-        StreamMemory::Unneeded => None,
-        StreamMemory::Reserved(portion) => Some(portion),
-        StreamMemory::Exhausted => {
-            // A body would stay in memory for as long as the client refuses to read it.
-            let mut refusal = Response::new(Either::Left(Full::default()));
-            *refusal.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-            return Ok(refusal);
-        }
-    };
+    if matches!(memory, StreamMemory::Exhausted) {
+        // A body would stay in memory for as long as the client refuses to read it.
+        let mut refusal = Response::new(Either::Left(Full::default()));
+        *refusal.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+        return Ok(refusal);
+    }
     let under_way = connection.activity.start_request();
     if let Some(relay) = relay.filter(|relay| relay.takes(&parts)) {
         // The connection is not idle as long as the response is arriving.
         let keep_busy = move |frame| {
-            let _held = (&under_way, &reservation);
+            let _held = (&under_way, &memory);
             frame
         };
         let response = relay.forward(parts, body).await;
@@ -357,16 +331,12 @@ async fn respond(
     let answer = handler.answer(&connection, &parts, BodySource::Incoming(body)).await;
     let answer = answer.ok_or(io::ErrorKind::ConnectionAborted)?;
     let mut answer = if parts.method == Method::HEAD { without_body(answer) } else { answer };
-    if let Some(reservation) = reservation {
-        unread::keep_until_sent(&mut answer, reservation).await;
+    if !matches!(memory, StreamMemory::Unneeded) {
+        unread::keep_until_sent(&mut answer, memory).await;
     }
     Ok(answer.map(Either::Left))
 }
 
-/// What an open request holds besides its head, including an ordinary response.
-const STREAM_BYTES: usize = 16 << 10;
-/// What a header takes besides its name and value.
-const HEADER_BYTES: usize = 128;
 /// Pause after a connection could not be accepted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Minimum time between two warnings that an address has too many connections.

@@ -103,22 +103,29 @@ async fn the_response_to_head_has_no_body_over_http2() {
 async fn open_http2_requests_take_a_bounded_part_of_memory() {
     let limits = Limits { streams_bytes_max: 200 << 10, ..Limits::default() };
     let server = start(&["us-east-1"], limits).await;
-    let io = TokioIo::new(server.connect().await);
-    let mut client = http2::Builder::new(TokioExecutor::new());
-    let (mut sender, connection) =
-        client.initial_stream_window_size(1).handshake(io).await.unwrap();
-    tokio::spawn(connection);
+    let connect = async || {
+        let io = TokioIo::new(server.connect().await);
+        let mut client = http2::Builder::new(TokioExecutor::new());
+        // With this window, a response stays unsent until the test reads it.
+        client.initial_stream_window_size(1);
+        let (sender, connection) = client.handshake(io).await.unwrap();
+        tokio::spawn(connection);
+        sender
+    };
     let request = || {
         let request = http::Request::get("http://localhost/healthz");
         request.header("x-padding", "a".repeat(60_000)).body(String::new()).unwrap()
     };
-    let unread = sender.send_request(request()).await.unwrap();
-    assert_eq!(unread.status(), 200);
-    assert_eq!(sender.send_request(request()).await.unwrap().status(), 503);
-    assert_eq!(server.send(&describe_key("k").to_bytes()).await.status, 200, "over HTTP/1.1");
+    let mut greedy = connect().await;
+    let first = greedy.send_request(request()).await.unwrap();
+    let further = greedy.send_request(request()).await.unwrap();
+    let refused = greedy.send_request(request()).await.unwrap();
+    assert_eq!([first.status(), further.status(), refused.status()], [200, 200, 503]);
+    let mut other = connect().await;
+    assert_eq!(other.send_request(request()).await.unwrap().status(), 200);
 
-    unread.into_body().collect().await.unwrap();
-    assert_eq!(sender.send_request(request()).await.unwrap().status(), 200);
+    further.into_body().collect().await.unwrap();
+    assert_eq!(greedy.send_request(request()).await.unwrap().status(), 200);
 }
 
 #[tokio::test]
