@@ -257,6 +257,7 @@ def test_the_command_finds_uses_of_a_key_by_each_of_its_names(
     for attribute, value in [
         ("ResourceName", alias),
         ("ResourceName", "ann"),
+        ("ResourceName", key_id.upper()),
         ("ResourceType", "AWS::KMS::Alias"),
         ("ResourceType", "AWS::IAM::User"),
     ]:

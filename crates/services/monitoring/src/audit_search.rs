@@ -121,7 +121,6 @@ fn with_uses(term: Term, format: u8) -> Vec<Term> {
 }
 
 fn names_a_key(name: &str) -> bool {
-    let name = name.to_ascii_lowercase();
     name.parse::<KeyId>().is_ok() || name.parse::<KeyArn>().is_ok()
 }
 
