@@ -125,7 +125,7 @@ def test_requests_are_counted_on_all_nodes(user, clock):
     for of, count in [
         (metric("AWS/KMS", "SuccessfulRequest", KeyArn=key, Operation="Encrypt"), 7),
         (metric("AWS/KMS", "SuccessfulRequest", KeyArn=doomed, Operation="Encrypt"), 0),
-        (metric("AWS/KMS", "SuccessfulRequest", KeyArn=key), 0),
+        (metric("AWS/KMS", "SuccessfulRequest", KeyArn=key, Operation="Decrypt"), 0),
         (metric("AWS/Usage", "CallCount", **usage, Resource="CryptographicOperationsSymmetric"), 9),
         (metric("AWS/Usage", "CallCount", **usage, Resource="CreateKey"), 2),
         (metric("Meridian", "Requests"), 15),
