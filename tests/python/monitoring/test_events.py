@@ -235,7 +235,8 @@ def test_a_rule_must_name_a_resource_that_events_can_have(user):
     key = user.key()
     start, key_id = key.split("key/")
     aliases = ["alias/orders", f"{start}alias/orders", {"prefix": f"{start}alias/"}]
-    for wrong in [key_id, f"{start}key/*", user.topic(), *aliases]:
+    literal_stars = [f"{start}key/*", key.replace(user.id, "*"), f"arn:aws:iam::{user.id}:role/*"]
+    for wrong in [key_id, user.topic(), *aliases, *literal_stars]:
         with fails("InvalidEventPatternException", "would never"):
             user.events.put_rule(Name="r", EventPattern=json.dumps({"resources": [wrong]}))
     alarm = f"arn:aws:cloudwatch:{REGION}:{user.id}:alarm:a:b"
@@ -266,7 +267,9 @@ def test_the_fields_of_a_rule_must_fit_one_kind_of_event(user):
     alarm = f"arn:aws:cloudwatch:{REGION}:{user.id}:alarm:a"
     service_events = {"detail-type": ["AWS Service Event via CloudTrail"]}
     for pattern in [
-        *map(named, ["kms:DisableKey", "DisableKeys", "Disable*"]),
+        named("kms:DisableKey"),
+        named("Disable*"),
+        named("DisableKeys") | OF_KMS,
         named("DisableKey") | service_events,
         named("DisableKey") | {"resources": [elsewhere]},
         named("DisableKey", readOnly=[True]),
@@ -282,8 +285,12 @@ def test_the_fields_of_a_rule_must_fit_one_kind_of_event(user):
         named("DeleteKey") | service_events,
         named("DeleteAlarms") | {"source": ["aws.monitoring"]},
         named("ReplicateKey") | {"resources": [elsewhere]},
+        named("DeleteLoginProfile", readOnly=[False]),
         named({"wildcard": "Disable*"}),
         OF_KMS | {"detail": {"eventSource": [{"exists": False}]}},
+        # Only `meridian dev` accepts these.
+        named("StopLogging") | {"source": ["aws.cloudtrail"]},
+        named("RunInstances"),
     ]:
         user.events.put_rule(Name="r", EventPattern=json.dumps(pattern))
 
@@ -413,9 +420,9 @@ def test_an_enabled_rule_gets_reads_if_nothing_else_can_match(user, hook):
         user.route(f"{hook.url}/{name}", pattern, name)
     catch_up(user.kms)
     ann.client("sts").assume_role(RoleArn=role["Arn"], RoleSessionName="session")
-    ann.kms.generate_random(NumberOfBytes=7)
+    user.kms.generate_data_key(KeyId=user.key(), NumberOfBytes=7)
     found = {it.target[1:]: it.event["detail"]["eventName"] for it in hook.wait(3, seconds=10)}
-    assert found == {"role": "AssumeRole", "service": "AssumeRole", "length": "GenerateRandom"}
+    assert found == {"role": "AssumeRole", "service": "AssumeRole", "length": "GenerateDataKey"}
 
 
 def test_a_rule_can_name_a_denial_as_cloudtrail_does(user, hook):

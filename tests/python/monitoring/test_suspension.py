@@ -98,6 +98,7 @@ def test_a_node_refuses_rules_for_other_services(neighbour):
         {"source": ["aws.ec2"]},
         {"source": [{"prefix": "com.example."}]},
         {"detail-type": ["EC2 Instance State-change Notification"]},
+        {"detail": {"eventName": ["RunInstances"]}},
     ]:
         with fails("InvalidEventPatternException", "would never"):
             neighbour.events.put_rule(Name="r", EventPattern=json.dumps(pattern))

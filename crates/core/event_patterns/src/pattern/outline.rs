@@ -31,6 +31,15 @@ pub enum Literal<'a> {
     Prefix(&'a str),
 }
 
+impl<'a> Literal<'a> {
+    /// Returns the string.
+    #[must_use]
+    pub const fn text(self) -> &'a str {
+        let (Self::Exact(text) | Self::Prefix(text)) = self;
+        text
+    }
+}
+
 impl Pattern {
     /// Returns false if no event with this outline can match.
     #[must_use]

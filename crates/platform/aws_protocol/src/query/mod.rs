@@ -104,6 +104,15 @@ pub fn iam_effect(action: &str) -> Option<Effect> {
     found.ok().map(|at| iam::ACTIONS[at].1)
 }
 
+/// Returns the `readOnly` of an IAM or STS action's audit records. As in CloudTrail, it follows the
+/// name, even if the action can't change anything in Meridian.
+#[must_use]
+pub fn is_read_only(action: &str) -> bool {
+    ["Get", "List", "Generate", "Simulate", "Assume"]
+        .iter()
+        .any(|prefix| action.starts_with(prefix))
+}
+
 /// Returns all actions of `service`, and whether each is supported.
 #[must_use]
 pub fn actions(service: Service) -> BTreeMap<&'static str, bool> {

@@ -4,16 +4,17 @@ use std::collections::BTreeSet;
 use std::slice;
 use std::sync::LazyLock;
 
-use meridian_aws_protocol::query::{self, Effect};
+use meridian_aws_protocol::query;
 use meridian_aws_protocol::sigv4::Service;
 use meridian_event_patterns::{Literal, Outline, Pattern, Possible};
-use meridian_model::{KeyId, Operation, Region};
+use meridian_model::{AccountId, KeyId, Operation, Region};
 use serde_json::Value;
 
 use crate::events::event::{
     ALARM_STATE_CHANGE, API_CALL, KEY_DELETION, KEY_ROTATION, MATERIAL_EXPIRATION, SERVICE_EVENT,
 };
 use crate::operations::{OPERATIONS, Work};
+use crate::resources::is_name;
 
 /// The audit records that no operation of the API has: service, `detail-type` and `eventName`.
 const OWN_RECORDS: [(&str, &str, &str); 9] = [
@@ -84,19 +85,17 @@ static KINDS: LazyLock<Vec<EventKind>> = LazyLock::new(|| {
 
 /// Returns the service and name of each operation, and whether it is read-only.
 fn calls() -> impl Iterator<Item = (Service, &'static str, bool)> {
-    let supported = |service| {
-        query::actions(service).into_iter().filter_map(|(name, exists)| exists.then_some(name))
-    };
+    let of_identities = [Service::Iam, Service::Sts].into_iter().flat_map(|service| {
+        let supported = query::actions(service).into_iter().filter(|(_, exists)| *exists);
+        supported.map(move |(name, _)| (service, name, query::is_read_only(name)))
+    });
     let of_kms = Operation::ALL
         .iter()
         .map(|operation| (Service::Kms, operation.name(), operation.is_read_only()));
-    let of_iam = supported(Service::Iam)
-        .map(|name| (Service::Iam, name, query::iam_effect(name) == Some(Effect::Read)));
-    let of_sts = supported(Service::Sts).map(|name| (Service::Sts, name, true));
     let others = OPERATIONS.iter().map(|operation| {
         (Service::Monitoring(operation.service), operation.name, operation.work != Work::Change)
     });
-    of_kms.chain(of_iam).chain(of_sts).chain(others)
+    of_kms.chain(of_identities).chain(others)
 }
 
 /// The names of all operations that change something.
@@ -151,10 +150,10 @@ impl EventKind {
 
 impl Resources {
     fn may_include(self, literal: Literal<'_>, own_region: &Region) -> bool {
-        let (Literal::Exact(text) | Literal::Prefix(text)) = literal;
+        let text = literal.text();
         let is_prefix = matches!(literal, Literal::Prefix(_));
         let parts: Vec<&str> = text.splitn(6, ':').collect();
-        let ["arn", _, service, region, _, resource] = parts[..] else {
+        let ["arn", _, service, region, account, resource] = parts[..] else {
             return is_prefix && (text.starts_with("arn:") || "arn:".starts_with(text));
         };
         let is_local = region == own_region.as_str();
@@ -167,10 +166,10 @@ impl Resources {
         };
         let has_possible_name = match resource.strip_prefix(start) {
             Some(id) if service == "kms" && !is_prefix => id.parse::<KeyId>().is_ok(),
-            Some(_) => true,
+            Some(name) => service == "cloudwatch" || !name.contains('*'),
             None => is_prefix && start.starts_with(resource),
         };
-        is_in_place && has_possible_name
+        is_in_place && account.parse::<AccountId>().is_ok() && has_possible_name
     }
 }
 
@@ -189,9 +188,34 @@ pub(super) fn has_own_source(pattern: &Pattern, region: &Region) -> bool {
     fitting(pattern, region, UpTo::Source).next().is_some()
 }
 
+/// Returns whether a pattern may match a call that AWS has and Meridian lacks. KMS has none of
+/// those, and no call has the source `aws.cloudwatch`.
+pub(super) fn may_match_missing_call(pattern: &Pattern) -> bool {
+    let is_source = |literal: Literal<'_>| {
+        !literal.text().split('.').any(|part| matches!(part, "kms" | "cloudwatch"))
+    };
+    let is_operation = |literal: Literal<'_>| {
+        is_name(literal.text(), "") && !calls().any(|(_, name, _)| name == literal.text())
+    };
+    let is_resource = |literal: Literal<'_>| {
+        let service = literal.text().strip_prefix("arn:").and_then(|rest| rest.split(':').nth(1));
+        service.is_some_and(|name| !matches!(name, "kms" | "cloudwatch" | "iam" | "sns" | "events"))
+    };
+    pattern.may_match(&[
+        ("source", Possible::Strings(&is_source)),
+        ("detail-type", Possible::OneOf(&[API_CALL.into()])),
+        ("detail.eventSource", Possible::Strings(&is_source)),
+        ("detail.eventName", Possible::Strings(&is_operation)),
+        ("resources", Possible::Strings(&is_resource)),
+    ])
+}
+
 /// Returns the reason why no event can match a pattern.
 pub(super) fn mistake(pattern: &Pattern, region: &Region) -> Option<String> {
     let rules_out_all = |last: &UpTo| fitting(pattern, region, *last).next().is_none();
+    if !rules_out_all(&UpTo::Resources) {
+        return None;
+    }
     Some(match UpTo::ALL.into_iter().find(rules_out_all)? {
         UpTo::Source => format!("the sources are {}", list(KINDS.iter().map(|kind| &kind.source))),
         UpTo::DetailType => {

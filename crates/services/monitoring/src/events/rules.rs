@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_aws_protocol::documents::parse_json;
-use meridian_event_patterns::{EVENT_DEPTH_MAX, Literal, Pattern, Possible};
-use meridian_model::{ErrorCode, Region, ServiceError};
+use meridian_event_patterns::{EVENT_DEPTH_MAX, Pattern};
+use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::monitoring::{Body, Definition, Edit, Kind, Rule, RuleState};
 use serde_json::Value;
 
@@ -86,12 +86,15 @@ fn parse_pattern(text: &str) -> Result<Pattern> {
 /// services, so that a whole stack can be deployed there.
 fn require_possible(context: &Context<'_>, pattern: &Pattern) -> Result<()> {
     let region = context.state.region();
-    if context.settings.is_for_development && is_about_another_service(pattern, region) {
+    let accepts_others = context.settings.is_for_development;
+    if accepts_others && !kinds::has_own_source(pattern, region) {
         return Ok(());
     }
     let is_local = pattern.may_match_field("region", region.as_str())
         && pattern.may_match_field("account", &context.account.to_string());
-    let reason = match kinds::mistake(pattern, region) {
+    let mistake = kinds::mistake(pattern, region)
+        .filter(|_| !(accepts_others && kinds::may_match_missing_call(pattern)));
+    let reason = match mistake {
         Some(mistake) => mistake,
         None if is_local => return Ok(()),
         None => "a rule gets only the events of its own account and Region".to_owned(),
@@ -100,17 +103,6 @@ fn require_possible(context: &Context<'_>, pattern: &Pattern) -> Result<()> {
         ErrorCode::InvalidEventPattern,
         format!("The rule would never match: {reason}."),
     ))
-}
-
-/// Returns whether a pattern needs the source or a resource of a service that Meridian lacks.
-fn is_about_another_service(pattern: &Pattern, region: &Region) -> bool {
-    let may_be_own = |literal: Literal<'_>| {
-        let (Literal::Exact(text) | Literal::Prefix(text)) = literal;
-        let service = text.strip_prefix("arn:").and_then(|rest| rest.split(':').nth(1));
-        service.is_none_or(|name| ["kms", "cloudwatch", "iam", "sns", "events"].contains(&name))
-    };
-    !kinds::has_own_source(pattern, region)
-        || !pattern.may_match(&[("resources", Possible::Strings(&may_be_own))])
 }
 
 pub(crate) fn put(context: &Context<'_>, input: &mut Input) -> Result<Reply> {

@@ -12,7 +12,7 @@ use meridian_audit::{
     truncate_text_at,
 };
 use meridian_aws_protocol::query::{
-    ActionOutput, Form, Members, QueryCode, QueryError, Value, used_parameters,
+    ActionOutput, Form, Members, QueryCode, QueryError, Value, is_read_only, used_parameters,
 };
 use meridian_aws_protocol::sigv4::Service;
 use meridian_identity::{CallContext, VpcEndpoint};
@@ -110,13 +110,6 @@ const fn code(code: QueryCode) -> &'static str {
         QueryCode::ValidationError => "ValidationException",
         code => code.as_str(),
     }
-}
-
-/// Returns true if an action changes nothing. Those of STS create credentials, but store nothing.
-fn is_read_only(action: &str) -> bool {
-    ["Get", "List", "Generate", "Simulate", "Assume"]
-        .iter()
-        .any(|prefix| action.starts_with(prefix))
 }
 
 /// Returns true if the record contains the response. Responses to reads of IAM would be too large.
