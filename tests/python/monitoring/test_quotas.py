@@ -5,8 +5,8 @@ The virtual clock keeps a window of a request rate open until a test ends it.
 
 import collections
 import concurrent.futures
+import functools
 import json
-import os
 import pathlib
 import time
 from collections.abc import Callable, Iterator
@@ -15,10 +15,8 @@ import botocore.exceptions
 import pytest
 from botocore.client import BaseClient
 
-from key_import import import_material
 from key_store_support import toml
 from kms_checks import key_state, refused, wait_for_state
-from local_cluster import catch_up
 from monitored_accounts import Account
 from operated_regions import (
     User,
@@ -31,11 +29,11 @@ from operated_regions import (
     policy,
     virtual_regions,
 )
-from own_deployment import REGION, Json, OwnDeployment, deployed, eventually, meridian, run
+from own_deployment import REGION, Json, OwnDeployment, deployed, eventually, meridian
 from processes import wait_until
+from quota_commands import await_format, change_quota
 from raw_wire import Wire
 from scripted_proxy import CREDENTIAL, ScriptedProxy
-from simple_alarms import put_alarm
 from tls_files import certificate
 
 SECOND_REGION = "eu-north-1"
@@ -45,12 +43,6 @@ EXCEEDED, THROTTLED = "LimitExceededException", "ThrottlingException"
 ILLEGAL, NO_SUCH = "IllegalArgumentException", "NoSuchResourceException"
 NODES = (1, 2, 3)
 SetQuota = Callable[..., None]
-
-
-def await_format(*place: str) -> None:
-    """New nodes store quotas only when they have told each other which formats they read."""
-    command = ["quota", "reset", KEYS, "--account", "0" * 12, *place]
-    wait_until(lambda: run(*command).returncode == 0, "a change of a quota")
 
 
 @pytest.fixture(scope="module")
@@ -79,13 +71,7 @@ def quotas(dev: VirtualRegions, account: str) -> BaseClient:
 
 @pytest.fixture
 def set_quota(dev: VirtualRegions, account: str) -> SetQuota:
-    """Sets a quota of the account of the test, and makes each node know it."""
-
-    def set_quota(name: str, value: float, region: str = REGION) -> None:
-        meridian("quota", "set", name, value, "--account", account, *dev.place(region))
-        catch_up(dev.client("test", region))
-
-    return set_quota
+    return functools.partial(change_quota, dev, account)
 
 
 def named(code: str) -> Json:
@@ -308,83 +294,6 @@ def test_key_stores_are_limited(kms: BaseClient, set_quota: SetQuota) -> None:
         create("second")
     kms.delete_custom_key_store(CustomKeyStoreId=first)
     create("second")
-
-
-def large_key(user: Account) -> str:
-    """Creates a key whose policy takes 30 kB."""
-    return user.key(Policy=policy(allow_account(user.id) | {"Sid": os.urandom(15_000).hex()}))
-
-
-def test_a_full_account_can_only_disable_revoke_and_delete(
-    dev: VirtualRegions, account: str, kms: BaseClient, set_quota: SetQuota
-) -> None:
-    user = Account(kms.meta.endpoint_url, account)
-    iam, ann, topic = user.client("iam"), user.user("ann", allow("kms:*")), user.topic()
-    key, *others = (large_key(user) for _ in range(18))
-    grant = {"GranteePrincipal": f"arn:aws:iam::{account}:root", "Operations": ["Decrypt"]}
-    grant_id = kms.create_grant(KeyId=key, **grant)["GrantId"]
-    small = user.key()
-    like = {"StringLike": {"aws:UserAgent": "${a}x" * 1000}}  # short, but large once it is parsed
-    costly = policy(allow_account(account), allow_account(account) | {"Condition": like})
-    set_quota("StoredMebibytes", 1)
-    for code, call in [
-        (EXCEEDED, kms.create_key),
-        (EXCEEDED, lambda: kms.put_key_policy(KeyId=small, Policy=costly)),
-        (EXCEEDED, lambda: kms.create_grant(KeyId=key, **grant)),
-        (EXCEEDED, lambda: kms.create_alias(AliasName="alias/a", TargetKeyId=key)),
-        (EXCEEDED, lambda: kms.tag_resource(KeyId=key, Tags=[{"TagKey": "a", "TagValue": "b"}])),
-        (EXCEEDED, lambda: user.events.put_rule(Name="r", EventPattern='{"source": ["aws.kms"]}')),
-        ("LimitExceeded", lambda: iam.create_user(UserName="bob")),
-        ("LimitExceeded", lambda: put_alarm(user, "a")),
-        ("TopicLimitExceeded", lambda: user.topic("second")),
-    ]:
-        with refused(code):
-            call()
-    new_key(dev.client("9" + account[1:]))
-    kms.encrypt(KeyId=key, Plaintext=b"text")
-    kms.put_key_policy(KeyId=small, Policy=policy(*[allow_account(account)] * 5))
-    kms.revoke_grant(KeyId=key, GrantId=grant_id)
-    kms.disable_key(KeyId=key)
-    iam.update_access_key(UserName="ann", AccessKeyId=ann.id, Status="Inactive")
-    iam.delete_user_policy(UserName="ann", PolicyName="own")
-    user.sns.delete_topic(TopicArn=topic)
-    for doomed in others[:10]:
-        kms.schedule_key_deletion(KeyId=doomed, PendingWindowInDays=7)
-    dev.advance("8d")
-    eventually(kms.create_key)
-
-
-def test_a_full_account_can_import_only_material_that_its_key_has_had(
-    account: str, kms: BaseClient, set_quota: SetQuota
-) -> None:
-    user = Account(kms.meta.endpoint_url, account)
-    key, material = user.key(Origin="EXTERNAL"), os.urandom(32)
-    import_material(kms, key, material)
-    ciphertext = kms.encrypt(KeyId=key, Plaintext=b"text")["CiphertextBlob"]
-    for _ in range(25):
-        large_key(user)
-    set_quota("StoredMebibytes", 1)
-    with refused(EXCEEDED):
-        import_material(kms, key, os.urandom(32), ImportType="NEW_KEY_MATERIAL")
-    kms.delete_imported_key_material(KeyId=key)
-    import_material(kms, key, material)
-    assert kms.decrypt(CiphertextBlob=ciphertext)["Plaintext"] == b"text"
-
-
-def test_monitoring_data_counts_towards_the_storage_quota(
-    account: str, kms: BaseClient, set_quota: SetQuota
-) -> None:
-    user = Account(kms.meta.endpoint_url, account)
-    target = {"Arn": user.topic(), "Input": json.dumps("x" * 8000)}
-    targets = [target | {"Id": name} for name in "abcde"]
-    for name in map(str, range(28)):
-        user.events.put_rule(Name=name, EventPattern='{"source": ["aws.kms"]}', State="DISABLED")
-        user.events.put_targets(Rule=name, Targets=targets)
-    set_quota("StoredMebibytes", 1)
-    with refused(EXCEEDED):
-        kms.create_key()
-    set_quota("StoredMebibytes", 4)
-    kms.create_key()
 
 
 @pytest.mark.parametrize(

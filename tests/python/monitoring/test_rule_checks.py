@@ -1,0 +1,79 @@
+"""PutRule refuses patterns that no event can match."""
+
+import json
+
+import pytest
+
+from key_store_support import fails
+from monitored_accounts import DELETION, REGION, Account
+
+OF_KMS = {"source": ["aws.kms"]}
+
+
+@pytest.fixture
+def user(cluster, account):
+    return Account(cluster.gateway, account)
+
+
+def test_a_rule_must_name_a_resource_that_events_can_have(user):
+    key = user.key()
+    start, key_id = key.split("key/")
+    aliases = ["alias/orders", f"{start}alias/orders", {"prefix": f"{start}alias/"}]
+    literal_stars = [f"{start}key/*", key.replace(user.id, "*"), f"arn:aws:iam::{user.id}:role/*"]
+    for wrong in [key_id, user.topic(), *aliases, *literal_stars]:
+        with fails("InvalidEventPatternException", "would never"):
+            user.events.put_rule(Name="r", EventPattern=json.dumps({"resources": [wrong]}))
+    alarm = f"arn:aws:cloudwatch:{REGION}:{user.id}:alarm:a:b"
+    queue = f"arn:aws:sqs:{REGION}:{user.id}:only-in-dev"
+    for resources in [[key_id, key], [{"suffix": key_id}], [{"prefix": start}], [alarm], [queue]]:
+        user.events.put_rule(Name="r", EventPattern=json.dumps({"resources": resources}))
+
+
+def test_a_rule_that_would_never_match_is_refused(user):
+    misspelled = {"detail-type": ["KMS Key Deletion"]}
+    for pattern in [OF_KMS | misspelled, {"source": ["aws.iam"], "detail-type": [DELETION]}]:
+        with fails("InvalidEventPatternException", "would never"):
+            user.events.put_rule(Name="r", EventPattern=json.dumps(pattern))
+    for pattern in [
+        OF_KMS | {"$or": [misspelled, {"detail-type": [DELETION]}]},
+        OF_KMS | {"detail-type": [{"prefix": "KMS"}]},
+        # Only `meridian dev` accepts this one.
+        {"source": ["com.example.shop"], "detail-type": ["Order Placed"]},
+    ]:
+        user.events.put_rule(Name="r", EventPattern=json.dumps(pattern))
+
+
+def test_the_fields_of_a_rule_must_fit_one_kind_of_event(user):
+    def named(name, **detail):
+        return {"detail": {"eventName": [name], **detail}}
+
+    elsewhere = user.key().replace(REGION, "eu-west-1")
+    alarm = f"arn:aws:cloudwatch:{REGION}:{user.id}:alarm:a"
+    service_events = {"detail-type": ["AWS Service Event via CloudTrail"]}
+    for pattern in [
+        named("kms:DisableKey"),
+        named("Disable*"),
+        named("DisableKeys") | OF_KMS,
+        named("DisableKey") | service_events,
+        named("DisableKey") | {"resources": [elsewhere]},
+        named("DisableKey", readOnly=[True]),
+        named("DeleteAlarms") | {"source": ["aws.cloudwatch"]},
+        named("DeleteAlarms") | {"resources": [alarm]},
+        named("DeleteKey") | {"detail-type": [DELETION]},
+        {"detail": {"eventSource": ["cloudwatch.amazonaws.com"]}},
+        {"source": ["aws.iam"], "resources": [f"arn:aws:iam::{user.id}:role/a"]},
+    ]:
+        with fails("InvalidEventPatternException", "would never"):
+            user.events.put_rule(Name="r", EventPattern=json.dumps(pattern))
+    for pattern in [
+        named("DeleteKey") | service_events,
+        named("DeleteAlarms") | {"source": ["aws.monitoring"]},
+        named("ReplicateKey") | {"resources": [elsewhere]},
+        named("DeleteLoginProfile", readOnly=[False]),
+        named({"wildcard": "Disable*"}),
+        OF_KMS | {"detail": {"eventSource": [{"exists": False}]}},
+        # Only `meridian dev` accepts these.
+        named("StopLogging") | {"source": ["aws.cloudtrail"]},
+        named("RunInstances"),
+    ]:
+        user.events.put_rule(Name="r", EventPattern=json.dumps(pattern))

@@ -1,0 +1,20 @@
+"""Changes quotas as an operator does."""
+
+from local_cluster import catch_up
+from operated_regions import VirtualRegions
+from own_deployment import REGION, meridian, run
+from processes import wait_until
+
+
+def await_format(*place: str) -> None:
+    """New nodes store quotas only when they have told each other which formats they read."""
+    command = ["quota", "reset", "KeysPerAccount", "--account", "0" * 12, *place]
+    wait_until(lambda: run(*command).returncode == 0, "a change of a quota")
+
+
+def change_quota(
+    dev: VirtualRegions, account: str, name: str, value: float, region: str = REGION
+) -> None:
+    """Sets one of an account's quotas, and waits until every node knows it."""
+    meridian("quota", "set", name, value, "--account", account, *dev.place(region))
+    catch_up(dev.client("test", region))
