@@ -173,6 +173,7 @@ impl Losses {
         let mut owners = BTreeSet::new();
         let has_all_records = self.nodes_without_trail.is_empty() && !self.has_other_history;
         let times = repetitions::identity_times(trails, SystemClock.now());
+        let accounts = repetitions::accounts(trails);
         for (subject, last) in repetitions::last_values(trails, has_all_records) {
             if let Subject::AccessKey(id) = &subject
                 && last.value != Value::Enabled
@@ -183,7 +184,8 @@ impl Losses {
             }
             let at = times.get(&subject).copied().unwrap_or(at);
             let mut is_settled = last.is_certain;
-            for step in repetitions::steps(&subject, last.value, SystemClock.now()) {
+            let account = accounts.get(&subject).copied();
+            for step in repetitions::steps(&subject, account, last.value, SystemClock.now()) {
                 match meridian_state::repeat(state, &step, at) {
                     Ok(true) => self.repeated.push(step.to_string()),
                     Ok(false) => {}
@@ -319,6 +321,11 @@ fn missing(
 
 #[cfg(test)]
 mod tests {
+    use meridian_model::Partition;
+    use meridian_state::quotas::REVOCATIONS;
+    use meridian_state::records::ownership::OWNERSHIP_FORMAT;
+    use meridian_state::{Command, Op};
+
     use super::*;
 
     fn change(second: u64, name: &str) -> Change {
@@ -329,9 +336,29 @@ mod tests {
             time: iso_seconds(Timestamp::from_millis(second * 1_000)),
             name: name.to_owned(),
             is_certain: true,
+            account: None,
             resources: Vec::new(),
             objects: BTreeMap::new(),
         }
+    }
+
+    #[test]
+    fn an_account_cannot_displace_the_deletion_of_a_key_that_the_backup_lacks() {
+        let key = |number: usize| format!("AKIA{number:016}");
+        let deletion = |number, account: &str| Change {
+            account: account.parse().ok(),
+            objects: [("accessKeyId", key(number))].into(),
+            ..change(1, "DeleteAccessKey")
+        };
+        let flood = (1..=REVOCATIONS).map(|number| deletion(number, "444455556666"));
+        let trail = flood.chain([deletion(0, "111122223333")]).collect();
+        let mut state = RegionState::new("us-east-1".parse().unwrap(), Partition::Aws);
+        let at = Timestamp::from_millis(0);
+        let upgrade = Command { at, op: Op::RaiseFormat(OWNERSHIP_FORMAT) };
+        meridian_state::apply(&mut state, &upgrade).outcome.unwrap();
+
+        Losses::default().repeat(&[trail], &mut state, at);
+        assert!(state.is_revoked(&key(0).parse().unwrap()));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use meridian_audit::changes::Change;
-use meridian_model::{AccessKeyId, GrantId, KeyId, KeyState, Timestamp};
+use meridian_model::{AccessKeyId, AccountId, GrantId, KeyId, KeyState, Timestamp};
 use meridian_state::RegionState;
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::recovery::Repetition;
@@ -140,6 +140,12 @@ pub(crate) fn identity_times(
     times
 }
 
+/// Returns the account that each subject belongs to. A backup doesn't know it for newer subjects.
+pub(crate) fn accounts(trails: &[Vec<Change>]) -> BTreeMap<Subject, AccountId> {
+    let certain = trails.iter().flatten().filter(|change| change.is_certain);
+    certain.filter_map(|change| Some((subject_of(change)?, change.account?))).collect()
+}
+
 fn timed_effect(change: &Change) -> Option<(Subject, (&str, Value))> {
     effect(change).map(|(subject, value)| (subject, (change.time.as_str(), value)))
 }
@@ -162,7 +168,12 @@ fn choose(
 }
 
 /// Returns the steps towards `value` that give nobody more access.
-pub(crate) fn steps(subject: &Subject, value: Value, now: Timestamp) -> Vec<Repetition> {
+pub(crate) fn steps(
+    subject: &Subject,
+    account: Option<AccountId>,
+    value: Value,
+    now: Timestamp,
+) -> Vec<Repetition> {
     match (subject.clone(), value) {
         (Subject::Key(id), Value::Scheduled | Value::Ended) => vec![Repetition::DeleteKey(id)],
         (Subject::Key(id), Value::Disabled) => {
@@ -171,8 +182,10 @@ pub(crate) fn steps(subject: &Subject, value: Value, now: Timestamp) -> Vec<Repe
         (Subject::Key(id), _) => vec![Repetition::CancelDeletion(id)],
         (Subject::Protection(id), Value::Protected) => vec![Repetition::ProtectKey(id)],
         (Subject::Grant(key_id, grant_id), _) => vec![Repetition::EndGrant(key_id, grant_id)],
-        (Subject::AccessKey(id), Value::Ended) => vec![Repetition::DeleteAccessKey(id)],
-        (Subject::AccessKey(id), Value::Disabled) => vec![Repetition::DeactivateAccessKey(id)],
+        (Subject::AccessKey(id), Value::Ended) => vec![Repetition::DeleteAccessKey(account, id)],
+        (Subject::AccessKey(id), Value::Disabled) => {
+            vec![Repetition::DeactivateAccessKey(account, id)]
+        }
         (Subject::Sessions, _) => vec![Repetition::EndSessions],
         (Subject::SessionsHere, _) => vec![Repetition::EndSessionsHere(now)],
         (Subject::Quorum, Value::Size(size)) => vec![Repetition::RaiseQuorum(size)],
@@ -215,6 +228,7 @@ mod tests {
                 time: format!("2026-01-01T00:00:0{second}Z"),
                 name: name.trim_end_matches('?').to_owned(),
                 is_certain: !name.ends_with('?'),
+                account: None,
                 resources: vec![format!("arn:aws:kms:us-east-1:111122223333:key/{KEY}")],
                 objects: [("protectKey", KEY.to_owned()), ("unprotectKey", KEY.to_owned())].into(),
             }
@@ -271,7 +285,7 @@ mod tests {
     fn no_step_gives_more_access() {
         let id: KeyId = KEY.parse().unwrap();
         let access_key = Subject::AccessKey("AKIAIOSFODNN7EXAMPLE".parse().unwrap());
-        let steps = |subject: &Subject, value| steps(subject, value, Timestamp::default());
+        let steps = |subject: &Subject, value| steps(subject, None, value, Timestamp::default());
         let [key, protection] = [Subject::Key(id), Subject::Protection(id)];
         assert_eq!(steps(&key, Value::Enabled), [Repetition::CancelDeletion(id)]);
         assert_eq!(steps(&protection, Value::Unprotected), []);

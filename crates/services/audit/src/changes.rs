@@ -5,7 +5,7 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-use meridian_model::{Region, ServiceError, Timestamp};
+use meridian_model::{AccountId, Region, ServiceError, Timestamp};
 use meridian_system::time_text::iso_seconds;
 use serde_json::Value;
 
@@ -99,6 +99,8 @@ pub struct Change {
     pub name: String,
     /// False if the record does not show the outcome. It may even have been refused.
     pub is_certain: bool,
+    /// The account that the record belongs to.
+    pub account: Option<AccountId>,
     /// The ARNs of its resources.
     pub resources: Vec<String>,
     /// The other objects, by the name of their member: `grantId`, `accessKeyId` and so on.
@@ -289,6 +291,7 @@ fn parse(line: &[u8], region: &Region) -> Option<Change> {
         time: text(&record["eventTime"])?,
         name,
         is_certain: is_certain && !is_forwarded,
+        account: record["recipientAccountId"].as_str().and_then(|id| id.parse().ok()),
         objects: objects.filter_map(|name| Some((name, object(record, name)?))).collect(),
         resources,
     })

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use meridian_crypto::WrappedDomainKey;
-use meridian_model::{AccessKeyId, GrantId, KeyId, Region, Timestamp};
+use meridian_model::{AccessKeyId, AccountId, GrantId, KeyId, Region, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// The version of the encodings that introduced backups, restores and quorums.
@@ -101,10 +101,10 @@ pub enum Repetition {
     DisableKey(KeyId),
     /// Removes a grant.
     EndGrant(KeyId, GrantId),
-    /// Deletes an access key.
-    DeleteAccessKey(AccessKeyId),
-    /// Deactivates an access key.
-    DeactivateAccessKey(AccessKeyId),
+    /// Deletes an access key. The account is the one that the audit record names.
+    DeleteAccessKey(Option<AccountId>, AccessKeyId),
+    /// Deactivates an access key. The account is the one that the audit record names.
+    DeactivateAccessKey(Option<AccountId>, AccessKeyId),
     /// Removes the keys of session tokens. The home of identities makes a new one.
     EndSessions,
     /// Refuses the session tokens that were issued until this time, in this Region.
@@ -126,8 +126,8 @@ impl fmt::Display for Repetition {
             Self::EndGrant(key_id, grant_id) => {
                 write!(f, "the grant {grant_id} on {key_id} is revoked")
             }
-            Self::DeleteAccessKey(id) => write!(f, "the access key {id} is deleted"),
-            Self::DeactivateAccessKey(id) => write!(f, "the access key {id} is inactive"),
+            Self::DeleteAccessKey(_, id) => write!(f, "the access key {id} is deleted"),
+            Self::DeactivateAccessKey(_, id) => write!(f, "the access key {id} is inactive"),
             Self::EndSessions => f.write_str("all temporary credentials are invalid"),
             Self::EndSessionsHere(_) => {
                 f.write_str("this Region refuses the sessions that were ended")

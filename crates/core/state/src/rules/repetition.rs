@@ -40,10 +40,14 @@ pub(crate) fn repeat(draft: &mut Draft<'_>, repetition: &Repetition) -> Result<(
                 grants::end(draft, key_id, grant_id)?;
             }
         }
-        Repetition::DeleteAccessKey(ref id) => revocations::repeat(draft, [id.clone()]),
-        Repetition::DeactivateAccessKey(ref id) => revocations::repeat_deactivation(draft, id),
+        Repetition::DeleteAccessKey(account, ref id) => {
+            revocations::repeat(draft, account, [id.clone()]);
+        }
+        Repetition::DeactivateAccessKey(account, ref id) => {
+            revocations::repeat_deactivation(draft, account, id);
+        }
         Repetition::EndSessions => {
-            revocations::repeat(draft, revocations::session_keys_until_now(draft));
+            revocations::repeat(draft, None, revocations::session_keys_until_now(draft));
         }
         Repetition::EndSessionsHere(until) => {
             revocations::end_sessions(draft, until);

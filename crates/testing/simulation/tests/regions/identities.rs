@@ -118,7 +118,7 @@ impl World {
             status: AccessKeyStatus::Inactive,
         };
         if self.change_identities(at, &format!("deactivates {id}"), change) {
-            self.trails.push((at, Repetition::DeactivateAccessKey(id)));
+            self.trails.push((at, Repetition::DeactivateAccessKey(Some(account()), id)));
         }
     }
 

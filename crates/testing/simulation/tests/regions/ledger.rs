@@ -110,7 +110,7 @@ impl Notes {
     /// Notes a change that a restore has just repeated.
     pub(crate) fn repeat(&mut self, change: &Repetition, state: &RegionState) {
         self.read_change(state);
-        if let Repetition::DeactivateAccessKey(id) = change {
+        if let Repetition::DeactivateAccessKey(_, id) = change {
             // The access key may arrive only later.
             self.repeated.insert(Fact { row: id.to_string(), event: Event::Deactivated });
         }

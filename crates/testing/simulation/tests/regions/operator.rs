@@ -102,7 +102,7 @@ impl World {
                 self.reached.insert("a restore repeats a change");
             }
             backup.notes.repeat(change, &backup.state);
-            if let Repetition::DeleteAccessKey(id) = change {
+            if let Repetition::DeleteAccessKey(_, id) = change {
                 assert!(backup.state.is_revoked(id), "a restore undoes a revocation in its trail");
             }
         }

@@ -282,7 +282,7 @@ fn only_a_later_activation_lifts_a_repeated_deactivation() {
             id: id.clone(),
             status: AccessKeyStatus::Active,
         }));
-        let deactivation = Repetition::DeactivateAccessKey(id);
+        let deactivation = Repetition::DeactivateAccessKey(Some(account()), id);
         meridian_state::repeat(&mut world.backups[0].state, &deactivation, world.now).unwrap();
         if is_later {
             wait(&mut world);

@@ -160,7 +160,7 @@ impl World {
         let change =
             IdentityChange::DeleteAccessKey { account: account(), user: None, id: id.clone() };
         if self.request(at, &format!("deletes {id}"), Op::Identity(Box::new(change))) {
-            self.trails.push((at, Repetition::DeleteAccessKey(id)));
+            self.trails.push((at, Repetition::DeleteAccessKey(Some(account()), id)));
             if !self.groups[at].identities().is_home(&self.region(at)) {
                 self.reached.insert("an access key is deleted outside of the home");
             }

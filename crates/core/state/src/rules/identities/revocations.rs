@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_model::{AccessKeyId, ErrorCode, Region, ServiceError, Timestamp};
+use meridian_model::{AccessKeyId, AccountId, ErrorCode, Region, ServiceError, Timestamp};
 
 use crate::draft::{CommandResult, Draft};
 use crate::quotas::REVOCATIONS;
@@ -69,16 +69,27 @@ pub(crate) fn session_keys_until_now(draft: &Draft<'_>) -> Vec<AccessKeyId> {
 }
 
 /// Adds revocations to a backup. The other Regions get them when they admit the restored one.
-pub(crate) fn repeat(draft: &mut Draft<'_>, names: impl IntoIterator<Item = AccessKeyId>) {
-    let new = keep(draft, None, &dated(names, draft.now));
+/// `account` owns those whose access key is newer than the backup.
+pub(crate) fn repeat(
+    draft: &mut Draft<'_>,
+    account: Option<AccountId>,
+    names: impl IntoIterator<Item = AccessKeyId>,
+) {
+    let has_owners = draft.state.format() >= OWNERSHIP_FORMAT;
+    let owner = account.filter(|_| has_owners).map(RevocationOwner::Account);
+    let new = keep(draft, owner, &dated(names, draft.now));
     enforce_new(draft, new);
 }
 
 /// Keeps an access key inactive in every copy, unless it has been activated since.
-pub(crate) fn repeat_deactivation(draft: &mut Draft<'_>, key: &AccessKeyId) {
+pub(crate) fn repeat_deactivation(
+    draft: &mut Draft<'_>,
+    account: Option<AccountId>,
+    key: &AccessKeyId,
+) {
     let last = draft.state.revocation_table().last_mark(key);
     let at = last.map_or(draft.now, |last| last.at.max(draft.now));
-    repeat(draft, [StatusMark { at, status: AccessKeyStatus::Inactive }.name(key)]);
+    repeat(draft, account, [StatusMark { at, status: AccessKeyStatus::Inactive }.name(key)]);
 }
 
 /// Lifts the key's deactivations until now, including those that a restore has yet to repeat.
