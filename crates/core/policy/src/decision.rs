@@ -163,6 +163,33 @@ impl Inquiry<'_> {
         self.decide_by(rule, action, resource, |_| false)
     }
 
+    /// Checks that no `Deny` names `part`, which has its own ARN but gets its permissions from
+    /// another resource, like a topic's subscription. A `NotResource` that spares that resource
+    /// also spares its parts, so only `Resource` counts here.
+    ///
+    /// # Errors
+    /// The reason, if the request is denied.
+    pub fn check_part(&self, action: &str, part: &str) -> Result<(), Denial> {
+        let PolicySet { resource, identity, boundary, session, endpoint } = self.policies;
+        let mut policies = (resource.map(|policy| (policy, layer_of(policy))).into_iter())
+            .chain(identity.iter().map(|policy| (&**policy, Layer::Identity)))
+            .chain(session.iter().map(|policy| (&**policy, Layer::Session)))
+            .chain(boundary.map(|policy| (policy, Layer::Boundary)))
+            .chain(endpoint.map(|policy| (policy, Layer::Endpoint)));
+        let steps = Steps::of_decision();
+        let context = steps.limit(self.context);
+        let denying = with_lower_case(action, |lower| {
+            let input = self.statement_input(lower, part, &context);
+            policies.find(|(policy, _)| policy.denies_by_name(&input))
+        });
+        let cause = match denying {
+            _ if steps.are_exceeded() => Cause::TooComplex,
+            Some((_, layer)) => Cause::ExplicitDeny(layer),
+            None => return Ok(()),
+        };
+        Err(Denial::new(cause, &self.principal, action, part))
+    }
+
     /// Decides whether the principal may perform `A` in its account: an action without a specific
     /// key.
     ///
@@ -192,8 +219,8 @@ impl Inquiry<'_> {
         self.decide_by(PermissionSource::Identity { owner }, action, resource, |_| false)
     }
 
-    /// Every decision is made here. `is_granted` is called last, and only if no policy allows the
-    /// request.
+    /// Every permission is decided here. `is_granted` is called last, and only if no policy allows
+    /// the request.
     fn decide_by(
         &self,
         rule: PermissionSource<'_>,

@@ -157,6 +157,15 @@ impl Policy {
         }
         verdict
     }
+
+    /// Returns whether a `Deny` applies that is written for the resource's kind of ARN.
+    pub(crate) fn denies_by_name(&self, input: &StatementInput<'_>) -> bool {
+        self.statements.iter().any(|statement| {
+            statement.effect == Effect::Deny
+                && statement.check(input, self.kind).is_ok()
+                && statement.spells_out(input, self.kind)
+        })
+    }
 }
 
 fn check_size(document: &str, kind: PolicyKind) -> Result<(), ServiceError> {

@@ -86,6 +86,18 @@ impl Glob {
         required_keys(if let Self::WithVariables(pieces) = self { pieces } else { &[] })
     }
 
+    /// Returns the number of colons that are written out, outside of variables.
+    pub(crate) fn colons(&self) -> usize {
+        match self {
+            Self::Fixed(Pattern::Anything) => 0,
+            Self::Fixed(Pattern::Exact(segment)) => segment.colons(),
+            Self::Fixed(Pattern::Split { first, middle, last }) => {
+                middle.iter().chain([first, last]).map(Segment::colons).sum()
+            }
+            Self::WithVariables(pieces) => pieces.iter().map(Piece::colons).sum(),
+        }
+    }
+
     /// Returns the most work that [`Self::matches_without_context`] takes.
     pub(crate) fn steps_without_context(&self, text: &str) -> usize {
         if let Self::Fixed(pattern) = self { pattern.steps(text) } else { COMPARISON_STEPS }
@@ -206,6 +218,10 @@ impl Piece {
             }
         };
         text.filter(|text| lookup.spend(text.len() * COMPARISON_STEPS))
+    }
+
+    fn colons(&self) -> usize {
+        if let Self::Text(text) = self { text.matches(':').count() } else { 0 }
     }
 
     /// Replaces a variable by its value.
@@ -349,6 +365,15 @@ impl Segment {
         match characters.iter().copied().collect::<Option<String>>() {
             Some(text) => Self::Text(text.into()),
             None => Self::Characters(characters.into()),
+        }
+    }
+
+    fn colons(&self) -> usize {
+        match self {
+            Self::Text(text) => text.matches(':').count(),
+            Self::Characters(characters) => {
+                characters.iter().filter(|it| **it == Some(':')).count()
+            }
         }
     }
 

@@ -133,6 +133,18 @@ impl Statement {
             None => Ok(via),
         }
     }
+
+    /// Returns whether `Resource` matches with a pattern that has all the colons of the ARN. A
+    /// pattern for topic names, such as `*db*`, could otherwise match a subscription's random ID.
+    pub(crate) fn spells_out(&self, input: &StatementInput<'_>, kind: PolicyKind) -> bool {
+        let Targets::Only(globs) = &self.resources else { return false };
+        let colons = input.resource.matches(':').count();
+        let lookup =
+            PolicyContext { context: input.context, by_key_policy: kind == PolicyKind::Key };
+        satisfy(&lookup, self.effect, |lookup| {
+            globs.iter().any(|glob| glob.matches(input.resource, lookup) && glob.colons() == colons)
+        })
+    }
 }
 
 /// A [`Mismatch`] that needs no allocation.

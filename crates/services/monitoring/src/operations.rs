@@ -236,6 +236,11 @@ impl<'a> std::ops::Deref for Context<'a> {
 }
 
 impl Context<'_> {
+    /// Returns an action of this service, with its prefix.
+    pub(crate) fn action(&self, name: &str) -> String {
+        format!("{}:{name}", Description::of(self.operation.service).action_prefix)
+    }
+
     /// Checks that the caller may perform an action of this service.
     pub(crate) fn allow_action(
         &self,
@@ -244,8 +249,7 @@ impl Context<'_> {
         tags: TagFacts<'_>,
     ) -> Result<()> {
         self.budget.check()?;
-        let prefix = Description::of(self.operation.service).action_prefix;
-        self.host.allow(&format!("{prefix}:{name}"), resource, tags)
+        self.host.allow(&self.action(name), resource, tags)
     }
 
     /// Checks that the caller may perform this operation on a resource without tags.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use meridian_aws_protocol::sigv4::MonitoringService;
 use meridian_model::{AccountId, ErrorCode, ServiceError};
 use meridian_state::RegionState;
-use meridian_state::records::monitoring::{Definition, Edit, Kind};
+use meridian_state::records::monitoring::{Definition, Edit, Kind, topic_of};
 
 use crate::Result;
 use crate::input::{Input, invalid};
@@ -69,6 +69,17 @@ impl<'a> Context<'a> {
             self.allow_action("TagResource", &arn, tags)?;
         }
         Ok(found)
+    }
+
+    /// Checks that no `Deny` names a subscription. Its topic decides everything else.
+    pub(crate) fn check_subscription(&self, action: &str, name: &str) -> Result<()> {
+        let tags = self.tags_of(Kind::Topic, topic_of(name));
+        self.host.check_part(action, &self.arn(Kind::Subscription, name), tags)
+    }
+
+    fn tags_of(&self, kind: Kind, name: &str) -> TagFacts<'a> {
+        let resource = self.state.definition(self.account, kind, name).map(|row| &row.tags);
+        TagFacts { resource, ..TagFacts::default() }
     }
 }
 

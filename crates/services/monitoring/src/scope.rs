@@ -59,6 +59,12 @@ pub trait Host {
     /// If access is denied.
     fn allow(&self, action: &str, resource: &str, tags: TagFacts<'_>) -> Result<()>;
 
+    /// Checks that no `Deny` names a part of a resource for which the caller is allowed.
+    ///
+    /// # Errors
+    /// If access is denied.
+    fn check_part(&self, action: &str, part: &str, tags: TagFacts<'_>) -> Result<()>;
+
     /// Seals a secret for the state of the Region.
     ///
     /// # Errors

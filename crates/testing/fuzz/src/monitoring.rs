@@ -25,6 +25,10 @@ impl Host for Permissive {
         Ok(())
     }
 
+    fn check_part(&self, _: &str, _: &str, _: TagFacts<'_>) -> Result<(), ServiceError> {
+        Ok(())
+    }
+
     fn seal(&self, _: &SecretBinding, _: &SecretBytes) -> Result<SealedSecret, ServiceError> {
         Err(ServiceError::sealed_node())
     }

@@ -81,6 +81,7 @@ pub(crate) fn subscribe(context: &Context<'_>, input: &mut Input) -> Result<Repl
     // The same URL gives the same subscription, also if two requests race.
     let id = stable_id(&[&topic.name, &topic.created_at.as_millis().to_string(), &url]);
     let name = format!("{}:{id}", topic.name);
+    context.check_subscription(&context.action(context.operation.name), &name)?;
     let arn = context.arn(Kind::Subscription, &name);
     let former =
         context.state.definition(context.account, Kind::Subscription, &name).and_then(stored);
@@ -111,7 +112,7 @@ pub(crate) fn subscribe(context: &Context<'_>, input: &mut Input) -> Result<Repl
     Ok(Reply::edit(Edit::Put(row), Subscribed { subscription_arn: arn }))
 }
 
-/// Takes `SubscriptionArn`, and returns its name if the caller is allowed for the topic.
+/// Takes `SubscriptionArn`, and returns its name if the caller is allowed.
 fn read_name(context: &Context<'_>, input: &mut Input) -> Result<String> {
     let arn = input.required_text("SubscriptionArn", 1..=1011)?;
     let name = own_name(context, "SubscriptionArn", &arn)?;
@@ -119,6 +120,7 @@ fn read_name(context: &Context<'_>, input: &mut Input) -> Result<String> {
         return Err(invalid("Invalid parameter: SubscriptionArn Reason: it is the ARN of a topic"));
     }
     context.open(Kind::Topic, topic_of(name), &Tags::new())?;
+    context.check_subscription(&context.action(context.operation.name), name)?;
     Ok(name.to_owned())
 }
 

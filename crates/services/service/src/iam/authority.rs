@@ -81,7 +81,7 @@ impl<'a> Authority<'a> {
         resource: &str,
         facts: &RequestConditions,
     ) -> Result<(), ServiceError> {
-        self.record_denial(self.decide(action, resource, owner, None, facts))
+        self.decide(owner, None, facts, |inquiry| inquiry.decide(action, resource, owner))
     }
 
     /// Checks that the caller may perform `action` on `role`. The trust policy of the role also
@@ -94,7 +94,18 @@ impl<'a> Authority<'a> {
     ) -> Result<(), ServiceError> {
         let arn = role.arn(self.state.partition());
         let trust = role.trust.compiled(PolicyKind::Trust);
-        self.record_denial(self.decide(action, &arn, role.account, Some(trust), facts))
+        let owner = role.account;
+        self.decide(owner, Some(trust), facts, |inquiry| inquiry.decide(action, &arn, owner))
+    }
+
+    /// Checks that no `Deny` names a part of a resource in the caller's account.
+    pub(super) fn check_part(
+        &self,
+        action: &str,
+        part: &str,
+        facts: &RequestConditions,
+    ) -> Result<(), ServiceError> {
+        self.decide(self.account(), None, facts, |inquiry| inquiry.check_part(action, part))
     }
 
     /// Returns true if the last decision was a denial by the endpoint policy alone.
@@ -104,12 +115,11 @@ impl<'a> Authority<'a> {
 
     fn decide(
         &self,
-        action: &str,
-        resource: &str,
         owner: AccountId,
         trust: Option<&Policy>,
         facts: &RequestConditions,
-    ) -> Result<(), Denial> {
+        ask: impl FnOnce(&Inquiry<'_>) -> Result<(), Denial>,
+    ) -> Result<(), ServiceError> {
         let global = Global {
             context: self.context,
             region: self.state.region(),
@@ -131,11 +141,7 @@ impl<'a> Authority<'a> {
         };
         let inquiry =
             Inquiry { principal: principal(self.caller), policies, context: &circumstances };
-        inquiry.decide(action, resource, owner)
-    }
-
-    fn record_denial(&self, decision: Result<(), Denial>) -> Result<(), ServiceError> {
-        decision.map_err(|denial| {
+        ask(&inquiry).map_err(|denial| {
             self.is_denied_by_endpoint_alone.set(denial.is_by_endpoint_alone());
             denial.into()
         })

@@ -49,7 +49,7 @@ use tokio_util::sync::CancellationToken;
 
 use futures::FutureExt;
 use meridian_aws_protocol::query::{
-    ActionOutput, Form, IamCall, IamRequest, QueryCall, QueryCode, QueryError, Tag,
+    ActionOutput, Form, IamCall, IamRequest, QueryCall, QueryCode, QueryError,
 };
 use meridian_identity::CallContext;
 use meridian_model::{ErrorCode, ServiceError};
@@ -191,16 +191,18 @@ impl Iam {
         resource: &str,
         tags: meridian_monitoring::TagFacts<'_>,
     ) -> Result<(), ServiceError> {
-        let tag = |(key, value): (&String, &String)| Tag { key: key.clone(), value: value.clone() };
-        let added: Vec<Tag> = tags.added.into_iter().flatten().map(tag).collect();
-        let mut facts = RequestConditions::default().with_request_tags(&added);
-        if !tags.removed.is_empty() {
-            facts = facts.with_tag_keys(tags.removed.iter().cloned());
-        }
-        if let Some(own) = tags.resource {
-            facts = facts.with_resource_tags(own);
-        }
-        self.authority(context)?.allow(action, resource, &facts)
+        self.authority(context)?.allow(action, resource, &RequestConditions::of_tags(tags))
+    }
+
+    /// Checks that no `Deny` names a part of a resource, such as a topic's subscription.
+    pub(crate) fn check_part(
+        &self,
+        context: &CallContext,
+        action: &str,
+        part: &str,
+        tags: meridian_monitoring::TagFacts<'_>,
+    ) -> Result<(), ServiceError> {
+        self.authority(context)?.check_part(action, part, &RequestConditions::of_tags(tags))
     }
 
     /// Changes identities through the leader of this Region.

@@ -10,6 +10,7 @@ use std::fmt::Display;
 
 use meridian_aws_protocol::query::Tag;
 use meridian_model::AccountId;
+use meridian_monitoring::TagFacts;
 use meridian_policy::{ConditionContext, ContextKey, ContextValue};
 use meridian_state::records::identities::Tags;
 
@@ -20,6 +21,20 @@ use crate::authorization::conditions::global::Global;
 pub(super) struct RequestConditions(BTreeMap<String, Vec<String>>);
 
 impl RequestConditions {
+    /// Returns the condition keys of a request to a monitoring service.
+    pub(super) fn of_tags(tags: TagFacts<'_>) -> Self {
+        let tag = |(key, value): (&String, &String)| Tag { key: key.clone(), value: value.clone() };
+        let added: Vec<Tag> = tags.added.into_iter().flatten().map(tag).collect();
+        let mut facts = Self::default().with_request_tags(&added);
+        if !tags.removed.is_empty() {
+            facts = facts.with_tag_keys(tags.removed.iter().cloned());
+        }
+        if let Some(own) = tags.resource {
+            facts = facts.with_resource_tags(own);
+        }
+        facts
+    }
+
     /// Sets the key `name`, in lower case, to one value.
     pub(super) fn with(mut self, name: &str, value: &(impl Display + ?Sized)) -> Self {
         self.0.insert(name.to_owned(), vec![value.to_string()]);

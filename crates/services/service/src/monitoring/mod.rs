@@ -66,6 +66,10 @@ impl Host for RequestHost<'_> {
         self.service.iam.allow_in_account(self.context, action, resource, tags)
     }
 
+    fn check_part(&self, action: &str, part: &str, tags: TagFacts<'_>) -> Result<(), ServiceError> {
+        self.service.iam.check_part(self.context, action, part, tags)
+    }
+
     fn seal(
         &self,
         place: &SecretBinding,

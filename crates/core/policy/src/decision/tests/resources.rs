@@ -182,3 +182,25 @@ fn aliases_of_a_key_in_identity_policies() {
         "deny identity"
     );
 }
+
+#[test]
+fn a_deny_in_any_policy_covers_the_part_that_it_names() {
+    let topic = "arn:aws:sns:us-west-2:111122223333:alerts";
+    let deny = format!("Deny sns:Unsubscribe {topic}:*");
+    let scene = DecisionInput::default;
+    for (scene, expected) in [
+        (scene(), "allowed"),
+        (scene().iam(&format!("Deny sns:Unsubscribe {topic}:other")), "allowed"),
+        (scene().iam(&format!("Deny sns:Publish {topic}:*")), "allowed"),
+        (scene().iam("Deny sns:* arn:aws:sns:*:*:*db*"), "allowed"),
+        (scene().iam("Deny sns:* arn:aws:sns:*:*:*:?b*"), "deny identity"),
+        (scene().iam(&deny), "deny identity"),
+        (scene().session(&deny), "deny session"),
+        (scene().boundary(&deny), "deny boundary"),
+    ] {
+        let checked = scene.with_inquiry("assumed-role/r/s", |inquiry| {
+            inquiry.check_part("sns:Unsubscribe", &format!("{topic}:db12"))
+        });
+        assert_eq!(answer(&checked), expected);
+    }
+}
