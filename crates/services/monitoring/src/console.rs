@@ -39,9 +39,13 @@ pub(crate) fn sign_out(context: &Context<'_>, _: &mut Input) -> Result<Reply> {
 /// Lists the subscriptions for which messages wait in the state. Those about API calls wait in the
 /// audit trails instead.
 pub(crate) fn describe_deliveries(context: &Context<'_>, _: &mut Input) -> Result<Reply> {
-    context.host.allow("sns:ListSubscriptions", "*", TagFacts::default())?;
+    let action = "sns:ListSubscriptions";
+    context.host.allow(action, "*", TagFacts::default())?;
     let (state, account) = (context.state, context.account);
-    let waiting = state.backlogs(account).map(|(name, total)| {
+    let visible = state
+        .backlogs(account)
+        .filter(|(name, _)| context.may_list_with(action, Kind::Subscription, name));
+    let waiting = visible.map(|(name, total)| {
         let oldest = state.deliveries(account, name, 0).next();
         Backlog {
             subscription_arn: arn(state, account, Kind::Subscription, name),

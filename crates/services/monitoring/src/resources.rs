@@ -77,6 +77,21 @@ impl<'a> Context<'a> {
         self.host.check_part(action, &self.arn(Kind::Subscription, name), tags)
     }
 
+    /// Returns whether the result of a list operation may include a definition.
+    pub(crate) fn may_list(&self, kind: Kind, name: &str) -> bool {
+        self.may_list_with(&self.action(self.operation.name), kind, name)
+    }
+
+    /// Does the same as [`Self::may_list`] for an operation that needs another action's permission.
+    pub(crate) fn may_list_with(&self, action: &str, kind: Kind, name: &str) -> bool {
+        if kind == Kind::Subscription {
+            return self.may_list_with(action, Kind::Topic, topic_of(name))
+                && self.check_subscription(action, name).is_ok();
+        }
+        self.budget.check().is_ok()
+            && self.host.allow(action, &self.arn(kind, name), self.tags_of(kind, name)).is_ok()
+    }
+
     fn tags_of(&self, kind: Kind, name: &str) -> TagFacts<'a> {
         let resource = self.state.definition(self.account, kind, name).map(|row| &row.tags);
         TagFacts { resource, ..TagFacts::default() }

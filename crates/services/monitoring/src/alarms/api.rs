@@ -217,7 +217,7 @@ pub(crate) fn describe(context: &Context<'_>, input: &mut Input) -> Result<Reply
             && row.name >= first
             && value.is_none_or(|value| shown_state(context, alarm).value == value)
             && action.as_ref().is_none_or(|start| has_action(alarm, start))
-            && context.open(Kind::Alarm, &row.name, &Tags::new()).is_ok()
+            && context.may_list(Kind::Alarm, &row.name)
     });
     let (page, next_token) = context.pages.cut(found, limit, |(row, _)| row.name.clone());
     let metric_alarms = page.into_iter().map(|alarm| description(context, alarm)).collect();
@@ -244,6 +244,7 @@ pub(crate) fn describe_for_metric(context: &Context<'_>, input: &mut Input) -> R
         .budget
         .limit(all)
         .filter(|(_, alarm)| AlarmSettings::of(alarm).is_ok_and(is_wanted))
+        .filter(|(row, _)| context.may_list(Kind::Alarm, &row.name))
         .collect();
     // This operation has no pages.
     let bytes = found.iter().map(|(_, alarm)| alarm.settings.len() + alarm.state.bytes());
@@ -272,7 +273,7 @@ pub(crate) fn describe_history(context: &Context<'_>, input: &mut Input) -> Resu
             && end.is_none_or(|end| item.at <= end)
             && *readable
                 .entry(&item.alarm)
-                .or_insert_with(|| context.open(Kind::Alarm, &item.alarm, &Tags::new()).is_ok())
+                .or_insert_with(|| context.may_list(Kind::Alarm, &item.alarm))
     });
     let (page, token) = if order == Some("TimestampAscending") {
         context.pages.cut(found.filter(|it| it.0 >= first.unwrap_or(0)), limit, |it| it.0)

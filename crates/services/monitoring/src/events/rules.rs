@@ -163,6 +163,7 @@ pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     context.allow(&context.arn(Kind::Rule, "*"))?;
     let rules = context.state.definitions(context.account, Kind::Rule, first.as_str().max(&prefix));
     let rules = rules.take_while(|row| row.name.starts_with(&prefix)).filter_map(stored);
+    let rules = rules.filter(|(row, _)| context.may_list(Kind::Rule, &row.name));
     let (page, token) = context.pages.cut(rules, limit, |(row, _)| row.name.clone());
     let rules: Vec<_> = page.into_iter().map(|rule| description(context, rule)).collect();
     Ok(Reply::done(RuleList { rules, next_token: token }))

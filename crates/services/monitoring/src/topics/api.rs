@@ -126,6 +126,7 @@ pub(crate) fn list(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let first: String = context.pages.position(input, "NextToken")?.unwrap_or_default();
     context.allow(&context.arn(Kind::Topic, "*"))?;
     let topics = context.state.definitions(context.account, Kind::Topic, &first);
+    let topics = topics.filter(|row| context.may_list(Kind::Topic, &row.name));
     let (page, token) = context.pages.cut(topics, PER_PAGE, |row| row.name.clone());
     let topics: Vec<_> =
         page.iter().map(|row| Topic { topic_arn: context.arn(Kind::Topic, &row.name) }).collect();

@@ -191,6 +191,7 @@ fn page(context: &Context<'_>, input: &mut Input, prefix: &str) -> Result<Reply>
     let rows =
         context.state.definitions(context.account, Kind::Subscription, first.as_str().max(prefix));
     let rows = rows.take_while(|row| row.name.starts_with(prefix)).filter_map(stored);
+    let rows = rows.filter(|(row, _)| context.may_list(Kind::Subscription, &row.name));
     let (page, token) = context.pages.cut(rows, PER_PAGE, |(row, _)| row.name.clone());
     let subscriptions: Vec<_> = page.into_iter().map(|stored| summary(context, stored)).collect();
     Ok(Reply::done(SubscriptionList { subscriptions, next_token: token }))
