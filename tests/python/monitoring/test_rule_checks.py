@@ -29,6 +29,39 @@ def test_a_rule_must_name_a_resource_that_events_can_have(user):
         user.events.put_rule(Name="r", EventPattern=json.dumps({"resources": resources}))
 
 
+def test_wildcards_and_suffixes_must_fit_a_key_arn(user):
+    def put(operator):
+        pattern = OF_KMS | {"resources": [operator]}
+        user.events.put_rule(Name="r", EventPattern=json.dumps(pattern))
+
+    key, shared_key = user.key(), user.key(MultiRegion=True)
+    start = key.split("key/")[0]
+    for wrong in [
+        {"wildcard": f"{start}alias/*"},
+        {"wildcard": f"arn:aws:kms:*:{user.id}:alias/*"},
+        {"wildcard": f"{start}key/orders-*"},
+        {"wildcard": "*:alias/orders"},
+        {"suffix": "alias/orders"},
+        {"suffix": key.upper()},
+        key.replace("arn:aws:", "arn:aws-cn:"),
+        {"prefix": f"{start}key/orders"},
+        {"equals-ignore-case": f"{start}alias/orders"},
+    ]:
+        with fails("InvalidEventPatternException", "would never"):
+            put(wrong)
+    for right in [
+        shared_key,
+        {"wildcard": "*"},
+        {"wildcard": f"arn:aws:kms:*:{user.id}:key/*"},
+        {"wildcard": shared_key.replace(REGION, "*")},
+        {"wildcard": "*/mrk-*"},
+        {"suffix": key[-12:]},
+        {"equals-ignore-case": key.upper()},
+        {"anything-but": {"suffix": "alias/orders"}},
+    ]:
+        put(right)
+
+
 def test_a_rule_that_would_never_match_is_refused(user):
     misspelled = {"detail-type": ["KMS Key Deletion"]}
     for pattern in [OF_KMS | misspelled, {"source": ["aws.iam"], "detail-type": [DELETION]}]:

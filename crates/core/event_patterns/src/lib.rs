@@ -15,4 +15,4 @@ pub use limits::{
     PATTERN_CHARS_MAX, PATTERN_DEPTH_MAX, VARIABLE_NAME_CHARS_MAX, VARIABLES_MAX,
     WILDCARD_COMPLEXITY_MAX,
 };
-pub use pattern::{Literal, Outline, Pattern, PatternError, Possible};
+pub use pattern::{Literal, Outline, Pattern, PatternError, Possible, Shape};

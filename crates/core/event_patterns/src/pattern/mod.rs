@@ -15,6 +15,7 @@ mod numeric;
 mod operator;
 mod operator_syntax;
 mod outline;
+mod shape;
 mod wildcard;
 
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ pub use self::error::PatternError;
 use self::json::Json;
 use self::operator::{Operator, TextOperator};
 pub use self::outline::{Literal, Outline, Possible};
+pub use self::shape::Shape;
 use crate::limits::PATTERN_CHARS_MAX;
 
 /// A validated event pattern.
@@ -112,7 +114,10 @@ impl Pattern {
 
     /// Lets each list of values at `path` that contains the string `name` accept `synonym` too.
     pub fn add_synonym(&mut self, path: &str, name: &str, synonym: &str) {
-        let is_name = |operator: &Operator| matches!(operator, Operator::Text(TextOperator::Equals(text)) if text == name);
+        let is_name = |operator: &Operator| match operator {
+            Operator::Text(TextOperator::Equals(text)) => text == name,
+            _ => false,
+        };
         for condition in self.fields.get_mut(path).into_iter().flatten() {
             if condition.operators.iter().any(is_name) {
                 condition.operators.push(Operator::Text(TextOperator::Equals(synonym.to_owned())));

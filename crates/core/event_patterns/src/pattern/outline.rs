@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::condition_set::ConditionSet;
 use super::operator::{Operator, TextOperator};
-use super::{Condition, Pattern};
+use super::{Condition, Pattern, Shape};
 
 /// The fields that are known for a kind of event, by their paths. Others can have any value.
 pub type Outline<'a> = [(&'a str, Possible<'a>)];
@@ -18,6 +18,8 @@ pub enum Possible<'a> {
     Nothing,
     /// The field has one of these values.
     OneOf(&'a [Value]),
+    /// The field is missing, or has strings with these shapes.
+    Shaped(&'a [Shape]),
     /// The field is missing, or has strings that the function accepts.
     Strings(&'a dyn Fn(Literal<'_>) -> bool),
 }
@@ -75,6 +77,9 @@ impl Condition {
                 operators.any(|operator| matches!(operator, Operator::Exists(false)))
             }
             Possible::OneOf(values) => values.iter().any(|value| self.accepts(value)),
+            Possible::Shaped(shapes) => {
+                operators.any(|operator| shapes.iter().any(|shape| shape.may_satisfy(operator)))
+            }
             Possible::Strings(is_possible) => {
                 operators.any(|operator| literal(operator).is_none_or(is_possible))
             }
@@ -86,6 +91,7 @@ fn literal(operator: &Operator) -> Option<Literal<'_>> {
     match operator {
         Operator::Text(TextOperator::Equals(text)) => Some(Literal::Exact(text)),
         Operator::Text(TextOperator::Prefix(text)) => Some(Literal::Prefix(text)),
+        Operator::Text(TextOperator::Wildcard(wildcard)) => Some(Literal::Prefix(wildcard.start())),
         _ => None,
     }
 }

@@ -53,7 +53,12 @@ impl Wildcard {
         self.after_stars.last_mut().unwrap_or(&mut self.start).push(character);
     }
 
-    fn symbols(&self) -> Vec<Symbol> {
+    /// Returns the string with which every match begins.
+    pub(super) fn start(&self) -> &str {
+        &self.start
+    }
+
+    pub(super) fn symbols(&self) -> Vec<Symbol> {
         let mut symbols: Vec<Symbol> = self.start.chars().map(Symbol::Character).collect();
         for part in &self.after_stars {
             symbols.push(Symbol::Star);
@@ -86,7 +91,7 @@ pub(super) fn check_complexity(wildcards: &BTreeSet<&Wildcard>) -> Result<(), Pa
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Symbol {
+pub(super) enum Symbol {
     Character(char),
     Star,
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_event_patterns::Pattern;
-use meridian_model::{AccountId, Region};
+use meridian_model::AccountId;
 use meridian_state::RegionState;
 use meridian_state::records::monitoring::{Body, Definition, Kind, RuleState};
 use meridian_system::workload::{Budget, Overload};
@@ -46,7 +46,7 @@ impl Compiled {
             row: Arc::clone(row),
             targets: rule.targets.values().filter_map(target).collect(),
             gets_records: may_match(API_CALL) || may_match(SERVICE_EVENT),
-            read_patterns: read_patterns(&pattern, rule.state, state.region()),
+            read_patterns: read_patterns(&pattern, rule.state, state),
             pattern,
         })
     }
@@ -54,17 +54,14 @@ impl Compiled {
 
 /// In the default state, a rule gets the reads that it clearly asks for. On AWS, such a rule never
 /// fires. A suffix like `Key` doesn't ask for GenerateDataKey, because it also matches changes.
-fn read_patterns(pattern: &Pattern, state: RuleState, region: &Region) -> Vec<Pattern> {
-    if state == RuleState::EnabledWithReads {
+fn read_patterns(pattern: &Pattern, rule_state: RuleState, state: &RegionState) -> Vec<Pattern> {
+    if rule_state == RuleState::EnabledWithReads {
         return vec![pattern.clone()];
     }
     let by_name = pattern.asking_beyond("detail.eventName", &CHANGES);
     let by_flag = pattern.asking_beyond("detail.readOnly", &[false.into()]);
     let by_parameter = pattern.requiring(is_cryptographic_parameter);
-    [by_name, by_flag, by_parameter, only_for_reads(pattern, region)]
-        .into_iter()
-        .flatten()
-        .collect()
+    [by_name, by_flag, by_parameter, only_for_reads(pattern, state)].into_iter().flatten().collect()
 }
 
 /// No change has one of these among its top-level parameters.

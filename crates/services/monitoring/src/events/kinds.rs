@@ -6,8 +6,9 @@ use std::sync::LazyLock;
 
 use meridian_aws_protocol::query;
 use meridian_aws_protocol::sigv4::Service;
-use meridian_event_patterns::{Literal, Outline, Pattern, Possible};
-use meridian_model::{AccountId, KeyId, Operation, Region};
+use meridian_event_patterns::{Literal, Outline, Pattern, Possible, Shape};
+use meridian_model::Operation;
+use meridian_state::RegionState;
 use serde_json::Value;
 
 use crate::events::event::{
@@ -52,7 +53,7 @@ impl UpTo {
 }
 
 /// What an event can have in `resources`.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 enum Resources {
     None,
     Keys,
@@ -125,14 +126,13 @@ impl EventKind {
     }
 
     /// Calls `compare` with the outline of this kind of event in a Region.
-    fn outlined<T>(&self, region: &Region, compare: impl FnOnce(&Outline<'_>) -> T) -> T {
+    fn outlined<T>(&self, state: &RegionState, compare: impl FnOnce(&Outline<'_>) -> T) -> T {
         let only = |value| Possible::OneOf(slice::from_ref(value));
         let [event_source, name, is_read] = self
             .record
             .as_ref()
             .map_or([Possible::Nothing; 3], |record| record.each_ref().map(only));
-        let is_resource = |literal: Literal<'_>| self.resources.may_include(literal, region);
-        let has_resources = self.resources != Resources::None;
+        let shapes = self.resources.shapes(state);
         let outline: [_; UpTo::ALL.len()] = [
             ("source", only(&self.source)),
             ("detail-type", only(&self.detail_type)),
@@ -141,7 +141,7 @@ impl EventKind {
             ("detail.readOnly", is_read),
             (
                 "resources",
-                if has_resources { Possible::Strings(&is_resource) } else { Possible::Nothing },
+                if shapes.is_empty() { Possible::Nothing } else { Possible::Shaped(&shapes) },
             ),
         ];
         compare(&outline)
@@ -149,43 +149,49 @@ impl EventKind {
 }
 
 impl Resources {
-    fn may_include(self, literal: Literal<'_>, own_region: &Region) -> bool {
-        let text = literal.text();
-        let is_prefix = matches!(literal, Literal::Prefix(_));
-        let parts: Vec<&str> = text.splitn(6, ':').collect();
-        let ["arn", _, service, region, account, resource] = parts[..] else {
-            return is_prefix && (text.starts_with("arn:") || "arn:".starts_with(text));
+    /// Returns the forms that their ARNs can have.
+    fn shapes(self, state: &RegionState) -> Vec<Shape> {
+        let is_in_region = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '-');
+        let of =
+            |service| Shape::default().then("arn:").then(state.partition().as_str()).then(service);
+        let local = |service| of(service).then(state.region().as_str());
+        let in_account = |start: Shape, kind| {
+            start.then(":").then_exactly(12, |digit| digit.is_ascii_digit()).then(kind)
         };
-        let is_local = region == own_region.as_str();
-        let (is_in_place, start) = match self {
-            Self::None => return false,
-            Self::Keys => (service == "kms" && is_local, "key/"),
-            Self::KeysOfAnyRegion => (service == "kms", "key/"),
-            Self::Alarms => (service == "cloudwatch" && is_local, "alarm:"),
-            Self::Roles => (service == "iam", "role/"),
-        };
-        let has_possible_name = match resource.strip_prefix(start) {
-            Some(id) if service == "kms" && !is_prefix => id.parse::<KeyId>().is_ok(),
-            Some(name) => service == "cloudwatch" || !name.contains('*'),
-            None => is_prefix && start.starts_with(resource),
-        };
-        is_in_place && account.parse::<AccountId>().is_ok() && has_possible_name
+        match self {
+            Self::None => Vec::new(),
+            Self::Keys => with_key_id(in_account(local(":kms:"), ":key/")),
+            Self::KeysOfAnyRegion => {
+                with_key_id(in_account(of(":kms:").then_some(is_in_region), ":key/"))
+            }
+            Self::Alarms => vec![in_account(local(":cloudwatch:"), ":alarm:").then_some(|_| true)],
+            Self::Roles => {
+                vec![in_account(of(":iam:"), ":role/").then_some(|letter| letter != '*')]
+            }
+        }
     }
 }
 
+fn with_key_id(start: Shape) -> Vec<Shape> {
+    let is_hex = |digit: char| matches!(digit, '0'..='9' | 'a'..='f');
+    let add_group = |shape: Shape, digits| shape.then("-").then_exactly(digits, is_hex);
+    let uuid = [4, 4, 4, 12].into_iter().fold(start.clone().then_exactly(8, is_hex), add_group);
+    vec![uuid, add_group(start.then("mrk"), 32)]
+}
+
 /// Returns the part of a pattern that read-only calls can match, but no other event.
-pub(super) fn only_for_reads(pattern: &Pattern, region: &Region) -> Option<Pattern> {
+pub(super) fn only_for_reads(pattern: &Pattern, state: &RegionState) -> Option<Pattern> {
     let mut others = KINDS.iter().filter(|kind| !kind.is_read());
     let rest = others.try_fold(pattern.clone(), |rest, kind| {
-        kind.outlined(region, |outline| rest.apart_from(outline))
+        kind.outlined(state, |outline| rest.apart_from(outline))
     })?;
-    let is_possible = fitting(&rest, region, UpTo::Resources).next().is_some();
+    let is_possible = fitting(&rest, state, UpTo::Resources).next().is_some();
     is_possible.then_some(rest)
 }
 
 /// Returns whether a pattern can match the source of any event here.
-pub(super) fn has_own_source(pattern: &Pattern, region: &Region) -> bool {
-    fitting(pattern, region, UpTo::Source).next().is_some()
+pub(super) fn has_own_source(pattern: &Pattern, state: &RegionState) -> bool {
+    fitting(pattern, state, UpTo::Source).next().is_some()
 }
 
 /// Returns whether a pattern may match a call that AWS has and Meridian lacks. KMS has none of
@@ -199,7 +205,10 @@ pub(super) fn may_match_missing_call(pattern: &Pattern) -> bool {
     };
     let is_resource = |literal: Literal<'_>| {
         let service = literal.text().strip_prefix("arn:").and_then(|rest| rest.split(':').nth(1));
-        service.is_some_and(|name| !matches!(name, "kms" | "cloudwatch" | "iam" | "sns" | "events"))
+        match service {
+            Some(name) => !matches!(name, "kms" | "cloudwatch" | "iam" | "sns" | "events"),
+            None => matches!(literal, Literal::Prefix(start) if "arn:aws".starts_with(start)),
+        }
     };
     pattern.may_match(&[
         ("source", Possible::Strings(&is_source)),
@@ -211,15 +220,15 @@ pub(super) fn may_match_missing_call(pattern: &Pattern) -> bool {
 }
 
 /// Returns the reason why no event can match a pattern.
-pub(super) fn mistake(pattern: &Pattern, region: &Region) -> Option<String> {
-    let rules_out_all = |last: &UpTo| fitting(pattern, region, *last).next().is_none();
+pub(super) fn mistake(pattern: &Pattern, state: &RegionState) -> Option<String> {
+    let rules_out_all = |last: &UpTo| fitting(pattern, state, *last).next().is_none();
     if !rules_out_all(&UpTo::Resources) {
         return None;
     }
     Some(match UpTo::ALL.into_iter().find(rules_out_all)? {
         UpTo::Source => format!("the sources are {}", list(KINDS.iter().map(|kind| &kind.source))),
         UpTo::DetailType => {
-            let types = fitting(pattern, region, UpTo::Source).map(|kind| &kind.detail_type);
+            let types = fitting(pattern, state, UpTo::Source).map(|kind| &kind.detail_type);
             format!("its source has the detail types {}", list(types))
         }
         UpTo::EventSource => "only events via CloudTrail have an eventSource, and it must agree \
@@ -230,9 +239,10 @@ pub(super) fn mistake(pattern: &Pattern, region: &Region) -> Option<String> {
              source aws.monitoring"
             .to_owned(),
         UpTo::ReadOnly => "readOnly is true for reads and false for changes, unquoted".to_owned(),
-        UpTo::Resources => "resources contains only full ARNs: this Region's keys in KMS events, \
-             its alarms in state changes, and roles in STS calls. Use detail.requestParameters \
-             for anything else"
+        UpTo::Resources => "no such event has that value in resources. A KMS event has the key's \
+             ARN in this Region, which DescribeKey shows, and never an alias or a bare key ID. A \
+             state change has the alarm's ARN, and an STS call the role's. To use an asterisk, \
+             write {\"wildcard\": \"...\"}"
             .to_owned(),
     })
 }
@@ -245,9 +255,9 @@ fn list<'a>(values: impl Iterator<Item = &'a Value>) -> String {
 /// Returns the kinds of event that a pattern may match, judging by their fields up to `last`.
 fn fitting(
     pattern: &Pattern,
-    region: &Region,
+    state: &RegionState,
     last: UpTo,
 ) -> impl Iterator<Item = &'static EventKind> {
     let may_match = move |outline: &Outline<'_>| pattern.may_match(&outline[..=last as usize]);
-    KINDS.iter().filter(move |kind| kind.outlined(region, may_match))
+    KINDS.iter().filter(move |kind| kind.outlined(state, may_match))
 }
