@@ -152,7 +152,7 @@ fn is_same_context(one: &ContextPairs, other: &ContextPairs) -> bool {
 }
 
 /// True if `context` contains all of `pairs`, and no other value under another spelling of their
-/// names. Otherwise, adding `Tenant=a` would open a grant for `tenant=a` to a context of tenant `b`.
+/// names. Otherwise, adding `Tenant=a` would open a grant for `tenant=a` to tenant `b`.
 fn satisfies_subset(context: &ContextPairs, pairs: &ContextPairs) -> bool {
     let is_constrained = |name: &str| pairs.keys().any(|own| own.eq_ignore_ascii_case(name));
     let mut constrained = context.iter().filter(|(name, _)| is_constrained(name));

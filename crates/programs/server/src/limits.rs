@@ -30,7 +30,7 @@ pub struct Limits {
     pub connections_per_address_max: usize,
     /// Maximum number of concurrent requests on one HTTP/2 connection.
     pub streams_max: u32,
-    /// Maximum memory for open HTTP/2 requests, over all connections. One address can use up to half.
+    /// Maximum memory for all open HTTP/2 requests. One address can use up to half.
     pub streams_bytes_max: usize,
     /// Maximum number of bodies longer than [`BODY_BYTES_SMALL`] that arrive at once, over all
     /// connections.
