@@ -82,6 +82,34 @@ def test_all_four_resource_types_are_listed(user, tagging, arns):
     assert tagging.get_tag_keys()["TagKeys"] == ["service", "team"]
 
 
+def test_iam_resources_are_listed(user, tagging, arns):
+    iam, tags = user.client("iam"), {"Tags": [{"Key": "team", "Value": "red"}]}
+    trust = policy({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": user.id}})
+    iam.create_user(UserName="untagged")
+    # The order of these ARNs differs from that of the names, with or without their letter case.
+    names = {"ann": "/z/", "Bob": "/", "eve": "/a/"}
+    users = [iam.create_user(UserName=it, Path=names[it], **tags)["User"]["Arn"] for it in names]
+    role = iam.create_role(RoleName="r", AssumeRolePolicyDocument=trust, **tags)
+    managed = iam.create_policy(PolicyName="p", PolicyDocument=policy(allow("kms:*")), **tags)
+    profile = iam.create_instance_profile(InstanceProfileName="i", **tags)
+    provider = iam.create_open_id_connect_provider(Url="https://id.example.com", **tags)
+    by_type = {
+        "user": sorted(users),
+        "role": [role["Role"]["Arn"]],
+        "policy": [managed["Policy"]["Arn"]],
+        "instance-profile": [profile["InstanceProfile"]["Arn"]],
+        "oidc-provider": [provider["OpenIDConnectProviderArn"]],
+    }
+    of_iam = sorted(arn for found in by_type.values() for arn in found)
+    for name, found in by_type.items():
+        assert listed(tagging, ResourceTypeFilters=[f"iam:{name}"]) == found
+    assert listed(tagging, ResourceTypeFilters=["iam"]) == of_iam
+    assert listed(tagging, ResourceARNList=of_iam) == of_iam
+    assert listed(tagging, TagFilters=[{"Key": "team"}]) == of_iam
+    assert listed(tagging, ResourcesPerPage=1) == sorted([*of_iam, *arns.values()])
+    assert tagging.get_tag_values(Key="team")["TagValues"] == ["red"]
+
+
 def test_tags_are_changed_through_every_node(user, tagging, arns):
     for change, added in [(mark, MARK), (unmark, {})]:
         for _ in range(NODES):

@@ -1,18 +1,20 @@
-//! The Resource Groups Tagging API, for keys, alarms, topics and rules.
+//! The Resource Groups Tagging API. It changes the tags of keys, alarms, topics and rules, and also
+//! reads those of IAM resources.
+
+mod inventory;
 
 use std::collections::BTreeSet;
 
 use meridian_aws_protocol::sigv4::MonitoringService;
-use meridian_model::{KeyArn, KeyId, Request};
-use meridian_state::records::monitoring::Kind;
-use serde::{Deserialize, Serialize};
+use meridian_model::{KeyArn, Request};
 use serde_json::json;
 
+use self::inventory::{KINDS, tagged};
 use crate::Result;
 use crate::input::{Input, invalid};
 use crate::operations::{Context, MonitoringCall, Operation};
 use crate::resources::{TAGS_MAX, Tags, name_in, tag_list};
-use crate::scope::{Reply, Scope, TagFacts};
+use crate::scope::{Reply, TagFacts};
 use crate::shapes::records::{ResourceList, TagKeyList, TagValueList, TaggedResource};
 
 const TOKEN: &str = "PaginationToken";
@@ -41,45 +43,6 @@ impl TagFilter {
     }
 }
 
-/// The kinds of definitions that have tags, in their order, with resource type and service.
-const KINDS: [(Kind, &str, MonitoringService); 3] = [
-    (Kind::Alarm, "cloudwatch:alarm", MonitoringService::CloudWatch),
-    (Kind::Topic, "sns:topic", MonitoringService::Sns),
-    (Kind::Rule, "events:rule", MonitoringService::EventBridge),
-];
-
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-enum Resource {
-    Key(KeyId),
-    Definition(Kind, String),
-}
-
-/// Returns the caller's resources that have tags, from `first` on. `types` can be empty for all.
-fn tagged<'a>(
-    context: &'a Context<'a>,
-    types: &'a [String],
-    first: Option<Resource>,
-) -> impl Iterator<Item = (Resource, &'a Tags)> {
-    let Scope { state, account, .. } = **context;
-    let is_wanted = |name: &str| {
-        types.is_empty()
-            || types.iter().any(|wanted| wanted == name || name.split(':').next() == Some(wanted))
-    };
-    let first_key = if let Some(Resource::Key(id)) = first { Some(id) } else { None };
-    let wants_keys = is_wanted("kms:key") && !matches!(first, Some(Resource::Definition(..)));
-    let own = first_key.filter(|id| state.key(*id).is_some_and(|key| key.account == account));
-    let keys =
-        own.into_iter().chain(state.keys_of(account, first_key)).take_while(move |_| wants_keys);
-    let keys = keys.filter_map(|id| Some((Resource::Key(id), state.tags(id)?)));
-    let kinds = KINDS.into_iter().filter(move |(_, name, _)| is_wanted(name));
-    let rows = kinds.flat_map(move |(kind, ..)| state.definitions(account, kind, ""));
-    let rows = rows.map(|row| (Resource::Definition(row.kind(), row.name.clone()), &row.tags));
-    context
-        .budget
-        .limit(keys.chain(rows))
-        .filter(move |(resource, tags)| !tags.is_empty() && Some(resource) >= first.as_ref())
-}
-
 pub(crate) fn get_resources(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let filters = input.structures("TagFilters", 50, TagFilter::read)?;
     let types = input.texts("ResourceTypeFilters", 100, 0..=256)?;
@@ -94,19 +57,16 @@ pub(crate) fn get_resources(context: &Context<'_>, input: &mut Input) -> Result<
     }
     let first = context.pages.position(input, TOKEN)?;
     context.allow("*")?;
-    let state = context.state;
-    let arn = |resource: &Resource| match resource {
-        Resource::Key(id) => state.key(*id).map(|key| state.key_arn(key).to_string()),
-        Resource::Definition(kind, name) => Some(context.arn(*kind, name)),
-    };
     let found = tagged(context, &types, first)
         .filter(|(_, tags)| filters.iter().all(|filter| filter.matches(tags)))
-        .filter(|(id, _)| arns.is_empty() || arn(id).is_some_and(|arn| arns.contains(&arn)));
+        .filter(|(id, _)| {
+            arns.is_empty() || id.arn(context).is_some_and(|arn| arns.contains(&arn))
+        });
     let limit = limit.into_iter().chain(by_tags).min().unwrap_or(RESOURCES_PER_PAGE);
     let (page, token) = context.pages.cut(found, limit, |(id, _)| id.clone());
     let mappings = page
         .iter()
-        .map(|(id, tags)| TaggedResource { resource_arn: arn(id), tags: tag_list(tags) });
+        .map(|(id, tags)| TaggedResource { resource_arn: id.arn(context), tags: tag_list(tags) });
     Ok(Reply::done(ResourceList {
         pagination_token: token.unwrap_or_default(),
         resource_tag_mapping_list: mappings.collect(),
