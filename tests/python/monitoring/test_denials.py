@@ -30,6 +30,7 @@ def test_a_deny_protects_a_subscription(user, resource):
         lambda: ann.subscribe(topic, URL),
         lambda: ann.sns.set_subscription_attributes(SubscriptionArn=subscription, **raw),
         lambda: ann.sns.unsubscribe(SubscriptionArn=subscription),
+        lambda: ann.sns.delete_topic(TopicArn=topic),
     ]:
         with fails("AuthorizationError", "explicit deny"):
             call()

@@ -119,6 +119,10 @@ pub(crate) fn delete(context: &Context<'_>, input: &mut Input) -> Result<Reply> 
     let arn = input.required_text("TopicArn", 1..=1011)?;
     let name = own_name(context, "TopicArn", &arn)?;
     context.open(Kind::Topic, name, &Tags::new())?;
+    // The subscriptions are deleted with their topic.
+    for subscription in context.state.subscriptions_of(context.account, name) {
+        context.check_subscription(&context.action(context.operation.name), &subscription.name)?;
+    }
     Ok(Reply::edit(Edit::Delete(context.account, Kind::Topic, name.to_owned()), ()))
 }
 
