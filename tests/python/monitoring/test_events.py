@@ -350,6 +350,7 @@ def test_an_enabled_rule_gets_reads_if_nothing_else_can_match(user, hook):
     ann = user.user("ann", {"Effect": "Allow", "Action": "*", "Resource": "*"})
     for name, pattern in {
         "role": {"resources": [role["Arn"]]},
+        "suffix": {"resources": [{"suffix": ":role/r"}]},
         "service": {"source": ["aws.sts"]},
         "length": {"detail": {"requestParameters": {"numberOfBytes": [7]}}},
     }.items():
@@ -357,8 +358,9 @@ def test_an_enabled_rule_gets_reads_if_nothing_else_can_match(user, hook):
     catch_up(user.kms)
     ann.client("sts").assume_role(RoleArn=role["Arn"], RoleSessionName="session")
     user.kms.generate_data_key(KeyId=user.key(), NumberOfBytes=7)
-    found = {it.target[1:]: it.event["detail"]["eventName"] for it in hook.wait(3, seconds=10)}
-    assert found == {"role": "AssumeRole", "service": "AssumeRole", "length": "GenerateDataKey"}
+    found = {it.target[1:]: it.event["detail"]["eventName"] for it in hook.wait(4, seconds=10)}
+    of_role = dict.fromkeys(["role", "suffix", "service"], "AssumeRole")
+    assert found == of_role | {"length": "GenerateDataKey"}
 
 
 def test_a_rule_can_name_a_denial_as_cloudtrail_does(user, hook):

@@ -80,7 +80,8 @@ def test_the_fields_of_a_rule_must_fit_one_kind_of_event(user):
     def named(name, **detail):
         return {"detail": {"eventName": [name], **detail}}
 
-    elsewhere = user.key().replace(REGION, "eu-west-1")
+    key = user.key()
+    elsewhere, foreign = key.replace(REGION, "eu-west-1"), key.replace(user.id, "999999999999")
     alarm = f"arn:aws:cloudwatch:{REGION}:{user.id}:alarm:a"
     service_events = {"detail-type": ["AWS Service Event via CloudTrail"]}
     for pattern in [
@@ -88,7 +89,10 @@ def test_the_fields_of_a_rule_must_fit_one_kind_of_event(user):
         named("Disable*"),
         named("DisableKeys") | OF_KMS,
         named("DisableKey") | service_events,
-        named("DisableKey") | {"resources": [elsewhere]},
+        OF_KMS | {"resources": [elsewhere]},
+        named("GenerateRandom") | {"resources": [key]},
+        {"detail-type": [DELETION], "resources": [foreign]},
+        {"resources": [alarm.replace(user.id, "999999999999")]},
         named("DisableKey", readOnly=[True]),
         named("DeleteAlarms") | {"source": ["aws.cloudwatch"]},
         named("DeleteAlarms") | {"resources": [alarm]},
@@ -101,7 +105,8 @@ def test_the_fields_of_a_rule_must_fit_one_kind_of_event(user):
     for pattern in [
         named("DeleteKey") | service_events,
         named("DeleteAlarms") | {"source": ["aws.monitoring"]},
-        named("ReplicateKey") | {"resources": [elsewhere]},
+        named("Decrypt") | {"resources": [foreign]},
+        named("AssumeRole") | {"resources": [f"arn:aws:iam::{user.id}:role/a*b/name"]},
         named("DeleteLoginProfile", readOnly=[False]),
         named({"wildcard": "Disable*"}),
         OF_KMS | {"detail": {"eventSource": [{"exists": False}]}},

@@ -11,7 +11,7 @@ use meridian_system::workload::{Budget, Overload};
 use parking_lot::Mutex;
 
 use crate::events::event::{API_CALL, SERVICE_EVENT};
-use crate::events::kinds::{CHANGES, only_for_reads};
+use crate::events::kinds::{CHANGES, Place, only_for_reads};
 use crate::resources::name_in;
 use crate::shapes::events::Target;
 
@@ -46,7 +46,11 @@ impl Compiled {
             row: Arc::clone(row),
             targets: rule.targets.values().filter_map(target).collect(),
             gets_records: may_match(API_CALL) || may_match(SERVICE_EVENT),
-            read_patterns: read_patterns(&pattern, rule.state, state),
+            read_patterns: read_patterns(
+                &pattern,
+                rule.state,
+                Place { state, account: row.account },
+            ),
             pattern,
         })
     }
@@ -54,14 +58,14 @@ impl Compiled {
 
 /// In the default state, a rule gets the reads that it clearly asks for. On AWS, such a rule never
 /// fires. A suffix like `Key` doesn't ask for GenerateDataKey, because it also matches changes.
-fn read_patterns(pattern: &Pattern, rule_state: RuleState, state: &RegionState) -> Vec<Pattern> {
-    if rule_state == RuleState::EnabledWithReads {
+fn read_patterns(pattern: &Pattern, state: RuleState, place: Place<'_>) -> Vec<Pattern> {
+    if state == RuleState::EnabledWithReads {
         return vec![pattern.clone()];
     }
     let by_name = pattern.asking_beyond("detail.eventName", &CHANGES);
     let by_flag = pattern.asking_beyond("detail.readOnly", &[false.into()]);
     let by_parameter = pattern.requiring(is_cryptographic_parameter);
-    [by_name, by_flag, by_parameter, only_for_reads(pattern, state)].into_iter().flatten().collect()
+    [by_name, by_flag, by_parameter, only_for_reads(pattern, place)].into_iter().flatten().collect()
 }
 
 /// No change has one of these among its top-level parameters.

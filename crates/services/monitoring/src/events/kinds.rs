@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use meridian_aws_protocol::query;
 use meridian_aws_protocol::sigv4::Service;
 use meridian_event_patterns::{Literal, Outline, Pattern, Possible, Shape};
-use meridian_model::Operation;
+use meridian_model::{AccountId, Operation};
 use meridian_state::RegionState;
 use serde_json::Value;
 
@@ -29,6 +29,16 @@ const OWN_RECORDS: [(&str, &str, &str); 9] = [
     ("iam", SERVICE_EVENT, "LoseIdentityChange"),
     ("signin", SERVICE_EVENT, "ConsoleLogin"),
 ];
+
+/// The KMS operations that never involve a key, besides those about custom key stores.
+const KEYLESS: [Operation; 2] = [Operation::GenerateRandom, Operation::ListKeys];
+
+/// The account and Region whose events a rule gets.
+#[derive(Clone, Copy)]
+pub(super) struct Place<'a> {
+    pub(super) state: &'a RegionState,
+    pub(super) account: AccountId,
+}
 
 /// The last field that a comparison looks at. They are in the same order in an outline.
 #[derive(Clone, Copy)]
@@ -56,9 +66,9 @@ impl UpTo {
 #[derive(Clone, Copy)]
 enum Resources {
     None,
-    Keys,
-    /// The record of an operation that involves two Regions can name the key in both.
-    KeysOfAnyRegion,
+    OwnKeys,
+    /// A call can use another account's key.
+    KeysOfAnyAccount,
     Alarms,
     Roles,
 }
@@ -73,7 +83,7 @@ struct EventKind {
 
 static KINDS: LazyLock<Vec<EventKind>> = LazyLock::new(|| {
     let of_keys = [KEY_DELETION, KEY_ROTATION, MATERIAL_EXPIRATION]
-        .map(|detail_type| EventKind::new("kms", detail_type, Resources::Keys));
+        .map(|detail_type| EventKind::new("kms", detail_type, Resources::OwnKeys));
     let of_alarms = EventKind::new("cloudwatch", ALARM_STATE_CHANGE, Resources::Alarms);
     let own = OWN_RECORDS.map(|(service, detail_type, name)| {
         EventKind::of_record(service, detail_type, name, false)
@@ -111,9 +121,14 @@ impl EventKind {
     }
 
     fn of_record(service: &str, detail_type: &str, name: &str, is_read: bool) -> Self {
-        let resources = match (service, name) {
-            ("kms", "ReplicateKey" | "UpdatePrimaryRegion") => Resources::KeysOfAnyRegion,
-            ("kms", _) => Resources::Keys,
+        let is_keyless = |operation: &Operation| {
+            operation.name() == name
+                && (operation.is_about_key_stores() || KEYLESS.contains(operation))
+        };
+        let resources = match (service, detail_type) {
+            ("kms", _) if Operation::ALL.iter().any(is_keyless) => Resources::None,
+            ("kms", API_CALL) => Resources::KeysOfAnyAccount,
+            ("kms", _) => Resources::OwnKeys,
             ("sts", _) if name.starts_with("Assume") => Resources::Roles,
             _ => Resources::None,
         };
@@ -125,14 +140,13 @@ impl EventKind {
         self.record.as_ref().is_some_and(|[.., is_read]| *is_read == true)
     }
 
-    /// Calls `compare` with the outline of this kind of event in a Region.
-    fn outlined<T>(&self, state: &RegionState, compare: impl FnOnce(&Outline<'_>) -> T) -> T {
+    /// Calls `compare` with the outline of this kind of event, whose resources have these shapes.
+    fn outlined<T>(&self, shapes: &[Shape], compare: impl FnOnce(&Outline<'_>) -> T) -> T {
         let only = |value| Possible::OneOf(slice::from_ref(value));
         let [event_source, name, is_read] = self
             .record
             .as_ref()
             .map_or([Possible::Nothing; 3], |record| record.each_ref().map(only));
-        let shapes = self.resources.shapes(state);
         let outline: [_; UpTo::ALL.len()] = [
             ("source", only(&self.source)),
             ("detail-type", only(&self.detail_type)),
@@ -141,7 +155,7 @@ impl EventKind {
             ("detail.readOnly", is_read),
             (
                 "resources",
-                if shapes.is_empty() { Possible::Nothing } else { Possible::Shaped(&shapes) },
+                if shapes.is_empty() { Possible::Nothing } else { Possible::Shaped(shapes) },
             ),
         ];
         compare(&outline)
@@ -150,26 +164,29 @@ impl EventKind {
 
 impl Resources {
     /// Returns the forms that their ARNs can have.
-    fn shapes(self, state: &RegionState) -> Vec<Shape> {
-        let is_in_region = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '-');
-        let of =
-            |service| Shape::default().then("arn:").then(state.partition().as_str()).then(service);
-        let local = |service| of(service).then(state.region().as_str());
-        let in_account = |start: Shape, kind| {
-            start.then(":").then_exactly(12, |digit| digit.is_ascii_digit()).then(kind)
+    fn shapes(self, place: Place<'_>) -> Vec<Shape> {
+        let (partition, region) = (place.state.partition(), place.state.region().as_str());
+        let start = |service, region| {
+            Shape::default().then(&format!("arn:{partition}:{service}:{region}:"))
         };
+        let own = |start: Shape| start.then(&place.account.to_string());
+        let any = |start: Shape| start.then_exactly(12, |digit| digit.is_ascii_digit());
         match self {
             Self::None => Vec::new(),
-            Self::Keys => with_key_id(in_account(local(":kms:"), ":key/")),
-            Self::KeysOfAnyRegion => {
-                with_key_id(in_account(of(":kms:").then_some(is_in_region), ":key/"))
+            Self::OwnKeys => with_key_id(own(start("kms", region)).then(":key/")),
+            Self::KeysOfAnyAccount => with_key_id(any(start("kms", region)).then(":key/")),
+            Self::Alarms => {
+                vec![own(start("cloudwatch", region)).then(":alarm:").then_some(|_| true)]
             }
-            Self::Alarms => vec![in_account(local(":cloudwatch:"), ":alarm:").then_some(|_| true)],
-            Self::Roles => {
-                vec![in_account(of(":iam:"), ":role/").then_some(|letter| letter != '*')]
-            }
+            Self::Roles => with_role_name(any(start("iam", "")).then(":role/")),
         }
     }
+}
+
+fn with_role_name(start: Shape) -> Vec<Shape> {
+    let is_in_name = |letter: char| letter.is_ascii_alphanumeric() || "+=,.@_-".contains(letter);
+    let with_path = start.clone().then_some(|letter| letter.is_ascii_graphic()).then("/");
+    vec![start.then_some(is_in_name), with_path.then_some(is_in_name)]
 }
 
 fn with_key_id(start: Shape) -> Vec<Shape> {
@@ -180,18 +197,23 @@ fn with_key_id(start: Shape) -> Vec<Shape> {
 }
 
 /// Returns the part of a pattern that read-only calls can match, but no other event.
-pub(super) fn only_for_reads(pattern: &Pattern, state: &RegionState) -> Option<Pattern> {
+pub(super) fn only_for_reads(pattern: &Pattern, place: Place<'_>) -> Option<Pattern> {
     let mut others = KINDS.iter().filter(|kind| !kind.is_read());
     let rest = others.try_fold(pattern.clone(), |rest, kind| {
-        kind.outlined(state, |outline| rest.apart_from(outline))
+        // An alarm can have any name, so it would fit a suffix that was written for a role.
+        let resources = match kind.resources {
+            Resources::Alarms => Resources::None,
+            others => others,
+        };
+        kind.outlined(&resources.shapes(place), |outline| rest.apart_from(outline))
     })?;
-    let is_possible = fitting(&rest, state, UpTo::Resources).next().is_some();
+    let is_possible = fitting(&rest, place, UpTo::Resources).any(EventKind::is_read);
     is_possible.then_some(rest)
 }
 
 /// Returns whether a pattern can match the source of any event here.
-pub(super) fn has_own_source(pattern: &Pattern, state: &RegionState) -> bool {
-    fitting(pattern, state, UpTo::Source).next().is_some()
+pub(super) fn has_own_source(pattern: &Pattern, place: Place<'_>) -> bool {
+    fitting(pattern, place, UpTo::Source).next().is_some()
 }
 
 /// Returns whether a pattern may match a call that AWS has and Meridian lacks. KMS has none of
@@ -220,15 +242,15 @@ pub(super) fn may_match_missing_call(pattern: &Pattern) -> bool {
 }
 
 /// Returns the reason why no event can match a pattern.
-pub(super) fn mistake(pattern: &Pattern, state: &RegionState) -> Option<String> {
-    let rules_out_all = |last: &UpTo| fitting(pattern, state, *last).next().is_none();
+pub(super) fn mistake(pattern: &Pattern, place: Place<'_>) -> Option<String> {
+    let rules_out_all = |last: &UpTo| fitting(pattern, place, *last).next().is_none();
     if !rules_out_all(&UpTo::Resources) {
         return None;
     }
     Some(match UpTo::ALL.into_iter().find(rules_out_all)? {
         UpTo::Source => format!("the sources are {}", list(KINDS.iter().map(|kind| &kind.source))),
         UpTo::DetailType => {
-            let types = fitting(pattern, state, UpTo::Source).map(|kind| &kind.detail_type);
+            let types = fitting(pattern, place, UpTo::Source).map(|kind| &kind.detail_type);
             format!("its source has the detail types {}", list(types))
         }
         UpTo::EventSource => "only events via CloudTrail have an eventSource, and it must agree \
@@ -241,7 +263,7 @@ pub(super) fn mistake(pattern: &Pattern, state: &RegionState) -> Option<String> 
         UpTo::ReadOnly => "readOnly is true for reads and false for changes, unquoted".to_owned(),
         UpTo::Resources => "no such event has that value in resources. A KMS event has the key's \
              ARN in this Region, which DescribeKey shows, and never an alias or a bare key ID. A \
-             state change has the alarm's ARN, and an STS call the role's. To use an asterisk, \
+             state change has your alarm's ARN, and an STS call the role's. To use an asterisk, \
              write {\"wildcard\": \"...\"}"
             .to_owned(),
     })
@@ -255,9 +277,9 @@ fn list<'a>(values: impl Iterator<Item = &'a Value>) -> String {
 /// Returns the kinds of event that a pattern may match, judging by their fields up to `last`.
 fn fitting(
     pattern: &Pattern,
-    state: &RegionState,
+    place: Place<'_>,
     last: UpTo,
 ) -> impl Iterator<Item = &'static EventKind> {
     let may_match = move |outline: &Outline<'_>| pattern.may_match(&outline[..=last as usize]);
-    KINDS.iter().filter(move |kind| kind.outlined(state, may_match))
+    KINDS.iter().filter(move |kind| kind.outlined(&kind.resources.shapes(place), may_match))
 }

@@ -85,14 +85,14 @@ fn parse_pattern(text: &str) -> Result<Pattern> {
 /// Refuses a pattern that no event can match. A development cluster accepts rules for other
 /// services, so that a whole stack can be deployed there.
 fn require_possible(context: &Context<'_>, pattern: &Pattern) -> Result<()> {
-    let state = context.state;
+    let place = kinds::Place { state: context.state, account: context.account };
     let accepts_others = context.settings.is_for_development;
-    if accepts_others && !kinds::has_own_source(pattern, state) {
+    if accepts_others && !kinds::has_own_source(pattern, place) {
         return Ok(());
     }
-    let is_local = pattern.may_match_field("region", state.region().as_str())
+    let is_local = pattern.may_match_field("region", context.state.region().as_str())
         && pattern.may_match_field("account", &context.account.to_string());
-    let mistake = kinds::mistake(pattern, state)
+    let mistake = kinds::mistake(pattern, place)
         .filter(|_| !(accepts_others && kinds::may_match_missing_call(pattern)));
     let reason = match mistake {
         Some(mistake) => mistake,
