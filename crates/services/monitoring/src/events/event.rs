@@ -89,11 +89,7 @@ impl Event {
         let kind = if detail["eventType"] == "AwsApiCall" { API_CALL } else { SERVICE_EVENT };
         let id = stable_id(&[detail["eventID"].as_str()?]);
         let event = Self::new(id, account, at, &format!("aws.{service}"), kind);
-        // AWS leaves this list empty, so a rule that names its key there never fires.
-        let named = detail["resources"].as_array().into_iter().flatten();
-        let resources =
-            named.filter_map(|resource| resource["ARN"].as_str()).map(str::to_owned).collect();
-        Some(Self { resources, detail, ..event })
+        Some(Self { resources: resources_of(&detail), detail, ..event })
     }
 
     pub(super) fn is_deletion(&self) -> bool {
@@ -116,5 +112,23 @@ impl Event {
             "resources": self.resources,
             "detail": self.detail,
         })
+    }
+}
+
+/// Returns the keys or the role that an audit record is about. AWS leaves an event's list empty, so
+/// a rule that names its key there never fires.
+fn resources_of(record: &Value) -> Vec<String> {
+    let parameter = |name: &str| record["requestParameters"][name].as_str();
+    // As on AWS, these records have no list of their own.
+    let unlisted = match record["eventName"].as_str() {
+        Some("AssumeRole" | "AssumeRoleWithWebIdentity") => parameter("roleArn"),
+        Some("UpdatePrimaryRegion") => parameter("keyId"),
+        Some(_) | None => None,
+    };
+    match record["resources"].as_array() {
+        Some(listed) => {
+            listed.iter().filter_map(|it| it["ARN"].as_str()).map(str::to_owned).collect()
+        }
+        None => unlisted.map(str::to_owned).into_iter().collect(),
     }
 }
