@@ -77,8 +77,10 @@ pub(crate) fn repeat(
 ) {
     let has_owners = draft.state.format() >= OWNERSHIP_FORMAT;
     let owner = account.filter(|_| has_owners).map(RevocationOwner::Account);
-    let new = keep(draft, owner, &dated(names, draft.now));
-    enforce_new(draft, new);
+    let repeated = dated(names, draft.now);
+    keep(draft, owner, &repeated);
+    // They come in no order, so a full list may already be too new for them.
+    enforce_new(draft, &repeated);
 }
 
 /// Keeps an access key inactive in every copy, unless it has been activated since.
@@ -111,8 +113,7 @@ pub(crate) fn enforce_all(draft: &mut Draft<'_>) {
     enforce(draft, &[], draft.state.identities().shared_rows());
 }
 
-fn enforce_new(draft: &mut Draft<'_>, lists: Lists) {
-    let new: &[Revocation] = &lists.into_values().flatten().collect::<Vec<_>>();
+fn enforce_new(draft: &mut Draft<'_>, new: &[Revocation]) {
     let identities = draft.state.identities();
     let names = new.iter().map(|revocation| &revocation.id);
     // A mark may have a shortened ID. Only restores and rollbacks deactivate, so this scan is rare.
@@ -212,7 +213,7 @@ fn spread(
         }
     }
     if state.format() >= OWNERSHIP_FORMAT {
-        enforce_new(draft, new);
+        enforce_new(draft, &new.into_values().flatten().collect::<Vec<_>>());
     }
     for Revocation { id, .. } in revocations {
         if state.identities().access_key(id.as_str()).is_none() {
