@@ -59,8 +59,13 @@ pub(crate) async fn handle_greeting(
     let leads = site.is_leader()
         && !site.local.is_superseded()
         && site.local.read_barrier(site.timing.connect).await.is_ok();
-    let last_sent = site.local.state().cursor(&link.peer).last_sent;
-    let reply = wire::GreetReply { introduction: site.introduce(&link.peer), leads, last_sent };
+    let state = site.local.state();
+    let reply = wire::GreetReply {
+        introduction: site.introduce(&link.peer),
+        leads,
+        last_sent: state.cursor(&link.peer).last_sent,
+        has_more_pages: state.resync(&link.peer).is_some(),
+    };
     let passed = site.gate.pass(&site.name, peer).await;
     passed.map_err(|_| Status::unavailable("cut")).map(|()| reply)
 }

@@ -21,6 +21,8 @@ pub struct Greeting {
     /// The sequence number of its newest message for this Region; 0 if the two groups do not accept
     /// each other.
     pub last_sent: u64,
+    /// True if pages of a resynchronization will follow that message.
+    pub has_more_pages: bool,
 }
 
 pub(crate) async fn greet(
@@ -48,12 +50,16 @@ async fn greet_node(site: &LinkContext, link: &Link, node: &PeerNode) -> Option<
     let reply = match node.client().greet(request).await {
         Ok(reply) => reply.into_inner(),
         Err(status) if status.code() == tonic::Code::Unimplemented => {
-            return Some(Greeting { introduced: None, last_sent: 0 });
+            return Some(Greeting { introduced: None, last_sent: 0, has_more_pages: false });
         }
         Err(_) => return None,
     };
     let introduced = site.meet(link, reply.introduction.as_ref()).ok().filter(|_| reply.leads)?;
     link.leader_hint.set(Some(node.name.node));
     let is_linked = site.check_groups(&link.peer, introduced.as_ref()).is_ok();
-    Some(Greeting { introduced, last_sent: if is_linked { reply.last_sent } else { 0 } })
+    Some(Greeting {
+        introduced,
+        last_sent: if is_linked { reply.last_sent } else { 0 },
+        has_more_pages: is_linked && reply.has_more_pages,
+    })
 }

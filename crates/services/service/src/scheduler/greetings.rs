@@ -33,11 +33,18 @@ impl Scheduler {
 
     async fn catch_up_with(&self, region: &Region) {
         let Some(links) = self.node.replicator() else { return };
-        let Some(greeting) = links.greet(region, |_| true).await else { return };
+        let last_applied = || self.node.state().cursor(region).last_applied;
         let mut applied = self.node.group().applied();
-        // A Region that never had a message has nothing that could be outdated.
-        let is_behind =
-            || (1..greeting.last_sent).contains(&self.node.state().cursor(region).last_applied);
-        while is_behind() && applied.changed().await.is_ok() {}
+        while let Some(greeting) = links.greet(region, |_| true).await {
+            // A Region that never had a message has nothing that could be outdated.
+            if last_applied() == 0 {
+                return;
+            }
+            while last_applied() < greeting.last_sent && applied.changed().await.is_ok() {}
+            if !greeting.has_more_pages {
+                return;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
 }
