@@ -8,8 +8,8 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use meridian_model::{NodeId, Region, Timestamp};
+use meridian_state::RegionState;
 use meridian_state::records::groups::DataLoss;
-use meridian_state::{LinkCursor, RegionState};
 use tokio::sync::watch;
 
 use crate::wire::{self, Reason};
@@ -280,19 +280,23 @@ impl LinkStatusWatch {
             outbox: outbox_length(state, peer),
             waiting_since: state.outbox_for(peer).next().map(|row| row.committed_at),
             outgoing,
-            incoming: self.incoming_status(&state.cursor(peer), lag),
+            incoming: self.incoming_status(peer, state, lag),
         }
     }
 
     /// Combines the status from the tasks of this node with the cursor, which every node of the
     /// Region has.
-    fn incoming_status(&self, cursor: &LinkCursor, lag: LagSummary) -> IncomingStatus {
+    fn incoming_status(
+        &self,
+        peer: &Region,
+        state: &RegionState,
+        lag: LagSummary,
+    ) -> IncomingStatus {
         let status = self.incoming.borrow().clone();
-        let applied_until = (cursor.last_applied > 0).then_some(cursor.last_applied_committed_at);
         IncomingStatus {
             lag,
-            last_applied: status.last_applied.max(cursor.last_applied),
-            complete_as_of: status.complete_as_of.max(applied_until),
+            last_applied: status.last_applied.max(state.cursor(peer).last_applied),
+            complete_as_of: status.complete_as_of.max(state.complete_as_of(peer)),
             ..status
         }
     }

@@ -455,8 +455,8 @@ impl<'a> ReceiverSession<'a> {
     }
 
     fn complete_step(&mut self, step: ReceiveStep) -> Result<(), SessionEnd> {
-        let as_of = match step {
-            ReceiveStep::CompleteAsOf(as_of) => as_of,
+        let (sent_at, complete_as_of) = match step {
+            ReceiveStep::CompleteAsOf(as_of) => (as_of, Some(as_of)),
             ReceiveStep::Stored => return Ok(()),
             ReceiveStep::Proposed { result: Err(ProposeError::NotLeader { leader }), .. } => {
                 return Err(SessionEnd::NotLeader(leader));
@@ -465,7 +465,8 @@ impl<'a> ReceiverSession<'a> {
                 return Err(SessionEnd::Refused { reason: Reason::Unavailable, sequence });
             }
             ReceiveStep::Proposed { sequence, committed_at, result: Ok(()) } => {
-                let applied = self.site.local.state().cursor(&self.route.from).last_applied;
+                let state = self.site.local.state();
+                let applied = state.cursor(&self.route.from).last_applied;
                 // After an admission, the cursor is beyond all messages of the former group.
                 self.check_group()?;
                 if Incarnation::of_sequence(applied) > Incarnation::of_sequence(sequence) {
@@ -477,16 +478,16 @@ impl<'a> ReceiverSession<'a> {
                 }
                 self.last_applied = self.last_applied.max(sequence);
                 self.link.incoming.applied.inc();
-                committed_at
+                (committed_at, state.complete_as_of(&self.route.from))
             }
         };
-        let lag = self.site.clock.now().since(as_of);
+        let lag = self.site.clock.now().since(sent_at);
         self.link.incoming.lag.observe(lag.as_secs_f64());
         self.link.status_watch.record_lag(lag);
         let last_applied = self.last_applied;
         self.link.status_watch.incoming.send_modify(|status| {
             status.last_applied = last_applied;
-            status.complete_as_of = status.complete_as_of.max(Some(as_of));
+            status.complete_as_of = status.complete_as_of.max(complete_as_of);
         });
         Ok(())
     }

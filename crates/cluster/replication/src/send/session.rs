@@ -496,7 +496,8 @@ impl<'a> SenderSession<'a> {
     fn send_heartbeat(&mut self) -> Result<(), SessionEnd> {
         let state = self.site.local.state();
         let now = self.site.clock.now();
-        let all_sent = state.cursor(&self.route.to).last_sent == self.last_sent;
+        let all_sent = state.cursor(&self.route.to).last_sent == self.last_sent
+            && state.resync(&self.route.to).is_none();
         self.heartbeats += 1;
         self.heartbeat_sent_at = Instant::now();
         let complete_as_of_ms = if all_sent { now.as_millis() } else { 0 };

@@ -5,9 +5,9 @@ use std::time::Duration;
 use meridian_model::{Clock, KeyId, KeyState};
 use meridian_replication::LinkProblem;
 use meridian_replication::wire::{Envelope, LinkFrame, Reason};
-use meridian_state::Op;
 use meridian_state::records::messages::Message;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
+use meridian_state::{IdentityChange, Op};
 
 use crate::delivery::{replicate, until_connected};
 use crate::forgery::RelayedCluster;
@@ -63,11 +63,15 @@ async fn the_outbox_of_an_unreachable_region_is_trimmed_and_a_resync_follows() {
     cluster.shutdown().await;
 }
 
-/// Returns linked Regions in the newest format, and a key that they share.
 async fn quickly_trimmed() -> (Cluster, KeyId) {
     let mut plan = Plan::of(&[(EAST, 1), (WEST, 1)]);
     plan.timing.outbox_max = 20;
     plan.timing.stalled_after = Duration::from_millis(200);
+    in_newest_format(plan).await
+}
+
+/// Returns linked Regions in the newest format, and a key that they share.
+async fn in_newest_format(plan: Plan) -> (Cluster, KeyId) {
     let cluster = plan.start().await;
     let (east, west) = (cluster.region(EAST), cluster.region(WEST));
     let (key_id, _) = east.create_key();
@@ -87,6 +91,50 @@ async fn until_period(here: &RegionOfNodes, key_id: KeyId, days: u32) {
         automatic.is_some_and(|automatic| automatic.period_days == days)
     };
     here.log.until("the rotation period", has_period).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_region_is_not_complete_until_the_last_page_has_arrived() {
+    let (cluster, key_id) = in_newest_format(Plan::of(&[(EAST, 1), (WEST, 1)])).await;
+    let (east, west) = (cluster.region(EAST), cluster.region(WEST));
+    for here in [east, west] {
+        let regions = [EAST, WEST].map(region).into();
+        let list = IdentityChange::SetRegions { home: region(EAST), regions };
+        here.log.commit(Op::Identity(Box::new(list))).expect("accepted");
+    }
+    for here in [east, west] {
+        here.log.until("key set records", meridian_state::RegionState::has_set_records).await;
+    }
+    west.until_delivered(EAST).await;
+    east.until_delivered(WEST).await;
+    cluster.gate.cut_both_ways(EAST, WEST);
+    until_connected(east, WEST, false).await;
+    until_connected(west, EAST, false).await;
+    let complete_as_of = || west.replicator().status()[0].incoming.complete_as_of;
+    let before = complete_as_of();
+    let set_period = |period_days| {
+        east.log.commit(Op::EnableKeyRotation { key_id, period_days }).expect("enabled");
+    };
+    set_period(90);
+    east.log.commit(Op::TrimOutbox { to: region(WEST), through: u64::MAX }).expect("trimmed");
+    (91..400).for_each(set_period); // the first page waits until these are acknowledged
+    let last_sent = east.log.state().cursor(&region(WEST)).last_sent;
+
+    west.log.held.send_replace(true);
+    cluster.gate.heal();
+    east.log.until("a session", |state| !state.awaits_position_of(&region(WEST))).await;
+    east.log.held.send_replace(true);
+    west.log.held.send_replace(false);
+    west.log.until("the gap", |state| state.cursor(&region(EAST)).last_applied >= last_sent).await;
+    let mut status = west.replicator().watch_incoming(&region(EAST)).expect("linked");
+    let greeting = west.replicator().greet(&region(EAST), |_| true).await.expect("linked");
+    assert!(greeting.has_more_pages);
+    assert_eq!(complete_as_of(), before);
+
+    east.log.held.send_replace(false);
+    let complete = status.wait_for(|status| status.complete_as_of > before);
+    tokio::time::timeout(WAIT_MAX, complete).await.expect("in time").expect("it exists");
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

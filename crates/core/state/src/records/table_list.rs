@@ -330,6 +330,10 @@ macro_rules! region_tables {
             93 OwnedRevocation((RevocationOwner, Revocation)), version |_| 15,
                 id (id: AccessKeyId) = |row| row.1.id.clone(),
                 in owned_revocations: OwnedRevocationTable;
+            /// A Region whose messages have a gap, and the commit time of the last one before it.
+            94 LinkGap((Region, Timestamp)), version |_| 15,
+                id (from: Region) = |row| row.0.clone(),
+                in link_gaps: OrdMap<Region, (Region, Timestamp)>;
         }
     };
 }

@@ -107,6 +107,7 @@ pub(crate) fn forget_lineage(draft: &mut Draft<'_>) {
 pub(crate) fn forget(draft: &mut Draft<'_>, region: &Region) {
     receiving::forget(draft, region);
     survey::forget(draft, region);
+    survey::close_gap(draft, region);
     if draft.state.has_safeguards() {
         let rows = [RowId::PeerGroup(region.clone()), RowId::RevocationReader(region.clone())];
         draft.changes.extend(rows.map(Change::Delete));

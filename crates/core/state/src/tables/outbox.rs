@@ -8,6 +8,17 @@ use crate::records::links::{OutboxRow, SENDABLE_MAX};
 use crate::tables::region_state::RegionState;
 
 impl RegionState {
+    /// Returns the time before which everything that `from` committed has been applied here.
+    #[must_use]
+    pub fn complete_as_of(&self, from: &Region) -> Option<Timestamp> {
+        let time = self.link_gap(from).unwrap_or(self.cursor(from).last_applied_committed_at);
+        (time != Timestamp::default()).then_some(time)
+    }
+
+    pub(crate) fn link_gap(&self, from: &Region) -> Option<Timestamp> {
+        self.tables.link_gaps.get(from).map(|(_, last_before)| *last_before)
+    }
+
     /// Returns whether the outbox for `to` was dropped, and no session has reported the position of
     /// `to` since then.
     #[must_use]

@@ -168,6 +168,14 @@ fn dropped_messages_are_read_and_written() {
 }
 
 #[test]
+fn a_link_gap_is_read_and_written() {
+    let row = Row::LinkGap((region(EU), NOW));
+    let rows = [(row.id().encode(), row.encode())];
+    let state = RegionState::from_rows(region(US), Partition::Aws, rows).unwrap();
+    assert_rows(&state, include_str!("../golden/link-gap-rows-v15.hex"));
+}
+
+#[test]
 fn a_timeline_is_read_and_written() {
     let term = record().rank.term;
     let page = Arc::new(TimelinePage { number: 4, term, position: 257, times: vec![NOW, NOW] });

@@ -47,6 +47,31 @@ fn a_trim_copies_nothing_until_the_receiver_is_back() {
 }
 
 #[test]
+fn a_region_claims_to_be_complete_only_until_the_gap() {
+    let mut world = World::with_set(&[US, EU]);
+    let complete_as_of = |world: &World| world.state(EU).complete_as_of(&region(US)).unwrap();
+    let before = complete_as_of(&world);
+    world.hold(US, EU);
+    for period_days in [90, 91] {
+        world.pass_days(1);
+        let key_id = world.key_id;
+        world.run(US, Op::EnableKeyRotation { key_id, period_days }).expect("enabled");
+        world.trim(US, EU);
+        let waiting: Vec<_> = world.state(US).outbox_for(&region(EU)).cloned().collect();
+        for row in &waiting {
+            world.deliver(US, row);
+        }
+        assert_eq!(complete_as_of(&world), before);
+    }
+    let trimmed_at = world.state(US).clock();
+    world.heal();
+    world.acknowledge(US, EU);
+    world.settle();
+    world.assert_converged();
+    assert!(before < trimmed_at && trimmed_at <= complete_as_of(&world));
+}
+
+#[test]
 fn a_trimmed_outbox_still_tells_which_messages_were_sent() {
     let mut world = World::with_set(&[US, EU]);
     let (key_id, eu) = (world.key_id, region(EU));

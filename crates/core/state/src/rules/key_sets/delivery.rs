@@ -13,7 +13,7 @@ use crate::records::key_sets::SetMessage;
 use crate::records::links::LinkCursor;
 use crate::records::messages::{Delivered, Message};
 use crate::records::rows::{Change, RowId};
-use crate::rules::key_sets::{digests, legacy, receiving, resync, signed_promotions};
+use crate::rules::key_sets::{digests, legacy, receiving, resync, signed_promotions, survey};
 use crate::rules::{identities, plans};
 
 /// Applies a message, unless its sender was replaced while the command waited for its commit.
@@ -50,6 +50,7 @@ pub(crate) fn apply_message(
     );
     if !is_next {
         plans::standby::leave(draft, from);
+        survey::note_gap(draft, from, cursor.last_applied_committed_at);
     }
     match message {
         Delivered::Material { reference, sealed } if draft.state.has_set_records() => {

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use meridian_model::Region;
+use meridian_model::{Region, Timestamp};
 
 use crate::draft::Draft;
 use crate::records::command::Op;
@@ -131,7 +131,21 @@ pub(crate) fn note_takeover(draft: &mut Draft<'_>, owner: &Region) {
     }
 }
 
+/// Notes that the messages after `last_before` were dropped. The next round replaces them.
+pub(super) fn note_gap(draft: &mut Draft<'_>, from: &Region, last_before: Timestamp) {
+    if draft.state.has_set_records() && draft.state.link_gap(from).is_none() {
+        draft.put(Row::LinkGap((from.clone(), last_before)));
+    }
+}
+
+pub(crate) fn close_gap(draft: &mut Draft<'_>, from: &Region) {
+    if draft.state.link_gap(from).is_some() {
+        draft.changes.push(Change::Delete(RowId::LinkGap(from.clone())));
+    }
+}
+
 pub(super) fn note_received(draft: &mut Draft<'_>, from: &Region, groups: &Groups) {
+    close_gap(draft, from);
     let asked_after = draft.state.set_exchange(from).asked_after;
     if asked_after.is_some_and(|sequence| !draft.state.has_report_after(from, sequence)) {
         return;
