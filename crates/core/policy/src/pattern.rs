@@ -86,15 +86,15 @@ impl Glob {
         required_keys(if let Self::WithVariables(pieces) = self { pieces } else { &[] })
     }
 
-    /// Returns the number of colons that are written out, outside of variables.
-    pub(crate) fn colons(&self) -> usize {
+    /// Returns the characters that are written out, without wildcards and variables.
+    pub(crate) fn fixed_text(&self) -> String {
         match self {
-            Self::Fixed(Pattern::Anything) => 0,
-            Self::Fixed(Pattern::Exact(segment)) => segment.colons(),
+            Self::Fixed(Pattern::Anything) => String::new(),
+            Self::Fixed(Pattern::Exact(segment)) => segment.fixed_text(),
             Self::Fixed(Pattern::Split { first, middle, last }) => {
-                middle.iter().chain([first, last]).map(Segment::colons).sum()
+                [first].into_iter().chain(middle).chain([last]).map(Segment::fixed_text).collect()
             }
-            Self::WithVariables(pieces) => pieces.iter().map(Piece::colons).sum(),
+            Self::WithVariables(pieces) => pieces.iter().map(Piece::fixed_text).collect(),
         }
     }
 
@@ -220,8 +220,8 @@ impl Piece {
         text.filter(|text| lookup.spend(text.len() * COMPARISON_STEPS))
     }
 
-    fn colons(&self) -> usize {
-        if let Self::Text(text) = self { text.matches(':').count() } else { 0 }
+    fn fixed_text(&self) -> &str {
+        if let Self::Text(text) = self { text } else { "" }
     }
 
     /// Replaces a variable by its value.
@@ -368,12 +368,10 @@ impl Segment {
         }
     }
 
-    fn colons(&self) -> usize {
+    fn fixed_text(&self) -> String {
         match self {
-            Self::Text(text) => text.matches(':').count(),
-            Self::Characters(characters) => {
-                characters.iter().filter(|it| **it == Some(':')).count()
-            }
+            Self::Text(text) => text.to_string(),
+            Self::Characters(characters) => characters.iter().flatten().collect(),
         }
     }
 

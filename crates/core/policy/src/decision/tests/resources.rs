@@ -194,6 +194,8 @@ fn a_deny_in_any_policy_covers_the_part_that_it_names() {
         (scene().iam(&format!("Deny sns:Publish {topic}:*")), "allowed"),
         (scene().iam("Deny sns:* arn:aws:sns:*:*:*db*"), "allowed"),
         (scene().iam("Deny sns:* arn:aws:sns:*:*:*:?b*"), "deny identity"),
+        (scene().iam("Deny sns:* arn:aws:sns:*:*:*db12"), "deny identity"),
+        (scene().iam("Deny sns:* arn:aws:sns:*:alerts:*"), "deny identity"),
         (scene().iam(&deny), "deny identity"),
         (scene().session(&deny), "deny session"),
         (scene().boundary(&deny), "deny boundary"),
