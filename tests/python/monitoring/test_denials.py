@@ -19,11 +19,15 @@ def all_but(user, **members):
     return user.user("ann", allow("*"), {"Effect": "Deny", "Action": "*"} | members)
 
 
-@pytest.mark.parametrize("resource", ["{subscription}", "{topic}:*", "{topic}"])
+@pytest.mark.parametrize(
+    "resource", ["{subscription}", "{topic}:*", "{topic}", "arn:aws:sns:*:{name}:{id:.2}*"]
+)
 def test_a_deny_protects_a_subscription(user, resource):
     topic = user.topic()
     subscription, other = user.subscribe(topic, URL), user.subscribe(user.topic("other"), URL)
-    ann = all_but(user, Resource=resource.format(topic=topic, subscription=subscription))
+    name, its_id = subscription.split(":")[-2:]
+    pattern = resource.format(topic=topic, subscription=subscription, name=name, id=its_id)
+    ann = all_but(user, Resource=pattern)
     raw = {"AttributeName": "RawMessageDelivery", "AttributeValue": "true"}
     for call in [
         lambda: ann.attributes(subscription),

@@ -163,7 +163,7 @@ impl Policy {
         self.statements.iter().any(|statement| {
             statement.effect == Effect::Deny
                 && statement.check(input, self.kind).is_ok()
-                && statement.spells_out(input, self.kind)
+                && statement.names_part(input, self.kind)
         })
     }
 }

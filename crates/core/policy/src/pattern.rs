@@ -8,6 +8,8 @@
 //! on the size of text and pattern, never on the number of possible matches. For parts with `?`,
 //! each character of the text costs one bit operation per character of the part.
 
+mod parts;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -86,18 +88,6 @@ impl Glob {
         required_keys(if let Self::WithVariables(pieces) = self { pieces } else { &[] })
     }
 
-    /// Returns the characters that are written out, without wildcards and variables.
-    pub(crate) fn fixed_text(&self) -> String {
-        match self {
-            Self::Fixed(Pattern::Anything) => String::new(),
-            Self::Fixed(Pattern::Exact(segment)) => segment.fixed_text(),
-            Self::Fixed(Pattern::Split { first, middle, last }) => {
-                [first].into_iter().chain(middle).chain([last]).map(Segment::fixed_text).collect()
-            }
-            Self::WithVariables(pieces) => pieces.iter().map(Piece::fixed_text).collect(),
-        }
-    }
-
     /// Returns the most work that [`Self::matches_without_context`] takes.
     pub(crate) fn steps_without_context(&self, text: &str) -> usize {
         if let Self::Fixed(pattern) = self { pattern.steps(text) } else { COMPARISON_STEPS }
@@ -112,15 +102,18 @@ impl Glob {
     /// Returns whether the pattern matches `text`. If a variable has no value, the pattern matches
     /// nothing.
     pub(crate) fn matches(&self, text: &str, lookup: &PolicyContext<'_>) -> bool {
-        let matches =
-            |pattern: &Pattern| lookup.spend(pattern.steps(text)) && pattern.matches(text);
+        self.resolve(lookup).is_some_and(|pattern| pattern.matches_if_affordable(text, lookup))
+    }
+
+    /// Returns the pattern for a request; `None` if a variable has no value.
+    fn resolve(&self, lookup: &PolicyContext<'_>) -> Option<Cow<'_, Pattern>> {
         match self {
-            Self::Fixed(pattern) => matches(pattern),
-            Self::WithVariables(pieces) if !lookup.spend(pieces.len() * PIECE_STEPS) => false,
+            Self::Fixed(pattern) => Some(Cow::Borrowed(pattern)),
+            Self::WithVariables(pieces) if !lookup.spend(pieces.len() * PIECE_STEPS) => None,
             Self::WithVariables(pieces) => {
                 let resolved: Option<Vec<Piece>> =
                     pieces.iter().map(|piece| piece.resolve(lookup)).collect();
-                resolved.is_some_and(|pieces| matches(&Pattern::new(&pieces)))
+                Some(Cow::Owned(Pattern::new(&resolved?)))
             }
         }
     }
@@ -218,10 +211,6 @@ impl Piece {
             }
         };
         text.filter(|text| lookup.spend(text.len() * COMPARISON_STEPS))
-    }
-
-    fn fixed_text(&self) -> &str {
-        if let Self::Text(text) = self { text } else { "" }
     }
 
     /// Replaces a variable by its value.
@@ -325,6 +314,10 @@ impl Pattern {
         COMPARISON_STEPS + scanning
     }
 
+    fn matches_if_affordable(&self, text: &str, lookup: &PolicyContext<'_>) -> bool {
+        lookup.spend(self.steps(text)) && self.matches(text)
+    }
+
     pub(crate) fn matches(&self, text: &str) -> bool {
         let (first, middle, last) = match self {
             Self::Anything => return true,
@@ -365,13 +358,6 @@ impl Segment {
         match characters.iter().copied().collect::<Option<String>>() {
             Some(text) => Self::Text(text.into()),
             None => Self::Characters(characters.into()),
-        }
-    }
-
-    fn fixed_text(&self) -> String {
-        match self {
-            Self::Text(text) => text.to_string(),
-            Self::Characters(characters) => characters.iter().flatten().collect(),
         }
     }
 

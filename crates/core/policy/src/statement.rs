@@ -134,21 +134,13 @@ impl Statement {
         }
     }
 
-    /// Returns whether `Resource` matches with a pattern that is written for the last part of the
-    /// ARN. One for topic names, such as `*db*`, could match a subscription's random ID by chance.
-    pub(crate) fn spells_out(&self, input: &StatementInput<'_>, kind: PolicyKind) -> bool {
+    /// Returns whether `Resource` names the part that a request is for; see [`Glob::names_part`].
+    pub(crate) fn names_part(&self, input: &StatementInput<'_>, kind: PolicyKind) -> bool {
         let Targets::Only(globs) = &self.resources else { return false };
-        let id = input.resource.rsplit(':').next().unwrap_or_default();
-        let colons = |text: &str| text.matches(':').count();
-        let is_deliberate = |fixed: &str| {
-            fixed.ends_with(':') || fixed.contains(id) || colons(fixed) == colons(input.resource)
-        };
         let lookup =
             PolicyContext { context: input.context, by_key_policy: kind == PolicyKind::Key };
         satisfy(&lookup, self.effect, |lookup| {
-            globs.iter().any(|glob| {
-                glob.matches(input.resource, lookup) && is_deliberate(&glob.fixed_text())
-            })
+            globs.iter().any(|glob| glob.names_part(input.resource, lookup))
         })
     }
 }

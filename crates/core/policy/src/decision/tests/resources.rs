@@ -185,24 +185,66 @@ fn aliases_of_a_key_in_identity_policies() {
 
 #[test]
 fn a_deny_in_any_policy_covers_the_part_that_it_names() {
-    let topic = "arn:aws:sns:us-west-2:111122223333:alerts";
-    let deny = format!("Deny sns:Unsubscribe {topic}:*");
+    let deny = format!("Deny sns:Unsubscribe {TOPIC}:*");
     let scene = DecisionInput::default;
     for (scene, expected) in [
         (scene(), "allowed"),
-        (scene().iam(&format!("Deny sns:Unsubscribe {topic}:other")), "allowed"),
-        (scene().iam(&format!("Deny sns:Publish {topic}:*")), "allowed"),
-        (scene().iam("Deny sns:* arn:aws:sns:*:*:*db*"), "allowed"),
-        (scene().iam("Deny sns:* arn:aws:sns:*:*:*:?b*"), "deny identity"),
-        (scene().iam("Deny sns:* arn:aws:sns:*:*:*db12"), "deny identity"),
-        (scene().iam("Deny sns:* arn:aws:sns:*:alerts:*"), "deny identity"),
+        (scene().iam(&format!("Deny sns:Publish {TOPIC}:*")), "allowed"),
         (scene().iam(&deny), "deny identity"),
         (scene().session(&deny), "deny session"),
         (scene().boundary(&deny), "deny boundary"),
     ] {
-        let checked = scene.with_inquiry("assumed-role/r/s", |inquiry| {
-            inquiry.check_part("sns:Unsubscribe", &format!("{topic}:db12"))
-        });
-        assert_eq!(answer(&checked), expected);
+        assert_eq!(answer(&unsubscribe(&scene)), expected);
     }
+}
+
+#[test]
+fn a_pattern_names_a_part_unless_it_matches_the_id_by_chance() {
+    let is_denied = |pattern: &str| {
+        unsubscribe(&DecisionInput::default().iam(&format!("Deny sns:* {pattern}"))).is_err()
+    };
+    for deliberate in [
+        &format!("{TOPIC}:{SUBSCRIPTION_ID}"),
+        &format!("{TOPIC}*{SUBSCRIPTION_ID}"),
+        &format!("{TOPIC}:????????-*"),
+        "arn:aws:sns:*:alerts:*",
+        "arn:aws:sns:*:alerts:d*",
+        "arn:aws:sns:*:alerts:*db*",
+        "arn:aws:sns:*:al*s:db*",
+        "arn:aws:sns:*:*:*:?b*",
+        "arn:aws:sns:*:*:db12cafe*",
+        "arn:aws:sns:*:*:*0123456789ab",
+    ] {
+        assert!(is_denied(deliberate), "{deliberate}");
+    }
+    for other in [
+        &format!("{TOPIC}:other"),
+        &format!("{TOPIC}*-4*"),
+        "arn:aws:sns:*:other:db12cafe*",
+        "arn:aws:sns:*:*:*db*",
+        "arn:aws:sns:*:*:db*",
+        "arn:aws:sns:*cafe*",
+    ] {
+        assert!(!is_denied(other), "{other}");
+    }
+}
+
+#[test]
+fn comparing_patterns_with_a_long_id_counts_as_work() {
+    let name = "a".repeat(480);
+    let deny = format!("Deny sns:* arn:aws:sns:*{name}*b");
+    let scene = (0..10).fold(DecisionInput::default(), |scene, _| scene.iam(&deny));
+    let part = format!("{TOPIC}{name}:{}", "aaaaaaab".repeat(60));
+    let checked = scene
+        .with_inquiry("assumed-role/r/s", |inquiry| inquiry.check_part("sns:Unsubscribe", &part));
+    assert_eq!(answer(&checked), "too complex");
+}
+
+const TOPIC: &str = "arn:aws:sns:us-west-2:111122223333:alerts";
+const SUBSCRIPTION_ID: &str = "db12cafe-5678-4abc-8def-0123456789ab";
+
+fn unsubscribe(scene: &DecisionInput) -> Result<(), Denial> {
+    scene.with_inquiry("assumed-role/r/s", |inquiry| {
+        inquiry.check_part("sns:Unsubscribe", &format!("{TOPIC}:{SUBSCRIPTION_ID}"))
+    })
 }
