@@ -170,6 +170,7 @@ impl Losses {
         at: Timestamp,
     ) -> BTreeSet<Subject> {
         let mut settled = BTreeSet::new();
+        let mut taken = Vec::new();
         let mut owners = BTreeSet::new();
         let has_all_records = self.nodes_without_trail.is_empty() && !self.has_other_history;
         let times = repetitions::identity_times(trails, SystemClock.now());
@@ -191,9 +192,16 @@ impl Losses {
                     Ok(false) => {}
                     Err(_) => is_settled = false, // its changes are listed as missing
                 }
+                taken.push((subject.clone(), step, at));
             }
             if is_settled && !repetitions::is_stricter(state, &subject, last.value) {
                 settled.insert(subject);
+            }
+        }
+        // Any later step may have pushed an earlier one out of a full list.
+        for (subject, step, at) in taken {
+            if meridian_state::is_forgotten(state, &step, at) {
+                settled.remove(&subject);
             }
         }
         let locked_out = owners
@@ -342,23 +350,55 @@ mod tests {
         }
     }
 
-    #[test]
-    fn an_account_cannot_displace_the_deletion_of_a_key_that_the_backup_lacks() {
-        let key = |number: usize| format!("AKIA{number:016}");
-        let deletion = |number, account: &str| Change {
-            account: account.parse().ok(),
-            objects: [("accessKeyId", key(number))].into(),
-            ..change(1, "DeleteAccessKey")
-        };
-        let flood = (1..=REVOCATIONS).map(|number| deletion(number, "444455556666"));
-        let trail = flood.chain([deletion(0, "111122223333")]).collect();
-        let mut state = RegionState::new("us-east-1".parse().unwrap(), Partition::Aws);
-        let at = Timestamp::from_millis(0);
-        let upgrade = Command { at, op: Op::RaiseFormat(OWNERSHIP_FORMAT) };
-        meridian_state::apply(&mut state, &upgrade).outcome.unwrap();
+    const FLOODED: &str = "444455556666";
 
-        Losses::default().repeat(&[trail], &mut state, at);
-        assert!(state.is_revoked(&key(0).parse().unwrap()));
+    fn access_key_change(second: u64, name: &str, number: usize, account: &str) -> Change {
+        let objects = [("accessKeyId", format!("AKIA{number:016}")), ("status", "Inactive".into())];
+        Change {
+            event: format!("event {number}"),
+            account: account.parse().ok(),
+            objects: objects.into(),
+            ..change(second, name)
+        }
+    }
+
+    /// Repeats `early` and enough later deletions to fill a list. Returns the events that are missing.
+    fn missing_after_flood(state: &mut RegionState, mut early: Vec<Change>) -> Vec<String> {
+        let deletion = |number| access_key_change(5, "DeleteAccessKey", 10 + number, FLOODED);
+        early.extend((0..REVOCATIONS).map(deletion));
+        let trails = vec![early];
+        let settled = Losses::default().repeat(&trails, state, Timestamp::from_millis(0));
+        missing(trails, &settled, Vec::new()).into_iter().map(|change| change.name).collect()
+    }
+
+    fn empty_state() -> RegionState {
+        RegionState::new("us-east-1".parse().unwrap(), Partition::Aws)
+    }
+
+    #[test]
+    fn an_account_displaces_only_its_own_revocations_and_these_are_listed() {
+        let mut state = empty_state();
+        let upgrade = Command { at: Timestamp::default(), op: Op::RaiseFormat(OWNERSHIP_FORMAT) };
+        meridian_state::apply(&mut state, &upgrade).outcome.unwrap();
+        let early = vec![
+            access_key_change(1, "DeleteAccessKey", 0, "111122223333"),
+            access_key_change(1, "UpdateAccessKey", 1, "111122223333"),
+            access_key_change(1, "UpdateAccessKey", 2, FLOODED),
+            change(1, "RenewSessionKeys"),
+        ];
+        assert_eq!(missing_after_flood(&mut state, early), ["UpdateAccessKey"]);
+        assert!(state.is_revoked(&"AKIA0000000000000000".parse().unwrap()));
+    }
+
+    #[test]
+    fn revocations_that_drop_out_of_the_shared_list_of_an_old_backup_are_listed() {
+        let early = vec![
+            access_key_change(1, "DeleteAccessKey", 0, "111122223333"),
+            access_key_change(2, "UpdateAccessKey", 1, "111122223333"),
+            change(3, "RenewSessionKeys"),
+        ];
+        let missing = missing_after_flood(&mut empty_state(), early);
+        assert_eq!(missing, ["DeleteAccessKey", "UpdateAccessKey", "RenewSessionKeys"]);
     }
 
     #[test]

@@ -6,14 +6,16 @@
 //! Changes to identities become [`revocations`], so they hold whichever copy turns out to be the
 //! newest. For these, the time of the draft must not be earlier than the original change.
 
-use meridian_model::{KeyId, KeyState, ServiceError};
+use meridian_model::{KeyId, KeyState, ServiceError, Timestamp};
 
 use crate::draft::Draft;
 use crate::records::recovery::Repetition;
+use crate::records::revocations::{StatusMark, name_of_session_cutoff};
 use crate::records::rows::Row;
 use crate::rules::identities::revocations;
 use crate::rules::recovery::WINDOW_DAYS;
 use crate::rules::{deletion, grants, keys};
+use crate::tables::region_state::RegionState;
 
 /// Changes nothing if the state has the change already, or lacks its key or grant.
 pub(crate) fn repeat(draft: &mut Draft<'_>, repetition: &Repetition) -> Result<(), ServiceError> {
@@ -64,6 +66,26 @@ pub(crate) fn repeat(draft: &mut Draft<'_>, repetition: &Repetition) -> Result<(
         }
     }
     Ok(())
+}
+
+/// Returns whether a change that was repeated at `at` has since been dropped from a full revocation
+/// list. The change still applies in `state`, but another Region could undo it.
+#[must_use]
+pub fn is_forgotten(state: &RegionState, repetition: &Repetition, at: Timestamp) -> bool {
+    match repetition {
+        Repetition::DeleteAccessKey(_, id) => !state.is_revoked(id),
+        Repetition::DeactivateAccessKey(_, id) => {
+            !state.revocation_table().last_mark(id).is_some_and(StatusMark::deactivates)
+        }
+        Repetition::EndSessions => !state.is_revoked(&name_of_session_cutoff(at)),
+        Repetition::DeleteKey(_)
+        | Repetition::CancelDeletion(_)
+        | Repetition::DisableKey(_)
+        | Repetition::EndGrant(..)
+        | Repetition::EndSessionsHere(_)
+        | Repetition::RaiseQuorum(_)
+        | Repetition::ProtectKey(_) => false,
+    }
 }
 
 const fn is_or_becomes_enabled(state: KeyState) -> bool {
