@@ -79,6 +79,27 @@ fn a_restored_primary_changes_nothing_until_it_follows_the_promoted_one() {
 }
 
 #[test]
+fn a_restored_region_remembers_the_gap_in_its_backup() {
+    let mut world = World::with_set(&[US, EU]);
+    let complete_as_of = |world: &World| world.state(EU).complete_as_of(&region(US)).unwrap();
+    let before_gap = complete_as_of(&world);
+    world.hold(US, EU);
+    world.pass_days(1);
+    world.run(US, Op::EnableKeyRotation { key_id: world.key_id, period_days: 90 }).unwrap();
+    world.trim(US, EU);
+    let announcement = world.state(US).outbox_for(&region(EU)).next().unwrap().clone();
+    world.deliver(US, &announcement);
+    assert!(world.state(EU).cursor(&region(US)).last_applied_committed_at > before_gap);
+
+    let backup = world.state(EU).clone();
+    restore(&mut world, EU, backup);
+    assert_eq!(complete_as_of(&world), before_gap);
+    admit_everywhere(&mut world, EU);
+    world.assert_converged();
+    assert!(complete_as_of(&world) > before_gap);
+}
+
+#[test]
 fn a_restored_region_refuses_the_role_until_it_has_every_version() {
     for delivered in 0..40 {
         let mut world = World::with_set(&[US, EU]);
