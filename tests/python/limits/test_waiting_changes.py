@@ -1,16 +1,20 @@
 """Shared changes can't pile up without limit while another Region is down."""
 
 import itertools
+import time
 
 import pytest
 
 import worst_inputs as worst
-from own_regions import linked
+from local_cluster import is_ready_at
+from own_regions import error_of, linked
 from processes import wait_until
 from signed_calls import OK, THROTTLED, Caller
 
 #: Its parsed form takes about 700 KiB.
 POLICY = worst.policy(worst.ALLOW_ALL | {"Resource": "arn:aws:s3:::${aws:userid}" + "*?" * 2400})
+#: A node logs this if another Region doesn't answer in time, as can happen on a very busy machine.
+GAVE_UP = "before catching up"
 
 
 @pytest.fixture
@@ -52,9 +56,6 @@ def assert_can_only_take_access_away(user, key_id):
 
 
 def assert_caught_up(us, eu):
-    eu.spawn(1)
-    eu.await_ready(1)
-
     def identities(region):
         details = region.client("iam").get_account_authorization_details()
         return details["UserDetailList"], details["GroupDetailList"]
@@ -63,15 +64,49 @@ def assert_caught_up(us, eu):
 
 
 def test_a_user_is_throttled_until_the_other_region_returns(regions):
-    call = throttled_change(*regions)
-    assert_caught_up(*regions)
+    us, eu = regions
+    call = throttled_change(us, eu)
+    eu.start(1)
+    assert_caught_up(us, eu)
     call.expect(OK)
 
 
 @pytest.mark.slow
-def test_a_long_outage_does_not_keep_a_user_throttled(regions):
-    throttled_change(*regions).expect(OK)
-    assert_caught_up(*regions)
+def test_a_long_outage_neither_keeps_a_user_throttled_nor_delays_a_deactivation(regions):
+    us, eu = regions
+    iam = us.client("iam")
+    created = iam.create_access_key(UserName="admin")["AccessKey"]
+    key = created["AccessKeyId"], created["SecretAccessKey"]
+    wait_until(lambda: eu.accepts(key), "the new access key")
+    call = throttled_change(us, eu)
+    iam.update_access_key(UserName="admin", AccessKeyId=key[0], Status="Inactive")
+    call.expect(OK)  # as soon as the outbox has been trimmed
+
+    log = eu.folder / "nodes.log"
+    warnings = log.read_text().count(GAVE_UP)
+    assert refuses_from_the_start(eu, key) or log.read_text().count(GAVE_UP) > warnings
+    assert_caught_up(us, eu)
+
+
+def test_a_node_warns_if_it_starts_without_the_changes_of_another_region(regions):
+    us, eu = regions
+    log = eu.folder / "nodes.log"
+    earlier = len(log.read_text())
+    eu.kill(1)
+    us.kill(1)
+    eu.start(1)
+    [warning] = [line for line in log.read_text()[earlier:].splitlines() if GAVE_UP in line]
+    assert us.region in warning.partition(GAVE_UP)[2]
+
+
+def refuses_from_the_start(region, key):
+    """Starts the Region, and uses an access key the moment that it's ready."""
+    sts = region.client("sts", key)
+    region.spawn(1)
+    deadline = time.monotonic() + 60
+    while not is_ready_at("127.0.9.1", region.port):
+        assert time.monotonic() < deadline
+    return error_of(sts.get_caller_identity) == "InvalidClientTokenId"
 
 
 @pytest.mark.slow

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use meridian_model::Region;
+use tokio::time::timeout;
 
 use crate::node::Readiness;
 use crate::scheduler::Scheduler;
@@ -22,29 +23,48 @@ impl Scheduler {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         self.node.relink().await;
-        let regions = self.node.cluster_regions().regions;
-        let greetings = join_all(regions.iter().map(|region| self.catch_up_with(region)));
         // The survey meets the nodes of this Region that were restored meanwhile.
-        let survey = self.node.group().survey();
-        let tried = async { tokio::join!(greetings, survey, self.check_membership()) };
-        let _ = tokio::time::timeout(WAIT_MAX, tried).await; // Regions fail independently
+        let checks = async { tokio::join!(self.node.group().survey(), self.check_membership()) };
+        let (missed, _) = tokio::join!(self.catch_up(), timeout(WAIT_MAX, checks));
+        if !missed.is_empty() {
+            // Regions fail independently, so the node can't insist on an answer.
+            let regions = missed.iter().map(Region::as_str).collect::<Vec<_>>().join(", ");
+            tracing::warn!(regions, "serving requests before catching up with other Regions");
+        }
         self.node.set_greeted();
     }
 
-    async fn catch_up_with(&self, region: &Region) {
-        let Some(links) = self.node.replicator() else { return };
+    /// Returns the Regions whose changes may still be missing afterwards.
+    async fn catch_up(&self) -> Vec<Region> {
+        let own = self.node.state().region().clone();
+        let others = self.node.cluster_regions().regions.into_iter().filter(|it| *it != own);
+        let attempts = others.map(|region| async move {
+            let has_caught_up = timeout(WAIT_MAX, self.catch_up_with(&region)).await == Ok(true);
+            (!has_caught_up && !self.is_new_to(&region)).then_some(region)
+        });
+        join_all(attempts).await.into_iter().flatten().collect()
+    }
+
+    /// Returns false if the other Region's leader doesn't answer.
+    async fn catch_up_with(&self, region: &Region) -> bool {
+        let Some(links) = self.node.replicator() else { return false };
         let last_applied = || self.node.state().cursor(region).last_applied;
         let mut applied = self.node.group().applied();
         while let Some(greeting) = links.greet(region, |_| true).await {
-            // A Region that never had a message has nothing that could be outdated.
-            if last_applied() == 0 {
-                return;
+            if self.is_new_to(region) {
+                return true;
             }
             while last_applied() < greeting.last_sent && applied.changed().await.is_ok() {}
             if !greeting.has_more_pages {
-                return;
+                return true;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+        false
+    }
+
+    /// A Region that never had a message from `region` has nothing that could be outdated.
+    fn is_new_to(&self, region: &Region) -> bool {
+        self.node.state().cursor(region).last_applied == 0
     }
 }
