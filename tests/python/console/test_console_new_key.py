@@ -208,3 +208,16 @@ def test_the_button_stays_in_place_while_the_command_grows(tmp_path: pathlib.Pat
         before = page.driver.execute_script(f"{scroll}; {position}")
         page.until(lambda: ann in page.text("[data-command]"), "the new command")
         assert page.driver.execute_script(position) == before
+
+
+def test_the_button_stays_in_place_when_the_command_shrinks(tmp_path: pathlib.Path) -> None:
+    button = "[...document.querySelectorAll('.form button.main')].at(-1)"
+    position = f"return Math.round({button}.getBoundingClientRect().top)"
+    with dev_console(tmp_path) as dev, browser(dev.url, tmp_path) as page:
+        page.open("keys/new")
+        page.fill("Description", "long " * 400)
+        page.await_text("long long", "[data-command]")
+        page.fill("Description", "short")
+        before = page.driver.execute_script(f"scrollTo(0, document.body.scrollHeight); {position}")
+        page.await_text("short", "[data-command]")
+        assert page.driver.execute_script(position) == before

@@ -190,8 +190,12 @@ async function showCommand(form) {
     () => null,
   );
   const command = next?.querySelector(`[data-form="${form.dataset.form}"] [data-command]`);
-  if (command && asked === texts(form).toString())
-    form.querySelector("[data-command]")?.replaceWith(command);
+  const shown = form.querySelector("[data-command]");
+  if (!command || !shown || asked !== texts(form).toString()) return;
+  const minHeight = `${shown.getBoundingClientRect().height}px`;
+  shown.replaceWith(command);
+  // If a page that is scrolled to its end got shorter, its fields would move under the pointer.
+  command.animate({ minHeight }, { fill: "forwards" });
 }
 
 /** @param {HTMLFormElement} form */
