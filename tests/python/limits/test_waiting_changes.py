@@ -99,6 +99,18 @@ def test_a_node_warns_if_it_starts_without_the_changes_of_another_region(regions
     assert us.region in warning.partition(GAVE_UP)[2]
 
 
+@pytest.mark.slow
+def test_a_node_waits_for_another_region_to_elect_a_leader(tmp_path):
+    with linked(tmp_path, nodes=3) as (us, eu):
+        us.kill(1, 2, 3)
+        us.spawn(1)
+        us.status()  # it answers, but has no quorum
+        eu.kill(1)
+        began = time.monotonic()
+        eu.start(1)
+        assert time.monotonic() - began >= 3
+
+
 def refuses_from_the_start(region, key):
     """Starts the Region, and uses an access key the moment that it's ready."""
     sts = region.client("sts", key)

@@ -49,6 +49,6 @@ pub use receive::receiver::LinkServer;
 pub use receive::witness::WitnessServer;
 pub use replicator::{PeersChanged, Replicator, ReplicatorConfig};
 pub use send::ask::AskError;
-pub use send::greeting::Greeting;
+pub use send::greeting::{Greeting, NoGreeting};
 pub use send::membership::Membership;
 pub use send::set_lag::KeyLag;

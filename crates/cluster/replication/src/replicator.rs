@@ -21,7 +21,7 @@ use crate::link::status::{IncomingStatus, LinkStatus, OutgoingStatus};
 use crate::local::{AskHandler, LocalRegion, MaterialResealer};
 use crate::receive::receiver::LinkServer;
 use crate::send::ask::{self, AskError};
-use crate::send::greeting::{self, Greeting};
+use crate::send::greeting::{self, Greeting, NoGreeting};
 use crate::send::membership::{self, Membership};
 use crate::send::sender;
 use crate::send::set_lag::{self, KeyLag};
@@ -177,12 +177,16 @@ impl Replicator {
 
     /// Exchanges introductions with all nodes of another Region, and returns the first response of
     /// a leader for which `is_wanted` is true. Can be called on any node, and takes at most 1.5 s.
+    ///
+    /// # Errors
+    /// If there is no such response.
     pub async fn greet(
         &self,
         region: &Region,
         is_wanted: impl Fn(&Greeting) -> bool + Send,
-    ) -> Option<Greeting> {
-        greeting::greet(&self.site, &*self.site.link(region)?, is_wanted).await
+    ) -> Result<Greeting, NoGreeting> {
+        let link = self.site.link(region).ok_or(NoGreeting::Refused)?;
+        greeting::greet(&self.site, &link, is_wanted).await
     }
 
     /// Asks all nodes of another Region whether this one is still in the cluster. Can be called on

@@ -25,39 +25,60 @@ pub struct Greeting {
     pub has_more_pages: bool,
 }
 
+/// Why a Region's leader didn't respond. If its nodes differ, the greatest value counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NoGreeting {
+    /// No node can be reached, or they refuse this one.
+    Refused,
+    /// A node is slow, or it responded but not as the leader that was wanted.
+    NotYet,
+}
+
 pub(crate) async fn greet(
     site: &LinkContext,
     link: &Link,
     is_wanted: impl Fn(&Greeting) -> bool + Send,
-) -> Option<Greeting> {
+) -> Result<Greeting, NoGreeting> {
     let nodes = site.nodes_of(link);
     let mut replies: FuturesUnordered<_> =
         nodes.all().iter().map(|node| greet_node(site, link, node)).collect();
     let first = async move {
-        loop {
-            if let Some(greeting) = replies.next().await?.filter(&is_wanted) {
-                return Some(greeting);
+        let mut reason = NoGreeting::Refused;
+        while let Some(reply) = replies.next().await {
+            match reply {
+                Ok(greeting) if is_wanted(&greeting) => return Ok(greeting),
+                Ok(_) => reason = NoGreeting::NotYet,
+                Err(other) => reason = reason.max(other),
             }
         }
+        Err(reason)
     };
-    tokio::time::timeout(TIME_MAX, first).await.ok().flatten()
+    tokio::time::timeout(TIME_MAX, first).await.unwrap_or(Err(NoGreeting::NotYet))
 }
 
-async fn greet_node(site: &LinkContext, link: &Link, node: &PeerNode) -> Option<Greeting> {
-    site.gate.pass(&site.name, &node.name).await.ok()?;
+async fn greet_node(
+    site: &LinkContext,
+    link: &Link,
+    node: &PeerNode,
+) -> Result<Greeting, NoGreeting> {
+    site.gate.pass(&site.name, &node.name).await.map_err(|_| NoGreeting::Refused)?;
     let cluster_id = site.cluster_id.clone();
     let request = wire::GreetRequest { cluster_id, introduction: site.introduce(&link.peer) };
     let reply = match node.client().greet(request).await {
         Ok(reply) => reply.into_inner(),
         Err(status) if status.code() == tonic::Code::Unimplemented => {
-            return Some(Greeting { introduced: None, last_sent: 0, has_more_pages: false });
+            return Ok(Greeting { introduced: None, last_sent: 0, has_more_pages: false });
         }
-        Err(_) => return None,
+        Err(_) => return Err(NoGreeting::Refused),
     };
-    let introduced = site.meet(link, reply.introduction.as_ref()).ok().filter(|_| reply.leads)?;
+    let introduced =
+        site.meet(link, reply.introduction.as_ref()).map_err(|_| NoGreeting::Refused)?;
+    if !reply.leads {
+        return Err(NoGreeting::NotYet);
+    }
     link.leader_hint.set(Some(node.name.node));
     let is_linked = site.check_groups(&link.peer, introduced.as_ref()).is_ok();
-    Some(Greeting {
+    Ok(Greeting {
         introduced,
         last_sent: if is_linked { reply.last_sent } else { 0 },
         has_more_pages: is_linked && reply.has_more_pages,

@@ -86,7 +86,7 @@ impl Admin {
     pub(super) async fn require_waiting(&self, region: &Region) -> Result<(), ServiceError> {
         let is_waiting =
             |it: &Greeting| it.introduced.as_ref().is_some_and(|it| self.is_waiting(it));
-        self.links()?.greet(region, is_waiting).await.ok_or_else(|| not_shown(region))?;
+        self.links()?.greet(region, is_waiting).await.map_err(|_| not_shown(region))?;
         self.require_former_group_gone(region)
     }
 
@@ -132,7 +132,7 @@ async fn find_incarnation(
     };
     let deadline = Instant::now() + START_TIME;
     loop {
-        let greeting = links.greet(region, is_it).await;
+        let greeting = links.greet(region, is_it).await.ok();
         if greeting.is_some() || Instant::now() >= deadline {
             return greeting;
         }

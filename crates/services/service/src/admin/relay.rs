@@ -117,7 +117,7 @@ impl Admin {
             }
             // The admission checks the ticket, unless the Region cannot name its group.
             Administration::AdmitRegion { restored, .. } => {
-                let named = self.links()?.greet(restored, |it| it.introduced.is_some()).await;
+                let named = self.links()?.greet(restored, |it| it.introduced.is_some()).await.ok();
                 named.map(drop).ok_or_else(|| not_shown(restored))
             }
             Administration::MoveIdentityHome if self.node.state().identities_lack_owner() => Ok(()),

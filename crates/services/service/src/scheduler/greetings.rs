@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use meridian_model::Region;
+use meridian_replication::NoGreeting;
 use tokio::time::timeout;
 
 use crate::node::Readiness;
 use crate::scheduler::Scheduler;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A Region that is down, or has very many changes, delays the start by at most this time.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 
@@ -45,22 +47,28 @@ impl Scheduler {
         join_all(attempts).await.into_iter().flatten().collect()
     }
 
-    /// Returns false if the other Region's leader doesn't answer.
+    /// Returns false if the other Region is down, or refuses this one.
     async fn catch_up_with(&self, region: &Region) -> bool {
         let Some(links) = self.node.replicator() else { return false };
         let last_applied = || self.node.state().cursor(region).last_applied;
         let mut applied = self.node.group().applied();
-        while let Some(greeting) = links.greet(region, |_| true).await {
+        loop {
+            let greeting = links.greet(region, |_| true).await;
             if self.is_new_to(region) {
                 return true;
             }
-            while last_applied() < greeting.last_sent && applied.changed().await.is_ok() {}
-            if !greeting.has_more_pages {
-                return true;
+            match greeting {
+                Ok(greeting) => {
+                    while last_applied() < greeting.last_sent && applied.changed().await.is_ok() {}
+                    if !greeting.has_more_pages {
+                        return true;
+                    }
+                    tokio::time::sleep(POLL_INTERVAL).await;
+                }
+                Err(NoGreeting::NotYet) => tokio::time::sleep(RETRY_INTERVAL).await,
+                Err(NoGreeting::Refused) => return false,
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        false
     }
 
     /// A Region that never had a message from `region` has nothing that could be outdated.
