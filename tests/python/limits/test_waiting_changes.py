@@ -7,6 +7,7 @@ import pytest
 
 import worst_inputs as worst
 from local_cluster import is_ready_at
+from own_deployment import meridian
 from own_regions import error_of, linked
 from processes import wait_until
 from signed_calls import OK, THROTTLED, Caller
@@ -88,12 +89,16 @@ def test_a_long_outage_neither_keeps_a_user_throttled_nor_delays_a_deactivation(
     assert_caught_up(us, eu)
 
 
-def test_a_node_warns_if_it_starts_without_the_changes_of_another_region(regions):
+@pytest.mark.parametrize("reason", ["down", "not admitted"])
+def test_a_node_warns_if_it_starts_without_the_changes_of_another_region(regions, reason):
     us, eu = regions
     log = eu.folder / "nodes.log"
     earlier = len(log.read_text())
     eu.kill(1)
-    us.kill(1)
+    if reason == "down":
+        us.kill(1)
+    else:
+        meridian("node", "recover", eu.config(), "--yes")
     eu.start(1)
     [warning] = [line for line in log.read_text()[earlier:].splitlines() if GAVE_UP in line]
     assert us.region in warning.partition(GAVE_UP)[2]

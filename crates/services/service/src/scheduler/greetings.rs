@@ -58,6 +58,7 @@ impl Scheduler {
                 return true;
             }
             match greeting {
+                Ok(greeting) if greeting.last_sent == 0 => return false, // the groups aren't linked
                 Ok(greeting) => {
                     while last_applied() < greeting.last_sent && applied.changed().await.is_ok() {}
                     if !greeting.has_more_pages {
