@@ -105,6 +105,19 @@ def test_a_node_warns_if_it_starts_without_the_changes_of_another_region(regions
 
 
 @pytest.mark.slow
+def test_only_a_node_that_starts_with_data_warns_that_it_may_be_outdated(tmp_path):
+    with linked(tmp_path, nodes=3) as (us, eu):
+        log = us.folder / "nodes.log"
+        eu.kill(1, 2, 3)
+        us.set_aside("lost", 3)
+        us.start(3)
+        assert GAVE_UP not in log.read_text()
+        us.kill(2)
+        us.start(2)
+        assert GAVE_UP in log.read_text()
+
+
+@pytest.mark.slow
 def test_a_node_waits_for_another_region_to_elect_a_leader(tmp_path):
     with linked(tmp_path, nodes=3) as (us, eu):
         us.kill(1, 2, 3)

@@ -19,6 +19,8 @@ const WAIT_MAX: Duration = Duration::from_secs(3);
 
 impl Scheduler {
     pub(super) async fn greet_at_start(&self) {
+        // A new cluster can take a while to link its Regions, but has no data that is outdated.
+        let has_earlier_data = self.node.state().began_at().is_some();
         while !(Readiness { has_greeted: true, is_removed: false, ..self.node.readiness() })
             .is_ready()
         {
@@ -28,7 +30,7 @@ impl Scheduler {
         // The survey meets the nodes of this Region that were restored meanwhile.
         let checks = async { tokio::join!(self.node.group().survey(), self.check_membership()) };
         let (missed, _) = tokio::join!(self.catch_up(), timeout(WAIT_MAX, checks));
-        if !missed.is_empty() {
+        if has_earlier_data && !missed.is_empty() {
             // Regions fail independently, so the node can't insist on an answer.
             let regions = missed.iter().map(Region::as_str).collect::<Vec<_>>().join(", ");
             tracing::warn!(regions, "serving requests before catching up with other Regions");
