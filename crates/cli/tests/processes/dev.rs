@@ -41,8 +41,7 @@ fn a_cluster_is_ready_soon_and_its_data_survive_restarts() {
     assert_eq!(elsewhere.code(), "NotFoundException", "keys belong to their Region");
     let ended = second.process.end(Signal::TERM);
     println!("ended by SIGTERM after {:?}", ended.took);
-    // On a busy machine, twelve nodes can need more than their three seconds to meet again.
-    ended.assert_clean_except(&["before catching up"]);
+    ended.assert_clean();
 }
 
 #[test]

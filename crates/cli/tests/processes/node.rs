@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::administration::socket;
 use crate::client::Client;
 use crate::cluster::{Deployment, text};
-use crate::process::{Ended, Process};
+use crate::process::{Ended, Process, warnings_and_errors};
 
 #[test]
 fn writes_go_on_when_nodes_are_killed_and_the_killed_catch_up() {
@@ -240,7 +240,11 @@ fn health(client: &crate::client::Client, path: &str) -> Ended {
 }
 
 fn assert_clean_node(ended: &Ended, expected: &[&str]) {
-    ended.assert_clean_except(&[EXPECTED, expected].concat());
+    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
+    assert_eq!(
+        warnings_and_errors(&ended.stderr, &[EXPECTED, expected].concat()),
+        Vec::<String>::new()
+    );
 }
 
 #[test]

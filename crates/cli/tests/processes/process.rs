@@ -181,13 +181,8 @@ impl Drop for Process {
 impl Ended {
     /// Checks that the process ended with exit code 0, and without warnings and errors.
     pub fn assert_clean(&self) {
-        self.assert_clean_except(&[]);
-    }
-
-    /// Like [`Self::assert_clean`], but allows lines that contain one of `expected`.
-    pub fn assert_clean_except(&self, expected: &[&str]) {
         assert_eq!(self.code, Some(0), "exit code\n{}", self.stderr);
-        let complaints = warnings_and_errors(&self.stderr, expected);
+        let complaints = warnings_and_errors(&self.stderr, &[]);
         assert!(complaints.is_empty(), "unexpected log lines:\n{}", complaints.join("\n"));
     }
 
