@@ -50,7 +50,9 @@ impl Command {
             Self::AddOperator { name, directory, out } => {
                 Deployment::open(&directory)?.issue_operator(&name, &out)?;
                 let folder = out.display().to_string();
-                let text = format!("Give {folder} to {name}, then delete your copy.\n");
+                let text = format!(
+                    "Give the directory {folder} to the operator {name}, then delete your copy.\n"
+                );
                 Output::new(&json!({"operator": name, "folder": folder}), text)
             }
             Self::Slot(arguments) => slots::run(&arguments),
