@@ -25,6 +25,7 @@ from migration_support import (
     list_all,
     new_parser,
     read_policy,
+    read_tags,
     replica_regions,
 )
 
@@ -54,11 +55,6 @@ def parts_to_review(policy: str) -> Iterator[str]:
             yield 'a Resource other than "*"'
         for conditions in statement.get("Condition", {}).values():
             yield from (name for name in conditions if not PORTABLE_CONDITION.fullmatch(name))
-
-
-def read_tags(kms: Client, key: Json) -> dict[str, str]:
-    tags = list_all(kms, "list_resource_tags", "Tags", KeyId=key["Arn"])
-    return {tag["TagKey"]: tag["TagValue"] for tag in tags}
 
 
 def read_rotation_days(kms: Client, key: Json) -> int | None:

@@ -109,6 +109,11 @@ def read_policy(kms: Client, key: Json) -> str:
     return str(kms.get_key_policy(KeyId=key["Arn"], PolicyName="default")["Policy"])
 
 
+def read_tags(kms: Client, key: Json) -> dict[str, str]:
+    tags = list_all(kms, "list_resource_tags", "Tags", KeyId=key["Arn"])
+    return {tag["TagKey"]: tag["TagValue"] for tag in tags}
+
+
 def replica_regions(key: Json) -> set[str]:
     return {it["Region"] for it in key.get("MultiRegionConfiguration", {}).get("ReplicaKeys", [])}
 
@@ -127,7 +132,7 @@ class Meridian:
         return metadata
 
     def find_copy(self, source: str) -> Json | None:
-        """Returns the key that an earlier run created, unless it's being deleted."""
+        """Returns the key that an earlier run created, even if it's being deleted."""
         tagged = list_all(
             self.tagging,
             "get_resources",
@@ -136,7 +141,6 @@ class Meridian:
             TagFilters=[{"Key": SOURCE_TAG, "Values": [source]}],
         )
         keys = [self.describe(resource["ResourceARN"]) for resource in tagged]
-        keys = [key for key in keys if not key["KeyState"].endswith("Deletion")]
         if len(keys) > 1:
             ids = ", ".join(key["KeyId"] for key in keys)
             raise NotMoved(f"several keys are tagged as its copy ({ids}); untag all but one")

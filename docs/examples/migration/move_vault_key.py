@@ -24,9 +24,13 @@ from migration_support import (
     new_parser,
     normalize,
     read_policy,
+    read_tags,
     replica_regions,
     to_base64,
 )
+
+# A copy gets this tag once it works. If it loses its material later, someone has revoked it.
+VERIFIED_TAG = "migration-verified"
 
 # For each type of signing key: the KeySpec, a signing algorithm, and Vault's name for its hash.
 SIGNING_KEYS = {
@@ -103,56 +107,88 @@ class Move:
             target.kms.update_alias(AliasName=self.alias, TargetKeyId=copies[latest])
         target.add_alias(self.alias, copies[latest])
 
+    def is_retired(self, version: int) -> bool:
+        oldest: int = max(self.key["min_encryption_version"], self.key["min_decryption_version"])
+        return version < oldest
+
     def move_version(self, target: Meridian, version: int) -> str:
+        copy = target.find_copy(self.source(version))
+        was_verified = copy and VERIFIED_TAG in read_tags(target.kms, copy)
+        if copy and was_verified and self.is_retired(version):
+            # The user may have blocked this copy since then, so it can't be checked again.
+            if copy["KeyState"] == "Enabled":
+                target.add_alias(f"{self.alias}/v{version}", copy["KeyId"])
+            print(f"Already moved the retired {self.name} v{version}: {copy['Arn']}")
+            return str(copy["KeyId"])
         if version < self.key["min_decryption_version"]:
             raise NotMoved("Vault doesn't export versions below min_decryption_version")
-        source = self.source(version)
-        copy = target.find_copy(source) or self.create(target, source)
+        copy = copy or self.create(target, version)
         key_id: str = copy["KeyId"]
-        is_retired = version < self.key["min_encryption_version"]
-        if self.options.policy and not is_retired:
-            wanted = fingerprint(self.options.policy.read_text())
-            if fingerprint(read_policy(target.kms, copy)) != wanted:
-                raise NotMoved(f"its copy {key_id} has a different policy")
+        if self.options.policy and not self.has_requested_policy(target, copy):
+            raise NotMoved(f"its copy {key_id} has a different policy")
         wrapper = f"meridian-import-{key_id}"
         self.delete_wrapper(wrapper)  # An interrupted run may have left it behind.
-        if copy["KeyState"] in ("Creating", "PendingImport"):
+        if copy["KeyState"] in ("Creating", "PendingImport") and not was_verified:
+            if target.region != self.primary.region:
+                self.enabled_primary(version)
             target.await_replica(key_id)
             self.import_material(target.kms, key_id, version, wrapper)
+        elif copy["KeyState"] != "Enabled":
+            raise NotMoved(f"its copy {key_id} has been revoked; its state is {copy['KeyState']}")
         if not self.is_same_key(target.kms, key_id, version):
             raise NotMoved(f"its copy {key_id} has different key material")
+        target.kms.tag_resource(KeyId=key_id, Tags=[{"TagKey": VERIFIED_TAG, "TagValue": "true"}])
         target.add_alias(f"{self.alias}/v{version}", key_id)
         print(f"Moved and verified {self.name} v{version}: {copy['Arn']}")
-        if is_retired:
+        if self.is_retired(version):
             print(f"Vault has retired v{version}. Use its key policy to do the same in Meridian.")
         return key_id
+
+    def has_requested_policy(self, target: Meridian, copy: Json) -> bool:
+        if not self.options.policy:
+            return has_default_policy(target.kms, copy)
+        requested = fingerprint(self.options.policy.read_text())
+        return fingerprint(read_policy(target.kms, copy)) == requested
 
     def check_flags(self, target: Meridian) -> None:
         """Refuses flags that would give a new copy less protection than the existing ones have."""
         if target.region in self.checked_regions:
             return
+        versions = range(1, self.key["latest_version"] + 1)
+        copies = {it: copy for it in versions if (copy := target.find_copy(self.source(it)))}
+        models = [copy for version, copy in copies.items() if not self.is_retired(version)]
+        # A retired copy's policy may deny its use, so it can only show that --policy is missing.
+        if not models and not self.options.policy:
+            models = list(copies.values())
+        for copy in models:
+            if not self.has_requested_policy(target, copy):
+                raise NotMoved(
+                    f"the earlier copy {copy['Arn']} has a different policy; pass --policy with it"
+                )
         regions = {self.primary.region, *self.options.replica_regions}
-        sources = map(self.source, range(1, self.key["latest_version"] + 1))
-        for copy in filter(None, map(target.find_copy, sources)):
-            if not self.options.policy and not has_default_policy(target.kms, copy):
-                raise NotMoved(f"the earlier copy {copy['Arn']} has a custom policy; pass --policy")
+        for copy in copies.values():
             if missing := ",".join(sorted(replica_regions(copy) - regions)):
                 raise NotMoved(f"earlier copies have replicas; add {missing} to --replica-regions")
         self.checked_regions.add(target.region)
 
-    def create(self, target: Meridian, source: str) -> Json:
+    def enabled_primary(self, version: int) -> Json:
+        """Keeps a new replica from bringing back a key that has been revoked."""
+        primary = self.primary.find_copy(self.source(version))
+        if not primary or primary["KeyState"] != "Enabled":
+            raise NotMoved(f"it has no enabled copy in {self.primary.region}")
+        return primary
+
+    def create(self, target: Meridian, version: int) -> Json:
         self.check_flags(self.primary)
         self.check_flags(target)
-        request: Json = {"Tags": [{"TagKey": SOURCE_TAG, "TagValue": source}]}
+        request: Json = {"Tags": [{"TagKey": SOURCE_TAG, "TagValue": self.source(version)}]}
         if self.options.policy:
             request["Policy"] = self.options.policy.read_text()
         if target.region == self.primary.region:
             request |= {"KeySpec": self.spec, "KeyUsage": self.usage, "Origin": "EXTERNAL"}
             request["MultiRegion"] = bool(self.options.replica_regions)
             return target.describe(target.kms.create_key(**request)["KeyMetadata"]["KeyId"])
-        primary = self.primary.find_copy(source)
-        if not primary:
-            raise NotMoved(f"it has no copy in {self.primary.region}")
+        primary = self.enabled_primary(version)
         self.primary.kms.replicate_key(KeyId=primary["Arn"], ReplicaRegion=target.region, **request)
         return target.await_replica(primary["KeyId"])
 

@@ -115,6 +115,7 @@ def test_every_version_moves_with_the_token_of_the_guide(migration, vault):
     # An interruption has left a key without material and the temporary key. Vault has rotated.
     key_id = migration.key("alias/releases/v1")["KeyId"]
     migration.kms.delete_imported_key_material(KeyId=key_id)
+    migration.kms.untag_resource(KeyId=key_id, TagKeys=["migration-verified"])
     vault.create(f"meridian-import-{key_id}", "ed25519")
     vault.call("transit/keys/releases/rotate")
     migration.follow_guide("move_vault_key.py", VAULT_TOKEN=token)
@@ -132,7 +133,9 @@ def test_versions_that_stay_behind_are_reported(migration, vault):
     assert re.findall(r"Moved and verified old (v\d)", output) == ["v3", "v4"]
     assert "trimmed the versions before v2" in output and "retired v3" in output
     vault.call("transit/keys/old/config", min_decryption_version=2)
-    assert migration.run(f"{MOVE} old").count("Moved and verified") == 3
+    output = migration.run(f"{MOVE} old")
+    assert re.findall(r"Moved and verified old (v\d)", output) == ["v2", "v4"]
+    assert "Already moved the retired old v3" in output
     assert verifies(migration.kms, "alias/old", vault.sign("old"), "ED25519_SHA_512")
 
 
@@ -177,6 +180,64 @@ def test_a_rerun_with_fewer_flags_does_not_create_a_weaker_key(migration, vault)
         assert verifies(kms, "alias/app", vault.sign("app"))
         stored = kms.get_key_policy(KeyId=migration.key("alias/app")["KeyId"])["Policy"]
         assert no_grants in json.loads(stored)["Statement"]
+
+
+@pytest.mark.parametrize(
+    "revoke", ["delete_imported_key_material", "schedule_key_deletion", "disable_key"]
+)
+def test_a_rerun_does_not_bring_back_a_revoked_key(migration, vault, revoke):
+    vault.create("app", "ecdsa-p256")
+    migration.run(f"{MOVE} app --replica-regions {EU}")
+    key_id = migration.key("alias/app")["KeyId"]
+    clients = [migration.client(region=EU), migration.kms]
+    for kms in clients:
+        getattr(kms, revoke)(KeyId=key_id)
+        for alias in ("alias/app", "alias/app/v1"):
+            kms.delete_alias(AliasName=alias)
+    output = migration.run(f"{MOVE} app --replica-regions {EU}", fails=True)
+    assert output.count("has been revoked") == 2
+    for kms in clients:
+        assert [key["KeyId"] for key in kms.list_keys()["Keys"]] == [key_id]
+        assert not kms.describe_key(KeyId=key_id)["KeyMetadata"]["Enabled"]
+
+
+def test_an_unfinished_replica_does_not_bring_back_a_revoked_key(migration, vault):
+    vault.create("app", "ecdsa-p256")
+    migration.run(f"{MOVE} app --replica-regions {EU}")
+    key_id, eu = migration.key("alias/app")["KeyId"], migration.client(region=EU)
+    eu.untag_resource(KeyId=key_id, TagKeys=["migration-verified"])
+    for kms in (eu, migration.kms):
+        kms.delete_imported_key_material(KeyId=key_id)
+    assert "no enabled copy" in migration.run(f"{MOVE} app --replica-regions {EU}", fails=True)
+    assert eu.describe_key(KeyId=key_id)["KeyMetadata"]["KeyState"] == "PendingImport"
+
+
+def deny_signing(migration, alias):
+    no_signing = {"Effect": "Deny", "Principal": "*", "Action": "kms:Sign", "Resource": "*"}
+    strict = policy(allow_account(migration.account), no_signing)
+    migration.kms.put_key_policy(KeyId=migration.key(alias)["KeyId"], Policy=strict)
+
+
+def test_a_retired_version_may_deny_signing(migration, vault):
+    vault.create("app", "ecdsa-p256", versions=2)
+    vault.call("transit/keys/app/config", min_encryption_version=2)
+    migration.run(f"{MOVE} app")
+    deny_signing(migration, "alias/app/v1")
+    vault.call("transit/keys/app/rotate")
+    migration.run(f"{MOVE} app")
+    assert verifies(migration.kms, "alias/app", vault.sign("app"))
+
+
+def test_a_new_version_gets_no_weaker_policy_than_the_earlier_one(migration, vault):
+    vault.create("app", "ecdsa-p256")
+    write_strict_policy(migration)
+    migration.run(f"{MOVE} app --policy policy.json")
+    deny_signing(migration, "alias/app")
+    vault.call("transit/keys/app/rotate")
+    assert "different policy" in migration.run(f"{MOVE} app --policy policy.json", fails=True)
+    vault.call("transit/keys/app/config", min_encryption_version=2)
+    assert "pass --policy" in migration.run(f"{MOVE} app", fails=True)
+    assert migration.key_count() == 1
 
 
 def test_a_policy_that_comes_too_late_is_reported(migration, vault):
