@@ -39,6 +39,8 @@ def find_trails(directory: pathlib.Path) -> Iterator[list[pathlib.Path]]:
         raise error
 
     for parent, _, names in os.walk(directory, onerror=fail, followlinks=True):
+        for name in names:
+            os.stat(os.path.join(parent, name))  # A broken link may stand for a whole trail.
         # A file can exist in both forms. Like `audit verify`, read the uncompressed one.
         forms = sorted(filter(TRAIL_FILE.fullmatch, names), reverse=True)
         files = {name.removesuffix(".gz"): pathlib.Path(parent, name) for name in forms}
@@ -117,13 +119,20 @@ class Export:
         verified: Json = json.loads(done.stdout)
         return verified
 
+    def name(self, file: pathlib.Path) -> str:
+        return str(file.relative_to(self.options.shipped)).removesuffix(".gz")
+
+    def known_first(self, file: pathlib.Path) -> str:
+        """Returns the head of the file's first record as an export saw it, or an empty string."""
+        query = self.database.execute("SELECT first FROM names WHERE name = ?", [self.name(file)])
+        found = query.fetchone()
+        return str(found[0]) if found else ""
+
     def exported_through(self, file: pathlib.Path, first: str) -> str:
         """Returns the last exported head of the file whose first record has the head `first`."""
         # Without its name, a file whose first record was rewritten would look like a new file.
-        name = str(file.relative_to(self.options.shipped)).removesuffix(".gz")
-        self.database.execute("INSERT OR IGNORE INTO names VALUES (?, ?)", [name, first])
-        known = self.database.execute("SELECT first FROM names WHERE name = ?", [name])
-        if known.fetchone() != (first,):
+        self.database.execute("INSERT OR IGNORE INTO names VALUES (?, ?)", [self.name(file), first])
+        if self.known_first(file) != first:
             raise Incomplete(f"{file.name} has changed since it was exported")
         found = self.database.execute("SELECT last FROM files WHERE first = ?", [first]).fetchone()
         return str(found[0]) if found else "0:"
@@ -153,6 +162,8 @@ class Export:
                 last = head_of(line)
                 self.database.execute("REPLACE INTO files VALUES (?, ?)", [first, last])
                 batch, size = [], 0
+        if not first and self.known_first(file):
+            raise Incomplete(f"{file.name} is shorter than when it was exported")
         return count
 
     def write_batch(self, batch: list[Json]) -> None:

@@ -326,6 +326,8 @@ def test_later_runs_add_only_new_records(tmp_path, trails):
     assert before.items() < exported_files(tmp_path).items()
     files[2].write_text("".join(files[2].read_text().splitlines(keepends=True)[:-1]))
     assert "shorter than when it was exported" in export(tmp_path, fails=True)
+    files[2].write_text(files[2].read_text().splitlines(keepends=True)[0])
+    assert "shorter than when it was exported" in export(tmp_path, fails=True)
 
 
 def test_an_interrupted_export_continues_without_duplicates(tmp_path, trails):
@@ -353,6 +355,8 @@ def test_a_trail_behind_a_symbolic_link_is_exported(tmp_path, trails):
     (tmp_path / "shipped/us-east-1/3").symlink_to(files[0].parents[1])
     export(tmp_path)
     assert_exported(tmp_path, trails[1] + trails[2] + ids)
+    (tmp_path / "archive").rename(tmp_path / "unmounted")
+    assert "us-east-1/3" in export(tmp_path, fails=True)
 
 
 def test_a_loss_can_be_accepted(tmp_path, trails):
