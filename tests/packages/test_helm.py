@@ -86,6 +86,7 @@ def test_lint(region: str) -> None:
         # Kubernetes may drop a misspelled field, and the rest of these rules matches everything.
         ("networkPolicy.clients[0].namespaceSelector.team=shop", "team"),
         ("networkPolicy.clients[0].podSelector.matchLabel.app=shop", "matchLabel"),
+        ("networkPolicy.clients[0].podSelector.matchExpressions[0].team=shop", "team"),
         ("networkPolicy.clients[0].ipBlock.exclude={10.0.0.0/8}", "exclude"),
         ("networkPolicy.egress[0].to[0].namespaceSelector.team=shop", "team"),
         ("networkPolicy.egress[0].ports[0].number=443", "number"),
