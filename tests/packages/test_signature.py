@@ -28,7 +28,8 @@ def is_accepted(directory):
     page = (ROOT / "docs/start/installation.md").read_text()
     (commands,) = re.findall(r"```sh\n(openssl dgst.*?)```", page, re.DOTALL)
     # Without `-e`, as in a terminal, where a failed command doesn't stop the next one.
-    return subprocess.run(["bash", "-c", commands], cwd=directory, check=False).returncode == 0
+    shell = ["bash", "-o", "pipefail", "-c", commands]
+    return subprocess.run(shell, cwd=directory, check=False).returncode == 0
 
 
 def test_an_unchanged_download_is_accepted(download):
@@ -46,6 +47,8 @@ def test_a_changed_package_is_rejected_even_with_matching_checksums(download):
 
 def test_a_package_that_is_not_listed_is_rejected(download):
     (download / "meridian_0.0.1_amd64.deb").write_text("not from this release")
+    assert not is_accepted(download)
+    (download / "meridian-unpacked").mkdir()  # makes sha256sum fail
     assert not is_accepted(download)
 
 
