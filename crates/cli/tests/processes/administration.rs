@@ -266,7 +266,7 @@ fn a_replica_is_promoted_and_the_lost_primary_is_fenced_when_it_comes_back() {
     let again = cluster(&[&place[..], &["--yes"]].concat());
     assert!(again.contains("0 promoted in eu-west-1"), "{again}");
     let named = cluster(&["promote", "--region", "eu-west-1", "--key-set", &key, "--yes"]);
-    assert!(named.contains("refused, the key is already the primary"), "{named}");
+    assert!(named.contains("refused, the key is the primary already"), "{named}");
     let generation = set("eu-west-1", &key)["generation"].as_u64().unwrap();
     assert!(generation > 0 && promoted.contains(&format!("epoch {generation}.0")), "{promoted}");
     survivor.call("EnableKeyRotation", &json!({"KeyId": key, "RotationPeriodInDays": 200}));

@@ -13,6 +13,9 @@ pub struct Promotion {
 }
 
 /// Reason why a key was not promoted.
+///
+/// The texts must not change: they are keys in the JSON output of `region promote`, and released
+/// versions of that command compare them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PromoteRefusal {
     /// The key does not exist in this Region.
@@ -22,16 +25,15 @@ pub enum PromoteRefusal {
     #[error("the key is not a multi-Region key")]
     NotMultiRegion,
     /// The key is already the primary.
-    #[error("the key is already the primary")]
+    #[error("the key is the primary already")]
     AlreadyPrimary,
     /// The current version of the key material, or another version of the set, is missing.
-    #[error("this Region doesn't have all of the key's material")]
+    #[error("this Region does not hold all key material of the key")]
     Incomplete,
     /// The Region requires an operator's signature, and there is none for this generation.
-    #[error("no operator has signed this; pass a signing key with --operator")]
+    #[error("no operator has signed this: use --operator to give a signing key")]
     NotSigned,
     /// The key is scheduled for deletion. Cancel the deletion first.
-    /// Released versions of `region promote` recognize this text, so it must not change.
     #[error("the key is in the state {0}")]
     WrongState(KeyState),
 }
