@@ -104,7 +104,8 @@ impl Arguments {
         let progress = |step: &Admission| console.note(&line(step, false));
         let mut done = meridian_admin::admit(&cluster, plan, signer, progress).await;
         if let Some(failed) = done.iter().find(|step| step.problem.is_some()) {
-            let error = format!("{} Then run the command again.", line(failed, false).trim_end());
+            let problem = line(failed, false);
+            let error = format!("{} Fix that, and run the command again.", problem.trim_end());
             return Ok(Output::new(&done, "")?.with_error(&error));
         }
         match settle(&cluster, &mut done, signer).await {
