@@ -82,8 +82,9 @@ impl Findings {
         nodes.filter(|_| self.successor.is_none()).map(|nodes| {
             format!(
                 "the data on {nodes} predates the last restore or recovery, or comes from a \
-                 different one; stop each affected node, run `meridian node reset --force` on it, \
-                 and start it again"
+                 different one. It may include keys that the serving nodes don't have, so check \
+                 that first. Then stop each affected node, run `meridian node reset --force` on \
+                 it, and start it again"
             )
         })
     }
