@@ -70,11 +70,11 @@ fn time_check(subject: &str, place: &str, limit: DurationArgument, measured: &Rt
     let time = seconds(measured.ms);
     let violation = (measured.ms > millis(limit.0)).then(|| {
         let subject = if subject == work_name(Work::Iam) {
-            subject.to_owned()
+            format!("{subject} was")
         } else {
-            subject.to_lowercase()
+            format!("{} were", subject.to_lowercase())
         };
-        format!("{subject} was down{region} for {time}; the limit is {limit}")
+        format!("{subject} down{region} for {time}; the limit is {limit}")
     });
     Check::new(
         format!("{subject}: RTO{place} within {limit}"),
