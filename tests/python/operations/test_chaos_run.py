@@ -48,6 +48,33 @@ def has_ended(pid):
     return True
 
 
+@pytest.mark.slow
+def test_a_standby_that_is_not_ready_at_the_first_step_is_named(tmp_path):
+    # The steps wait for the application's first request, so it can cut the standby off before.
+    script = f"""
+import json, os, subprocess, time, urllib.request, boto3
+url = os.environ["MERIDIAN_ENDPOINT"]
+fault = ["fault", "add", "partition", "--between", "{US}", "{WEST}", "--for=1m"]
+subprocess.run([os.environ["MERIDIAN_BIN"], *fault, "--endpoint", url], check=True)
+def is_protected():
+    regions = json.load(urllib.request.urlopen(url + "/readyz"))["regions"]
+    [nodes] = [it["nodes"] for it in regions if it["region"] == "{US}"]
+    return any(node["failover"]["protected"] for node in nodes)
+while is_protected():
+    time.sleep(0.1)
+while True:
+    boto3.client("kms").list_keys()
+"""
+    scenario = SHORT.replace('at = "500ms"', 'at = "3s"')
+    process = chaos_runs.start(tmp_path, scenario, "--failover", application=python(script))
+    with process:
+        lines = itertools.takewhile(lambda line: "throttle" not in line, process.stdout)
+        before_the_step = "".join(lines)
+        process.terminate()
+        process.communicate()
+    assert f"no Region is ready to take over from {US}" in before_the_step
+
+
 def test_a_forced_promotion_in_a_partition_loses_changes(local, tmp_path):
     report = chaos_runs.run(tmp_path, chaos_runs.FORCED_PROMOTION, local.flag)
     chaos_runs.assert_changes_are_lost(report)

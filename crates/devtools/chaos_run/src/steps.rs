@@ -1,6 +1,6 @@
 //! Executes the steps of a scenario at their times.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -83,7 +83,7 @@ impl<'a> Steps<'a> {
     }
 
     async fn execute(&self, step: &ScenarioStep, turn: MutexGuard<'_, ()>, deadline: Instant) {
-        self.log.first_step.set(self.log.first_step.get().or(Some(self.log.now())));
+        self.log.begin_step();
         let (kind, name) = match &step.action {
             Action::Fault(fault) => (StepKind::Fault, fault.to_string()),
             Action::Failover(failover) => (StepKind::Failover, failover.to_string()),
@@ -137,7 +137,15 @@ impl<'a> Steps<'a> {
     }
 
     async fn fail_over(&self, failover: &Failover) -> Result<String, String> {
-        let result = with_retries(async || self.gateway.fail_over(failover).await).await?;
+        let attempts = Cell::new(0);
+        let attempt = async || {
+            attempts.set(attempts.get() + 1);
+            self.gateway.fail_over(failover).await
+        };
+        let mut result = with_retries(attempt).await?;
+        if attempts.get() > 1 {
+            result.push_str(", not counting earlier attempts"); // each can have moved some keys
+        }
         self.log.show(&format!("{failover}: {result}"));
         Ok(result)
     }

@@ -53,6 +53,12 @@ fn note_roles(readiness: &Readiness, log: &Log<'_>) {
         if let Some(leader) = region.nodes.iter().find(|node| node.leader && node.ready) {
             let number = leader.node.rsplit('/').next().unwrap_or_default();
             timeline.note_leader(region.region.as_str(), &format!("node {number}"), log.now());
+            let mut unprotected = log.unprotected.borrow_mut();
+            if leader.failover.as_ref().is_some_and(|plan| !plan.protected) {
+                unprotected.insert(region.region.clone());
+            } else {
+                unprotected.remove(&region.region);
+            }
         }
         if region.ready && readiness.home() == Some(&region.region) {
             timeline.note_home(region.region.as_str(), log.now());

@@ -1,8 +1,10 @@
 //! The clock of a run, and the records that all its parts share. They run in one task.
 
 use std::cell::{Cell, RefCell, RefMut};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use meridian_model::Region;
 use meridian_reports::history::History;
 use meridian_reports::report::seconds;
 use meridian_reports::timeline::Timeline;
@@ -21,6 +23,8 @@ pub(crate) struct Log<'a> {
     pub(crate) blind_since: Cell<Option<Duration>>,
     /// The time at which the first step was requested.
     pub(crate) first_step: Cell<Option<Duration>>,
+    /// The Regions whose leader last reported that its failover plan allows no takeover.
+    pub(crate) unprotected: RefCell<BTreeSet<Region>>,
 }
 
 impl<'a> Log<'a> {
@@ -33,6 +37,7 @@ impl<'a> Log<'a> {
             has_application_failed: Cell::new(false),
             blind_since: Cell::new(None),
             first_step: Cell::new(None),
+            unprotected: RefCell::default(),
         }
     }
 
@@ -56,6 +61,20 @@ impl<'a> Log<'a> {
     /// Shows an event with its time.
     pub(crate) fn show(&self, event: &str) {
         (self.show)(&format!("{:>8}  {event}\n", seconds(millis(self.now()))));
+    }
+
+    /// Notes that a step begins. Before the first one, only the machine can have made a standby
+    /// fall behind, and the user needs to know why no takeover follows.
+    pub(crate) fn begin_step(&self) {
+        if self.first_step.get().is_some() {
+            return;
+        }
+        self.first_step.set(Some(self.now()));
+        for region in self.unprotected.borrow().iter() {
+            self.show(&format!(
+                "WARNING: no Region is ready to take over from {region}. Is the machine overloaded?"
+            ));
+        }
     }
 
     pub(crate) fn take(&self) -> (History, Timeline) {
