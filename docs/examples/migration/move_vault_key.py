@@ -29,8 +29,8 @@ from migration_support import (
     to_base64,
 )
 
-# A copy gets this tag once it works. If it loses its material later, someone has revoked it.
-VERIFIED_TAG = "migration-verified"
+# A new copy has this tag until its one import begins, so that no rerun restores deleted material.
+PENDING_TAG = "migration-pending"
 
 # For each type of signing key: the KeySpec, a signing algorithm, and Vault's name for its hash.
 SIGNING_KEYS = {
@@ -112,12 +112,12 @@ class Move:
         return version < oldest
 
     def move_version(self, target: Meridian, version: int) -> str:
-        copy = target.find_copy(self.source(version))
-        was_verified = copy and VERIFIED_TAG in read_tags(target.kms, copy)
-        if copy and was_verified and self.is_retired(version):
+        copy, alias = target.find_copy(self.source(version)), f"{self.alias}/v{version}"
+        primary = self.primary.find_copy(self.source(version))
+        if copy and (not primary or primary["KeyId"] != copy["KeyId"]):
+            raise NotMoved(f"its copy {copy['KeyId']} belongs to another key; start over here too")
+        if copy and self.is_retired(version) and target.alias_target(alias) == copy["KeyId"]:
             # The user may have blocked this copy since then, so it can't be checked again.
-            if copy["KeyState"] == "Enabled":
-                target.add_alias(f"{self.alias}/v{version}", copy["KeyId"])
             print(f"Already moved the retired {self.name} v{version}: {copy['Arn']}")
             return str(copy["KeyId"])
         if version < self.key["min_decryption_version"]:
@@ -128,17 +128,17 @@ class Move:
             raise NotMoved(f"its copy {key_id} has a different policy")
         wrapper = f"meridian-import-{key_id}"
         self.delete_wrapper(wrapper)  # An interrupted run may have left it behind.
-        if copy["KeyState"] in ("Creating", "PendingImport") and not was_verified:
+        is_empty = copy["KeyState"] in ("Creating", "PendingImport")
+        if is_empty and PENDING_TAG in read_tags(target.kms, copy):
             if target.region != self.primary.region:
-                self.enabled_primary(version)
+                self.unrevoked_primary(version)
             target.await_replica(key_id)
             self.import_material(target.kms, key_id, version, wrapper)
         elif copy["KeyState"] != "Enabled":
-            raise NotMoved(f"its copy {key_id} has been revoked; its state is {copy['KeyState']}")
+            raise NotMoved(f"its copy {key_id} may have been revoked; it's {copy['KeyState']}")
         if not self.is_same_key(target.kms, key_id, version):
             raise NotMoved(f"its copy {key_id} has different key material")
-        target.kms.tag_resource(KeyId=key_id, Tags=[{"TagKey": VERIFIED_TAG, "TagValue": "true"}])
-        target.add_alias(f"{self.alias}/v{version}", key_id)
+        target.add_alias(alias, key_id)
         print(f"Moved and verified {self.name} v{version}: {copy['Arn']}")
         if self.is_retired(version):
             print(f"Vault has retired v{version}. Use its key policy to do the same in Meridian.")
@@ -163,7 +163,8 @@ class Move:
         for copy in models:
             if not self.has_requested_policy(target, copy):
                 raise NotMoved(
-                    f"the earlier copy {copy['Arn']} has a different policy; pass --policy with it"
+                    f"the earlier copy {copy['Arn']} has a different policy; "
+                    "pass --policy with the policy that versions in use should have"
                 )
         regions = {self.primary.region, *self.options.replica_regions}
         for copy in copies.values():
@@ -171,24 +172,27 @@ class Move:
                 raise NotMoved(f"earlier copies have replicas; add {missing} to --replica-regions")
         self.checked_regions.add(target.region)
 
-    def enabled_primary(self, version: int) -> Json:
+    def unrevoked_primary(self, version: int) -> Json:
         """Keeps a new replica from bringing back a key that has been revoked."""
         primary = self.primary.find_copy(self.source(version))
         if not primary or primary["KeyState"] != "Enabled":
             raise NotMoved(f"it has no enabled copy in {self.primary.region}")
+        if not self.has_requested_policy(self.primary, primary):
+            raise NotMoved(f"its copy in {self.primary.region} has a different policy")
         return primary
 
     def create(self, target: Meridian, version: int) -> Json:
         self.check_flags(self.primary)
         self.check_flags(target)
-        request: Json = {"Tags": [{"TagKey": SOURCE_TAG, "TagValue": self.source(version)}]}
+        tags = {SOURCE_TAG: self.source(version), PENDING_TAG: "true"}
+        request: Json = {"Tags": [{"TagKey": name, "TagValue": tags[name]} for name in tags]}
         if self.options.policy:
             request["Policy"] = self.options.policy.read_text()
         if target.region == self.primary.region:
             request |= {"KeySpec": self.spec, "KeyUsage": self.usage, "Origin": "EXTERNAL"}
             request["MultiRegion"] = bool(self.options.replica_regions)
             return target.describe(target.kms.create_key(**request)["KeyMetadata"]["KeyId"])
-        primary = self.enabled_primary(version)
+        primary = self.unrevoked_primary(version)
         self.primary.kms.replicate_key(KeyId=primary["Arn"], ReplicaRegion=target.region, **request)
         return target.await_replica(primary["KeyId"])
 
@@ -205,6 +209,7 @@ class Move:
             self.delete_wrapper(wrapper)
         if not exported:
             raise NotMoved("this version of Vault has no byok-export")
+        kms.untag_resource(KeyId=key_id, TagKeys=[PENDING_TAG])
         kms.import_key_material(
             KeyId=key_id,
             ImportToken=parameters["ImportToken"],

@@ -23,6 +23,7 @@ pytestmark = pytest.mark.slow
 MESSAGE = b"written before the move"
 MOVE = 'python move_vault_key.py --vault-address "$VAULT_ADDR" "${to_meridian[@]}"'
 TOKEN = "root-token"
+PENDING = [{"TagKey": "migration-pending", "TagValue": "true"}]
 
 
 class Vault:
@@ -115,7 +116,7 @@ def test_every_version_moves_with_the_token_of_the_guide(migration, vault):
     # An interruption has left a key without material and the temporary key. Vault has rotated.
     key_id = migration.key("alias/releases/v1")["KeyId"]
     migration.kms.delete_imported_key_material(KeyId=key_id)
-    migration.kms.untag_resource(KeyId=key_id, TagKeys=["migration-verified"])
+    migration.kms.tag_resource(KeyId=key_id, Tags=PENDING)
     vault.create(f"meridian-import-{key_id}", "ed25519")
     vault.call("transit/keys/releases/rotate")
     migration.follow_guide("move_vault_key.py", VAULT_TOKEN=token)
@@ -195,7 +196,7 @@ def test_a_rerun_does_not_bring_back_a_revoked_key(migration, vault, revoke):
         for alias in ("alias/app", "alias/app/v1"):
             kms.delete_alias(AliasName=alias)
     output = migration.run(f"{MOVE} app --replica-regions {EU}", fails=True)
-    assert output.count("has been revoked") == 2
+    assert output.count("may have been revoked") == 2
     for kms in clients:
         assert [key["KeyId"] for key in kms.list_keys()["Keys"]] == [key_id]
         assert not kms.describe_key(KeyId=key_id)["KeyMetadata"]["Enabled"]
@@ -205,7 +206,7 @@ def test_an_unfinished_replica_does_not_bring_back_a_revoked_key(migration, vaul
     vault.create("app", "ecdsa-p256")
     migration.run(f"{MOVE} app --replica-regions {EU}")
     key_id, eu = migration.key("alias/app")["KeyId"], migration.client(region=EU)
-    eu.untag_resource(KeyId=key_id, TagKeys=["migration-verified"])
+    eu.tag_resource(KeyId=key_id, Tags=PENDING)
     for kms in (eu, migration.kms):
         kms.delete_imported_key_material(KeyId=key_id)
     assert "no enabled copy" in migration.run(f"{MOVE} app --replica-regions {EU}", fails=True)
@@ -226,6 +227,48 @@ def test_a_retired_version_may_deny_signing(migration, vault):
     vault.call("transit/keys/app/rotate")
     migration.run(f"{MOVE} app")
     assert verifies(migration.kms, "alias/app", vault.sign("app"))
+
+
+def test_a_blocked_version_gets_no_new_replica(migration, vault):
+    vault.create("app", "ecdsa-p256", versions=2)
+    vault.call("transit/keys/app/config", min_encryption_version=2)
+    # The Region doesn't exist, which leaves multi-Region keys without replicas.
+    migration.run(f"{MOVE} app --replica-regions ca-west-1", fails=True)
+    deny_signing(migration, "alias/app/v1")
+    output = migration.run(f"{MOVE} app --replica-regions {EU}", fails=True)
+    assert re.findall(r"NOT MOVED app (v\d)", output) == ["v1"]
+    replicas = migration.client(region=EU).list_keys()["Keys"]
+    assert [key["KeyId"] for key in replicas] == [migration.key("alias/app")["KeyId"]]
+
+
+def test_a_copy_that_stays_pending_gets_no_material(migration, vault):
+    vault.create("app", "ecdsa-p256")
+    no_tags = {"Effect": "Deny", "Principal": "*", "Action": "kms:UntagResource", "Resource": "*"}
+    strict = policy(allow_account(migration.account), no_tags)
+    (migration.directory / "policy.json").write_text(strict)
+    assert "UntagResource" in migration.run(f"{MOVE} app --policy policy.json", fails=True)
+    [key] = migration.kms.list_keys()["Keys"]
+    assert migration.key(key["KeyId"])["KeyState"] == "PendingImport"
+
+
+def test_starting_over_takes_every_region(migration, vault):
+    vault.create("app", "ecdsa-p256")
+    command = f"{MOVE} app --replica-regions {EU}"
+    migration.run(command)
+    old = migration.key("alias/app")["KeyId"]
+
+    def let_go(kms):
+        kms.untag_resource(KeyId=old, TagKeys=["migrated-from"])
+        for alias in ("alias/app", "alias/app/v1"):
+            kms.delete_alias(AliasName=alias)
+
+    let_go(migration.kms)
+    assert "start over here too" in migration.run(command, fails=True)
+    eu = migration.client(region=EU)
+    let_go(eu)
+    migration.run(command)
+    new = eu.describe_key(KeyId="alias/app")["KeyMetadata"]["KeyId"]
+    assert new == migration.key("alias/app")["KeyId"] != old
 
 
 def test_a_new_version_gets_no_weaker_policy_than_the_earlier_one(migration, vault):
