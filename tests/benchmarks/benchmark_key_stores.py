@@ -44,7 +44,7 @@ def rate(region: Region, key: str) -> float:
             f"--duration={SECONDS}s",
             "--warmup=300ms",
             "--floor-duration=100ms",
-            f"--json={report}",
+            f"--out={report}",
         ],
         check=True,
         stdout=subprocess.DEVNULL,

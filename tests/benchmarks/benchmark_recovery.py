@@ -25,7 +25,7 @@ def bench(own: OwnDeployment, *options: str) -> Json:
         f"--secret-key={own.access_key[1]}",
         "--warmup=1ms",
         "--floor-duration=10ms",
-        f"--json={report}",
+        f"--out={report}",
         *options,
     )
     return json.loads(report.read_text())["results"]["cases"][-1]
@@ -68,7 +68,7 @@ def measure_replacement(own: OwnDeployment) -> None:
         join(own, node)
     own.lose(3)
     started = time.monotonic()
-    join(own, 4, "replace-node", 3)
+    join(own, 4, "replace", 3)
     print(f"replace-node with {own.status()['keys']} keys: {time.monotonic() - started:.1f} s")
 
 

@@ -92,8 +92,8 @@ class Deployment:
         return self.container(f"{region}-node-{node}")
 
     def operate(self, region, *arguments, node=1):
-        """What `meridian cluster ...` prints in a node's container."""
-        return self.docker("exec", self.node(region, node), "/meridian", "cluster", *arguments)
+        """What `meridian ...` prints in a node's container."""
+        return self.docker("exec", self.node(region, node), "/meridian", *arguments)
 
     def port(self, region, node):
         """The published port of a node, or None while it has none."""

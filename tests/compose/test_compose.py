@@ -176,7 +176,7 @@ def test_operators_are_answered_by_every_node(deployment, keys):
         assert region["region"] == AWAY
         assert region["answeredBy"] == region["leader"]
         assert {link["peer"] for link in region["links"]} == set(REGIONS) - {AWAY}
-    known = json.loads(deployment.operate(AWAY, "status", "--json", "--key-set", keys["id"]))[0]
+    known = json.loads(deployment.operate(AWAY, "status", "--json", "--key-id", keys["id"]))[0]
     assert (known["role"], known["primary"], known["generation"]) == ("REPLICA", HOME, 0)
 
 
@@ -196,7 +196,7 @@ def test_a_lost_primary_is_replaced_and_fenced_when_it_is_back(deployment, keys)
     with pytest.raises(away.exceptions.UnsupportedOperationException):
         away.rotate_key_on_demand(KeyId=keys["id"])
 
-    place = ("promote", "--region", AWAY, "--from", HOME)
+    place = ("region", "promote", "--region", AWAY, "--from", HOME)
     assert f"{keys['id']}: would be promoted" in deployment.operate(AWAY, *place, "--dry-run", node=2)
     promoted = deployment.operate(AWAY, *place, "--identities", "--yes", node=2)
     assert f"The identity home is now {AWAY}." in promoted
@@ -210,13 +210,13 @@ def test_a_lost_primary_is_replaced_and_fenced_when_it_is_back(deployment, keys)
     deployment.wait_ready(HOME)
 
     def known():
-        return json.loads(deployment.operate(HOME, "status", "--json", "--key-set", keys["id"]))[0]
+        return json.loads(deployment.operate(HOME, "status", "--json", "--key-id", keys["id"]))[0]
 
     wait_until(lambda: (known()["role"], known()["primary"]) == ("REPLICA", AWAY), "the former primary to be fenced", 60)
     wait_until(
-        lambda: keys["id"] in deployment.operate(HOME, "promote", "--region", HOME, "--report"), "the lost change to be told", 60
+        lambda: keys["id"] in deployment.operate(HOME, "region", "lost-changes", "--region", HOME), "the lost change to be told", 60
     )
-    assert "automatic rotation every 100 days" in deployment.operate(HOME, "promote", "--region", HOME, "--report")
+    assert "automatic rotation every 100 days" in deployment.operate(HOME, "region", "lost-changes", "--region", HOME)
     kms = deployment.kms(HOME)
     with pytest.raises(kms.exceptions.UnsupportedOperationException):
         kms.enable_key_rotation(KeyId=keys["id"])

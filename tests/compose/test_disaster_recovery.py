@@ -128,15 +128,16 @@ def forget_passphrase(own: Deployment) -> None:
         "--rm",
         "-T",
         "init",
-        "seal",
+        "deployment",
+        "slot",
         "--directory=/deployment",
         f"--region={US}",
         *shares,
         "remove",
         "file",
     )
-    own.operate(US, "seal")
-    status = ["docker", "exec", own.node(US, 1), "/meridian", "cluster", "status"]
+    own.operate(US, "node", "seal")
+    status = ["docker", "exec", own.node(US, 1), "/meridian", "status"]
     wait_until(lambda: "it is sealed" in own.run(status, check=False), "the sealed node")
 
 
@@ -166,7 +167,7 @@ def test_every_procedure(containers: Deployment, tmp_path: pathlib.Path) -> None
         ("Restore a Region from a backup", NODES),
     ):
         wait_until(lambda: has_three_voters(own), "voters")
-        own.operate(US, "transfer-leader", "--to=1")
+        own.operate(US, "member", "transfer-leader", "--to=1")
         lose(own, *lost)
         follow(own, tmp_path, heading)
         assert_recovered(own, [*messages, later])

@@ -60,7 +60,7 @@ def test_a_stolen_access_key_and_its_sessions_end(deployment: Deployment, home: 
 
     iam.delete_access_key(UserName="robbed", AccessKeyId=made["AccessKeyId"])
     everywhere(deployment, key, answered=False)
-    deployment.operate(home, "renew-session-keys")
+    deployment.operate(home, "region", "renew-session-keys")
     everywhere(deployment, session, answered=False)
 
 
@@ -70,9 +70,9 @@ def test_a_stolen_certificate_ends_with_its_authority(deployment: Deployment, ho
     kms = deployment.client("kms", home)
     key_id = kms.create_key(MultiRegion=True)["KeyMetadata"]["KeyId"]
     for more in (["--replace-ca"], [], []):
-        deployment.compose("run", "--rm", "init", "cluster", "renew-certificates", "--directory", "/deployment", *more)
+        deployment.compose("run", "--rm", "init", "deployment", "renew-certificates", "--directory", "/deployment", *more)
         for node in nodes:
-            deployment.docker("exec", node, "/meridian", "cluster", "reload")
+            deployment.docker("exec", node, "/meridian", "node", "reload")
     for region in REGIONS:
         for node in NODES:
             deployment.docker("restart", deployment.node(region, node))
@@ -149,7 +149,7 @@ def test_a_stolen_region_is_removed(deployment: Deployment, home: str) -> None:
     wait_until(is_enabled, "the replica to be usable", 60)
     for node in NODES:
         deployment.docker("stop", "--time", "5", deployment.node(stolen, node))
-    promoted = deployment.operate(home, "promote", "--region", home, "--from", stolen, "--yes")
+    promoted = deployment.operate(home, "region", "promote", "--region", home, "--from", stolen, "--yes")
     assert f"{key_id}: promoted" in promoted
     for region in (home, other):
         for node in NODES:
@@ -159,10 +159,10 @@ def test_a_stolen_region_is_removed(deployment: Deployment, home: str) -> None:
             before, _, after = text.partition(f'[[peer_regions]]\nregion = "{stolen}"\n')
             assert after, f"{region} has no link with {stolen}"
             deployment.write_file(deployment.container("init"), path, before + after.partition("\n]\n")[2])
-            told = deployment.operate(region, "reload", node=node)
+            told = deployment.operate(region, "node", "reload", node=node)
             assert f"lacks {stolen}, which stays linked" in told
     for region in (home, other):
-        assert f"{stolen} has been removed" in deployment.operate(region, "remove-region", stolen, "--region", region, "--yes")
+        assert f"{stolen} has been removed" in deployment.operate(region, "region", "remove", stolen, "--region", region, "--yes")
 
     # It comes back, and nobody talks to it any more.
     for node in NODES:

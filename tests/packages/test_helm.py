@@ -103,7 +103,7 @@ def test_two_regions_keep_their_keys_when_they_are_reinstalled(helm: Helm, image
         start_pods(stack, plane, image, network, "witness")
         nodes = {it: start_pods(stack, plane, image, network, it) for it in (US, EU)}
         for node in nodes.values():
-            node.await_success("/meridian", "cluster", "status")
+            node.await_success("/meridian", "status")
         ciphertext = encrypt_here_decrypt_there(*(client_of(plane, nodes[it], it) for it in nodes))
         wait_until(lambda: all(map(is_protected, nodes.values())), "automatic failover", 120)
         trusted = mounted(plane.folder / "client", secrets(plane)["meridian-admin"])

@@ -28,7 +28,7 @@ DEV = "dev --ephemeral --listen=0.0.0.0:7600 --danger-allow-remote"
 MOUNT = f"--volume={PACKAGES}:/packages:ro"
 INSTALL = "dpkg --install /packages/*.deb"
 CONFIGURE = f"""
-    meridian cluster init --directory /root/d --regions {US},{EU} --nodes-per-region 1 \\
+    meridian deployment init --directory /root/d --regions {US},{EU} --nodes-per-region 1 \\
         --address '{{region}}:7700'
     printf '127.0.0.1 {US}\\n127.0.0.2 {EU}\\n' >> /etc/hosts
     sed -i s/0.0.0.0:7700/127.0.0.1:7700/ /root/d/{US}/node-1/meridian.toml

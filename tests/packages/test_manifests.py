@@ -148,7 +148,7 @@ def test_the_job_never_replaces_root_keys(initialized: ControlPlane, image: str)
     plane = initialized
     before = secrets(plane)
     assert run_job(plane, image).returncode == 0
-    assert "no Secrets were changed" in run_job(plane, image, "cluster", "init").stderr
+    assert "no Secrets were changed" in run_job(plane, image, "deployment", "init").stderr
     copy = plane.kubectl("get", "--namespace=meridian", "secret/meridian-ca", "--output=yaml")
     plane.kubectl("delete", "--filename=-", text=copy)
     assert "restore it from your copy" in run_job(plane, image).stderr
@@ -156,7 +156,7 @@ def test_the_job_never_replaces_root_keys(initialized: ControlPlane, image: str)
     assert secrets(plane) == before
 
     assert (
-        run_job(plane, image, "cluster", "renew-certificates", "--directory=/deployment").returncode
+        run_job(plane, image, "deployment", "renew-certificates", "--directory=/deployment").returncode
         == 0
     )
     changed = secrets(plane)[f"meridian-{US}"].items() - before[f"meridian-{US}"].items()

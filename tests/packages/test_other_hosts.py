@@ -57,7 +57,7 @@ class Host:
 
     def init(self, name: str) -> None:
         self.system.shell(f"""
-            meridian cluster init --directory /region --regions us-east-1 --plain-http \\
+            meridian deployment init --directory /region --regions us-east-1 --plain-http \\
                 --address '{name}:770{{node}}' --data-dir data
         """)
 
@@ -184,7 +184,7 @@ def test_running_nodes_follow_changes_of_the_files(host: Host) -> None:
 @pytest.mark.parametrize(
     "command",
     [
-        "cluster status --operator=/region/admin --connect=kms.localhost:1",
+        "status --operator=/region/admin --connect=kms.localhost:1",
         "backup list --config=/region/us-east-1/node-1/meridian.toml",
     ],
 )

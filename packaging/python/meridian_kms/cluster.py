@@ -58,8 +58,7 @@ class Cluster:
             f"--regions={','.join(self.regions)}",
             f"--nodes-per-region={nodes_per_region}",
             f"--clock={'virtual' if virtual_clock else 'system'}",
-            # Not --seed-file, because MERIDIAN_BIN may be a release that only knows the old name.
-            *([] if seed is None else [f"--seed={os.fspath(seed)}"]),
+            *([] if seed is None else [f"--seed-file={os.fspath(seed)}"]),
             *(["--failover", "--failover-after=5s"] if failover else []),
             *_upstream_options(upstream, upstream_services, options),
             *options,
@@ -152,20 +151,18 @@ class Cluster:
         if step < datetime.timedelta():
             raise ValueError("the clock can only move forward")
         millis = math.ceil(step / datetime.timedelta(milliseconds=1))
-        # MERIDIAN_BIN may be an old release, so whole seconds keep the form that all releases read.
-        duration = f"{millis}ms" if millis % 1000 else f"{millis // 1000}s"
-        _run("clock", "advance", duration, f"--data-dir={self.data_dir}")
+        _run("clock", "advance", f"{millis}ms", f"--data-dir={self.data_dir}")
 
     def stop_region(self, region: str) -> None:
         """Stops a Region. Its requests then fail with HTTP status 503."""
-        self._administer("stop-region", region)
+        self._administer("stop", region)
 
     def start_region(self, region: str) -> None:
         """Starts a stopped Region with its former data, and waits until it serves requests."""
-        self._administer("start-region", region)
+        self._administer("start", region)
 
     def _administer(self, command: str, region: str) -> None:
-        _run("cluster", command, f"--region={region}", f"--socket={self.data_dir}/admin.sock")
+        _run("region", command, f"--region={region}", f"--socket={self.data_dir}/admin.sock")
 
     def _fact(self, name: str) -> str:
         if not self._ready:

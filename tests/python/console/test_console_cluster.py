@@ -188,10 +188,10 @@ def test_an_operator_sees_a_sealed_node(tmp_path: pathlib.Path, view: View) -> N
     passphrase = tmp_path / "passphrase"
     passphrase.write_text("a passphrase for this test")
     with deployed(tmp_path) as own:
-        slots = ["seal", f"--directory={own.files}", f"--region={REGION}"]
+        slots = ["deployment", "slot", f"--directory={own.files}", f"--region={REGION}"]
         meridian(*slots, "add", "passphrase", "--new-passphrase-file", passphrase)
         meridian(*slots, "--passphrase-file", passphrase, "remove", "file")
-        own.cluster("seal")
+        own.command("node", "seal")
         own.await_output("it is sealed")
         with operator_console(tmp_path, view, own.socket()) as page:
             page.await_text("meridian node unseal")

@@ -327,7 +327,7 @@ def test_a_sealed_node_says_so_and_its_operator_sees_it(tmp_path):
         slot = ["deployment", "slot", f"--directory={own.files}", f"--region={US}"]
         meridian(*slot, "add", "passphrase", "--new-passphrase-file", passphrase)
         meridian(*slot, "--passphrase-file", passphrase, "remove", "file")
-        own.cluster("seal")
+        own.command("node", "seal")
         own.await_output("it is sealed")
         assert "This node is sealed." in visitor.send("keys").text
         assert "This node is sealed." in Visitor(own.url()).sign_in(own.access_key).text

@@ -297,9 +297,9 @@ def test_an_approved_command_replaces_a_random_pin(hsms: SoftHsms) -> None:
         meridian(*command, fails="First remove rotate_password")
         file = own.file("meridian.toml")
         file.write_text(file.read_text().replace("password = true", "password = false"))
-        own.cluster("reload")
+        own.command("node", "reload")
         meridian(*command, fails="0 of 1")
-        own.cluster("approve", f"set-pin:{store}", f"--operator={own.files}/admin")
+        own.command("approval", "sign", f"set-pin:{store}", f"--operator={own.files}/admin")
         meridian(*command)
         assert "Secret Key Object" in hsms.tool("a", "--pin=a known password", "--list-objects")
         own.assert_decrypts(message)
@@ -322,7 +322,7 @@ def test_a_token_that_fails_to_change_its_pin_stays_usable(
         pin = hsms.folder / "pin"
         pin.write_text("a known password")
         hsms.fail(fault)
-        own.cluster("approve", f"set-pin:{store}", f"--operator={own.files}/admin")
+        own.command("approval", "sign", f"set-pin:{store}", f"--operator={own.files}/admin")
         meridian("key-store", "set-pin", store, f"--pin-file={pin}", own.socket(), fails=error)
         assert [hsms.has_first_password(label) for label in "ab"] == [bool(error)] * 2
         own.kill(1)
@@ -352,7 +352,7 @@ def test_a_node_reloads_its_backends(hsms: SoftHsms, request: pytest.FixtureRequ
     def reload(**changes: object) -> str:
         section = hsms.section(account="000000000000", hsms=ONE_TOKEN) | changes
         file.write_text(f"key_stores.hsm_clusters = [{toml(section)}]\n{original}")
-        return run("cluster", "reload", own.socket()).stderr
+        return run("node", "reload", own.socket()).stderr
 
     assert reload() == ""
     store = hsms.create_store(kms)

@@ -81,7 +81,7 @@ def test_the_other_nodes_expose_a_forged_trail(tmp_path: pathlib.Path) -> None:
         forge(trail, [record.replace("CreateKey", "ListKeys") for record in records])
         own.start(1, 2, 3)
         if own.status()["leader"] != 1:
-            own.cluster("transfer-leader", "--to=1")
+            own.command("member", "transfer-leader", "--to=1")
         assert await_witnesses(own, other)["conflicts"][0]["kind"] == "rewritten"
         output = verify(trail, other, fails=lacks)
         assert "Rewritten" in output and "unbroken" not in output

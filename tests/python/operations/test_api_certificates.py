@@ -39,8 +39,8 @@ def serial(
 
 
 def renew(own: OwnDeployment, *options: str) -> None:
-    meridian("cluster", "renew-certificates", f"--directory={own.files}", *options)
-    own.cluster("reload")
+    meridian("deployment", "renew-certificates", f"--directory={own.files}", *options)
+    own.command("node", "reload")
 
 
 def test_clients_keep_their_authority_until_it_is_removed(own: OwnDeployment) -> None:
@@ -63,7 +63,7 @@ def test_an_added_node_gets_a_certificate(own: OwnDeployment) -> None:
     start(own)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         added = pool.submit(
-            own.cluster, "add-node", 2, f"--address={own.address(2)}", f"--directory={own.files}"
+            own.command, "member", "add", 2, f"--address={own.address(2)}", f"--directory={own.files}"
         )
         wait_until(own.file("meridian.toml", 2).exists, "the files of the node")
         own.spawn(2)
@@ -78,13 +78,13 @@ def test_existing_deployments_and_foreign_certificates_are_not_changed(
     own.file("api.pem").write_text(own.file("node.pem").read_text())
     before = {name: own.file(name).read_text() for name in ("api.pem", "meridian.toml")}
     assert "HTTPS" not in meridian(*[it for it in own.init if it != "--plain-http"])
-    meridian("cluster", "renew-certificates", f"--directory={own.files}")
+    meridian("deployment", "renew-certificates", f"--directory={own.files}")
     assert {name: own.file(name).read_text() for name in before} == before
 
 
 def test_an_invalid_name_creates_nothing(tmp_path: pathlib.Path) -> None:
     meridian(
-        "cluster",
+        "deployment",
         "init",
         f"--directory={tmp_path}",
         "--regions=us-east-1",

@@ -38,7 +38,7 @@ def stopped(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OwnDeployment]
 
 def test_a_restore_has_everything_before_the_backup(tmp_path: pathlib.Path) -> None:
     with deployed(tmp_path) as own:
-        assert "risk: the Region has no backup" in own.cluster("status")
+        assert "risk: the Region has no backup" in own.command("status")
         early, deleted = own.message(), own.message()["KeyId"]
         own.kms().update_key_description(KeyId=early["KeyId"], Description="confidential")
         file = own.backup("backup")
@@ -52,7 +52,7 @@ def test_a_restore_has_everything_before_the_backup(tmp_path: pathlib.Path) -> N
             own.status()["recovery"]["lastBackupAtMs"]
             == json.loads(meridian("backup", "inspect", file, "--json"))["atMs"]
         )
-        own.cluster("backup", file, fails="already exists")
+        own.command("backup", "create", file, fails="already exists")
         own.restore(file, "--replace-data", fails="in use")
         own.kill(1)
         report = own.restore(file, "--replace-data", f"--audit-trail={own.file('data/audit')}")
@@ -68,7 +68,7 @@ def test_a_restore_has_everything_before_the_backup(tmp_path: pathlib.Path) -> N
         own.assert_decrypts(new)
         trail = "".join(file.read_text() for file in own.file("data/audit").glob("*.jsonl"))
         assert '"CreateBackup"' in trail and '"RestoreRegion"' in trail
-        meridian("audit", "verify", "--directory", own.file("data/audit"))
+        meridian("audit", "verify", "--audit-trail", own.file("data/audit"))
 
 
 def test_a_backup_of_format_1_with_its_root_key_is_enough_for_a_new_cluster(
@@ -126,7 +126,7 @@ def test_only_the_right_keys_open_a_backup(stopped: OwnDeployment, tmp_path: pat
     verify = ["backup", "verify", stopped.folder / "good"]
     root_key = f"--root-key={stopped.file('root.key')}"
     other = OwnDeployment(tmp_path)
-    meridian("backup", "create-key", tmp_path / "new.key")
+    meridian("backup", "create-recovery-key", tmp_path / "new.key")
     meridian(
         *verify, f"--recovery-key={tmp_path}/new.key", root_key, fails="needs the recovery key"
     )
@@ -187,7 +187,7 @@ def test_a_full_disk_leaves_no_part_of_a_backup_or_restore(tmp_path: pathlib.Pat
     try:
         with deployed(tmp_path) as own:
             (disk / "filler").write_bytes(bytes(1 << 20))
-            own.cluster("backup", disk / "backup", fails="No space")
+            own.command("backup", "create", disk / "backup", fails="No space")
             (disk / "filler").unlink()
             file = own.backup("backup")
             own.lose(1)
@@ -209,7 +209,7 @@ def check_schedule(own: OwnDeployment, keys: int) -> None:
         wait_until(lambda earlier=earlier: not names() & earlier, "the removal of old backups", 60)
     own.kill(1)
     assert len(names()) in (1, 2)
-    drill = ["drill", "restore", own.config(), own.recovery_key]
+    drill = ["backup", "drill", own.config(), own.recovery_key]
     assert f"Decrypted:     {keys} message" in meridian(*drill, "--max-age=0s", fails="older than")
     assert "Checksum" in meridian("backup", "fetch", own.folder / "fetched", own.config())
 
@@ -229,7 +229,7 @@ def test_scheduled_backups_in_a_folder(
         own.file("backups/notes.backup").touch()
         wait_until(lambda: "backups" not in str(own.status()["risks"]), "the end of the risk")
         check_schedule(own, 1)
-        assert "Duration" in meridian("drill", "restore", own.config(), own.recovery_key)
+        assert "Duration" in meridian("backup", "drill", own.config(), own.recovery_key)
         assert own.file("backups/notes.backup").exists()
         assert not list(tmp_path.glob("meridian-*"))
 

@@ -84,9 +84,10 @@ def test_commands_for_a_local_cluster_give_json(dev, monkeypatch):
     assert (preview["isPeer"], preview["isIdentityHome"]) == (True, True)
     mistyped = run(west, "region", "promote", "--from=us-east-2", "--dry-run")
     assert (mistyped.returncode, "no link to us-east-2" in mistyped.stderr) == (1, True)
-    promoted = value(west, "cluster", "promote", f"--key-set={SEEDED}", "--yes", "--report")
-    assert (promoted["promoted"], promoted["lostChanges"]["count"]) == (1, 0)
-    assert value(west, "region", "lost-changes")["lostIdentities"]["count"] == 0
+    promoted = value(west, "region", "promote", f"--key-id={SEEDED}", "--yes")
+    assert promoted["promoted"] == 1
+    lost = value(west, "region", "lost-changes")
+    assert (lost["lostChanges"]["count"], lost["lostIdentities"]["count"]) == (0, 0)
     assert value(east, "region", "start")["message"]
 
 
@@ -161,9 +162,6 @@ def test_commands_that_destroy_something_ask_in_a_terminal(tmp_path):
 
         assert in_terminal("yes", "member", "remove", 3, node)[0] == 0
         wait_until(lambda: len(own.status()["nodes"]) == 2, "the removal")
-        # Scripts with the former names do not expect a question.
-        code, screen = in_terminal("no", "cluster", "renew-session-keys", node)
-        assert (code, "[yes/no]" in screen) == (0, False)
 
 
 def test_progress_is_shown_only_in_a_terminal(tmp_path):

@@ -21,7 +21,7 @@ KEY = "mrk-0123456789abcdef0123456789abcdef"
 SEED = ROOT / "config/seed.toml"
 SECRET = b"the seed of the API server's keys"
 # A busy machine must not look like a lost Region.
-PATIENT = "--timeout-ms=60000"
+PATIENT = "--timeout=60000ms"
 
 
 @pytest.fixture
@@ -111,11 +111,11 @@ def test_servers_that_never_respond(local: Cluster, tmp_path: pathlib.Path) -> N
             f"--key-id={KEY}",
             *[f"--endpoint=http://127.0.0.1:{silent.getsockname()[1]}"] * 3,
         ]
-        with running_plugin(tmp_path, local.environment, *options, "--timeout-ms=100") as plugin:
+        with running_plugin(tmp_path, local.environment, *options, "--timeout=100ms") as plugin:
             assert "timed out" in plugin.health()
         replica = f"--replica={EU}={local.endpoint_url}"
         with running_plugin(
-            tmp_path, local.environment, *options, replica, "--timeout-ms=8000"
+            tmp_path, local.environment, *options, replica, "--timeout=8000ms"
         ) as plugin:
             assert plugin.health() == "ok"
 

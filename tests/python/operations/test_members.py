@@ -35,12 +35,12 @@ def test_a_retry_brings_the_directory_up_to_date(tmp_path: pathlib.Path) -> None
         us, directory = own.region, f"--directory={own.files}"
         join(own, 3)
         # The cluster changes, but the files don't: as if the command had been killed.
-        own.cluster("remove-node", 1, node=2)
+        own.command("member", "remove", 1, node=2)
         for _ in range(2):
-            own.cluster("remove-node", 1, directory, node=2)
+            own.command("member", "remove", 1, directory, node=2)
             assert listed(own, us, 2) == listed(own, us, 3) == {us: [2, 3]}
-        own.cluster("replace-node", 1, 3, f"--address={own.address(3)}", directory, node=2)
-        own.cluster("remove-node", 9, directory, node=2, fails="there is no node 9")
+        own.command("member", "replace", 1, 3, f"--address={own.address(3)}", directory, node=2)
+        own.command("member", "remove", 9, directory, node=2, fails="there is no node 9")
 
     output = init_again(own, EU)
     assert listed(own, EU, 1) == listed(own, us, 3) == {us: [2, 3], EU: [1, 2]}
@@ -76,16 +76,16 @@ def test_a_region_grows_to_five_nodes_and_shrinks_to_one(tmp_path: pathlib.Path)
         own.kill(1, 2)
         second = own.message(5)
         own.await_output("3 of 5 nodes are working", 5)
-        own.cluster("remove-node", 3, node=5, fails="only 2 of the 4")
-        own.cluster("remove-node", 9, node=5, fails="there is no node 9")
-        own.cluster("transfer-leader", "--to=3", node=5)
+        own.command("member", "remove", 3, node=5, fails="only 2 of the 4")
+        own.command("member", "remove", 9, node=5, fails="there is no node 9")
+        own.command("member", "transfer-leader", "--to=3", node=5)
         for node, at in ((1, 5), (2, 5), (3, 3), (4, 5)):
-            own.cluster("remove-node", node, f"--directory={own.files}", node=at)
-        own.cluster("remove-node", 5, node=5, fails="no other voter")
+            own.command("member", "remove", node, f"--directory={own.files}", node=at)
+        own.command("member", "remove", 5, node=5, fails="no other voter")
         own.kill(3, 4, 5)
         own.start(5)
         assert voters(own, 5) == [5]
-        assert "[[members]]" not in own.cluster("status", node=5)
+        assert "[[members]]" not in own.command("status", node=5)
         own.assert_decrypts(first, 5)
         own.assert_decrypts(second, 5)
 
@@ -96,11 +96,11 @@ def test_a_node_that_was_down_follows_a_leader_that_it_does_not_know(
     with deployed(tmp_path, 3) as own:
         own.await_format(12)
         configuration = own.file("meridian.toml", 3).read_text()
-        own.cluster("transfer-leader", "--to=1")
+        own.command("member", "transfer-leader", "--to=1")
         own.kill(3)
-        join(own, 4, "replace-node", 2)
+        join(own, 4, "replace", 2)
         own.kill(2)
-        own.cluster("transfer-leader", "--to=4")
+        own.command("member", "transfer-leader", "--to=4")
         message = own.message(4)
         own.file("meridian.toml", 3).write_text(configuration)
         own.start(3)
@@ -113,10 +113,10 @@ def test_a_node_that_was_down_follows_a_leader_that_it_does_not_know(
             file = own.file("meridian.toml", node)
             file.write_text(file.read_text().replace(own.address(3), own.address(33)))
         for node in (1, 4):
-            own.cluster("reload", node=node)
+            own.command("node", "reload", node=node)
         own.start(3)
-        own.cluster("add-node", 3, f"--address={own.address(33)}")
-        assert own.address(33) in own.cluster("status")
+        own.command("member", "add", 3, f"--address={own.address(33)}")
+        assert own.address(33) in own.command("status")
 
 
 def test_a_recovered_region_ignores_its_former_majority(tmp_path: pathlib.Path) -> None:
@@ -139,7 +139,7 @@ def test_a_recovered_region_ignores_its_former_majority(tmp_path: pathlib.Path) 
             own.spawn(node)
         for node in (2, 3):
             own.await_output("these nodes aren't serving requests", node)
-        own.cluster("add-node", 2, f"--address={own.address(2)}", fails="node reset")
+        own.command("member", "add", 2, f"--address={own.address(2)}", fails="node reset")
         assert len(own.kms().list_keys()["Keys"]) == 2
         own.kill(2, 3)
         for node in (2, 3):
@@ -165,19 +165,19 @@ def test_mistakes_of_operators_are_named(
         own.file("node.pem").unlink()
         meridian(*own.init)
         own.start(1)
-        own.cluster("add-node", 2, "--address=nowhere", fails="HOST:PORT")
-        own.cluster(
-            "add-node", 2, f"--address={own.address(2)}", "--wait=0s", fails="does not vote"
+        own.command("member", "add", 2, "--address=nowhere", fails="HOST:PORT")
+        own.command(
+            "member", "add", 2, f"--address={own.address(2)}", "--timeout=0s", fails="does not vote"
         )
         other = OwnDeployment(tmp_path / "other")
         before = other.file("meridian.toml").read_text()
-        own.cluster("remove-node", 2, f"--directory={other.files}", fails="doesn't belong to the deployment")
+        own.command("member", "remove", 2, f"--directory={other.files}", fails="doesn't belong to the deployment")
         assert other.file("meridian.toml").read_text() == before
         assert len(own.status()["nodes"]) == 1
-        own.cluster("admit-region", "eu-west-1", "--ticket=1-2", fails="ticket doesn't belong to")
-        assert "would forget" in own.cluster("remove-region", "eu-west-1", "--dry-run")
-        assert "identity home would move" in own.cluster(
-            "promote", "--region=us-east-1", "--identities", "--dry-run"
+        own.command("region", "admit", "eu-west-1", "--ticket=1-2", fails="ticket doesn't belong to")
+        assert "would forget" in own.command("region", "remove", "eu-west-1", "--dry-run")
+        assert "identity home would move" in own.command(
+            "region", "promote", "--region=us-east-1", "--identities", "--dry-run"
         )
         key = own.message()["KeyId"]
         for account, status in (("000000000000", 0), ("111122223333", 3)):
@@ -187,7 +187,7 @@ def test_mistakes_of_operators_are_named(
                 own.socket(),
                 "--fail-if-denied",
                 "--action=kms:Decrypt",
-                f"--key={key}",
+                f"--key-id={key}",
                 f"--principal=arn:aws:iam::{account}:root",
             )
             assert done.returncode == status, done.stderr

@@ -509,7 +509,7 @@ def test_a_removed_node_is_not_ok_even_if_it_may_serve_stale_data(tmp_path):
         own.kill(2)  # only one of the nodes that node 3 knows is left
         own.spawn(3)
         own.await_output("not a member", node=3)
-        assert " ok\n" not in own.cluster("status", node=3)
+        assert " ok\n" not in own.command("status", node=3)
         await_refusal(own.kms(3), "not a member")
         assert not is_ready_at("127.0.9.3", own.port)
 
@@ -526,7 +526,7 @@ def test_a_removed_node_is_not_ok_even_if_it_may_serve_stale_data(tmp_path):
 def test_two_sealed_nodes_leave_no_spare_one(tmp_path):
     with deployed(tmp_path, 3) as own:
         for node in (2, 3):
-            own.cluster("seal", node=node)
+            own.command("node", "seal", node=node)
             own.await_output("it is sealed", node)
         own.await_output("risk: no other node could replace the leader")
         assert "nodes 2 and 3 cannot become the leader" in risks(own)

@@ -18,15 +18,15 @@ OPERATORS = ("ann", "bob")
 
 def approve(own: OwnDeployment, action: str, *names: str) -> None:
     for name in names:
-        own.cluster("approve", action, f"--operator={own.folder / name}")
+        own.command("approval", "sign", action, f"--operator={own.folder / name}")
 
 
 def approval_files(own: OwnDeployment, refusal: str, folder: pathlib.Path) -> list[str]:
     action = re.search(r"approval sign (\S+)", refusal)[1]
     for name in OPERATORS:
         meridian(
-            "cluster",
-            "approve",
+            "approval",
+            "sign",
             action,
             f"--region={REGION}",
             f"--operator={own.folder / name}",
@@ -40,15 +40,15 @@ def own(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OwnDeployment]:
     with deployed(tmp_path_factory.mktemp("quorum")) as own:
         for name in OPERATORS:
             meridian(
-                "cluster",
+                "deployment",
                 "add-operator",
                 name,
                 f"--directory={own.files}",
                 f"--out={own.folder / name}",
             )
-        own.cluster("set-quorum", 2, fails="0 of 2 approvals")
+        own.command("approval", "set-quorum", 2, fails="0 of 2 approvals")
         approve(own, "set-quorum:2", *OPERATORS)
-        own.cluster("set-quorum", 2)
+        own.command("approval", "set-quorum", 2)
         yield own
 
 
@@ -58,16 +58,16 @@ def test_a_protected_key_is_deleted_only_with_approvals(
     kms = own.kms()
     key_id = kms.create_key()["KeyMetadata"]["KeyId"]
     action = f"delete-key:{key_id}"
-    own.cluster("protect-key", key_id)
-    own.cluster("unprotect-key", key_id, fails="0 of 2")
+    own.command("approval", "protect-key", key_id)
+    own.command("approval", "unprotect-key", key_id, fails="0 of 2")
     approve(own, action, "ann", "ann")
-    own.cluster(
-        "approve",
+    own.command(
+        "approval", "sign",
         action,
         f"--operator={OwnDeployment(tmp_path).files}/admin",
         fails="not signed by an operator",
     )
-    assert f"{action} by ann\n" in own.cluster("status")
+    assert f"{action} by ann\n" in own.command("status")
     with refused("AccessDeniedException"):
         kms.schedule_key_deletion(KeyId=key_id)
     approve(own, action, "bob")
@@ -140,7 +140,7 @@ def test_an_exported_key_can_be_imported(
         f"--key-id={original}",
         f"--public-key={public}",
         f"--out={out}",
-        f"--audit-directory={trail}",
+        f"--audit-trail={trail}",
     ]
     public.write_bytes(given["PublicKey"])
     approvals = approval_files(own, meridian(*export, fails="0 of 2"), tmp_path)
@@ -190,4 +190,4 @@ def test_a_restore_needs_valid_approvals_of_two_operators(
         own.restore(backup, ann, f"--approval={tmp_path}/changed", fails=error)
     own.restore(backup, ann, bob)
     own.start(1)
-    own.cluster("remove-region", "eu-west-1", "--yes", fails="0 of 2")
+    own.command("region", "remove", "eu-west-1", "--yes", fails="0 of 2")

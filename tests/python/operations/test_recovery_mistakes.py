@@ -44,13 +44,13 @@ def test_a_restore_repeats_revocations_from_its_own_trail(tmp_path):
         token = eventually(client(own, "sts").get_session_token)["Credentials"]
         session = [token[name] for name in ("AccessKeyId", "SecretAccessKey", "SessionToken")]
         kms.schedule_key_deletion(KeyId=kept)
-        own.cluster("protect-key", deleted.split("/")[1])
+        own.command("approval", "protect-key", deleted.split("/")[1])
         backup = own.backup("backup")
 
         kms.disable_key(KeyId=disabled)
         kms.cancel_key_deletion(KeyId=kept)
         kms.enable_key(KeyId=kept)
-        own.cluster("protect-key", protected.split("/")[1])
+        own.command("approval", "protect-key", protected.split("/")[1])
         approve(own, f"delete-key:{deleted.split('/')[1]}", own.socket())
         kms.schedule_key_deletion(KeyId=deleted)
         kms.revoke_grant(KeyId=granted, GrantId=revoked["GrantId"])
@@ -58,9 +58,9 @@ def test_a_restore_repeats_revocations_from_its_own_trail(tmp_path):
         iam.delete_access_key(UserName="app", AccessKeyId=gone)
         iam.update_access_key(UserName="app", AccessKeyId=inactive, Status="Inactive")
         iam.create_user(UserName="late")
-        own.cluster("renew-session-keys")
+        own.command("region", "renew-session-keys")
         approve(own, "set-quorum:1", own.socket())
-        own.cluster("set-quorum", 1)
+        own.command("approval", "set-quorum", 1)
         own.kill(1)
 
         restore = ["node", "restore", backup, own.config(), own.recovery_key, "--replace-data"]
@@ -249,7 +249,7 @@ def test_the_status_names_the_reason_why_there_is_no_leader(tmp_path):
         meridian("node", "recover", own.config(survivor), "--yes")
         own.kill(leader, third)  # they would join at once
         own.start(survivor)
-        own.cluster("seal", node=survivor)
+        own.command("node", "seal", node=survivor)
         own.await_output(f"only node {survivor} could be elected", survivor)
         own.spawn(third)
         own.await_output(f"this node is not in the same Raft group as node {survivor}", third)

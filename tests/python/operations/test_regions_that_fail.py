@@ -286,7 +286,7 @@ def test_encrypt_here_and_decrypt_there_whatever_happens(regions):
     # It dies for good, as far as an operator can tell, and another Region takes the role by force; then it returns, and is a replica.
     fifth = scene.current(HOME)
     regions[EUROPE].kill(1, 2, 3)
-    regions[HOME].cluster("promote", f"--region={HOME}", f"--from={EUROPE}", "--yes")
+    regions[HOME].command("region", "promote", f"--region={HOME}", f"--from={EUROPE}", "--yes")
     scene.rotate(HOME)
     scene.let_clients_work()
     regions[EUROPE].start(1, 2, 3)

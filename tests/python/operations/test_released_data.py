@@ -87,7 +87,7 @@ def assert_replica_and_permissions_work(regions, known):
 @pytest.mark.parametrize("removed", [None, "state"], ids=["whole", "only snapshot and log"])
 def test_the_data_folders_open(regions, known, removed):
     key_id = known["replicated"]["id"]
-    trails = [f"--directory={regions.data(region)}/audit" for region in REGIONS]
+    trails = [f"--audit-trail={regions.data(region)}/audit" for region in REGIONS]
     for region, trail in zip(REGIONS, trails):
         meridian("audit", "verify", trail)
         if removed:
@@ -131,9 +131,9 @@ def test_each_slot_of_the_root_key_unseals_a_node(regions, known, slot, secrets)
     content = json.loads(file.read_text())
     file.write_text(json.dumps(content | {"slots": {slot: content["slots"][slot]}}))
     regions.spawn(EU)
-    wait_until(lambda: "sealed" in run("cluster", "status", regions.socket(EU)).stdout, "the node")
+    wait_until(lambda: "sealed" in run("status", regions.socket(EU)).stdout, "the node")
     for name in secrets:
         flag = f"--{name.partition('-')[0]}-file={regions.folder / name}"
-        meridian("cluster", "unseal", flag, regions.socket(EU))
+        meridian("node", "unseal", flag, regions.socket(EU))
     regions.await_ready(EU)
     assert_decrypts(regions.client(EU), known["afterBackup"])

@@ -10,7 +10,7 @@ from soft_hsms import MODULE, PASSWORD, SoftHsms, needs_softhsm
 
 
 def seal_node(own: OwnDeployment) -> None:
-    own.cluster("seal")
+    own.command("node", "seal")
     own.await_output("it is sealed")
 
 
@@ -30,9 +30,9 @@ def test_a_passphrase_is_added_changed_and_replaced_by_shares(tmp_path: pathlib.
         assert not list(own.files.rglob("*.old"))
         assert b"PRIVATE KEY" not in own.file("region.key").read_bytes()
         seal_node(own)
-        own.cluster("backup", tmp_path / "backup", fails="sealed")
-        own.cluster("unseal", "--passphrase-file", old, fails="passphrase is wrong")
-        own.cluster("unseal", "--passphrase-file", new)
+        own.command("backup", "create", tmp_path / "backup", fails="sealed")
+        own.command("node", "unseal", "--passphrase-file", old, fails="passphrase is wrong")
+        own.command("node", "unseal", "--passphrase-file", new)
         own.assert_decrypts(message)
 
         add = ["--passphrase-file", new, "add", "shamir", "--shares=3"]
@@ -42,15 +42,15 @@ def test_a_passphrase_is_added_changed_and_replaced_by_shares(tmp_path: pathlib.
         seal(own, shares[0], "remove", "passphrase", fails="missing shares: 1")
         seal(own, *shares[:2], "remove", "passphrase")
         assert seal(own, "list") == "shamir: shamir, 2 of 3 shares\n"
-        meridian("cluster", "renew-certificates", f"--directory={own.files}", *shares[1:])
+        meridian("deployment", "renew-certificates", f"--directory={own.files}", *shares[1:])
         meridian(*own.init)
         own.kill(1)
         own.spawn(1)
         own.await_output("it is sealed")
-        own.cluster("unseal", f"--share-file={tmp_path}/former/share-1", fails="belong to any slot")
+        own.command("node", "unseal", f"--share-file={tmp_path}/former/share-1", fails="belong to any slot")
         for _ in range(2):
-            assert "Missing shares: 1" in own.cluster("unseal", shares[2])
-        own.cluster("unseal", shares[0])
+            assert "Missing shares: 1" in own.command("node", "unseal", shares[2])
+        own.command("node", "unseal", shares[0])
         own.assert_decrypts(message)
         assert "meridian-share" not in own.log()
 
@@ -64,8 +64,8 @@ def test_a_node_unseals_when_the_kms_of_its_slot_returns(tmp_path: pathlib.Path)
             f"--endpoint={other.url()}",
             f"--credentials-file={other.files}/admin/credentials",
         ]
-        seal(own, *add, f"--key-arn={message['KeyId']}", fails="NotFoundException")
-        seal(own, *add, f"--key-arn={arn}")
+        seal(own, *add, f"--key-id={message['KeyId']}", fails="NotFoundException")
+        seal(own, *add, f"--key-id={arn}")
         seal(own, "remove", "file")
         (tmp_path / "passphrase").write_text("a second way to open it")
         seal(own, "add", "passphrase", "--new-passphrase-file", tmp_path / "passphrase")
@@ -77,7 +77,7 @@ def test_a_node_unseals_when_the_kms_of_its_slot_returns(tmp_path: pathlib.Path)
         other.start(1)
         own.assert_decrypts(message)
         seal_node(own)
-        own.cluster("unseal", "--automatic")
+        own.command("node", "unseal", "--automatic")
         own.assert_decrypts(message)
 
 
@@ -153,7 +153,7 @@ def test_a_token_unseals_a_node(tmp_path: pathlib.Path) -> None:
         own.assert_decrypts(message)
         seal_node(own)
         shutil.rmtree(hsms.tokens["a"])
-        own.cluster("unseal", "--automatic", fails="slot pkcs11")
+        own.command("node", "unseal", "--automatic", fails="slot pkcs11")
 
 
 def test_slots_and_shares_of_format_1_open(tmp_path: pathlib.Path) -> None:

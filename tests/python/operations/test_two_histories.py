@@ -35,7 +35,7 @@ def tells_operators_of_its_divergence(own, node, key_arn):
     commands = [
         ["policy", "check"],
         ["status", f"--key-id={key_arn.rpartition('/')[2]}"],
-        ["cluster", "backup", own.folder / "refused-backup"],
+        ["backup", "create", own.folder / "refused-backup"],
     ]
     results = (run(*command, own.socket(node)) for command in commands)
     return all(DIVERGED in result.stdout + result.stderr for result in results)
@@ -139,7 +139,7 @@ def test_an_empty_node_does_not_report_that_all_policies_are_valid(tmp_path):
 
 def make_leader(own, node):
     def leads():
-        run("cluster", "transfer-leader", f"--to={node}", own.socket(node))
+        run("member", "transfer-leader", f"--to={node}", own.socket(node))
         return own.status(node)["leader"] == node
 
     wait_until(leads, f"node {node} as the leader")

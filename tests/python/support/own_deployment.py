@@ -62,7 +62,7 @@ class OwnDeployment:
     ) -> None:
         self.locate(folder, folder / "deployment", region)
         self.init = [
-            "cluster",
+            "deployment",
             "init",
             f"--directory={self.files}",
             f"--regions={region}",
@@ -129,7 +129,7 @@ class OwnDeployment:
         eventually(self.kms(node).list_keys)
 
     def await_output(self, text: str, node: int = 1) -> None:
-        wait_until(lambda: text in run("cluster", "status", self.socket(node)).stdout, text)
+        wait_until(lambda: text in run("status", self.socket(node)).stdout, text)
 
     def await_format(self, number: int) -> None:
         def is_used() -> bool:
@@ -146,14 +146,14 @@ class OwnDeployment:
         for node in nodes:
             shutil.rmtree(self.file("data", node))
 
-    def cluster(self, *arguments: object, node: int = 1, fails: str | None = None) -> str:
-        return meridian("cluster", *arguments, self.socket(node), fails=fails)
+    def command(self, *arguments: object, node: int = 1, fails: str | None = None) -> str:
+        return meridian(*arguments, self.socket(node), fails=fails)
 
     def status(self, node: int = 1) -> Json:
-        return json.loads(self.cluster("status", "--json", node=node))[0]
+        return json.loads(self.command("status", "--json", node=node))[0]
 
     def backup(self, name: str, *options: str) -> pathlib.Path:
-        self.cluster("backup", self.folder / name, *options)
+        self.command("backup", "create", self.folder / name, *options)
         return self.folder / name
 
     def restore(self, file: pathlib.Path, *options: str, fails: str | None = None) -> str:
@@ -209,15 +209,14 @@ def deployed(folder: pathlib.Path, nodes: int = 1, start: bool = True) -> Iterat
 
 def join(own: OwnDeployment, node: int, *command: object, at: int = 1) -> None:
     """Starts a node as soon as the command has made its files."""
-    options = [f"--address={own.address(node)}", f"--directory={own.files}", "--wait=60s"]
+    options = [f"--address={own.address(node)}", f"--directory={own.files}", "--timeout=60s"]
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        done = pool.submit(own.cluster, *command or ["add-node"], node, *options, node=at)
+        done = pool.submit(own.command, "member", *command or ["add"], node, *options, node=at)
         wait_until(own.file("meridian.toml", node).exists, "the files of the node")
         own.spawn(node)
-        assert re.search(f"Node {node} (votes|is now a voter)", done.result())  # also old releases
+        assert f"Node {node} is now a voter" in done.result()
 
 
 def seal(own: OwnDeployment, *arguments: object, fails: str | None = None) -> str:
-    return meridian(
-        "seal", f"--directory={own.files}", f"--region={REGION}", *arguments, fails=fails
-    )
+    place = [f"--directory={own.files}", f"--region={REGION}"]
+    return meridian("deployment", "slot", *place, *arguments, fails=fails)

@@ -29,9 +29,6 @@ class OwnRegion(OwnDeployment):
         self.read_access_key()
         self.nodes = range(1, nodes + 1)
 
-    def command(self, *arguments: object, node: int = 1, fails: str | None = None) -> str:
-        return meridian(*arguments, self.socket(node), fails=fails)
-
     def status(self, node: int = 1) -> Json:
         def ask() -> Json | None:
             done = run("status", "--json", self.socket(node))

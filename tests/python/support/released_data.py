@@ -43,7 +43,7 @@ class TwoRegions:
         first = free_ports(4)
         self.ports = {US: first, EU: first + 2}
         shape = [f"--regions={US},{EU}", "--nodes-per-region=1", "--address={region}:7700"]
-        meridian("cluster", "init", f"--directory={folder}", *shape, "--plain-http")
+        meridian("deployment", "init", f"--directory={folder}", *shape, "--plain-http")
         self.access_key = [
             (folder / "ca" / name).read_text().strip() for name in ("admin.id", "admin.secret")
         ]
@@ -185,7 +185,7 @@ def add_slots(regions: TwoRegions) -> Json:
     folder = regions.folder / "secrets"
     folder.mkdir()
     (folder / "passphrase").write_text("a passphrase for tests")
-    add = ["seal", f"--directory={regions.folder}", f"--region={EU}", "add"]
+    add = ["deployment", "slot", f"--directory={regions.folder}", f"--region={EU}", "add"]
     meridian(*add, "passphrase", f"--new-passphrase-file={folder}/passphrase")
     meridian(*add, "shamir", "--threshold=2", "--shares=3", f"--out={folder}/shares")
     return {file.name: file.read_text() for file in folder.rglob("*") if file.is_file()}
@@ -193,14 +193,14 @@ def add_slots(regions: TwoRegions) -> Json:
 
 def back_up_and_restore(regions: TwoRegions, backup: pathlib.Path) -> None:
     """A restore writes a snapshot, which otherwise takes thousands of changes."""
-    meridian("cluster", "backup", backup, regions.socket(EU))
+    meridian("backup", "create", backup, regions.socket(EU))
     regions.kill(EU)
     key = f"--recovery-key={regions.folder}/ca/recovery.key"
     meridian("node", "restore", backup, regions.config(EU), key, "--replace-data", "--yes")
     regions.start(EU)
-    status = ["cluster", "status", regions.socket(EU)]
+    status = ["status", regions.socket(EU)]
     ticket = re.findall(r", ticket (\S+)", meridian(*status))[0]
-    meridian("cluster", "admit-region", EU, f"--ticket={ticket}", regions.socket(US))
+    meridian("region", "admit", EU, f"--ticket={ticket}", regions.socket(US))
     wait_until(lambda: "outdated" not in meridian(*status), "the state of the other Region")
 
 
