@@ -4,7 +4,7 @@
 use meridian_model::{Region, ServiceError, Timestamp};
 
 use crate::draft::{CommandResult, Draft, Outcome};
-use crate::records::command::{Command, Op};
+use crate::records::command::{COMMAND_FORMAT, Command, Op};
 use crate::records::groups::Tenure;
 use crate::records::recovery::{Repetition, RestorePlan};
 use crate::records::rows::{Change, Meta, Row, RowChange, row_checksum};
@@ -14,9 +14,9 @@ use crate::rules::key_sets::{
     self, delivery, digests, primary, promotion, resync, signed_promotions, survey,
 };
 use crate::rules::{
-    aliases, clock, deletion, domain_keys, grants, groups, identities, import, key_stores, keys,
-    managed_keys, monitoring, plans, policies, quorum, recovery, removal, repetition, rotation,
-    schedule, tags, usage,
+    aliases, clock, conversion, deletion, domain_keys, grants, groups, identities, import,
+    key_stores, keys, managed_keys, monitoring, plans, policies, quorum, recovery, removal,
+    repetition, rotation, schedule, tags, usage,
 };
 use crate::tables::region_state::RegionState;
 
@@ -70,6 +70,7 @@ pub fn apply_observed(
         Op::SetClock { .. } => command.at,
         _ => state.clock().max(command.at), // a new leader's clock may be behind
     };
+    let had_old_rules = !state.has_rules_of_format_16();
     run_step(state, observer, |draft| survey::switch_for(draft, &command.op));
 
     let mut draft = Draft::new(state, now);
@@ -83,6 +84,9 @@ pub fn apply_observed(
     changes.extend(groups::date_tenure(state, command.at));
     commit_and_report(state, changes, observer);
 
+    if had_old_rules && state.has_rules_of_format_16() {
+        run_step(state, observer, conversion::convert_identities);
+    }
     run_step(state, observer, |draft| primary::publish_changes(draft, &changed_sets));
     for step in
         [identities::home::settle, survey::switch_if_ready, survey::end_doubt, survey::begin_round]
@@ -139,6 +143,11 @@ fn without_overwritten_cursors(mut changes: Vec<Change>) -> impl Iterator<Item =
         is_last
     });
     changes.into_iter().rev()
+}
+
+/// Raises the storage format to the newest one, as a leader's first command does.
+pub fn convert(state: &mut RegionState, now: Timestamp) {
+    apply(state, &Command { at: now, op: Op::RaiseFormat(COMMAND_FORMAT) });
 }
 
 /// Turns the state of a backup, or of a surviving node, into the first state of a new Raft group.
@@ -240,7 +249,7 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
         Op::AskForIdentityReports => Ok(sending::inquire(draft)),
         Op::AskForKeySets(keys) => Ok(key_sets::sending::fetch(draft, keys)),
         Op::SetClock { deletions_held_until } => Ok(clock::set_clock(draft, *deletions_held_until)),
-        Op::RaiseFormat(format) => Ok(clock::raise_format(draft, *format)),
+        Op::RaiseFormat(format) => Ok(conversion::raise_format(draft, *format)),
         Op::KeepSignedPromotions(given) => Ok(signed_promotions::keep(draft, given)),
         Op::RequireSignedPromotions(is_required) => {
             Ok(signed_promotions::require(draft, *is_required))

@@ -16,10 +16,6 @@ pub trait RegionFacts {
     fn refused_by(&self) -> BTreeSet<&Region>;
     /// Returns whether promotions need an operator's signature.
     fn requires_signatures(&self) -> bool;
-    /// Returns whether its key sets follow ownership records.
-    fn has_set_records(&self) -> bool;
-    /// Returns the number of its replicas whose primary is in that Region.
-    fn replicas_of(&self, primary: &Region) -> usize;
     /// Returns the identity home that it follows.
     fn identity_home(&self) -> Option<&Region>;
     /// Returns the record of its identities.
@@ -50,14 +46,16 @@ pub struct Step<'a> {
     pub restored: &'a Region,
 }
 
-/// What a Region promotes before it admits a restored one. Copies without records can't be
-/// compared, so those in a Region that wasn't restored are taken to be newer.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LegacyPromotion {
-    /// The number of keys.
-    pub keys: usize,
-    /// True for the identities.
-    pub identities: bool,
+impl Step<'_> {
+    /// Returns whether the admitting Region must first promote its identities. Copies without a
+    /// record can't be compared, so the one in a Region that wasn't restored is taken to be newer.
+    #[must_use]
+    pub fn needs_promotion(self, admitting: &impl RegionFacts) -> bool {
+        admitting.identity_home() == Some(self.restored)
+            && admitting.identity_record().is_none()
+            && admitting.has_identities()
+            && !admitting.awaited().contains(self.restored)
+    }
 }
 
 impl<'a, R: RegionFacts> Survey<'a, R> {
@@ -82,26 +80,6 @@ impl<'a, R: RegionFacts> Survey<'a, R> {
     #[must_use]
     pub fn is_admitted(&self, region: &Region) -> bool {
         self.regions.get(region).is_some_and(|facts| facts.awaited().is_empty())
-    }
-
-    /// Returns whether key sets follow ownership records, so that the newest copies win.
-    #[must_use]
-    pub fn ranks_key_sets(&self) -> bool {
-        self.regions.values().any(R::has_set_records)
-    }
-
-    /// Returns what `admitting` has to promote before it admits `restored`.
-    #[must_use]
-    pub fn legacy_promotion(&self, admitting: &R, restored: &Region) -> LegacyPromotion {
-        let is_outdated = admitting.awaited().contains(restored);
-        let compares_keys = admitting.has_set_records() || (is_outdated && self.ranks_key_sets());
-        LegacyPromotion {
-            keys: if compares_keys { 0 } else { admitting.replicas_of(restored) },
-            identities: admitting.identity_home() == Some(restored)
-                && admitting.identity_record().is_none()
-                && admitting.has_identities()
-                && !is_outdated,
-        }
     }
 
     /// Returns each Region's identity record.

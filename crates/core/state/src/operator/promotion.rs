@@ -28,7 +28,7 @@ pub enum Obstacle {
         /// The difference.
         minutes: u64,
     },
-    /// The Region has not switched to records, and regards itself as the home already.
+    /// The Region is new, and regards itself as the home already.
     #[error(
         "{0} is configured as the identity home, and a promotion would change nothing. Check its \
          links to the other Regions with `meridian status`."
@@ -116,8 +116,10 @@ impl<'a> Inquiry<'a> {
         let unknown: Vec<Region> = state.other_regions().filter(may_be_ahead).cloned().collect();
         let is_configured_home = state.identities().is_home(state.region())
             && state.has_received_identities()
-            && state.forced_home().is_none();
-        if is_configured_home && !state.all_read_records() && !unknown.is_empty() {
+            && state.forced_home().is_none()
+            && !state.has_unranked_identities();
+        // A new Region may be joining a cluster, whose identities its own would then replace.
+        if is_configured_home && !state.knows_other_regions() && !unknown.is_empty() {
             return Err(Obstacle::ConfiguredHome(state.region().clone()));
         }
         let relies_on_reports = !state.has_received_identities() && state.has_moved_empty_home();

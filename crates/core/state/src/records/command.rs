@@ -15,7 +15,7 @@ use crate::records::identity_changes::IdentityChange;
 use crate::records::key_stores::KeyStoreCommand;
 use crate::records::messages::Delivered;
 use crate::records::monitoring::MonitoringChange;
-use crate::records::ownership::OWNERSHIP_FORMAT;
+use crate::records::ownership::{CONVERTED_FORMAT, OWNERSHIP_FORMAT};
 use crate::records::plans::PlanChange;
 use crate::records::quorum::QuorumChange;
 use crate::records::recovery::{
@@ -25,8 +25,8 @@ use crate::records::signed_promotions::SignedPromotion;
 use crate::records::usage::UsageRecord;
 
 /// The newest version of the encoding of commands. Each command is encoded in the oldest version
-/// that supports it, so that nodes of an earlier build can read every command that they know.
-pub const COMMAND_FORMAT: u8 = 15;
+/// that supports it, so that the previous release can read it during a rolling upgrade.
+pub const COMMAND_FORMAT: u8 = 16;
 
 /// Reason why bytes cannot be decoded as a command or a row.
 #[derive(Debug, thiserror::Error)]
@@ -141,7 +141,7 @@ pub enum Op {
     Tick,
     /// Reserves a replica in another Region and requests it there.
     ReserveReplica(ReserveReplica),
-    /// Applies one message of another Region.
+    /// Applies one message of another Region. Links propose [`Self::ApplyMessageOf`] instead.
     ApplyMessage {
         /// The Region that sent it.
         from: Region,
@@ -228,8 +228,7 @@ pub enum Op {
         /// No key is deleted and no imported material expires before this time.
         deletions_held_until: Timestamp,
     },
-    /// Allows the Region to use commands and rows that earlier versions cannot read. Proposed once
-    /// every member can read them.
+    /// Makes the Region use a newer storage format, which earlier versions cannot read.
     RaiseFormat(u8),
     /// Stores signed promotions. The leader has verified the signatures.
     KeepSignedPromotions(Vec<SignedPromotion>),
@@ -241,7 +240,7 @@ pub enum Op {
     KeyStore(Box<KeyStoreCommand>),
     /// Records that a backup is complete.
     RecordBackup(LastBackup),
-    /// Continues the links with a Region that was restored.
+    /// Continues the links with a Region that was restored. Only old logs have this command.
     AdmitRegion {
         /// The restored Region.
         region: Region,
@@ -302,19 +301,6 @@ pub struct Arrival {
     pub message: Delivered,
 }
 
-impl Arrival {
-    /// Returns the command for a Region in this storage format. It names the sender's group if it
-    /// can, because two restores of a Region may use the same sequence numbers.
-    #[must_use]
-    pub fn into_op(self, sender: Option<GroupId>, format: u8) -> Op {
-        if let Some(group) = sender.filter(|_| format >= OWNERSHIP_FORMAT) {
-            return Op::ApplyMessageOf(group, self);
-        }
-        let Self { from, sequence, committed_at, message } = self;
-        Op::ApplyMessage { from, sequence, committed_at, message }
-    }
-}
-
 impl From<KeyStoreCommand> for Op {
     fn from(command: KeyStoreCommand) -> Self {
         Self::KeyStore(Box::new(command))
@@ -364,6 +350,8 @@ impl Op {
             | Self::SendDigests { .. }
             | Self::RemoveRegion { .. }
             | Self::MoveIdentityHome { .. } => 4,
+            // An old node must stop here. It would otherwise store the format, and diverge.
+            Self::RaiseFormat(format @ CONVERTED_FORMAT..) => *format,
             Self::SetClock { .. } | Self::RaiseFormat(_) => 5,
             Self::KeepSignedPromotions(_) | Self::RequireSignedPromotions(_) => 6,
             Self::CreateManagedKey(_) => 7,

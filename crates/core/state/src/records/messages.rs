@@ -258,8 +258,8 @@ pub enum Delivered {
 }
 
 impl Message {
-    /// A message without effect. It replaces a message that the other Region does not need, so that
-    /// the sequence has no gap.
+    /// A message without effect. It replaces one that fails a check, so that the sequence has no
+    /// gap.
     pub const NOTHING: Self = Self::Resync { page: u32::MAX };
 
     /// The page of [`Message::Resync`] that ends a resynchronization with a restored Region.
@@ -330,22 +330,6 @@ impl Message {
             Some(owner) => Self::RevokedFor(owner, revocations),
             None => Self::Revoked(revocations),
         }
-    }
-
-    /// Returns what replaces this message for a Region that reads formats up to `reads`, so that
-    /// the messages after it do not have to wait. A Region that gets [`Message::NOTHING`] does not
-    /// use signed promotions, and it gets all identities and revocations after its upgrade.
-    #[must_use]
-    pub fn substitute_for(&self, reads: u8) -> Option<Self> {
-        if self.format() <= reads || self.format() < SIGNED_PROMOTION_FORMAT {
-            return None;
-        }
-        if let Self::RevokedFor(_, revocations) = self
-            && reads >= SAFEGUARD_FORMAT
-        {
-            return Some(Self::Revoked(revocations.clone()));
-        }
-        Some(Self::NOTHING)
     }
 }
 

@@ -14,6 +14,9 @@ use crate::records::groups::GroupId;
 /// The storage format that introduced ownership records.
 pub const OWNERSHIP_FORMAT: u8 = 15;
 
+/// The storage format that ends the use of the older rules.
+pub const CONVERTED_FORMAT: u8 = 16;
+
 /// The number of earlier terms that a record remembers.
 pub const HISTORY_MAX: usize = 64;
 
@@ -84,6 +87,11 @@ impl Record {
     pub fn first(generation: u32, owner: Owner, now: Timestamp) -> Self {
         let term = Term { generation, number: owner.group.incarnation.0, owner };
         Self { rank: Rank { term, position: 0, changed_at: now }, history: Vec::new() }
+    }
+
+    /// Returns whether the data is still in its first term, with the first owner of a new cluster.
+    pub(crate) fn is_founding(&self) -> bool {
+        self.history.is_empty() && self.generation() == 0 && self.rank.term.number == 0
     }
 
     /// Returns the current owner.

@@ -47,7 +47,7 @@ use crate::records::usage::UsageRecord;
 
 /// The newest version of the encoding of rows. Each row is written in the oldest version that has
 /// it.
-pub const ROW_FORMAT: u8 = 15;
+pub const ROW_FORMAT: u8 = 16;
 
 /// One changed row, for a storage engine.
 #[derive(Clone, Debug, PartialEq, Eq)]

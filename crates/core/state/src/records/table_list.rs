@@ -110,9 +110,10 @@ macro_rules! region_tables {
                 id (number: u64) = |row| row.number,
                 in lost_identities: OrdMap<u64, Arc<LostIdentityChange>>;
 
-            /// The newest version of commands and rows that all members read; without this row,
-            /// version 4.
-            28 Format(u8), version |_| 5, in format: Option<u8>;
+            /// The storage format; 4 without this row. Its version keeps an old program from
+            /// opening converted data.
+            28 Format(u8), version |format| if *format < 16 { 5 } else { *format },
+                in format: Option<u8>;
 
             /// End of the time in which nothing is deleted and no imported material expires.
             29 DeletionHold(Timestamp), version |_| 5, in deletion_hold: Option<Timestamp>;
@@ -334,6 +335,8 @@ macro_rules! region_tables {
             94 LinkGap((Region, Timestamp)), version |_| 15,
                 id (from: Region) = |row| row.0.clone(),
                 in link_gaps: OrdMap<Region, (Region, Timestamp)>;
+            /// Present from the conversion of identities without a record until their first one.
+            97 UnrankedIdentities(()), version |()| 16, in unranked_identities: Option<()>;
         }
     };
 }

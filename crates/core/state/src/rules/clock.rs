@@ -11,16 +11,8 @@ use meridian_model::Timestamp;
 
 use crate::draft::{CommandResult, Draft};
 use crate::records::command::Op;
-use crate::records::ownership::OWNERSHIP_FORMAT;
-use crate::records::recovery::SAFEGUARD_FORMAT;
 use crate::records::rows::{Change, Row, RowId};
-use crate::rules::groups;
-use crate::rules::identities::legacy::messages;
-use crate::rules::identities::revocations;
 use crate::tables::region_state::RegionState;
-
-/// The version of the encodings that introduced [`Op::SetClock`].
-pub const CLOCK_FORMAT: u8 = 5;
 
 /// Holds deletions and expiries until `held_until`, or ends the hold if that time has passed. The
 /// clock itself was set when the command was applied.
@@ -29,23 +21,6 @@ pub(crate) fn set_clock(draft: &mut Draft<'_>, held_until: Timestamp) -> Command
         draft.put(Row::DeletionHold(held_until));
     } else if draft.state.deletion_hold().is_some() {
         draft.changes.push(Change::Delete(RowId::DeletionHold));
-    }
-    CommandResult::Nothing
-}
-
-/// Records that all members can read commands and rows up to `format`.
-pub(crate) fn raise_format(draft: &mut Draft<'_>, format: u8) -> CommandResult {
-    if format > draft.state.format() {
-        draft.put(Row::Format(format));
-        messages::request_withheld(draft, format);
-    }
-    let state = draft.state;
-    if format >= OWNERSHIP_FORMAT {
-        revocations::enforce_all(draft);
-    }
-    if format >= SAFEGUARD_FORMAT && !state.has_safeguards() {
-        groups::name_this_group(draft);
-        state.other_regions().for_each(|region| revocations::send_all(draft, region));
     }
     CommandResult::Nothing
 }
@@ -66,7 +41,7 @@ pub fn correction(
     let is_ahead = clock > now.plus(AHEAD_MAX);
     let was_skipped = observed_since > clock.plus(SKIPPED_MAX);
     let is_new = clock == Timestamp::default();
-    let is_needed = (is_ahead || was_skipped) && !is_new && state.format() >= CLOCK_FORMAT;
+    let is_needed = (is_ahead || was_skipped) && !is_new;
     is_needed.then(|| Op::SetClock { deletions_held_until: now.plus(grace) })
 }
 
@@ -85,7 +60,8 @@ const SKIPPED_MAX: Duration = Duration::from_hours(2);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Command, apply};
+    use crate::records::command::COMMAND_FORMAT;
+    use crate::{Command, apply, convert};
 
     const DAY: Duration = Duration::from_hours(24);
 
@@ -93,17 +69,16 @@ mod tests {
         Timestamp::from_millis(1_700_000_000_000).plus(DAY * days)
     }
 
-    fn state(format: Option<u8>) -> RegionState {
+    fn state() -> RegionState {
         let mut state =
             RegionState::new("us-east-1".parse().unwrap(), meridian_model::Partition::Aws);
-        let ops = format.map(Op::RaiseFormat).into_iter().chain([Op::Tick]);
-        ops.for_each(|op| drop(apply(&mut state, &Command { at: at(0), op })));
+        convert(&mut state, at(0));
         state
     }
 
     #[test]
     fn a_clock_that_was_ahead_is_set_back_and_deletions_wait() {
-        let mut state = state(Some(CLOCK_FORMAT));
+        let mut state = state();
         drop(apply(&mut state, &Command { at: at(31), op: Op::Tick }));
         assert_eq!(state.clock(), at(31));
         let op = correction(&state, at(1), at(0), DAY).expect("30 days ahead");
@@ -116,7 +91,7 @@ mod tests {
 
     #[test]
     fn time_that_nobody_observed_is_a_reason_to_wait() {
-        let state = state(Some(CLOCK_FORMAT));
+        let state = state();
         let expected = Some(Op::SetClock { deletions_held_until: at(15) });
         assert_eq!(correction(&state, at(14), at(14), DAY), expected);
         assert_eq!(
@@ -127,14 +102,8 @@ mod tests {
     }
 
     #[test]
-    fn the_clock_is_not_set_before_all_members_can_read_the_command() {
-        assert_eq!(correction(&state(None), at(14), at(14), DAY), None);
-        assert_eq!(state(None).format(), 4);
-    }
-
-    #[test]
     fn a_hold_ends_with_a_correction_that_asks_for_none() {
-        let mut state = state(Some(CLOCK_FORMAT));
+        let mut state = state();
         for until in [at(3), at(1)] {
             drop(apply(
                 &mut state,
@@ -145,6 +114,6 @@ mod tests {
         let rows: Vec<_> = state.rows().collect();
         let loaded =
             RegionState::from_rows(state.region().clone(), state.partition(), rows).unwrap();
-        assert_eq!(loaded.format(), CLOCK_FORMAT);
+        assert_eq!(loaded.format(), COMMAND_FORMAT);
     }
 }

@@ -25,7 +25,7 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
     let state = draft.state;
     match change {
         GroupChange::Meet(peer, theirs) => {
-            if state.standing_of(&peer.region, Some(theirs)) == Standing::Accepted {
+            if state.standing_of(&peer.region, theirs) == Standing::Accepted {
                 store(draft, peer);
             }
         }
@@ -141,7 +141,7 @@ fn admit(
     theirs: &Introduction,
 ) -> Result<(), ServiceError> {
     let region = &peer.region;
-    match draft.state.standing_of(region, Some(theirs)) {
+    match draft.state.standing_of(region, theirs) {
         Standing::Accepted => store(draft, peer),
         Standing::Newer => follow(draft, peer, theirs),
         Standing::Superseded => return Err(recovery::later_restore(region)),
@@ -165,7 +165,7 @@ fn admit(
 /// The admission of this Region has started a resynchronization there, so no earlier message of
 /// that group is needed.
 fn follow(draft: &mut Draft<'_>, peer: &PeerGroup, theirs: &Introduction) {
-    if draft.state.standing_of(&peer.region, Some(theirs)) == Standing::Newer {
+    if draft.state.standing_of(&peer.region, theirs) == Standing::Newer {
         let last_applied = theirs.numbering.sequence_base();
         draft.put_cursor(&peer.region, LinkCursor { last_applied, ..draft.cursor(&peer.region) });
         store(draft, peer);

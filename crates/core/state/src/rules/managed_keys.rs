@@ -12,9 +12,6 @@ use crate::records::keys::{AutomaticRotation, RotationRecord};
 use crate::records::rows::Row;
 use crate::rules::{aliases, keys};
 
-/// The version of the encodings that introduced AWS managed keys.
-pub const MANAGED_KEY_FORMAT: u8 = 7;
-
 /// Rotation period of all AWS managed keys (AWS KMS Developer Guide, "Rotate AWS KMS keys").
 const ROTATION_PERIOD_DAYS: u32 = 365;
 

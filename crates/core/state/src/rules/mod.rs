@@ -4,6 +4,7 @@
 
 pub(crate) mod aliases;
 pub mod clock;
+pub(crate) mod conversion;
 pub(crate) mod deletion;
 pub(crate) mod domain_keys;
 pub mod grants;

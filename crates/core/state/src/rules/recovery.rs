@@ -199,8 +199,8 @@ pub(crate) fn require_no_fork(state: &RegionState) -> Result<(), ServiceError> {
     Err(ServiceError::new(ErrorCode::Validation, message))
 }
 
-/// Admits a restored Region that does not name its group, because it has nodes of an earlier
-/// version. Repeating the command changes nothing.
+/// Admits a restored Region that does not name its group, as in old logs. Repeating the command
+/// changes nothing.
 pub(crate) fn admit(draft: &mut Draft<'_>, region: &Region, incarnation: Incarnation) -> Outcome {
     require_other_region(draft, region)?;
     let known = Incarnation::of_sequence(draft.cursor(region).last_applied);

@@ -18,7 +18,7 @@ use crate::records::signed_promotions::Role;
 use crate::tables::region_state::RegionState;
 
 impl RegionState {
-    /// Returns the name of this group; `None` while it has nodes of an earlier version.
+    /// Returns the name of this group; `None` for old data that isn't converted yet.
     #[must_use]
     pub fn group(&self) -> Option<GroupId> {
         self.tables.own_group
@@ -41,14 +41,10 @@ impl RegionState {
         })
     }
 
-    /// Returns the decision about a group of `peer`. A group has no introduction while it has nodes
-    /// of an earlier version.
+    /// Returns the decision about a group of `peer`.
     #[must_use]
-    pub fn standing_of(&self, peer: &Region, theirs: Option<&Introduction>) -> Standing {
+    pub fn standing_of(&self, peer: &Region, theirs: &Introduction) -> Standing {
         let known = self.peer_group(peer).map(|signed| signed.group);
-        let Some(theirs) = theirs else {
-            return if known.is_some() { Standing::NotAdmitted } else { Standing::Accepted };
-        };
         if self.has_removed_data(peer, Some(theirs.group.began_at)) {
             return Standing::Superseded;
         }
@@ -275,14 +271,13 @@ impl RegionState {
         self.tables.removals.contains_key(region) && self.peer_group(region).is_none()
     }
 
-    /// Returns whether removing `region` revokes the session keys. It doesn't while another Region
-    /// runs an earlier version, which would ignore the revocations.
-    #[must_use]
-    pub fn removal_revokes_session_keys(&self, region: &Region) -> bool {
+    /// Returns whether removing `region` revokes the session keys. In an old log, it doesn't while
+    /// another Region would have ignored the revocations.
+    pub(crate) fn removal_revokes_session_keys(&self, region: &Region) -> bool {
         let mut remaining = self.other_regions().filter(|peer| *peer != region);
         let is_upgraded = |peer| self.identity_report(peer).is_some();
-        self.format() >= OWNERSHIP_FORMAT
-            && (self.identity_record().is_some() || remaining.all(is_upgraded))
+        let all_read_them = self.identity_record().is_some() || remaining.all(is_upgraded);
+        self.has_rules_of_format_16() || (self.format() >= OWNERSHIP_FORMAT && all_read_them)
     }
 
     /// Returns the identity home if all session keys are revoked.

@@ -46,14 +46,32 @@ pub enum HomeBlocker {
          operator has chosen a copy. See `meridian status`."
     )]
     OtherHistory(Region),
+    /// The identities are from an old release, and that Region may follow another home.
+    #[error(
+        "This Region was upgraded, and is waiting for {0} to confirm the identity home. Upgrade \
+         and start {0}. Until then, you can only delete users and roles, and delete or deactivate \
+         access keys."
+    )]
+    AwaitsAgreement(Region),
 }
 
 impl RegionState {
-    /// Returns the record of the identities. There is none until all Regions can read it and have
-    /// been in contact with the home.
+    /// Returns the record of the identities. There is none until another Region has confirmed the
+    /// home, unless this is the only Region.
     #[must_use]
     pub fn identity_record(&self) -> Option<&Record> {
         self.tables.identity_record.as_deref()
+    }
+
+    /// Returns whether the identities are from an old release and have no record yet. Other Regions
+    /// may then have copies of their own, which no rank compares with this one.
+    pub(crate) const fn has_unranked_identities(&self) -> bool {
+        self.tables.unranked_identities.is_some()
+    }
+
+    /// Returns whether the identities can't be sent, because rows travel only with their record.
+    pub(crate) fn keeps_identities_back(&self) -> bool {
+        self.has_rules_of_format_16() && self.identity_record().is_none()
     }
 
     /// Returns what this Region knows about the identity home.
@@ -104,7 +122,9 @@ impl RegionState {
         if let Some(region) = self.regions_with_other_history().next() {
             return Some(HomeBlocker::OtherHistory(region.clone()));
         }
-        let Some(record) = self.identity_record() else { return self.blocker_without_record() };
+        let Some(record) = self.identity_record() else {
+            return self.blocker_without_record().or_else(|| self.missing_agreement());
+        };
         if Some(record.owner().group) != self.group() {
             return Some(HomeBlocker::Restored);
         }
@@ -150,6 +170,33 @@ impl RegionState {
         })
     }
 
+    /// A new home needs no agreement, because no other Region has a copy that could replace its own.
+    fn missing_agreement(&self) -> Option<HomeBlocker> {
+        if !self.has_unranked_identities() {
+            return None;
+        }
+        let region = self.other_regions().find(|region| !self.agrees_on_home(region))?;
+        Some(HomeBlocker::AwaitsAgreement(region.clone()))
+    }
+
+    /// Returns whether the last report of `region` has the same view of the home as this Region.
+    pub(crate) fn agrees_on_home(&self, region: &Region) -> bool {
+        self.identity_report(region).map(|report| &report.view) == self.home_view().as_ref()
+    }
+
+    /// Returns whether `offered` began in another first home than the copy here. The two have no
+    /// common history, so their ranks don't show which one the cluster has been using.
+    pub(crate) fn has_other_founder(&self, offered: &Record) -> bool {
+        let is_founded_here = match self.identity_record() {
+            Some(own) => own.is_founding(),
+            None => self.has_unranked_identities() && self.forced_home().is_none(),
+        };
+        self.has_rules_of_format_16()
+            && is_founded_here
+            && offered.is_founding()
+            && !self.identities().is_home(&offered.owner().region)
+    }
+
     /// Returns a Region that disagrees about the home in a way that only an operator can settle.
     #[must_use]
     pub fn home_dispute(&self) -> Option<&Region> {
@@ -157,7 +204,10 @@ impl RegionState {
             return Some(region);
         }
         let claims_home = self.identities().is_home(self.region())
-            && matches!(self.home_blocker(), None | Some(HomeBlocker::Behind(_)));
+            && matches!(
+                self.home_blocker(),
+                None | Some(HomeBlocker::Behind(_) | HomeBlocker::AwaitsAgreement(_))
+            );
         self.other_regions().find(|region| {
             // Other Regions can wait for the owner's own report, but the home must not ignore any.
             let claim = self
@@ -284,9 +334,14 @@ impl RegionState {
             || (self.last_restore().is_some() && self.has_open_mandate(home))
     }
 
-    /// Returns whether every Region is known to read records.
-    #[must_use]
-    pub fn all_read_records(&self) -> bool {
+    /// Returns whether a record may be written. Before format 16, every Region had to be known to
+    /// read it.
+    pub(crate) fn may_write_records(&self) -> bool {
+        self.has_rules_of_format_16() || self.knows_other_regions()
+    }
+
+    /// Returns whether every other Region has reported, or any Region has a record.
+    pub(crate) fn knows_other_regions(&self) -> bool {
         let have_all_reported = self.other_regions().next().is_some()
             && self.other_regions().all(|region| self.identity_report(region).is_some());
         self.identity_record().is_some()
@@ -298,7 +353,7 @@ impl RegionState {
     #[must_use]
     pub fn home_generation_to_promote(&self, now: Timestamp) -> u32 {
         let own = self.generation(Role::IdentityHome);
-        if !self.all_read_records() {
+        if !self.may_write_records() {
             // The legacy rules let an operator sign afterwards.
             let is_done = self.moved_home() == Some(self.region());
             return if is_done { own } else { self.next_home_generation() };
@@ -311,14 +366,7 @@ impl RegionState {
     /// Returns the generation that an operator signs to let this Region hand over the home.
     #[must_use]
     pub fn home_generation_to_hand_over(&self) -> u32 {
-        self.identity_record().map_or_else(|| self.next_home_generation(), Record::generation)
-    }
-
-    /// Returns whether an operator may hand the identities to `to`. Without a record, they can only
-    /// return to the Region from which they were taken.
-    #[must_use]
-    pub fn may_hand_identities_to(&self, to: &Region) -> bool {
-        self.identity_record().is_some() || self.former_owner(Role::IdentityHome) == Some(to)
+        self.generation(Role::IdentityHome)
     }
 
     /// Returns whether this Region has ever received the cluster's identities. Those that a new
@@ -351,7 +399,7 @@ impl RegionState {
     }
 
     /// Returns whether this Region has to assume that its identities are newer than those of a
-    /// restored Region. Only the legacy rules need to, because they have no ranks to compare.
+    /// restored Region. It does while they have no ranks to compare.
     #[must_use]
     pub fn outdates_identities_of(&self, restored: &Region) -> bool {
         self.identity_record().is_none()

@@ -44,7 +44,7 @@ pub enum SetBlocker {
 }
 
 impl RegionState {
-    /// Returns whether key sets follow ownership records, which every Region must be able to read.
+    /// Returns whether key sets follow ownership records, as they do once the state is converted.
     #[must_use]
     pub const fn has_set_records(&self) -> bool {
         self.tables.set_survey.is_some()

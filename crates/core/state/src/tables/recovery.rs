@@ -31,8 +31,7 @@ impl RegionState {
     }
 
     /// Returns whether commands follow the rules of [`SAFEGUARD_FORMAT`].
-    #[must_use]
-    pub fn has_safeguards(&self) -> bool {
+    pub(crate) fn has_safeguards(&self) -> bool {
         self.format() >= SAFEGUARD_FORMAT
     }
 
@@ -50,10 +49,10 @@ impl RegionState {
     }
 
     /// Returns whether a new recovery key in the nodes' files may become the recipient. Under an
-    /// operator quorum, only an approved command stores one, once the storage format has it.
+    /// operator quorum, only an approved command stores one.
     #[must_use]
     pub fn takes_recovery_key_from_files(&self) -> bool {
-        self.quorum() == 0 || !self.has_safeguards()
+        self.quorum() == 0
     }
 
     /// Returns numbers and descriptions of the changes that restores have lost, until an operator
@@ -82,7 +81,7 @@ impl RegionState {
     }
 
     /// Returns whether this Region must promote the keys of a restored Region before it admits it.
-    /// Only the legacy rules need that. A backup can't tell whether the cluster still uses them.
+    /// Only the legacy rules need that.
     #[must_use]
     pub fn outdates_sets_of(&self, restored: &Region) -> bool {
         !self.has_set_records() && (self.format() < OWNERSHIP_FORMAT || !self.awaits(restored))

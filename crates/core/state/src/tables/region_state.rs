@@ -20,6 +20,7 @@ use crate::records::identities::ForcedHome;
 use crate::records::keys::{AliasRecord, KeyRecord, MaterialRecord, RotationRecord, VersionRecord};
 use crate::records::links::{LinkCursor, LinkHealth, OutboxRow};
 use crate::records::lost_changes::{LostChange, LostIdentityChange, PrimacyNote};
+use crate::records::ownership::CONVERTED_FORMAT;
 use crate::records::resync::ResyncProgress;
 use crate::records::rows::{Change, Row, RowId, row_checksum};
 use crate::records::signed_promotions::{Role, SignedPromotions};
@@ -120,10 +121,24 @@ impl RegionState {
         self.tables.meta.clock
     }
 
-    /// Returns the newest version of commands and rows that all members of the Region read.
+    /// Returns the storage format.
     #[must_use]
     pub fn format(&self) -> u8 {
         self.tables.format.unwrap_or(FIRST_FORMAT)
+    }
+
+    /// Returns whether no new command would be decided by the rules of an old release. Version
+    /// 0.4.0 has the same rules as this one once it has ownership records.
+    #[must_use]
+    pub fn is_converted(&self) -> bool {
+        self.has_rules_of_format_16()
+            || (self.has_set_records() && self.identity_record().is_some())
+    }
+
+    /// Returns whether commands follow the rules of format 16, which has no fallback to the
+    /// `legacy` modules.
+    pub(crate) fn has_rules_of_format_16(&self) -> bool {
+        self.format() >= CONVERTED_FORMAT
     }
 
     /// Returns whether commands follow the rules of format 5. Rules depend on the format of the
@@ -135,8 +150,7 @@ impl RegionState {
 
     /// Returns whether commands follow the rules of format 6. From then on, only members of a
     /// multi-Region set can send messages about it.
-    #[must_use]
-    pub fn has_rules_of_format_6(&self) -> bool {
+    pub(crate) fn has_rules_of_format_6(&self) -> bool {
         self.format() >= 6
     }
 
@@ -156,8 +170,7 @@ impl RegionState {
 
     /// Returns whether a third Region has named the primary of a key, and the primary has not
     /// announced the rotation settings yet.
-    #[must_use]
-    pub fn awaits_rotation_settings(&self, key_id: KeyId) -> bool {
+    pub(crate) fn awaits_rotation_settings(&self, key_id: KeyId) -> bool {
         self.tables.rotation_awaited.contains(&key_id)
     }
 

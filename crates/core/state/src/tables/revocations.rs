@@ -10,7 +10,6 @@ use crate::records::identities::AccessKeyStatus;
 use crate::records::identity_messages::{IdentityMessage, SecretReference};
 use crate::records::messages::Message;
 use crate::records::ownership::OWNERSHIP_FORMAT;
-use crate::records::recovery::SAFEGUARD_FORMAT;
 use crate::records::revocations::{
     Revocation, RevocationOwner, StatusMark, name_of_session_cutoff, name_of_session_key,
 };
@@ -206,18 +205,10 @@ impl RegionState {
         self.revocation_table().contains(id.as_str())
     }
 
-    /// Returns what a link sends in place of a message, to a Region that reads up to this format.
-    #[must_use]
-    pub fn substitute_on_link(&self, message: &Message, reads: u8) -> Option<Message> {
-        match self.revocation_instead_of(message).filter(|_| reads >= SAFEGUARD_FORMAT) {
-            Some(revocation) => Some(revocation.substitute_for(reads).unwrap_or(revocation)),
-            None => message.substitute_for(reads),
-        }
-    }
-
     /// Returns what a link sends in place of a secret that has been revoked meanwhile. Otherwise
     /// the receiver would lack the row without knowing why, and couldn't tell the other Regions.
-    fn revocation_instead_of(&self, message: &Message) -> Option<Message> {
+    #[must_use]
+    pub fn revocation_instead_of(&self, message: &Message) -> Option<Message> {
         let Message::Identity(message) = message else { return None };
         let IdentityMessage::Secret(reference) = &**message else { return None };
         let name = match reference {

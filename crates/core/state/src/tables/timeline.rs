@@ -16,7 +16,8 @@ impl RegionState {
     }
 
     /// Returns the Regions whose identities conflict with the ones here, because their owner was
-    /// rolled back. Either copy has changes that the other lacks, so an operator has to choose.
+    /// rolled back, or two Regions began as the home. Either copy has changes that the other lacks,
+    /// so an operator has to choose.
     pub fn regions_with_other_history(&self) -> impl Iterator<Item = &Region> {
         self.other_regions().filter(|region| {
             self.reported_record(region).is_some_and(|theirs| {
@@ -27,6 +28,9 @@ impl RegionState {
 
     /// Returns whether `sender` has offered another history, and neither has been promoted since.
     pub(crate) fn refuses_history(&self, sender: &Region, offered: &Record) -> bool {
+        if self.has_other_founder(offered) {
+            return true;
+        }
         let refusal = self.tables.refused_histories.get(sender).zip(self.identity_record());
         refusal.is_some_and(|((_, refused_in), own)| {
             !own.is_promoted_since(*refused_in) && !offered.is_promoted_since(*refused_in)

@@ -299,7 +299,7 @@ fn claim(world: &mut World, from: &str, at: &str, forge: impl FnOnce(&mut Member
 
 #[test]
 fn a_region_without_a_replica_takes_the_role_from_nobody() {
-    let mut world = World::with_legacy_set(&[US, EU]);
+    let mut world = World::with_old_set(15, &[US, EU]);
     claim(&mut world, SOUTH, US, |_| {});
     assert_eq!(world.primaries(), [US]);
     claim(&mut world, EU, US, |_| {});
@@ -311,7 +311,7 @@ fn announcements_that_use_up_all_numbers_are_rejected() {
     let forgeries: [fn(&mut Membership); 2] =
         [|claimed| claimed.epoch = u64::MAX, |claimed| claimed.version = u64::MAX];
     for forge in forgeries {
-        let mut world = World::with_legacy_set(&[US, EU, SOUTH]);
+        let mut world = World::with_old_set(15, &[US, EU, SOUTH]);
         claim(&mut world, EU, US, forge);
         assert_eq!(world.primaries(), [US]);
     }

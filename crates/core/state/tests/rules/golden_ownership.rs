@@ -92,11 +92,10 @@ fn rows_of_version_15_are_read_and_written() {
 }
 
 #[test]
-fn a_message_names_its_group_only_from_version_15() {
+fn a_message_names_its_group_in_version_15() {
     let message = Delivered::Plain(Message::Resync { page: 0 });
     let arrival = Arrival { from: region(EU), sequence: 5, committed_at: NOW, message };
-    assert!(arrival.clone().into_op(Some(GROUP), 14).format() <= 14);
-    let command = Command { at: NOW, op: arrival.into_op(Some(GROUP), 15) };
+    let command = Command { at: NOW, op: Op::ApplyMessageOf(GROUP, arrival) };
     assert_commands(&[command], include_str!("../golden/arrival-commands-v15.hex"));
 }
 

@@ -87,7 +87,7 @@ fn used(key: u8, at: u64, event: u8) -> UsageRecord {
 }
 
 fn empty() -> RegionState {
-    RegionState::new("us-east-1".parse().expect("valid"), Partition::Aws)
+    crate::world::new_region("us-east-1")
 }
 
 fn run(state: &mut RegionState, op: Op) -> Result<CommandResult, meridian_model::ServiceError> {
@@ -275,7 +275,6 @@ proptest! {
 #[test]
 fn one_tick_deletes_only_one_key_with_many_grants() {
     let mut state = empty();
-    run(&mut state, Op::RaiseFormat(15)).expect("raised");
     for key in [1, 2] {
         run(&mut state, create_key(key)).expect("created");
     }

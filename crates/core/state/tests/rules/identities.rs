@@ -3,8 +3,6 @@
 mod credentials;
 mod revocations;
 
-use std::collections::BTreeSet;
-
 use meridian_model::{EntityKind, ErrorCode, PolicyArn, Timestamp};
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::identity_changes::{
@@ -13,7 +11,7 @@ use meridian_state::records::identity_changes::{
 use meridian_state::records::identity_messages::SecretReference;
 use meridian_state::rules::identities::session_keys::SESSION_KEY_AGE_MIN;
 use meridian_state::tables::identities::{PolicyOrigin, PolicyUse};
-use meridian_state::{IdentityRow, Op, RegionState, quotas};
+use meridian_state::{IdentityRow, RegionState, quotas};
 
 use crate::identity_world::*;
 
@@ -211,7 +209,6 @@ fn a_user_is_deleted_only_without_dependencies() {
 #[test]
 fn an_account_whose_last_user_was_deleted_gets_no_first_administrator() {
     let mut home = Place::home();
-    home.run(Op::RaiseFormat(5)).expect("newer");
     let account = other_account();
     assert!(home.state.lacks_administrator(account));
     home.done(create_administrator("root", 1));
@@ -439,10 +436,6 @@ fn a_role_that_is_linked_to_a_service_is_changed_by_nobody_else() {
             account: account(),
             role: linked().name,
             document: "{}".into(),
-        },
-        IdentityChange::Untag {
-            resource: Tagged::Role(account(), linked().name),
-            keys: BTreeSet::new(),
         },
         IdentityChange::SetBoundary { entity: linked(), boundary: Some(policy_arn("one")) },
     ] {

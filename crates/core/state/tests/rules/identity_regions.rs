@@ -2,6 +2,7 @@
 //! the list of Regions.
 
 use meridian_model::EntityKind;
+use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::identity_changes::{IdentityChange, NewSessionKey};
 use meridian_state::records::identity_messages::{IdentityMessage, SecretReference};
@@ -10,6 +11,7 @@ use meridian_state::{IdentityRow, Op, OutboxRow, RegionState};
 use proptest::prelude::*;
 
 use crate::identity_world::*;
+use crate::world::carried;
 
 pub(crate) const US: &str = "us-east-1";
 pub(crate) const EU: &str = "eu-west-1";
@@ -21,7 +23,11 @@ pub(crate) struct World(Vec<(&'static str, Place)>);
 impl World {
     /// Three Regions that agree on the home.
     pub(crate) fn new() -> Self {
-        let mut world = Self::strangers();
+        Self::in_format(COMMAND_FORMAT)
+    }
+
+    pub(crate) fn in_format(format: u8) -> Self {
+        let mut world = Self(ALL.map(|name| (name, Place::in_format(name, format))).into());
         for at in ALL {
             world.at(at).done(regions(US, &ALL));
         }
@@ -30,7 +36,7 @@ impl World {
     }
 
     /// Regions that do not know each other.
-    fn strangers() -> Self {
+    pub(crate) fn strangers() -> Self {
         Self(ALL.map(|name| (name, Place::new(name))).into())
     }
 
@@ -46,13 +52,12 @@ impl World {
         self.state(from).outbox_for(&region(to)).next().map(|row| OutboxRow::clone(row))
     }
 
-    /// Delivers all messages of one link, without those that are withheld from an older Region.
-    fn deliver(&mut self, from: &str, to: &str) {
+    /// Delivers all messages of one link.
+    pub(crate) fn deliver(&mut self, from: &str, to: &str) {
         while let Some(row) = self.waiting(from, to) {
-            let reads = self.state(to).format();
-            let sent = row.message.substitute_for(reads).unwrap_or_else(|| row.message.clone());
-            assert!(sent.format() <= reads, "{to} cannot read {sent:?}");
-            let message = carried(self.state(from), &sent);
+            let sender = self.state(from);
+            let revocation = sender.revocation_instead_of(&row.message);
+            let message = carried(sender, revocation.as_ref().unwrap_or(&row.message));
             let from_region = region(from);
             let sequence = row.sequence;
             let committed_at = row.committed_at;
@@ -88,27 +93,12 @@ impl World {
     }
 }
 
-/// Returns the message as it arrives. Secrets arrive sealed; in these tests, the sealed bytes are
-/// the same in every Region.
-fn carried(sender: &RegionState, message: &Message) -> Delivered {
-    let Message::Identity(identity) = message else { return Delivered::Plain(message.clone()) };
-    match identity.as_ref() {
-        IdentityMessage::Secret(reference) => match sender.identities().sealed_secret(reference) {
-            Some(sealed) => {
-                Delivered::Secret { reference: reference.clone(), sealed: sealed.clone() }
-            }
-            None => Delivered::Plain(message.clone()),
-        },
-        _ => Delivered::Plain(message.clone()),
-    }
-}
-
 fn add_session_key() -> IdentityChange {
     IdentityChange::AddSessionKey(NewSessionKey { id: session_key_id(1), sealed: sealed() })
 }
 
 /// Returns one change of each kind.
-fn changes() -> Vec<IdentityChange> {
+pub(crate) fn changes() -> Vec<IdentityChange> {
     vec![
         create_user("alice"),
         create_group("admins"),
@@ -120,7 +110,7 @@ fn changes() -> Vec<IdentityChange> {
     ]
 }
 
-fn deactivate() -> IdentityChange {
+pub(crate) fn deactivate() -> IdentityChange {
     IdentityChange::UpdateAccessKey {
         account: account(),
         user: Some(user_id("alice")),
@@ -129,7 +119,7 @@ fn deactivate() -> IdentityChange {
     }
 }
 
-fn delete_key() -> IdentityChange {
+pub(crate) fn delete_key() -> IdentityChange {
     IdentityChange::DeleteAccessKey {
         account: account(),
         user: Some(user_id("alice")),
@@ -206,10 +196,10 @@ fn extra_rows_of_a_returning_region_are_deleted() {
     world.settle();
     world.at(US).done(regions(US, &[US, EU])); // SOUTH is removed for a while
     world.at(US).done(delete_key());
-    world.at(US).done(IdentityChange::DeleteEntity(entity(EntityKind::User, "alice")));
+    world.at(US).done(IdentityChange::DeleteEntity(entity(EntityKind::Group, "admins")));
     world.settle();
     assert!(
-        world.state(SOUTH).identities().exists(&entity(EntityKind::User, "alice")),
+        world.state(SOUTH).identities().exists(&entity(EntityKind::Group, "admins")),
         "SOUTH does not know about the deletion"
     );
     world.at(US).done(regions(US, &ALL));
@@ -252,23 +242,34 @@ fn names_that_moved_while_a_region_was_away_are_found_there() {
 }
 
 #[test]
-fn the_home_moves_in_any_order_of_configuration() {
-    for order in [[US, EU, SOUTH], [EU, US, SOUTH], [SOUTH, EU, US], [SOUTH, US, EU]] {
-        let mut world = World::new();
-        for change in changes() {
-            world.at(US).done(change);
-        }
-        world.settle();
-        for at in order {
-            world.at(at).done(regions(EU, &ALL));
-            world.settle();
-        }
-        world.at(EU).done(create_user("bob"));
-        world.settle();
-        world.assert_alike();
-        assert!(world.state(US).identities().exists(&entity(EntityKind::User, "bob")), "{order:?}");
-        assert!(world.at(US).refused(create_user("carol")).message.contains("eu-west-1"));
+fn a_configuration_does_not_move_the_home() {
+    let mut world = World::new();
+    for at in ALL {
+        world.at(at).done(regions(EU, &ALL));
     }
+    world.settle();
+    world.at(US).done(create_user("bob"));
+    assert!(world.at(EU).refused(create_user("carol")).message.contains(US));
+}
+
+#[test]
+fn a_damaged_row_is_found_and_repaired() {
+    let mut world = World::new();
+    world.at(US).done(create_provider("example.com/id"));
+    world.settle();
+    assert_eq!(count_differences(&mut world), 0);
+    let damaged = world.state(EU).clone();
+    let rows = damaged.rows().filter(|(id, _)| id[0] != 38);
+    world.at(EU).state = RegionState::from_rows(region(EU), damaged.partition(), rows).unwrap();
+    assert_eq!(count_differences(&mut world), 1);
+    world.assert_alike();
+    assert_eq!(count_differences(&mut world), 1, "repaired");
+}
+
+fn count_differences(world: &mut World) -> u64 {
+    world.at(US).run(Op::SendDigests { to: region(EU) }).expect("never refused");
+    world.settle();
+    world.state(EU).link_health(&region(US)).differing_identities
 }
 
 #[test]
@@ -395,7 +396,19 @@ fn any_change() -> impl Strategy<Value = IdentityChange> {
     ]
 }
 
+/// Real IDs are random, but these tests derive them from names.
+fn reuses_id(state: &RegionState, change: &IdentityChange) -> bool {
+    let id = match change {
+        IdentityChange::CreateUser(user) => &user.id,
+        IdentityChange::CreateRole(role) => &role.id,
+        _ => return false,
+    };
+    state.is_revoked(&id.as_str().parse().expect("valid"))
+}
+
 proptest! {
+    #![proptest_config(crate::interleavings::config())]
+
     #[test]
     fn whatever_happens_every_region_ends_with_what_the_home_has(
         steps in prop::collection::vec(
@@ -405,6 +418,9 @@ proptest! {
     ) {
         let mut world = World::new();
         for (change, delivered) in steps {
+            if reuses_id(world.state(US), &change) {
+                continue;
+            }
             let _ = world.at(US).run(Op::Identity(Box::new(change))); // many are refused
             if let Some(to) = delivered {
                 world.deliver(US, to);
@@ -458,11 +474,6 @@ fn a_home_that_was_lost_is_fenced_on_its_return_whatever_its_configuration_says(
     world.assert_alike();
     for name in ALL {
         assert!(world.state(name).identities().is_home(&region(EU)), "{name}");
-        assert_eq!(
-            world.state(name).forced_home().map(|forced| forced.generation),
-            Some(1),
-            "{name}"
-        );
         world
             .at(name)
             .run(Op::Identity(Box::new(regions(US, &ALL))))
@@ -499,28 +510,24 @@ fn what_a_lost_home_changed_after_the_move_is_listed_there() {
     let lost =
         world.state(US).lost_identities().map(|row| format!("{} {}", row.lost.name, row.lost.what));
     let expected = [
-        format!("{} made inactive", access_key_id(1)),
         "arn:aws:iam::111122223333:user/team/zombie made or changed".to_owned(),
-        "arn:aws:iam::111122223333:role/reader deleted".to_owned(),
+        format!("{} made inactive", access_key_id(1)),
     ];
     assert_eq!(lost.collect::<Vec<_>>(), expected);
-    assert!([EU, SOUTH].iter().all(|name| world.state(name).lost_identities().len() == 0));
+    let role = entity(EntityKind::Role, "reader");
+    assert!(!world.state(EU).identities().exists(&role), "a deletion is never lost");
+    assert_eq!(world.state(EU).lost_identities().len(), 0);
 }
 
 #[test]
-fn a_full_account_of_many_identities_goes_page_by_page() {
+fn many_identities_arrive_as_one_copy() {
     let mut world = World::strangers();
     world.at(US).done(regions(US, &[US]));
     for number in 0..1_200 {
         world.at(US).done(create_user(&format!("user{number:04}")));
     }
-    world.at(US).done(regions(US, &ALL));
-    assert!(world.state(US).outbox_for(&region(EU)).count() < 1_000, "one command sends a page");
-    assert!(world.state(US).resync(&region(EU)).is_some());
-    world.settle();
-    assert!(world.state(US).resync(&region(EU)).is_none());
-    for name in [EU, SOUTH] {
-        world.at(name).run(Op::Identity(Box::new(regions(US, &ALL)))).expect("known");
+    for name in ALL {
+        world.at(name).done(regions(US, &ALL));
     }
     world.settle();
     world.assert_alike();

@@ -5,14 +5,17 @@ use std::time::Duration;
 
 use meridian_crypto::{DomainKeyId, SealedSecret, SessionKeyId};
 use meridian_model::{
-    AccessKeyId, AccountId, EntityKind, EntityName, Partition, PolicyArn, Region, ServiceError,
-    Timestamp, UniqueId,
+    AccessKeyId, AccountId, EntityKind, EntityName, PolicyArn, Region, ServiceError, Timestamp,
+    UniqueId,
 };
+use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_state::records::identity_changes::{
     Entity, IdentityChange, NewAccessKey, NewGroup, NewInstanceProfile, NewOidcProvider, NewPolicy,
     NewRole, NewUser,
 };
 use meridian_state::{Command, IdentityRow, Op, RegionState, apply};
+
+use crate::world::region_in_format;
 
 /// One Region and its clock.
 #[derive(Clone)]
@@ -23,7 +26,11 @@ pub(crate) struct Place {
 
 impl Place {
     pub(crate) fn new(region: &str) -> Self {
-        let state = RegionState::new(self::region(region), Partition::Aws);
+        Self::in_format(region, COMMAND_FORMAT)
+    }
+
+    pub(crate) fn in_format(region: &str, format: u8) -> Self {
+        let state = region_in_format(region, format);
         Self { state, now: Timestamp::from_millis(1_700_000_000_000) }
     }
 

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use meridian_crypto::{DomainKeyId, SealedMaterial};
 use meridian_model::time::days;
 use meridian_model::{
-    ErrorCode, KeyId, KeyMaterialId, KeySpec, KeyState, KeyUsageType, OriginType, Partition,
-    Region, RotationType, Timestamp,
+    ErrorCode, KeyId, KeyMaterialId, KeySpec, KeyState, KeyUsageType, OriginType, Region,
+    RotationType, Timestamp,
 };
 use meridian_state::records::command::{
-    COMMAND_FORMAT, CreateKey, ImportKind, ImportMaterial, NewMaterial, Promote, ReserveReplica,
-    RotateKey, UpdatePrimaryRegion,
+    CreateKey, ImportKind, ImportMaterial, NewMaterial, Promote, ReserveReplica, RotateKey,
+    UpdatePrimaryRegion,
 };
 use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::{Command, CommandResult, Op, Outcome, RegionState, apply};
@@ -45,7 +45,7 @@ struct Subject {
 
 impl Subject {
     fn new(key_id: KeyId, origin: OriginType, spec: KeySpec) -> Self {
-        let state = RegionState::new(region("us-east-1"), Partition::Aws);
+        let state = crate::world::new_region("us-east-1");
         let mut subject = Self { state, key_id, now: Timestamp::from_millis(NOW) };
         let create = CreateKey {
             key_id,
@@ -341,18 +341,13 @@ fn a_description_stays_until_another_is_given() {
 
 #[test]
 fn deleted_material_has_no_expiry() {
-    for (format, expected) in
-        [(6, Some(Some(Timestamp::from_millis(NOW).plus(days(10))))), (7, Some(None))]
-    {
-        let mut subject = Subject::external();
-        subject.apply(Op::RaiseFormat(format)).expect("never refused");
-        let end = subject.now.plus(days(10));
-        subject.import_as(1, None, Some(end)).expect("imported");
-        subject.delete(None).expect("deleted");
-        assert_eq!(subject.state.imported_material_expiry(subject.key_id), expected, "{format}");
-        subject.import(1).expect("the same material");
-        assert_eq!(subject.key_state(), KeyState::Enabled);
-    }
+    let mut subject = Subject::external();
+    let end = subject.now.plus(days(10));
+    subject.import_as(1, None, Some(end)).expect("imported");
+    subject.delete(None).expect("deleted");
+    assert_eq!(subject.state.imported_material_expiry(subject.key_id), Some(None));
+    subject.import(1).expect("the same material");
+    assert_eq!(subject.key_state(), KeyState::Enabled);
 }
 
 #[test]

@@ -234,15 +234,25 @@ proptest! {
     }
 
     #[test]
-    fn regions_can_switch_to_records_at_any_moment(
-        before in prop::collection::vec(any_step(), 0..60),
+    fn regions_can_be_converted_at_any_moment(
+        format in prop::sample::select(vec![4, 10, 13]),
+        order in Just(REGIONS).prop_shuffle(),
+        before in prop::collection::vec(prop::collection::vec(any_step(), 0..30), REGIONS.len()),
         after in prop::collection::vec(any_step(), 0..120),
     ) {
-        let mut world = World::with_legacy_set(&[US, EU, SOUTH]);
-        for step in &before {
-            world.take(step);
-        }
+        let mut world = World::with_old_set(format, &[US, EU, SOUTH]);
         world.set_regions();
+        for (converted, steps) in before.iter().enumerate() {
+            for step in steps {
+                world.take(step);
+                world.assert_safe();
+            }
+            // A converted Region has links only to other converted ones.
+            let next = order[converted];
+            world.convert(next);
+            world.cut(next);
+            order[..converted].iter().for_each(|earlier| world.release(next, earlier));
+        }
         run_in(world, &after);
     }
 

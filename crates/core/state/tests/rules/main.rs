@@ -1,6 +1,7 @@
 //! Tests of the state machine: effects of commands in one and in several Regions, and the encodings
 //! of commands and rows.
 
+mod conversion;
 mod failover;
 mod forged_copies;
 mod golden;
@@ -21,7 +22,6 @@ mod grants;
 mod hostile_input;
 mod identities;
 mod identity_regions;
-mod identity_versions;
 mod identity_world;
 mod import;
 mod interleavings;
@@ -30,6 +30,7 @@ mod key_stores;
 mod managed_keys;
 mod monitoring;
 mod multi_region;
+mod old_logs;
 mod primary_region;
 mod providers;
 mod quorum;

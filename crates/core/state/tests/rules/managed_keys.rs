@@ -1,12 +1,12 @@
 //! AWS managed keys: one for each service in an account, outside of the quotas, rotated every year.
 
-use meridian_model::{AccountId, AliasName, KeyId, Partition, RotationType, Timestamp};
+use meridian_model::{AccountId, AliasName, KeyId, RotationType, Timestamp};
 use meridian_state::records::command::{CreateKey, CreateManagedKey, RotateKey};
 use meridian_state::records::keys::AutomaticRotation;
 use meridian_state::tables::schedule::Due;
 use meridian_state::{Command, CommandResult, Op, RegionState, apply};
 
-use crate::world::{DAY_MS, US, creation, material, region};
+use crate::world::{DAY_MS, US, creation, material};
 
 fn key_id(number: u8) -> KeyId {
     KeyId::single_region([number; 16])
@@ -47,7 +47,7 @@ fn made(result: &CommandResult) -> KeyId {
 
 #[test]
 fn two_requests_at_the_same_time_make_one_key() {
-    let mut state = RegionState::new(region(US), Partition::Aws);
+    let mut state = crate::world::new_region(US);
     assert_eq!(made(&run(&mut state, 1, managed("ebs", 1))), key_id(1));
     let before: Vec<_> = state.rows().collect();
     assert_eq!(made(&run(&mut state, 1, managed("ebs", 2))), key_id(1), "the first one wins");
@@ -67,7 +67,7 @@ fn two_requests_at_the_same_time_make_one_key() {
 
 #[test]
 fn managed_keys_do_not_count_in_the_quota_of_keys() {
-    let mut state = RegionState::new(region(US), Partition::Aws);
+    let mut state = crate::world::new_region(US);
     run(&mut state, 1, managed("ebs", 1));
     run(&mut state, 1, managed("s3", 2));
     assert_eq!((state.key_count(account()), state.total_keys()), (0, 2));
@@ -77,7 +77,7 @@ fn managed_keys_do_not_count_in_the_quota_of_keys() {
 
 #[test]
 fn a_managed_key_rotates_every_365_days() {
-    let mut state = RegionState::new(region(US), Partition::Aws);
+    let mut state = crate::world::new_region(US);
     run(&mut state, 1, managed("ebs", 1));
     let next = |state: &RegionState| state.rotation(key_id(1)).expect("has a schedule").automatic;
     let on_day = |day: u64| {

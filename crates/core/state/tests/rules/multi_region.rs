@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use meridian_crypto::{DomainKeyId, SealedMaterial};
 use meridian_model::{
     ErrorCode, KeyId, KeyMaterialId, KeySpec, KeyState, KeyUsageType, MultiRegionKeyType,
-    OriginType, Partition, Region, ServiceError, Timestamp,
+    OriginType, Region, ServiceError, Timestamp,
 };
 use meridian_state::records::command::{CreateKey, NewMaterial, ReserveReplica};
 use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::{Command, KeyRecord, Op, RegionState, ReplicaStatus, apply};
 
-const DAY_MS: u64 = 86_400_000;
+use crate::world::{DAY_MS, carried, new_region, region};
 
 /// Regions and the links between them.
 struct World {
@@ -23,11 +23,7 @@ struct World {
 
 impl World {
     fn new(names: &[&str]) -> Self {
-        let region = |name: &&str| name.parse::<Region>().expect("a valid Region");
-        let regions = names
-            .iter()
-            .map(region)
-            .map(|name| (name.clone(), RegionState::new(name, Partition::Aws)));
+        let regions = names.iter().map(|name| (region(name), new_region(name)));
         Self {
             regions: regions.collect(),
             now: Timestamp::from_millis(1_000_000),
@@ -63,7 +59,7 @@ impl World {
             from: from.clone(),
             sequence: row.sequence,
             committed_at: row.committed_at,
-            message: self.carried(&from, &row.message),
+            message: carried(&self.regions[&from], &row.message),
         };
         for _ in 0..=u8::from(self.is_repeating) {
             self.run(row.to.as_str(), op.clone()).expect("messages are never refused");
@@ -72,19 +68,6 @@ impl World {
         self.run(from.as_str(), Op::AcknowledgeOutbox { to: row.to.clone(), through })
             .expect("never refused");
         true
-    }
-
-    /// Returns the message as it arrives, with the sealed material.
-    fn carried(&self, from: &Region, message: &Message) -> Delivered {
-        match message {
-            Message::TransferMaterial(reference) => {
-                let row = self.regions[from]
-                    .material(reference.key_id, reference.material_id)
-                    .expect("the sender has it");
-                Delivered::Material { reference: *reference, sealed: row.sealed.clone() }
-            }
-            other => Delivered::Plain(other.clone()),
-        }
     }
 
     fn settle(&mut self) {
@@ -270,23 +253,6 @@ fn a_deleted_replica_can_be_made_again() {
     world.replicate("us-east-1", "eu-west-1", key_id).expect("reserved again");
     world.settle();
     assert_eq!(world.key("eu-west-1", key_id).state, KeyState::Enabled);
-}
-
-#[test]
-fn a_region_that_holds_the_key_already_refuses_and_the_primary_forgets_the_reservation() {
-    let mut world = World::new(&["us-east-1", "eu-west-1"]);
-    let key_id = world.create("us-east-1");
-    assert_eq!(world.create("eu-west-1"), key_id, "the same ID, by accident or on purpose");
-    world.replicate("us-east-1", "eu-west-1", key_id).expect("reserved");
-    world.settle();
-    assert!(
-        world.key("us-east-1", key_id).multi_region.as_ref().expect("a set").replicas.is_empty()
-    );
-    assert_eq!(
-        world.key("eu-west-1", key_id).description,
-        "primary",
-        "the existing key does not change"
-    );
 }
 
 #[test]

@@ -138,7 +138,7 @@ fn the_old_primary_is_a_replica_from_the_moment_it_hands_over() {
 /// Found by the protocol model.
 #[test]
 fn a_version_that_a_former_primary_had_promised_is_confirmed_to_the_new_one() {
-    let mut world = World::with_legacy_set(&[US, EU]);
+    let mut world = World::with_old_set(15, &[US, EU]);
     world.on_demand(US).expect("started");
     world.replicate(US, SOUTH).expect("reserved");
     for (from, to) in [(US, EU), (US, EU), (EU, US), (US, SOUTH), (SOUTH, US)] {
@@ -382,7 +382,7 @@ fn a_key_of_its_own_region_has_no_primary_to_change() {
 
 #[test]
 fn a_hand_over_across_the_switch_to_records_is_in_the_audit_trail() {
-    let mut world = World::with_legacy_set(&[US, EU]);
+    let mut world = World::with_old_set(15, &[US, EU]);
     world.set_regions();
     world.hold(SOUTH, US);
     world.hold(EU, US);

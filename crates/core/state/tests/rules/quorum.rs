@@ -90,7 +90,6 @@ fn used_approvals_cannot_be_sent_again() {
     let mut world = World::with_set(&[EU, US]);
     let key_id = world.create_single(US);
     let action = format!("delete-key:{key_id}");
-    world.run(US, Op::RaiseFormat(10)).unwrap();
     let deletion = Op::ScheduleKeyDeletion { key_id, window_days: 30 };
     let later = approval(&action, "ann", world.now.plus(std::time::Duration::from_secs(1)));
     let sent = [later, approval(&action, "ann", world.now)];

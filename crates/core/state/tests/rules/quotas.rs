@@ -1,10 +1,10 @@
 //! Quota of keys per account and Region.
 
-use meridian_model::{ErrorCode, KeyId, Partition, ServiceError, Timestamp};
+use meridian_model::{ErrorCode, KeyId, ServiceError, Timestamp};
 use meridian_state::quotas::KEYS_PER_ACCOUNT;
-use meridian_state::{Command, Op, RegionState, apply};
+use meridian_state::{Command, Op, apply};
 
-use crate::world::{DAY_MS, US, creation, material, region};
+use crate::world::{DAY_MS, US, creation, material};
 
 fn key_id(number: usize) -> KeyId {
     let mut bytes = [0; 16];
@@ -14,7 +14,7 @@ fn key_id(number: usize) -> KeyId {
 
 #[test]
 fn an_account_has_at_most_100000_keys_those_that_wait_for_their_deletion_included() {
-    let mut state = RegionState::new(region(US), Partition::Aws);
+    let mut state = crate::world::new_region(US);
     let mut run = |day: u64, op: Op| -> Result<(), ServiceError> {
         apply(&mut state, &Command { at: Timestamp::from_millis(day * DAY_MS), op })
             .outcome

@@ -53,7 +53,7 @@ fn admit_everywhere(world: &mut World, restored: &str) {
 
 #[test]
 fn a_restored_primary_changes_nothing_until_it_follows_the_promoted_one() {
-    let mut world = World::with_legacy_set(&[US, EU]);
+    let mut world = World::with_old_set(15, &[US, EU]);
     let backup = world.state(US).clone();
     world.on_demand(US).unwrap();
     world.settle();

@@ -24,7 +24,7 @@ fn region(name: &str) -> Region {
 }
 
 fn empty() -> RegionState {
-    RegionState::new(region("us-east-1"), Partition::Aws)
+    crate::world::new_region("us-east-1")
 }
 
 fn account(number: u8) -> AccountId {
@@ -243,7 +243,7 @@ proptest! {
     #[test]
     fn changed_rows_alone_keep_an_image_equal_to_the_state(commands in commands()) {
         let mut state = empty();
-        let mut rows: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
+        let mut rows: BTreeMap<Vec<u8>, Vec<u8>> = state.rows().collect();
         for command in &commands {
             for change in apply(&mut state, command).changes {
                 match change.value {
@@ -252,8 +252,6 @@ proptest! {
                 };
             }
         }
-        // Without a command there is no clock row yet.
-        rows.entry(vec![1]).or_insert_with(|| image(&state)[0].1.clone());
         let mut expected = image(&state);
         expected.sort();
         prop_assert_eq!(rows.into_iter().collect::<Vec<_>>(), expected);

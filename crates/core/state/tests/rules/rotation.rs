@@ -27,7 +27,7 @@ struct SingleRegion {
 
 impl SingleRegion {
     fn new(spec: KeySpec, origin: OriginType) -> Self {
-        let state = RegionState::new("us-east-1".parse().expect("valid"), Partition::Aws);
+        let state = crate::world::new_region("us-east-1");
         let key_id = KeyId::single_region([1; 16]);
         let mut keeper =
             Self { state, now: Timestamp::from_millis(1_640_995_200_000), key_id, materials: 0 };

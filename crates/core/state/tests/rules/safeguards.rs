@@ -34,7 +34,7 @@ fn approval(action: &str, operator: &str, now: Timestamp) -> Op {
 }
 
 fn upgraded() -> Place {
-    let mut place = Place::new(US);
+    let mut place = Place::in_format(US, 4);
     place.run(Op::Identity(regions(US, &[US, EU]).into())).unwrap();
     place.run(Op::RaiseFormat(11)).unwrap();
     place

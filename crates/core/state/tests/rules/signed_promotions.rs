@@ -51,7 +51,7 @@ fn is_sent_material(world: &World, from: &str) -> bool {
 
 #[test]
 fn a_stranger_gets_no_material_from_a_replica() {
-    let mut world = World::with_legacy_set(&[US, EU, SOUTH]);
+    let mut world = World::with_old_set(15, &[US, EU, SOUTH]);
     world.promote(EU).expect("promoted: from now on, reports about members are accepted");
     world.settle();
     let known = Epoch(world.key(EU).multi_region.as_ref().expect("a set").epoch);
@@ -75,7 +75,7 @@ fn a_stranger_gets_no_material_from_a_replica() {
 
 #[test]
 fn without_a_signature_no_region_takes_over() {
-    let mut world = World::with_legacy_set(&[US, EU, ATTACKER]);
+    let mut world = World::with_old_set(15, &[US, EU, ATTACKER]);
     world.set_regions();
     for name in [US, EU, SOUTH] {
         world.run(name, Op::RequireSignedPromotions(true)).expect("never refused");
@@ -126,7 +126,7 @@ fn a_signature_lets_every_region_follow_also_one_that_did_not_know_the_replica()
 
 #[test]
 fn a_signature_can_follow_a_promotion_that_was_not_believed() {
-    let mut world = World::with_legacy_set(&[US, SOUTH]);
+    let mut world = World::with_old_set(15, &[US, SOUTH]);
     world.hold(US, SOUTH);
     world.replicate(US, EU).expect("reserved");
     world.settle();

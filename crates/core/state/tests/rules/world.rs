@@ -13,6 +13,7 @@ use meridian_state::records::command::{
     COMMAND_FORMAT, CreateKey, NewMaterial, Promote, ReserveReplica, RotateKey, UpdatePrimaryRegion,
 };
 use meridian_state::records::identity_changes::IdentityChange;
+use meridian_state::records::identity_messages::IdentityMessage;
 use meridian_state::records::lost_changes::LostChangeKind;
 use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::records::promotion::PromoteRefusal;
@@ -43,6 +44,17 @@ pub(crate) struct World {
 
 pub(crate) fn region(name: &str) -> Region {
     name.parse().expect("a valid Region")
+}
+
+/// Returns the state of a Region after its first command.
+pub(crate) fn new_region(name: &str) -> RegionState {
+    region_in_format(name, COMMAND_FORMAT)
+}
+
+pub(crate) fn region_in_format(name: &str, format: u8) -> RegionState {
+    let mut state = RegionState::new(region(name), Partition::Aws);
+    apply(&mut state, &Command { at: Timestamp::default(), op: Op::RaiseFormat(format) });
+    state
 }
 
 /// Returns the operation that changes the primary.
@@ -83,43 +95,54 @@ pub(crate) fn material(number: u8) -> NewMaterial {
     NewMaterial { id: KeyMaterialId::from_bytes([number; 32]), sealed }
 }
 
+/// Returns the message as it arrives, with the sealed material or secret if the sender still has
+/// it. In these tests, the sealed bytes are the same in every Region.
+pub(crate) fn carried(sender: &RegionState, message: &Message) -> Delivered {
+    if let Message::TransferMaterial(reference) = message
+        && let Some(row) = sender.material(reference.key_id, reference.material_id)
+    {
+        return Delivered::Material { reference: *reference, sealed: row.sealed.clone() };
+    }
+    if let Message::Identity(identity) = message
+        && let IdentityMessage::Secret(reference) = identity.as_ref()
+        && let Some(sealed) = sender.identities().sealed_secret(reference)
+    {
+        return Delivered::Secret { reference: reference.clone(), sealed: sealed.clone() };
+    }
+    Delivered::Plain(message.clone())
+}
+
 impl World {
     /// Creates a primary in the first of `members` and replicas in the others. All messages are
     /// delivered.
     pub(crate) fn with_set(members: &[&str]) -> Self {
-        static SWITCHED: LazyLock<BTreeMap<Region, RegionState>> = LazyLock::new(|| {
-            let mut world = World::empty();
+        static LINKED: LazyLock<BTreeMap<Region, RegionState>> = LazyLock::new(|| {
+            let mut world = World::empty(COMMAND_FORMAT);
             world.set_regions();
             world.settle();
-            assert!(world.regions.values().all(RegionState::has_set_records));
             world.regions
         });
-        Self { regions: SWITCHED.clone(), ..Self::empty() }.add_set(members)
+        Self { regions: LINKED.clone(), ..Self::empty(COMMAND_FORMAT) }.add_set(members)
     }
 
-    /// The same in Regions that haven't switched to records. They do after [`Self::set_regions`].
-    pub(crate) fn with_legacy_set(members: &[&str]) -> Self {
-        Self::empty().add_set(members)
+    /// The same in Regions of an old release, which have no records.
+    pub(crate) fn with_old_set(format: u8, members: &[&str]) -> Self {
+        Self::empty(format).add_set(members)
     }
 
-    fn empty() -> Self {
-        let regions = REGIONS
-            .iter()
-            .map(|name| (region(name), RegionState::new(region(name), Partition::Aws)));
-        let key_id = KeyId::multi_region([7; 16]);
-        let now = Timestamp::from_millis(1_000_000);
-        let mut world = Self {
-            regions: regions.collect(),
-            now,
-            key_id,
+    pub(crate) fn convert(&mut self, at: &str) {
+        self.run(at, Op::RaiseFormat(COMMAND_FORMAT)).expect("never refused");
+    }
+
+    fn empty(format: u8) -> Self {
+        Self {
+            regions: REGIONS.map(|name| (region(name), region_in_format(name, format))).into(),
+            now: Timestamp::from_millis(1_000_000),
+            key_id: KeyId::multi_region([7; 16]),
             materials: 0,
             is_forced: false,
             held: BTreeSet::new(),
-        };
-        for name in REGIONS {
-            world.run(name, Op::RaiseFormat(COMMAND_FORMAT)).expect("never refused");
         }
-        world
     }
 
     fn add_set(mut self, members: &[&str]) -> Self {
@@ -362,7 +385,7 @@ impl World {
             from: region(from),
             sequence: row.sequence,
             committed_at: row.committed_at,
-            message: self.carried(from, &row.message),
+            message: carried(self.state(from), &row.message),
         };
         self.run(row.to.as_str(), op).expect("messages are never refused");
     }
@@ -371,17 +394,6 @@ impl World {
     pub(crate) fn acknowledge(&mut self, from: &str, to: &str) {
         let through = self.state(to).cursor(&region(from)).last_applied;
         self.run(from, Op::AcknowledgeOutbox { to: region(to), through }).expect("never refused");
-    }
-
-    /// Returns the message as it arrives, with the sealed material if the sender still has it.
-    fn carried(&self, from: &str, message: &Message) -> Delivered {
-        let Message::TransferMaterial(reference) = message else {
-            return Delivered::Plain(message.clone());
-        };
-        match self.state(from).material(reference.key_id, reference.material_id) {
-            Some(row) => Delivered::Material { reference: *reference, sealed: row.sealed.clone() },
-            None => Delivered::Plain(message.clone()),
-        }
     }
 
     /// Delivers all messages that are not held back.

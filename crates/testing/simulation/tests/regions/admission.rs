@@ -33,14 +33,6 @@ impl RegionFacts for Status {
         self.state.requires_signed_promotions()
     }
 
-    fn has_set_records(&self) -> bool {
-        self.state.has_set_records()
-    }
-
-    fn replicas_of(&self, primary: &Region) -> usize {
-        self.state.promotable(Some(primary), None).count()
-    }
-
     fn identity_home(&self) -> Option<&Region> {
         self.state.identities().regions().map(|known| &known.home)
     }
@@ -122,11 +114,11 @@ impl World {
             if !planned.regions.contains_key(step.region) || !self.is_waiting(at, restored) {
                 continue;
             }
-            let needed = planned.legacy_promotion(&self.status(at), step.restored);
-            if needed.identities {
+            if step.needs_promotion(&self.status(at)) {
                 self.promote_home(at, &self.all().collect::<Vec<_>>());
             }
-            if needed.keys > 0 {
+            // The command of an old release also promotes the keys.
+            if self.groups[at].outdates_sets_of(step.restored) {
                 self.promote_keys(at, &self.replicas_of(at, restored), &[]);
             }
             self.admit(at, restored);

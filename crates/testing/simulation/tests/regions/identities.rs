@@ -19,11 +19,22 @@ use meridian_state::{Command, IdentityChange, Op, RegionState};
 
 use crate::ledger::facts_of;
 use crate::users::{account, secret};
-use crate::world::{Feature, Kind, World, choose, try_command};
+use crate::world::{Kind, World, choose, try_command};
 
 fn new_session_key(number: usize) -> IdentityChange {
     let id = SessionKeyId((number as u128).to_be_bytes());
     IdentityChange::ReplaceSessionKeys(NewSessionKey { id, sealed: secret() })
+}
+
+fn new_user(number: usize) -> NewUser {
+    NewUser {
+        account: account(),
+        name: format!("user{number}").parse().unwrap(),
+        path: "/".parse().unwrap(),
+        id: format!("AIDA{number:017}").parse().unwrap(),
+        tags: BTreeMap::new(),
+        boundary: None,
+    }
 }
 
 fn have_same_rows(one: &RegionState, other: &RegionState) -> bool {
@@ -50,7 +61,7 @@ impl World {
             (0..6, ..) => drop(self.create_user(at)),
             (6..9, _, Some(id)) => self.deactivate(at, id),
             (9..11, ..) => self.replace_session_keys(at),
-            (11..15, ..) if self.may_hand_over_home(at, other) => {
+            (11..15, ..) => {
                 self.hand_over_home(at, other);
             }
             (15, ..) if self.may_change_configuration(other) => {
@@ -72,26 +83,12 @@ impl World {
             || (is_careless && self.formats[at] >= OWNERSHIP_FORMAT)
     }
 
-    /// Runs with an upgrade also try moves that the command refuses, because fail-backs are too
-    /// rare to test the legacy hand-over.
-    fn may_hand_over_home(&self, at: usize, to: usize) -> bool {
-        self.has(Feature::Upgrade) || self.groups[at].may_hand_identities_to(&self.region(to))
-    }
-
     fn change_identities(&mut self, at: usize, what: &str, change: IdentityChange) -> bool {
         self.request(at, what, Op::Identity(Box::new(change)))
     }
 
     pub(crate) fn create_user(&mut self, at: usize) -> bool {
-        let number = self.ledger.changes;
-        let user = NewUser {
-            account: account(),
-            name: format!("user{number}").parse().unwrap(),
-            path: "/".parse().unwrap(),
-            id: format!("AIDA{number:017}").parse().unwrap(),
-            tags: BTreeMap::new(),
-            boundary: None,
-        };
+        let user = new_user(self.ledger.changes);
         let what = format!("creates {}", user.name);
         self.change_identities(at, &what, IdentityChange::CreateUser(user))
     }
@@ -154,7 +151,13 @@ impl World {
         if !self.connect(at, to) {
             return false;
         }
-        self.sign(at, Role::IdentityHome, self.groups[at].home_generation_to_hand_over(), to);
+        let state = &self.groups[at];
+        // In an old release, a hand-over begins a generation.
+        let generation = match state.identity_record() {
+            Some(_) => state.home_generation_to_hand_over(),
+            None => state.next_home_generation(),
+        };
+        self.sign(at, Role::IdentityHome, generation, to);
         let to = self.region(to);
         self.request(at, &format!("hands identities to {to}"), Op::HandOverIdentityHome { to })
     }
@@ -237,7 +240,7 @@ impl World {
 
     /// Returns the Regions that accept a change, by trying one on a clone.
     pub(crate) fn writers(&self) -> Vec<usize> {
-        let op = Op::Identity(Box::new(new_session_key(usize::MAX)));
+        let op = Op::Identity(Box::new(IdentityChange::CreateUser(new_user(1_000_000))));
         let command = Command { at: self.now, op };
         let accepts = |at: usize| try_command(&mut self.groups[at].clone(), &command);
         self.all().filter(|at| self.serves(*at) && accepts(*at)).collect()

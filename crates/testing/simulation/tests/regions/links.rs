@@ -6,6 +6,7 @@ use meridian_state::records::groups::{
 };
 use meridian_state::records::identity_messages::IdentityMessage;
 use meridian_state::records::messages::{Delivered, Message};
+use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::{Op, OutboxRow};
 
 use crate::world::World;
@@ -27,7 +28,13 @@ pub(crate) struct Envelope {
 
 impl World {
     pub(crate) fn reaches(&self, from: usize, to: usize) -> bool {
-        from != to && self.serves(from) && self.serves(to) && !self.cuts.contains(&(from, to))
+        // Versions before 0.4.0 get no link to a later one.
+        let is_old = |at: usize| self.formats[at] < OWNERSHIP_FORMAT;
+        from != to
+            && self.serves(from)
+            && self.serves(to)
+            && is_old(from) == is_old(to)
+            && !self.cuts.contains(&(from, to))
     }
 
     /// Returns what the group of `from` shows to `to`.
@@ -38,7 +45,7 @@ impl World {
     }
 
     pub(crate) fn standing(&self, at: usize, of: usize) -> Standing {
-        self.groups[at].standing_of(&self.region(of), Some(&self.introduce(of, at).1))
+        self.groups[at].standing_of(&self.region(of), &self.introduce(of, at).1)
     }
 
     pub(crate) fn accept_each_other(&self, one: usize, other: usize) -> bool {
@@ -132,8 +139,12 @@ impl World {
         let row = self.groups[from].sendable_after(&receiver, applied).next()?.clone();
         let OutboxRow { sequence, committed_at, .. } = *row;
         let message = self.delivered(from, to, &row);
-        let arrival = Arrival { from: sender, sequence, committed_at, message };
-        let op = arrival.into_op(Some(self.group(from)), self.groups[to].format());
+        let op = if self.formats[to] < OWNERSHIP_FORMAT {
+            Op::ApplyMessage { from: sender, sequence, committed_at, message }
+        } else {
+            let arrival = Arrival { from: sender, sequence, committed_at, message };
+            Op::ApplyMessageOf(self.group(from), arrival)
+        };
         Some(Envelope { id: MessageId { sequence, from, group: self.group(from), to }, op })
     }
 
@@ -156,7 +167,7 @@ impl World {
 
     fn delivered(&mut self, from: usize, to: usize, row: &OutboxRow) -> Delivered {
         let sender = &self.groups[from];
-        if let Some(message) = sender.substitute_on_link(&row.message, self.groups[to].format()) {
+        if let Some(message) = sender.revocation_instead_of(&row.message) {
             return Delivered::Plain(message);
         }
         let sealed = match &row.message {

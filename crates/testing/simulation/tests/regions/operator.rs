@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use meridian_fuzz_support::Seed;
 use meridian_model::{KeyId, Partition};
+use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::recovery::{Repetition, RestorePlan};
 use meridian_state::records::signed_promotions::{OperatorSignature, Role, SignedPromotion};
-use meridian_state::{Op, RegionState};
+use meridian_state::{Command, Op, RegionState};
 
 use crate::clocks::GRACE;
 use crate::ledger::Notes;
 use crate::nodes::Nodes;
-use crate::world::{Saved, World, choose};
+use crate::world::{Saved, World, choose, try_command};
 
 impl World {
     pub(crate) fn operate(
@@ -128,6 +129,8 @@ impl World {
         // the same time on its clock, but several nodes can be.
         let restored = |node| {
             let mut state = saved.state.clone();
+            let format = self.formats[at].min(OWNERSHIP_FORMAT);
+            try_command(&mut state, &Command { at: self.time(at), op: Op::RaiseFormat(format) });
             meridian_state::restore(&mut state, plan(self, node));
             state
         };

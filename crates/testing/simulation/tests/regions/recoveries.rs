@@ -524,7 +524,6 @@ fn an_empty_region_is_promoted_only_if_all_others_say_that_they_are_empty() {
     world.await_answers(AP, &[US, EU]);
 
     assert!(world.clone().promote_home(AP, &[US, EU]));
-    assert!(world.create_user(EU));
     assert!(!world.promote_home(AP, &[US]));
 }
 

@@ -60,7 +60,7 @@ pub(crate) enum Feature {
     Cuts,
     WrongClocks,
     Imports,
-    /// The Regions begin without ownership records, and are upgraded one by one.
+    /// The Regions begin in an old storage format, and are upgraded one by one.
     Upgrade,
 }
 
@@ -134,7 +134,9 @@ impl World {
             world.features
         ));
         if world.has(Feature::Upgrade) {
-            world.formats.fill(OWNERSHIP_FORMAT - 1);
+            // Version 0.4.0 is upgraded while its links are up, and earlier ones while they are down.
+            let is_rolling = seed.derive("old version").below(4) == 0;
+            world.formats.fill(if is_rolling { OWNERSHIP_FORMAT } else { OWNERSHIP_FORMAT - 1 });
         }
         if world.has(Feature::WrongClocks) {
             world.nodes.iter_mut().for_each(|nodes| nodes.clocks = Some(Clocks::new(world.now)));

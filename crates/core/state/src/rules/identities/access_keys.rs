@@ -53,6 +53,10 @@ pub(super) fn update(
     if status == AccessKeyStatus::Active && draft.state.format() >= OWNERSHIP_FORMAT {
         revocations::lift_deactivations(draft, id);
     }
+    // The row isn't sent yet, but other Regions may have the access key from an old release.
+    if status == AccessKeyStatus::Inactive && draft.state.has_unranked_identities() {
+        revocations::deactivate(draft, id);
+    }
     let row = IdentityRow::AccessKey(Arc::new(AccessKeyRecord {
         status,
         ..AccessKeyRecord::clone(former)

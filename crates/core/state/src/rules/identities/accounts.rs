@@ -30,9 +30,10 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &AccountChange) -> Outcome {
 }
 
 /// With a record, identities travel only as a whole and only to Regions that enforce these rows.
-/// Otherwise a Region could get an account's users without the policies that limit them.
+/// Otherwise a Region could get an account's users without the policies that limit them. A converted
+/// Region never sends identities in another way.
 fn ensure_record(draft: &mut Draft<'_>) -> Result<(), ServiceError> {
-    if draft.state.identity_record().is_some() {
+    if draft.state.is_converted() || draft.state.identity_record().is_some() {
         return Ok(());
     }
     if draft.state.is_only_region() {

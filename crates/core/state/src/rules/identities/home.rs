@@ -1,6 +1,6 @@
 //! The ways in which a new term of the identities begins.
 //!
-//! Until a Region has a record, each command here falls back to the [`legacy`] rules.
+//! In an old log, each command here falls back to the [`legacy`] rules until there is a record.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ pub(crate) fn promote(draft: &mut Draft<'_>, to: &Region) -> Outcome {
     if state.format() >= OWNERSHIP_FORMAT {
         require_identities(state)?;
     }
-    if !state.all_read_records() {
+    if !state.may_write_records() {
         return legacy::home::move_here(draft);
     }
     let generation = state.generation_of_promotion(Role::IdentityHome, draft.now);
@@ -72,10 +72,15 @@ fn require_signature(
 
 /// Makes this standby the home, after the witness has decided that the owner is replaced.
 pub(crate) fn take_over(draft: &mut Draft<'_>, known: &ClusterRegions) {
-    match draft.state.identity_record() {
-        Some(record) => take_by_force(draft, &record.taken_over(draft.state.as_owner())),
-        None => drop(legacy::home::take_by_force(draft, known)),
-    }
+    let state = draft.state;
+    let taken = match state.identity_record() {
+        Some(record) => record.taken_over(state.as_owner()),
+        None if state.has_rules_of_format_16() => {
+            Record::first(state.next_home_generation(), state.as_owner(), draft.now)
+        }
+        None => return drop(legacy::home::take_by_force(draft, known)),
+    };
+    take_by_force(draft, &taken);
 }
 
 fn take_by_force(draft: &mut Draft<'_>, record: &Record) {
@@ -93,13 +98,18 @@ pub(crate) fn hand_over(draft: &mut Draft<'_>, to: &Region) -> Outcome {
     if state.format() >= OWNERSHIP_FORMAT {
         regions::require_home(state)?;
     }
-    let Some(record) = state.identity_record() else { return legacy::home::hand_over(draft, to) };
+    let not_ready = invalid(format!("{to} does not have all identities yet. Try again."));
+    let record = match state.identity_record() {
+        Some(record) => record,
+        None if state.has_rules_of_format_16() => return Err(not_ready),
+        None => return legacy::home::hand_over(draft, to),
+    };
     let report = state.identity_report(to).filter(|_| state.is_region(to));
     let group = report.and_then(|report| report.groups.get(to));
     let follows = state.shares_identity_term_with(to);
     let is_replaced = state.watch_of(to).is_some_and(Watch::has_taken_over);
     let Some(group) = group.filter(|_| follows && !is_replaced) else {
-        return Err(invalid(format!("{to} does not have all identities yet. Try again.")));
+        return Err(not_ready);
     };
     require_signature(state, record.generation(), to)?;
     publish(draft, &record.handed_over(Owner { region: to.clone(), group: *group }));
@@ -153,15 +163,31 @@ fn may_renew(state: &RegionState, record: &Record) -> bool {
 /// The home writes the first record once all Regions agree that it is the home. If it took the home
 /// by force just as its predecessor switched, it catches up with that switch.
 fn may_switch(state: &RegionState) -> bool {
-    if !state.all_read_records() {
+    if !state.may_write_records() {
         return false;
     }
     if state.reported_records().next().is_some() {
         return !state.reported_records().any(|theirs| state.is_replaced_by(theirs));
     }
-    let own = state.home_view();
-    let view_of = |region| state.identity_report(region).map(|report| &report.view);
-    state.other_regions().all(|region| view_of(region) == own.as_ref())
+    state.other_regions().all(|region| state.agrees_on_home(region)) || is_new_cluster(state)
+}
+
+/// A new home has the only copy, so a Region that hasn't started yet need not hold up the others.
+/// But one Region has to confirm the home: a Region that joins an existing cluster may have been
+/// configured as the home by mistake.
+fn is_new_cluster(state: &RegionState) -> bool {
+    if !state.has_rules_of_format_16() || state.has_unranked_identities() {
+        return false;
+    }
+    let mut is_confirmed = false;
+    for region in state.other_regions() {
+        let Some(report) = state.identity_report(region) else { continue };
+        if report.size > 0 || !state.agrees_on_home(region) {
+            return false;
+        }
+        is_confirmed = true;
+    }
+    is_confirmed
 }
 
 /// Stores and sends a record that changes no rows.
@@ -179,6 +205,9 @@ pub(super) fn store(draft: &mut Draft<'_>, record: &Record) {
     draft.put(Row::IdentityRecord(Arc::new(record.clone())));
     if state.forced_home().is_some() {
         draft.changes.push(Change::Delete(RowId::ForcedHome));
+    }
+    if state.has_unranked_identities() {
+        draft.changes.push(Change::Delete(RowId::UnrankedIdentities));
     }
     let home = &record.owner().region;
     if let Some(known) = state.identities().regions().filter(|known| known.home != *home) {

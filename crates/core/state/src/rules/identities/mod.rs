@@ -13,7 +13,7 @@
 //! | `revocations` | withdrawals of access that no copy undoes |
 //! | `sending`, `receiving` | replication between Regions |
 //! | `timeline`, `journal`, `lost` | finding and listing discarded changes |
-//! | `legacy` | the rules until there is a record |
+//! | `legacy` | the rules for old logs, and for the messages that they have left in outboxes |
 //! | [`refusals`] | errors, with the messages of IAM |
 //!
 //! Source of errors and quotas: AWS IAM API Reference; AWS IAM User Guide, "IAM and AWS STS
@@ -43,26 +43,23 @@ mod timeline;
 
 use std::collections::BTreeSet;
 
-use meridian_model::ServiceError;
+use meridian_model::{EntityKind, ServiceError};
 
 use crate::draft::{CommandResult, Draft, Outcome};
-use crate::records::identity_changes::IdentityChange;
+use crate::records::identities::AccessKeyStatus;
+use crate::records::identity_changes::{Entity, IdentityChange};
 use crate::records::identity_messages;
 use crate::records::rows::{Change, IdentityRow, IdentityRowId, Row, RowId};
+use crate::tables::identity_home::HomeBlocker;
+use crate::tables::region_state::RegionState;
 
 /// Decides which rows a change modifies, or why it is refused.
 pub(crate) fn apply(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
     if let IdentityChange::SetRegions { home, regions } = change {
         return Ok(regions::set(draft, home, regions));
     }
+    require_permission(draft.state, change)?;
     let is_deletion = matches!(change, IdentityChange::DeleteAccessKey { .. });
-    match regions::require_home(draft.state) {
-        Err(_) if is_deletion && draft.state.identities().is_home(draft.state.region()) => {}
-        Err(_) if is_deletion && draft.state.has_safeguards() => {
-            revocations::require_readers(draft.state)?;
-        }
-        checked => checked?,
-    }
     // Revocations merge in any order, so they need no position in the record.
     let Some(former) = draft.state.identity_record().filter(|_| !is_deletion) else {
         return change_rows(draft, change);
@@ -76,6 +73,41 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
     timeline::append(draft, &record.rank);
     home::store(draft, &record);
     Ok(result)
+}
+
+/// Checks that this Region may make the change now.
+fn require_permission(state: &RegionState, change: &IdentityChange) -> Result<(), ServiceError> {
+    let Err(refusal) = regions::require_home(state) else { return Ok(()) };
+    let is_home = state.identities().is_home(state.region());
+    if matches!(change, IdentityChange::DeleteAccessKey { .. }) {
+        if is_home || state.has_rules_of_format_16() {
+            return Ok(());
+        }
+        if state.has_safeguards() {
+            return revocations::require_readers(state);
+        }
+    }
+    // A revocation holds whichever Region turns out to be the home, so it needs no agreement.
+    let lacks_agreement = matches!(
+        state.home_blocker(),
+        Some(HomeBlocker::AwaitsAgreement(_) | HomeBlocker::Rival(_))
+    );
+    if is_home && lacks_agreement && state.has_rules_of_format_16() && is_revocation(change) {
+        return Ok(());
+    }
+    Err(refusal)
+}
+
+const fn is_revocation(change: &IdentityChange) -> bool {
+    matches!(
+        change,
+        IdentityChange::UpdateAccessKey { status: AccessKeyStatus::Inactive, .. }
+            | IdentityChange::DeleteEntity(Entity {
+                kind: EntityKind::User | EntityKind::Role,
+                ..
+            })
+            | IdentityChange::ReplaceSessionKeys(_)
+    )
 }
 
 fn changed_identity(change: &Change) -> Option<IdentityRowId> {

@@ -67,7 +67,8 @@ pub(super) fn set(
             revocations::send_all(draft, region);
         }
     }
-    if state.identity_record().is_none() {
+    let is_new_region = state.has_rules_of_format_16() && !state.has_unranked_identities();
+    if state.identity_record().is_none() && !is_new_region {
         legacy::home::configured(draft, &row);
     }
     CommandResult::Identity(IdentityRow::Regions(row))

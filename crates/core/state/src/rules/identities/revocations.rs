@@ -51,7 +51,7 @@ pub(super) fn require_readers(state: &RegionState) -> Result<(), ServiceError> {
 }
 
 /// Adds revocations here, and in all other Regions. Call it once per command.
-pub(super) fn revoke(draft: &mut Draft<'_>, names: impl IntoIterator<Item = AccessKeyId>) {
+pub(crate) fn revoke(draft: &mut Draft<'_>, names: impl IntoIterator<Item = AccessKeyId>) {
     spread(draft, None, &dated(names, draft.now), None);
 }
 
@@ -89,9 +89,18 @@ pub(crate) fn repeat_deactivation(
     account: Option<AccountId>,
     key: &AccessKeyId,
 ) {
+    repeat(draft, account, [deactivation(draft, key)]);
+}
+
+/// The same for a change that is made now. All other Regions get it.
+pub(super) fn deactivate(draft: &mut Draft<'_>, key: &AccessKeyId) {
+    revoke(draft, [deactivation(draft, key)]);
+}
+
+fn deactivation(draft: &Draft<'_>, key: &AccessKeyId) -> AccessKeyId {
     let last = draft.state.revocation_table().last_mark(key);
     let at = last.map_or(draft.now, |last| last.at.max(draft.now));
-    repeat(draft, account, [StatusMark { at, status: AccessKeyStatus::Inactive }.name(key)]);
+    StatusMark { at, status: AccessKeyStatus::Inactive }.name(key)
 }
 
 /// Lifts the key's deactivations until now, including those that a restore has yet to repeat.

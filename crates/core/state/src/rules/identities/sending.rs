@@ -139,6 +139,9 @@ pub(super) fn is_copy_under_way(state: &RegionState, to: &Region, applied: u64) 
 impl Draft<'_> {
     /// Sends a message to every other Region.
     pub(super) fn send_to_other_regions(&mut self, message: &IdentityMessage) {
+        if self.state.keeps_identities_back() {
+            return;
+        }
         self.state.other_regions().for_each(|to| self.send_identity(to, message.clone()));
     }
 

@@ -25,9 +25,6 @@ pub const SESSION_SECONDS_MAX: u32 = 129_600;
 /// of the newest one, and all tokens that it has sealed have expired by then.
 pub const SESSION_KEY_AGE_MIN: Duration = Duration::from_hours(48);
 
-/// The version of commands that introduced the replacement of all keys.
-pub const SESSION_KEY_RENEWAL_FORMAT: u8 = 5;
-
 /// Adds a key. Of the existing keys, only the newest is kept.
 pub(super) fn add(draft: &mut Draft<'_>, new: &NewSessionKey) -> Outcome {
     let newest = draft.state.identities().session_keys().max_by_key(|key| (key.created_at, key.id));

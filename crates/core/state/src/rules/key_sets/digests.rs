@@ -74,7 +74,7 @@ pub(crate) fn send(draft: &mut Draft<'_>, to: &Region) -> CommandResult {
         return CommandResult::Nothing;
     }
     sending::inform(draft, to);
-    let is_home = state.owns_identities();
+    let is_home = state.owns_identities() && !state.keeps_identities_back();
     let identities = is_home.then(|| identities(state));
     let buckets = buckets(&state.sums().primaries, to);
     draft.send(to, Message::Digest(Digest { buckets, identities }));

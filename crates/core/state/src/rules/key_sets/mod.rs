@@ -11,7 +11,7 @@
 //! | `losses` | listing the changes that a newer copy discards |
 //! | `survey` | the switch to records, and hearing from all Regions after a restore |
 //! | `delivery`, `digests`, `resync` | message order, cross-checks and repair |
-//! | `legacy` | the rules until all Regions read records |
+//! | `legacy` | the rules for old logs, and for the messages that they have left in outboxes |
 
 pub(crate) mod delivery;
 pub(crate) mod digests;

@@ -168,12 +168,16 @@ fn announce(draft: &mut Draft<'_>, to: &Region, scope: Scope) -> ResyncProgress 
     }
     sending::inform(draft, to);
     let is_home = draft.state.identities().is_home(draft.state.region());
-    let identities = is_home.then_some(IdentityPart::FIRST);
+    let sends_identities = is_home && !draft.state.keeps_identities_back();
+    let identities = sends_identities.then_some(IdentityPart::FIRST);
     ResyncProgress { to: to.clone(), page: 0, identities, keys }
 }
 
 /// Starts sending all identities to `to`, whether or not this Region is their home.
 pub(crate) fn begin_identities(draft: &mut Draft<'_>, to: &Region) {
+    if draft.state.keeps_identities_back() {
+        return;
+    }
     let keys = draft.state.resync(to).and_then(|former| former.keys);
     start(
         draft,

@@ -26,9 +26,9 @@ pub(crate) fn switch_for(draft: &mut Draft<'_>, op: &Op) {
     }
 }
 
-/// Switches once every Region is known to read records.
+/// Switches at the conversion. In an old log, that waits until every Region has reported.
 pub(crate) fn switch_if_ready(draft: &mut Draft<'_>) {
-    if !draft.state.has_set_records() && draft.state.all_read_records() {
+    if !draft.state.has_set_records() && draft.state.may_write_records() {
         switch(draft);
     }
 }

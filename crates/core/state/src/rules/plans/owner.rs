@@ -161,7 +161,10 @@ fn offer(draft: &mut Draft<'_>, own: &OwnPlan, pairing: u64) -> Result<(), Servi
     let standby = &own.plan.terms.standby;
     let serial = own.plan.serial;
     let has_unsent_sets = state.has_set_records() && state.resync(standby).is_some();
-    if pairing != own.next_offer() || has_unsent_sets || state.is_handing_over() {
+    // A new home accepts changes before it has a record, and the standby wouldn't receive them.
+    let has_unsent_identities = state.owns_identities() && state.keeps_identities_back();
+    let is_ready = !has_unsent_sets && !has_unsent_identities && !state.is_handing_over();
+    if pairing != own.next_offer() || !is_ready {
         return Err(overtaken());
     }
     if state.has_forked() {

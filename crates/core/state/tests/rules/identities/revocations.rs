@@ -3,19 +3,20 @@
 use std::time::Duration;
 
 use meridian_model::{EntityKind, Timestamp};
+use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::identity_changes::{Membership, NewSessionKey};
 use meridian_state::records::messages::{Delivered, Message};
-use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::recovery::Repetition;
-use meridian_state::records::revocations::{Revocation, RevocationOwner};
+use meridian_state::records::revocations::Revocation;
 use meridian_state::{IdentityChange, Op};
 
 use crate::golden_files::assert_rows;
 use crate::identity_world::*;
 
 fn home_with_principals(format: u8) -> Place {
-    let mut home = Place::home();
+    let mut home = Place::in_format("us-east-1", 4);
+    home.done(regions("us-east-1", &["us-east-1"]));
     home.run(Op::RaiseFormat(format)).unwrap();
     home.done(create_user("alice"));
     home.done(create_role("worker"));
@@ -34,10 +35,10 @@ fn deliver_message(place: &mut Place, sequence: u64, message: Message) {
 
 #[test]
 fn nothing_refers_to_a_revoked_user_or_role() {
-    let mut other = home_with_principals(OWNERSHIP_FORMAT);
+    let mut other = home_with_principals(COMMAND_FORMAT);
     other.done(IdentityChange::DeleteEntity(entity(EntityKind::User, "alice")));
     other.done(IdentityChange::DeleteEntity(entity(EntityKind::Role, "worker")));
-    for format in [OWNERSHIP_FORMAT - 1, OWNERSHIP_FORMAT] {
+    for format in [13, COMMAND_FORMAT] {
         let mut home = home_with_principals(format);
         home.done(create_access_key(Some("alice"), 1));
         home.done(create_group("staff"));
@@ -47,9 +48,9 @@ fn nothing_refers_to_a_revoked_user_or_role() {
         home.done(add_role("machine", "worker"));
 
         deliver(&mut home, 1, other.state.revocations().cloned().collect());
-        if format < OWNERSHIP_FORMAT {
+        if format < COMMAND_FORMAT {
             assert!(home.state.identities().exists(&entity(EntityKind::User, "alice")));
-            home.run(Op::RaiseFormat(OWNERSHIP_FORMAT)).unwrap();
+            home.run(Op::RaiseFormat(COMMAND_FORMAT)).unwrap();
         }
         let identities = home.state.identities();
         assert!(!identities.exists(&entity(EntityKind::User, "alice")));
@@ -63,7 +64,7 @@ fn nothing_refers_to_a_revoked_user_or_role() {
 
 #[test]
 fn no_region_retires_future_session_keys() {
-    let mut home = home_with_principals(OWNERSHIP_FORMAT);
+    let mut home = home_with_principals(COMMAND_FORMAT);
     let id = format!("SESSIONSBEFORE{}", u64::MAX).parse().unwrap();
     deliver(&mut home, 1, vec![Revocation { at: Timestamp::from_millis(u64::MAX), id }]);
     let id = session_key_id(1);
@@ -80,8 +81,8 @@ fn flood(place: &mut Place, key: u8) -> Vec<Revocation> {
 }
 
 /// Access keys 1 and 2 belong to one account, and 3 to another.
-fn home_with_two_accounts() -> Place {
-    let mut home = home_with_principals(OWNERSHIP_FORMAT);
+fn home_with_two_accounts(format: u8) -> Place {
+    let mut home = home_with_principals(format);
     home.done(create_access_key(Some("alice"), 1));
     home.done(create_access_key(None, 2));
     home.done(create_administrator("neighbour", 3));
@@ -92,7 +93,7 @@ fn home_with_two_accounts() -> Place {
 fn a_late_deletion_takes_effect_although_the_lists_are_full() {
     // The flood comes from the same account, from another one, or from an unknown one.
     for flooding_key in [2, 3, 4] {
-        let mut home = home_with_two_accounts();
+        let mut home = home_with_two_accounts(COMMAND_FORMAT);
         let deletion = Revocation { at: home.now(), id: access_key_id(1) };
         let newer = flood(&mut home, flooding_key);
         deliver(&mut home, 1, newer);
@@ -104,7 +105,7 @@ fn a_late_deletion_takes_effect_although_the_lists_are_full() {
 
 #[test]
 fn a_repeated_deactivation_takes_effect_although_the_list_is_full() {
-    let mut home = home_with_two_accounts();
+    let mut home = home_with_two_accounts(COMMAND_FORMAT);
     let deactivated_at = home.now();
     let newer = flood(&mut home, 2);
     deliver(&mut home, 1, newer);
@@ -129,7 +130,7 @@ fn one_revocation_of_each_kind(at: Timestamp) -> Vec<Revocation> {
 #[test]
 fn no_account_displaces_the_revocations_of_others() {
     for flooding_key in [3, 4] {
-        let mut home = home_with_two_accounts();
+        let mut home = home_with_two_accounts(COMMAND_FORMAT);
         let earlier = one_revocation_of_each_kind(home.now());
         deliver(&mut home, 1, earlier.clone());
         let mut newer = flood(&mut home, flooding_key);
@@ -145,7 +146,7 @@ fn no_account_displaces_the_revocations_of_others() {
 
 #[test]
 fn the_encoding_of_owned_revocations_stays_the_same() {
-    let mut home = home_with_two_accounts();
+    let mut home = home_with_two_accounts(15);
     // With other Regions, the outbox rows cover the encoding of the messages too.
     home.done(regions("us-east-1", &["us-east-1", "us-west-2"]));
     let revocations = one_revocation_of_each_kind(home.now());
@@ -155,14 +156,13 @@ fn the_encoding_of_owned_revocations_stays_the_same() {
 
 #[test]
 fn a_region_that_never_had_the_keys_keeps_the_accounts_apart() {
-    let mut home = home_with_two_accounts();
+    let mut home = home_with_two_accounts(COMMAND_FORMAT);
     let mut revocations = vec![Revocation { at: home.now(), id: access_key_id(1) }];
     revocations.extend(flood(&mut home, 3));
     home.done(regions("us-east-1", &["us-east-1", "eu-west-1", "us-west-2"]));
     deliver(&mut home, 1, revocations);
 
     let mut other = Place::home();
-    other.run(Op::RaiseFormat(OWNERSHIP_FORMAT)).unwrap();
     other.wait(Duration::from_mins(1));
     let west = region("us-west-2");
     let sent = home.state.outbox_for(&west).map(|row| row.message.clone());
@@ -172,13 +172,4 @@ fn a_region_that_never_had_the_keys_keeps_the_accounts_apart() {
     }
     assert!(other.state.is_revoked(&access_key_id(1)));
     assert_eq!(other.state.revocations().len(), 100_001);
-}
-
-#[test]
-fn an_earlier_version_gets_revocations_without_their_owner() {
-    let list = one_revocation_of_each_kind(Timestamp::from_millis(1));
-    let message = Message::RevokedFor(RevocationOwner::Account(account()), list.clone());
-    let plain = Some(Message::Revoked(list));
-    let sent = [10, 11, 14, 15].map(|reads| message.substitute_for(reads));
-    assert_eq!(sent, [Some(Message::NOTHING), plain.clone(), plain, None]);
 }

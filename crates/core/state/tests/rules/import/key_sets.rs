@@ -21,10 +21,8 @@ fn asked_for(primary: &mut Subject) -> Subject {
         tags: BTreeMap::new(),
     };
     assert!(matches!(primary.apply(Op::ReserveReplica(reserve)), Ok(CommandResult::Key(_))));
-    let state = RegionState::new(region("eu-west-1"), Partition::Aws);
-    let mut replica = Subject { state, key_id: primary.key_id, now: primary.now };
-    replica.apply(Op::RaiseFormat(COMMAND_FORMAT)).expect("never refused");
-    replica
+    let state = crate::world::new_region("eu-west-1");
+    Subject { state, key_id: primary.key_id, now: primary.now }
 }
 
 /// Delivers all messages from one Region to another. Returns their number.
@@ -92,23 +90,18 @@ fn a_replica_takes_the_material_of_its_primary_and_no_other() {
 fn material_that_expires_while_the_primary_changes_is_missed_at_its_end() {
     let mut primary = Subject::multi_region();
     primary.import_as(1, None, Some(primary.now.plus(days(1)))).expect("imported");
-    let replica = replicated(&mut primary);
-    let message = |sequence, message| Op::ApplyMessage {
-        from: region("eu-west-1"),
-        sequence,
-        committed_at: Timestamp::from_millis(NOW),
-        message: Delivered::Plain(message),
-    };
-    primary.apply(message(1, Message::ReplicaCreated(replica.key_id))).expect("applied");
+    let mut replica = replicated(&mut primary);
+    deliver(&primary, &mut replica);
+    deliver(&replica, &mut primary);
     let key_id = primary.key_id;
     let to = region("eu-west-1");
     let update = UpdatePrimaryRegion { key_id, region: to, request: Vec::new() };
     primary.apply(Op::UpdatePrimaryRegion(update)).expect("handed over");
     primary.tick_after(1);
     assert_eq!((primary.key_state(), primary.here()), (KeyState::Updating, vec![]));
-    let epoch =
-        primary.state.key(key_id).and_then(|key| key.multi_region.as_ref()).expect("a set").epoch;
-    primary.apply(message(2, Message::HandOverRefused { key_id, epoch })).expect("applied");
+    // The replica has no key material, so it hands the key set back.
+    deliver(&primary, &mut replica);
+    deliver(&replica, &mut primary);
     assert_eq!(primary.key_state(), KeyState::PendingImport);
     primary.import(1).expect("the same");
     assert_eq!(primary.key_state(), KeyState::Enabled);

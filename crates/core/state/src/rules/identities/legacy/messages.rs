@@ -25,7 +25,7 @@ use crate::rules::key_sets::{digests, resync};
 use crate::tables::region_state::RegionState;
 
 /// Requests all identities from their home if this Region can store rows that were withheld from it
-/// until now ([`crate::records::messages::Message::substitute_for`]).
+/// until now.
 pub(crate) fn request_withheld(draft: &mut Draft<'_>, format: u8) {
     let had_all = draft.state.format() >= PROVIDER_FORMAT;
     let known = draft.state.identities().regions().cloned();

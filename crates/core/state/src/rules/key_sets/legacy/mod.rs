@@ -1,5 +1,5 @@
 //! The rules of 0.3.0 for key sets. They are frozen, because old Raft logs must replay to the same
-//! bytes. A cluster also uses them until all its Regions can read ownership records.
+//! bytes. A converted Region uses them only for a request for a replica that was still queued.
 
 pub(super) mod digests;
 pub(super) mod failover;
@@ -32,8 +32,8 @@ fn count_change(state: &RegionState, set: &mut MultiRegion) {
 
 /// Processes a message that only these rules send.
 ///
-/// After the switch it is skipped, because its sender is about to switch too and send all its
-/// sets. Only the request for a new replica has something that those copies lack.
+/// After the switch it is skipped, because its sender sends all its sets when it
+/// switches too. Only the request for a new replica has something that those copies lack.
 pub(super) fn receive(draft: &mut Draft<'_>, from: &Region, message: &Message) {
     let state = draft.state;
     let creates_key = matches!(

@@ -1,0 +1,222 @@
+//! New Regions, and the conversion of Regions that an old release has written.
+
+use meridian_model::{EntityKind, ErrorCode, KeyState, Timestamp};
+use meridian_state::records::command::COMMAND_FORMAT;
+use meridian_state::records::identities::AccessKeyStatus;
+use meridian_state::records::rows::Row;
+use meridian_state::tables::identity_home::HomeBlocker;
+use meridian_state::{Command, IdentityChange, Op, RegionState};
+
+use crate::golden_files::{assert_commands, assert_rows};
+use crate::identity_regions::{ALL, EU, SOUTH, US, World, changes, deactivate, delete_key};
+use crate::identity_world::*;
+use crate::world;
+
+const OLD_FORMATS: [u8; 3] = [4, 10, 13];
+
+fn convert(world: &mut World, at: &str) {
+    world.at(at).run(Op::RaiseFormat(COMMAND_FORMAT)).unwrap();
+    assert!(world.state(at).is_converted() && world.state(at).has_set_records());
+}
+
+fn old_cluster(format: u8) -> World {
+    let mut world = World::in_format(format);
+    for change in changes() {
+        world.at(US).done(change);
+    }
+    world.settle();
+    world
+}
+
+fn exchange(world: &mut World, one: &str, other: &str) {
+    for _ in 0..5 {
+        world.deliver(one, other);
+        world.deliver(other, one);
+    }
+}
+
+fn has_user(state: &RegionState, name: &str) -> bool {
+    state.identities().exists(&entity(EntityKind::User, name))
+}
+
+fn accepts_access_key(state: &RegionState) -> bool {
+    let key = state.identities().access_key(access_key_id(1).as_str());
+    key.is_some_and(|key| key.status == AccessKeyStatus::Active)
+}
+
+#[test]
+fn a_single_region_gets_its_records_at_once() {
+    assert!(Place::home().state.identity_record().is_some());
+    for format in [4, 10, 13, 15] {
+        let mut home = Place::in_format(US, format);
+        home.done(regions(US, &[US]));
+        home.done(create_user("alice"));
+        assert!(!home.state.is_converted());
+        home.run(Op::RaiseFormat(COMMAND_FORMAT)).unwrap();
+        assert!(home.state.identity_record().is_some() && home.state.has_set_records());
+        home.done(create_user("bob"));
+        assert!(has_user(&home.state, "alice"));
+    }
+}
+
+#[test]
+fn version_0_4_0_needs_no_conversion_once_it_has_records() {
+    assert!(World::in_format(15).state(EU).is_converted());
+}
+
+#[test]
+fn a_new_home_does_not_wait_for_regions_that_have_not_started() {
+    let mut world = World::strangers();
+    world.at(US).done(regions(US, &ALL));
+    world.at(US).done(create_user("alice"));
+    world.at(EU).done(regions(US, &ALL));
+    world.deliver(US, EU);
+    assert!(!has_user(world.state(EU), "alice"), "rows travel only with a record");
+    exchange(&mut world, US, EU);
+    assert!(has_user(world.state(EU), "alice"));
+    assert!(world.state(EU).identity_record().is_some());
+}
+
+#[test]
+fn iam_changes_wait_until_all_regions_agree_on_the_home() {
+    for format in OLD_FORMATS {
+        let mut world = old_cluster(format);
+        convert(&mut world, US);
+        convert(&mut world, EU);
+        exchange(&mut world, US, EU);
+        let blocker = HomeBlocker::AwaitsAgreement(region(SOUTH));
+        assert_eq!(world.state(US).home_blocker(), Some(blocker));
+        assert_eq!(world.at(US).refused(create_user("bob")).code, ErrorCode::ServiceUnavailable);
+
+        convert(&mut world, SOUTH);
+        world.settle();
+        world.at(US).done(create_user("bob"));
+        world.settle();
+        world.assert_alike();
+        assert!(ALL.iter().all(|at| world.state(at).lost_identities().len() == 0));
+    }
+}
+
+#[test]
+fn a_former_home_accepts_no_change_before_it_has_heard_of_its_successor() {
+    let mut world = old_cluster(13);
+    world.at(SOUTH).run(Op::MoveIdentityHome { to: region(SOUTH) }).unwrap();
+    world.at(SOUTH).done(create_user("heir"));
+    ALL.iter().for_each(|at| convert(&mut world, at));
+    exchange(&mut world, US, EU);
+    world.at(US).refused(create_user("zombie"));
+    world.settle();
+    world.at(SOUTH).done(create_user("bob"));
+    world.settle();
+    world.assert_alike();
+    assert!(has_user(world.state(US), "heir"));
+}
+
+#[test]
+fn revocations_do_not_wait_for_the_agreement() {
+    let delete_role = IdentityChange::DeleteEntity(entity(EntityKind::Role, "reader"));
+    for (at, other, revocation) in
+        [(US, EU, deactivate()), (US, EU, delete_key()), (EU, US, delete_key())]
+    {
+        let mut world = old_cluster(10);
+        convert(&mut world, US);
+        convert(&mut world, EU);
+        world.at(at).done(revocation);
+        world.at(US).done(delete_role.clone());
+        assert!(!accepts_access_key(world.state(at)));
+        exchange(&mut world, US, EU);
+        assert!(!accepts_access_key(world.state(other)));
+        assert!(!world.state(EU).identities().exists(&entity(EntityKind::Role, "reader")));
+    }
+}
+
+#[test]
+fn queued_revocations_hold_even_in_a_region_that_is_promoted_before_they_arrive() {
+    for format in OLD_FORMATS {
+        for revocation in [deactivate(), delete_key()] {
+            let mut world = old_cluster(format);
+            world.at(US).done(revocation);
+            ALL.iter().for_each(|at| convert(&mut world, at));
+            world.at(EU).run(Op::MoveIdentityHome { to: region(EU) }).unwrap();
+            world.settle();
+            world.assert_alike();
+            assert!(!accepts_access_key(world.state(EU)), "format {format}");
+        }
+    }
+}
+
+#[test]
+fn a_queued_activation_is_not_undone_by_the_deactivation_before_it() {
+    let mut world = old_cluster(10);
+    world.at(US).done(deactivate());
+    world.at(US).done(IdentityChange::UpdateAccessKey {
+        account: account(),
+        user: Some(user_id("alice")),
+        id: access_key_id(1),
+        status: AccessKeyStatus::Active,
+    });
+    ALL.iter().for_each(|at| convert(&mut world, at));
+    world.settle();
+    assert!(ALL.iter().all(|at| accepts_access_key(world.state(at))));
+}
+
+#[test]
+fn a_queued_request_for_a_replica_is_carried_out() {
+    for format in OLD_FORMATS {
+        let mut world = world::World::with_old_set(format, &[US]);
+        world.set_regions();
+        world.settle();
+        world.on_demand(US).unwrap();
+        world.replicate(US, EU).unwrap();
+        world.convert(US);
+        world.on_demand(US).expect("key changes wait for no other Region");
+        world::REGIONS.iter().for_each(|at| world.convert(at));
+        world.settle();
+        world.assert_converged();
+        assert_eq!((world.key(EU).state, world.currents()), (KeyState::Enabled, vec![3, 3]));
+    }
+}
+
+#[test]
+fn of_two_regions_that_began_as_the_home_an_operator_chooses_one() {
+    let mut world = World::strangers();
+    for (at, user) in [(US, "alice"), (EU, "bob")] {
+        world.at(at).done(regions(at, &[at]));
+        world.at(at).done(create_user(user));
+        world.at(at).done(regions(at, &[US, EU]));
+    }
+    world.settle();
+    assert!(has_user(world.state(US), "alice") && has_user(world.state(EU), "bob"));
+    assert_eq!(world.state(US).home_dispute(), Some(&region(EU)));
+    world.at(EU).refused(create_user("carol"));
+
+    world.at(EU).run(Op::MoveIdentityHome { to: region(EU) }).unwrap();
+    world.settle();
+    assert!(has_user(world.state(US), "bob"));
+    assert_eq!(world.state(US).lost_identities().len(), 2);
+}
+
+#[test]
+fn a_new_region_that_began_alone_does_not_replace_old_identities() {
+    let mut world = World::strangers();
+    *world.at(US) = Place::in_format(US, 13);
+    world.at(US).done(regions(US, &[US, EU]));
+    world.at(US).done(create_user("alice"));
+    convert(&mut world, US);
+    world.at(EU).done(regions(EU, &[EU]));
+    world.at(EU).done(regions(EU, &[US, EU]));
+    world.settle();
+    assert!(has_user(world.state(US), "alice"));
+    assert_eq!(world.state(US).home_dispute(), Some(&region(EU)));
+}
+
+/// Both begin with the version 16, so an old program refuses them instead of misreading them.
+#[test]
+fn commands_and_rows_of_version_16_are_read_and_written() {
+    let command = Command { at: Timestamp::from_millis(1), op: Op::RaiseFormat(16) };
+    assert_commands(&[command], include_str!("../golden/conversion-commands-v16.hex"));
+    let rows = [Row::Format(16), Row::UnrankedIdentities(())];
+    let rows = rows.iter().map(|row| (row.id().encode(), row.encode()));
+    let state = RegionState::from_rows(region(US), meridian_model::Partition::Aws, rows).unwrap();
+    assert_rows(&state, include_str!("../golden/conversion-rows-v16.hex"));
+}
