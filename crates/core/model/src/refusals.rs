@@ -239,9 +239,6 @@ refusals! {
     key_store_not_found(store) CustomKeyStoreNotFound "Custom key store {store} does not exist.";
     several_key_store_names() Validation
         "Specify either CustomKeyStoreId or CustomKeyStoreName, not both.";
-    key_stores_need_upgrade() KmsInternal
-        "Custom key stores are available after every node of the Region has been upgraded and \
-         has reported its version.";
     key_store_member_required(member, case) Validation "{member} is required {case}.";
     key_store_member_not_valid(member, case) Validation "{member} is not valid {case}.";
     key_store_name_in_use(name) CustomKeyStoreNameInUse
@@ -312,9 +309,8 @@ refusals! {
         "The Region {region} cannot be reached; nothing was changed. Try the request again.";
     region_of_other_partition(region, partition) UnsupportedOperation
         "The Region {region} is not in the partition {partition}.";
-    region_not_upgraded(region) KmsInternal
-        "The request came through a node of an earlier version. Try again when all of {region} is \
-         upgraded.";
+    old_nodes() ServiceUnavailable
+        "This Region accepts no changes until a majority of its nodes have been upgraded.";
     signed_request_too_long() RequestEntityTooLarge
         "The request is too long to be sent to another Region as it was signed.";
     refused_replica(region) AlreadyExists "The Region {region} refused the replica.";

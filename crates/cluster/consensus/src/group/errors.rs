@@ -40,6 +40,12 @@ pub enum ProposeError {
     /// The disks of too many nodes are full; nothing was written.
     #[error("the disks of the Region's nodes are full")]
     NoSpace,
+    /// The state has to be converted, which too many nodes couldn't follow; nothing was written.
+    #[error(
+        "this Region accepts no changes until a majority of its nodes run this version; upgrade \
+         the other nodes"
+    )]
+    OldNodes,
     /// The command may or may not take effect: leadership was lost, or the time limit was exceeded.
     #[error("it is not known whether the command takes effect")]
     Unknown,

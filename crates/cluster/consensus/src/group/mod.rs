@@ -26,6 +26,7 @@ mod role;
 pub(crate) mod shared_requests;
 pub(crate) mod snapshots;
 mod status;
+mod storage_format;
 pub(crate) mod survey;
 mod transfer;
 
@@ -262,7 +263,8 @@ impl Group {
     /// Cannot be cancelled: if the future is dropped, the command may still take effect.
     ///
     /// # Errors
-    /// [`ProposeError`]; after `NotLeader`, `TooLong` and `NoSpace` the command never takes effect.
+    /// [`ProposeError`]; after `NotLeader`, `TooLong`, `NoSpace` and `OldNodes` the command never
+    /// takes effect.
     pub async fn propose(&self, command: &Command) -> Result<Committed, ProposeError> {
         let proposed =
             tokio::time::timeout(self.0.core.timing.propose, self.propose_dated(command)).await;
@@ -272,6 +274,7 @@ impl Group {
     async fn propose_dated(&self, command: &Command) -> Result<Committed, ProposeError> {
         self.wait_until_established().await?;
         self.correct_clock().await?;
+        self.convert().await?;
         let bytes = self.with_valid_time(command).encode();
         if bytes.len() > COMMAND_MAX {
             return Err(ProposeError::TooLong { bytes: bytes.len() });

@@ -7,6 +7,7 @@ use std::time::Duration;
 use meridian_model::{NodeId, Partition, Timestamp};
 use meridian_storage::{CatchUpReason, StateChecksum};
 use parking_lot::{Mutex, MutexGuard, RwLock};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::proto;
@@ -192,6 +193,7 @@ pub(crate) const fn loss_text(reason: CatchUpReason) -> &'static str {
 pub(crate) struct Reports {
     own: RwLock<NodeFacts>,
     others: Mutex<BTreeMap<NodeId, Contact>>,
+    format_changed: Notify,
 }
 
 /// The last response of a node.
@@ -202,9 +204,15 @@ struct Contact {
     report: Option<NodeReport>,
 }
 
+impl Contact {
+    fn format(&self) -> Option<u8> {
+        self.report.as_ref().map(|report| report.format)
+    }
+}
+
 impl Reports {
     pub(crate) fn new(own: NodeFacts) -> Self {
-        Self { own: RwLock::new(own), others: Mutex::default() }
+        Self { own: RwLock::new(own), others: Mutex::default(), format_changed: Notify::new() }
     }
 
     pub(crate) fn facts(&self) -> NodeFacts {
@@ -218,7 +226,16 @@ impl Reports {
     /// Stores the report in a response of `node`.
     pub(crate) fn on_response(&self, node: NodeId, report: Option<proto::NodeReport>) {
         let contact = Contact { at: Instant::now(), report: report.map(NodeReport::from_wire) };
-        self.others().insert(node, contact);
+        let format = contact.format();
+        let former = self.others().insert(node, contact);
+        if former.and_then(|former| former.format()) != format {
+            self.format_changed.notify_one();
+        }
+    }
+
+    /// Waits for the first report of a node, or for one with another storage format.
+    pub(crate) async fn format_changed(&self) {
+        self.format_changed.notified().await;
     }
 
     /// Removes the report of a former node with this number.

@@ -160,7 +160,8 @@ impl ForwardHandler for Leader {
                 | Err(
                     ProposeError::NotLeader { .. }
                     | ProposeError::TooLong { .. }
-                    | ProposeError::NoSpace,
+                    | ProposeError::NoSpace
+                    | ProposeError::OldNodes,
                 ) => Outcome::Refused,
                 Err(ProposeError::Unknown | ProposeError::Stopped) => Outcome::Unknown,
             };
