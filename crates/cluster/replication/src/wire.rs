@@ -7,9 +7,8 @@ use meridian_model::NodeId;
 
 tonic::include_proto!("meridian.link.v1");
 
-/// Oldest protocol version that this build supports. Since version 2, both sides send the newest
-/// message format that they can read, and material is sealed with one secret per transport key.
-pub const VERSION_MIN: u32 = 1;
+/// Oldest protocol version that this build supports.
+pub const VERSION_MIN: u32 = 2;
 /// Newest protocol version that this build supports.
 pub const VERSION_MAX: u32 = 2;
 
@@ -20,15 +19,6 @@ pub const ASK_BYTES_MAX: usize = 1024 * 1024;
 
 /// Length of a session ID in bytes.
 pub(crate) const SESSION_ID_LEN: usize = 16;
-
-/// Newest message format that builds of protocol version 1 can read. They do not send it.
-const VERSION_1_MESSAGE_FORMAT: u8 = 3;
-
-/// Returns the newest message format that the other side can read, from the value in its Hello or
-/// Welcome.
-pub(crate) fn decode_message_format(named: u32) -> u8 {
-    if named == 0 { VERSION_1_MESSAGE_FORMAT } else { u8::try_from(named).unwrap_or(u8::MAX) }
-}
 
 /// Decodes a node ID from the wire, where 0 means that the leader is not known.
 pub(crate) fn decode_leader(leader: u64) -> Option<NodeId> {

@@ -224,10 +224,11 @@ fn transport_leaves_no_copy() {
     let pair = TransportKeyPair::generate().expect("random");
     let secret = SecretBytes::random(33).expect("random");
     let needle = Needle::of(secret.expose(), 0);
-    let envelope = pair.public().seal(&binding, &secret).expect("seals");
+    let (_, agreed) = pair.public().encapsulate_secret().expect("random");
+    let envelope = agreed.seal(&binding, &secret).expect("seals");
     drop(secret);
     assert_eq!(needle.count(), 0);
-    let opened = pair.open(&envelope, &binding).expect("authentic");
+    let opened = agreed.open(&envelope, &binding).expect("authentic");
     assert_eq!(needle.count(), 1);
     drop(opened);
     assert_eq!(needle.count(), 0);

@@ -59,7 +59,6 @@ fn frames_of_a_link() {
                 genuine.contains(&envelope),
                 "only the signature of the Region is valid"
             );
-            let _ = envelope.sealed.as_ref().map(wire::SealedMaterial::to_sealed_envelope);
             let _ = decode_message(&envelope.message);
         },
     );

@@ -11,8 +11,8 @@ pub mod transport_keys;
 use bytes::Bytes;
 use meridian_crypto::labels::SignatureDomain;
 use meridian_crypto::{
-    MaterialBinding, RegionSignatureError, RegionSigner, RegionVerifier, SealedEnvelope,
-    SecretTransportBinding, TransportBinding,
+    MaterialBinding, RegionSignatureError, RegionSigner, RegionVerifier, SecretTransportBinding,
+    TransportBinding,
 };
 use meridian_model::{Region, Timestamp};
 use meridian_state::OutboxRow;
@@ -23,7 +23,7 @@ use meridian_state::records::messages::{MaterialReference, Message};
 use crate::wire;
 
 /// Newest version of the message encoding. Each message is encoded in the oldest version that
-/// contains it, so that Regions with an older build can read all messages that they know.
+/// contains it, as it is in the outbox.
 pub const MESSAGE_FORMAT: u8 = 15;
 
 /// Reason why bytes cannot be decoded as a message.
@@ -174,25 +174,6 @@ pub(crate) fn material_binding(reference: &MaterialReference) -> MaterialBinding
         account: reference.account,
         key_id: reference.key_id,
         material_id: reference.material_id,
-    }
-}
-
-impl wire::SealedMaterial {
-    /// Converts sealed material to its wire format.
-    pub(crate) fn new(transport_key_id: Bytes, sealed: SealedEnvelope) -> Self {
-        Self {
-            transport_key_id,
-            encapsulated_key: sealed.encapsulated_key.into(),
-            ciphertext: sealed.ciphertext.into(),
-        }
-    }
-
-    /// Returns the part that HPKE created.
-    pub(crate) fn to_sealed_envelope(&self) -> SealedEnvelope {
-        SealedEnvelope {
-            encapsulated_key: self.encapsulated_key.to_vec(),
-            ciphertext: self.ciphertext.to_vec(),
-        }
     }
 }
 

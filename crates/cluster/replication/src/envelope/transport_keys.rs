@@ -5,8 +5,8 @@
 //! envelopes. During a grace period, a replaced key still opens envelopes that are in transit. Then
 //! it is wiped, so that recorded envelopes cannot be opened later.
 //!
-//! In protocol version 1, every envelope is a separate HPKE message. Since version 2, both sides
-//! agree on one secret per transport key, and all envelopes are sealed with keys derived from it.
+//! Both sides agree on one secret per transport key, and all envelopes are sealed with keys derived
+//! from it.
 //!
 //! Always true: a key belongs to one session and is never persisted.
 
@@ -55,8 +55,6 @@ pub(crate) enum OpenError {
 /// The receiver's keys of one session, newest last.
 #[derive(Debug)]
 pub(crate) struct TransportKeys {
-    /// The protocol version of the session.
-    version: u32,
     limits: TransportKeyLimits,
     keys: VecDeque<HeldKey>,
 }
@@ -73,13 +71,9 @@ struct HeldKey {
 }
 
 impl TransportKeys {
-    /// Generates the first key of a session that uses protocol version `version`.
-    pub(crate) fn new(
-        version: u32,
-        limits: TransportKeyLimits,
-        now: Instant,
-    ) -> Result<Self, RandomError> {
-        let mut keys = Self { version, limits, keys: VecDeque::new() };
+    /// Generates the first key of a session.
+    pub(crate) fn new(limits: TransportKeyLimits, now: Instant) -> Result<Self, RandomError> {
+        let mut keys = Self { limits, keys: VecDeque::new() };
         keys.add(now)?;
         Ok(keys)
     }
@@ -130,14 +124,9 @@ impl TransportKeys {
         sealed: &wire::SealedMaterial,
         binding: &TransportBinding,
     ) -> Result<SecretBytes, OpenError> {
-        let agrees = self.version >= SHARED_SECRET_SINCE;
         let key = self.find_and_count(sealed)?;
-        let opened = if agrees {
-            key.secret_for(&sealed.encapsulated_key)
-                .and_then(|secret| secret.open(&sealed.ciphertext, binding))
-        } else {
-            key.pair.open(&sealed.to_sealed_envelope(), binding)
-        };
+        let secret = key.secret_for(&sealed.encapsulated_key);
+        let opened = secret.and_then(|secret| secret.open(&sealed.ciphertext, binding));
         opened.map_err(|_| OpenError::NotAuthentic)
     }
 
@@ -147,14 +136,9 @@ impl TransportKeys {
         sealed: &wire::SealedMaterial,
         binding: &SecretTransportBinding,
     ) -> Result<SecretBytes, OpenError> {
-        let agrees = self.version >= SHARED_SECRET_SINCE;
         let key = self.find_and_count(sealed)?;
-        let opened = if agrees {
-            key.secret_for(&sealed.encapsulated_key)
-                .and_then(|secret| secret.open_secret(&sealed.ciphertext, binding))
-        } else {
-            key.pair.open_secret(&sealed.to_sealed_envelope(), binding)
-        };
+        let secret = key.secret_for(&sealed.encapsulated_key);
+        let opened = secret.and_then(|secret| secret.open_secret(&sealed.ciphertext, binding));
         opened.map_err(|_| OpenError::NotAuthentic)
     }
 
@@ -209,24 +193,15 @@ impl HeldKey {
 #[derive(Debug)]
 pub(crate) struct OfferedKey {
     id: Bytes,
-    sealing: Sealing,
+    /// The receiver gets the secret from this.
+    encapsulated_key: Bytes,
+    secret: TransportSecret,
     usable_until: Instant,
 }
 
-/// Method to seal envelopes to a transport key.
-#[derive(Debug)]
-enum Sealing {
-    /// A separate HPKE message for each envelope.
-    Each(TransportPublicKey),
-    /// Keys derived from one secret, which the receiver gets from the encapsulated key.
-    Agreed { encapsulated_key: Bytes, secret: TransportSecret },
-}
-
 impl OfferedKey {
-    /// Returns the key in `offer` if the receiving Region signed it for this session. `version` is
-    /// the protocol version of the session.
+    /// Returns the key in `offer` if the receiving Region signed it for this session.
     pub(crate) fn verified(
-        version: u32,
         offer: &wire::TransportKey,
         verifier: &RegionVerifier,
         route: &Route,
@@ -237,13 +212,13 @@ impl OfferedKey {
         verifier.verify(SignatureDomain::TRANSPORT_KEY, &text, &offer.signature).ok()?;
         let valid_for = Duration::from_millis(offer.valid_for_ms).min(VALIDITY_MAX);
         let public = TransportPublicKey::from_bytes(&offer.public_key).ok()?;
-        let sealing = if version >= SHARED_SECRET_SINCE {
-            let (encapsulated_key, secret) = public.encapsulate_secret().ok()?;
-            Sealing::Agreed { encapsulated_key: encapsulated_key.into(), secret }
-        } else {
-            Sealing::Each(public)
-        };
-        Some(Self { id: offer.key_id.clone(), sealing, usable_until: now + valid_for })
+        let (encapsulated_key, secret) = public.encapsulate_secret().ok()?;
+        Some(Self {
+            id: offer.key_id.clone(),
+            encapsulated_key: encapsulated_key.into(),
+            secret,
+            usable_until: now + valid_for,
+        })
     }
 
     /// Seals key material for `binding`.
@@ -252,14 +227,7 @@ impl OfferedKey {
         binding: &TransportBinding,
         material: &SecretBytes,
     ) -> Result<wire::SealedMaterial, TransportError> {
-        match &self.sealing {
-            Sealing::Each(public) => {
-                Ok(wire::SealedMaterial::new(self.id.clone(), public.seal(binding, material)?))
-            }
-            Sealing::Agreed { encapsulated_key, secret } => {
-                Ok(self.to_wire(encapsulated_key, secret.seal(binding, material)?))
-            }
-        }
+        Ok(self.to_wire(self.secret.seal(binding, material)?))
     }
 
     /// Like [`Self::seal`], for a secret of an identity.
@@ -268,20 +236,13 @@ impl OfferedKey {
         binding: &SecretTransportBinding,
         sealed: &SecretBytes,
     ) -> Result<wire::SealedMaterial, TransportError> {
-        match &self.sealing {
-            Sealing::Each(public) => {
-                Ok(wire::SealedMaterial::new(self.id.clone(), public.seal_secret(binding, sealed)?))
-            }
-            Sealing::Agreed { encapsulated_key, secret } => {
-                Ok(self.to_wire(encapsulated_key, secret.seal_secret(binding, sealed)?))
-            }
-        }
+        Ok(self.to_wire(self.secret.seal_secret(binding, sealed)?))
     }
 
-    fn to_wire(&self, encapsulated_key: &Bytes, ciphertext: Vec<u8>) -> wire::SealedMaterial {
+    fn to_wire(&self, ciphertext: Vec<u8>) -> wire::SealedMaterial {
         wire::SealedMaterial {
             transport_key_id: self.id.clone(),
-            encapsulated_key: encapsulated_key.clone(),
+            encapsulated_key: self.encapsulated_key.clone(),
             ciphertext: ciphertext.into(),
         }
     }
@@ -296,9 +257,6 @@ impl OfferedKey {
 /// 1,000 envelopes, the rate of a link is too low to reach this number within a grace period. If it
 /// is reached, the oldest key is wiped early, and a sender that still uses it starts a new session.
 const HELD_KEYS_MAX: usize = 16;
-
-/// First protocol version with one secret per transport key.
-const SHARED_SECRET_SINCE: u32 = 2;
 
 /// Maximum validity of a transport key, whatever the other Region sends.
 const VALIDITY_MAX: Duration = Duration::from_hours(1);
@@ -348,26 +306,15 @@ mod tests {
 
     impl Session {
         fn new() -> Self {
-            Self::of_version(wire::VERSION_MAX)
-        }
-
-        fn of_version(version: u32) -> Self {
             let start = Instant::now();
-            let keys = TransportKeys::new(version, LIMITS, start).expect("random");
+            let keys = TransportKeys::new(LIMITS, start).expect("random");
             Self { signer: RegionSigner::generate().expect("random"), keys, start }
         }
 
         fn offered(&self, now: Instant) -> OfferedKey {
             let offer = self.keys.offer(&self.signer, &route(), b"session").expect("signed");
-            OfferedKey::verified(
-                self.keys.version,
-                &offer,
-                self.signer.verifier(),
-                &route(),
-                b"session",
-                now,
-            )
-            .expect("verifies")
+            OfferedKey::verified(&offer, self.signer.verifier(), &route(), b"session", now)
+                .expect("verifies")
         }
     }
 
@@ -405,13 +352,6 @@ mod tests {
     }
 
     #[test]
-    fn an_envelope_opens_in_its_own_place_only_in_every_version() {
-        for version in wire::VERSION_MIN..=wire::VERSION_MAX {
-            opens_in_its_own_place_only(&mut Session::of_version(version));
-        }
-    }
-
-    #[test]
     fn both_ends_agree_once_per_transport_key() {
         let mut session = Session::new();
         let offered = session.offered(session.start);
@@ -426,7 +366,9 @@ mod tests {
         assert_eq!(session.keys.open(&stripped, &binding(1)).err(), Some(OpenError::NotAuthentic));
     }
 
-    fn opens_in_its_own_place_only(session: &mut Session) {
+    #[test]
+    fn an_envelope_opens_in_its_own_place_only() {
+        let mut session = Session::new();
         let sealed = seal(&session.offered(session.start), 5);
         let elsewhere = [
             TransportBinding { sequence: 6, ..binding(5) },
@@ -450,14 +392,7 @@ mod tests {
         let session = Session::new();
         let offer = session.keys.offer(&session.signer, &route(), b"session").expect("signed");
         let verified = |offer: &wire::TransportKey, id: &[u8]| {
-            OfferedKey::verified(
-                wire::VERSION_MAX,
-                offer,
-                session.signer.verifier(),
-                &route(),
-                id,
-                session.start,
-            )
+            OfferedKey::verified(offer, session.signer.verifier(), &route(), id, session.start)
         };
         assert!(verified(&offer, b"another").is_none());
         assert!(

@@ -35,6 +35,13 @@ pub struct Introduced {
 }
 
 impl LinkContext {
+    /// Waits until the leader has converted the state, which also names this group.
+    pub(crate) async fn wait_until_converted(&self) {
+        let mut applied = self.local.applied();
+        // This fails only when the node stops.
+        drop(applied.wait_for(|_| self.local.state().is_converted()).await);
+    }
+
     /// Returns the introduction of this group for `peer`; `None` if it has no name yet, or cannot
     /// sign.
     pub(crate) fn introduce(&self, peer: &Region) -> Option<wire::Introduction> {
@@ -59,16 +66,15 @@ impl LinkContext {
     pub(crate) fn meet(
         &self,
         link: &Link,
-        introduction: Option<&wire::Introduction>,
-    ) -> Result<Option<Introduced>, Reason> {
-        let Some(introduction) = introduction else { return Ok(None) };
+        introduction: &wire::Introduction,
+    ) -> Result<Introduced, Reason> {
         let introduced = from_wire(&link.peer, introduction).ok_or(Reason::Protocol)?;
         if !self.is_signed_by(&link.peer, &introduced.peer.signed) {
             return Err(Reason::Signature);
         }
         let state = self.local.state();
         if state.has_removed_data(&link.peer, Some(introduced.facts.group.began_at)) {
-            return Ok(Some(introduced));
+            return Ok(introduced);
         }
         link.set_announced_members(&introduced.members);
         let reported = state.group_reported_by(&link.peer, &introduced.facts);
@@ -79,7 +85,7 @@ impl LinkContext {
         if let Some(group) = reported.filter(|group| Some(*group) != state.group() && is_proven()) {
             self.local.note_group(group);
         }
-        Ok(Some(introduced))
+        Ok(introduced)
     }
 
     fn is_signed_by(&self, region: &Region, signed: &SignedGroup) -> bool {
@@ -92,20 +98,18 @@ impl LinkContext {
     pub(crate) fn check_groups(
         &self,
         peer: &Region,
-        theirs: Option<&Introduced>,
+        theirs: &Introduced,
     ) -> Result<(), LinkProblem> {
         if self.local.is_superseded() {
             return Err(LinkProblem::Superseded);
         }
         let state = self.local.state();
-        let facts = theirs.map(|theirs| &theirs.facts);
-        let accepted = facts.and_then(|facts| facts.accepted);
-        let is_refused = accepted.zip(state.group()).is_some_and(|(it, own)| it != own);
-        let reported = facts.and_then(|facts| state.group_reported_by(peer, facts));
+        let facts = &theirs.facts;
+        let is_refused = facts.accepted.zip(state.group()).is_some_and(|(it, own)| it != own);
+        let reported = state.group_reported_by(peer, facts);
         let is_replaced = reported.zip(state.group()).is_some_and(|(it, own)| it.supersedes(own));
         // Only a restored group can be admitted, unless the other Region is the restored one.
-        let has_no_ticket =
-            state.last_restore().is_none() && facts.is_some_and(|facts| !facts.awaits_receiver);
+        let has_no_ticket = state.last_restore().is_none() && !facts.awaits_receiver;
         let refusal = (is_replaced || (is_refused && has_no_ticket))
             .then_some(LinkProblem::Replaced)
             .or(is_refused.then_some(LinkProblem::NotAdmitted));
@@ -122,13 +126,13 @@ impl LinkContext {
     pub(crate) fn check_same_group(
         &self,
         peer: &Region,
-        theirs: Option<&Introduced>,
+        theirs: &Introduced,
     ) -> Result<(), LinkProblem> {
         if self.local.is_superseded() {
             return Err(LinkProblem::Superseded);
         }
         let state = self.local.state();
-        match state.standing_of(peer, theirs.map(|theirs| &theirs.facts)) {
+        match state.standing_of(peer, &theirs.facts) {
             Standing::Accepted => Ok(()),
             // The next handshake decides.
             Standing::Newer | Standing::NotAdmitted | Standing::Superseded => {
@@ -138,9 +142,8 @@ impl LinkContext {
     }
 
     /// Accepts a group that began after the backup of this Region. This node must lead.
-    pub(crate) async fn follow_if_newer(&self, theirs: Option<&Introduced>) {
-        let Some(Introduced { peer, facts, .. }) = theirs else { return };
-        if self.local.state().standing_of(&peer.region, Some(facts)) == Standing::Newer {
+    pub(crate) async fn follow_if_newer(&self, Introduced { peer, facts, .. }: &Introduced) {
+        if self.local.state().standing_of(&peer.region, facts) == Standing::Newer {
             let op = GroupChange::Follow(peer.clone(), *facts).into();
             // After a failure, the group is not accepted, and the next handshake tries again.
             drop(self.local.propose(Command { at: self.clock.now(), op }).await);

@@ -44,10 +44,7 @@ pub struct OutgoingStatus {
     pub round_trip: Option<Duration>,
     /// Number of sessions started so far.
     pub sessions: u64,
-    /// Newest message format that the other Region can read, from the last handshake.
-    pub peer_reads_format: Option<u8>,
-    /// The problem that ended the last session, prevents a new one, or delays messages during a
-    /// session.
+    /// The problem that ended the last session, or prevents a new one.
     pub problem: Option<LinkProblem>,
 }
 
@@ -72,8 +69,7 @@ pub struct IncomingStatus {
     pub problem: Option<LinkProblem>,
 }
 
-/// Protocol versions that one side supports, from `min` to `max`. Both are 0 if the versions are
-/// not known.
+/// Protocol versions that one side supports, from `min` to `max`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VersionRange {
     /// The oldest version.
@@ -98,7 +94,6 @@ impl VersionRange {
 impl fmt::Display for VersionRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self { min: 0, max: 0 } => f.write_str("unknown versions"),
             Self { min, max } if min == max => write!(f, "{min}"),
             Self { min, max } => write!(f, "{min} to {max}"),
         }
@@ -143,20 +138,12 @@ pub enum LinkProblem {
         /// Versions that the other Region supports.
         theirs: VersionRange,
     },
-    /// The other Region cannot read the format of the next message. This message and all later ones
-    /// wait.
+    /// The other Region couldn't read or enforce what this one sends.
     #[error(
-        "message {sequence} has format {format}, but the other Region can read only up to \
-         {reads}; upgrade it"
+        "the other Region runs a version before 0.4.0; stop all its nodes, upgrade them, and start \
+         them again"
     )]
-    PeerTooOld {
-        /// Sequence number of the message.
-        sequence: u64,
-        /// Its format.
-        format: u8,
-        /// The newest format that the other Region can read.
-        reads: u8,
-    },
+    PeerTooOld,
     /// The other Region violated the protocol.
     #[error("the other Region violated the protocol: {0}")]
     PeerProtocol(&'static str),
@@ -241,7 +228,7 @@ impl LinkProblem {
                     | Reason::Unspecified
             ),
             Self::NoCommonVersion { .. }
-            | Self::PeerTooOld { .. }
+            | Self::PeerTooOld
             | Self::PeerProtocol(_)
             | Self::CannotOpenMaterial
             | Self::PeerLostState { .. }

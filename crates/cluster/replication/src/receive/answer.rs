@@ -53,8 +53,10 @@ pub(crate) async fn handle_greeting(
     if request.cluster_id != site.cluster_id {
         return Err(Status::permission_denied("the node belongs to another cluster"));
     }
-    site.meet(link, request.introduction.as_ref())
-        .map_err(|_| Status::invalid_argument("the introduction is not valid"))?;
+    if let Some(introduction) = &request.introduction {
+        site.meet(link, introduction)
+            .map_err(|_| Status::invalid_argument("the introduction is not valid"))?;
+    }
     link.wakeup.notify_one();
     let leads = site.is_leader()
         && !site.local.is_superseded()

@@ -167,14 +167,19 @@ async fn accept_session<'a>(
     let Credentials { identity, authority } = site.credentials();
     let identity = identity.ok_or_else(|| SessionEnd::refused(Reason::Unavailable))?;
     let verifier = check_hello(site, link, &authority, &hello)?;
-    let theirs = site.meet(link, hello.introduction.as_ref()).map_err(SessionEnd::refused)?;
+    let introduction = hello.introduction.as_ref();
+    let introduction = introduction.ok_or_else(|| refuse_version(link, LinkProblem::PeerTooOld))?;
+    let theirs = site.meet(link, introduction).map_err(SessionEnd::refused)?;
     // A new leader may not have applied everything that its predecessor acknowledged. The cursor in
     // the Welcome must not be lower than that.
     if !site.is_leader() || site.local.read_barrier(site.timing.connect).await.is_err() {
         return Err(SessionEnd::NotLeader(site.known_leader()));
     }
+    if tokio::time::timeout(site.timing.connect, site.wait_until_converted()).await.is_err() {
+        return Err(SessionEnd::refused(Reason::Unavailable));
+    }
     // First, because a group that is not accepted must not end the session of the accepted one.
-    check_group(site, link, theirs.as_ref()).await?;
+    check_group(site, link, &theirs).await?;
     let Some(superseded) = link.active_session.take_over(hello.term) else {
         return Err(SessionEnd::refused(Reason::Superseded));
     };
@@ -191,7 +196,7 @@ async fn accept_session<'a>(
     }
     let route = site.route_from(&peer.region);
     let version = hello.version_max.min(wire::VERSION_MAX);
-    let keys = TransportKeys::new(version, site.timing.transport_keys, std::time::Instant::now())
+    let keys = TransportKeys::new(site.timing.transport_keys, std::time::Instant::now())
         .map_err(|RandomError { .. }| SessionEnd::refused(Reason::Unavailable))?;
     let transport_key = keys
         .offer(&identity.signer, &route, &hello.session)
@@ -225,7 +230,7 @@ async fn accept_session<'a>(
 async fn check_group(
     site: &LinkContext,
     link: &Link,
-    theirs: Option<&Introduced>,
+    theirs: &Introduced,
 ) -> Result<(), SessionEnd> {
     site.follow_if_newer(theirs).await;
     site.check_groups(&link.peer, theirs).map_err(|problem| {
@@ -243,11 +248,11 @@ fn check_hello(
 ) -> Result<meridian_crypto::RegionVerifier, SessionEnd> {
     let peer = &link.peer;
     let theirs = VersionRange { min: hello.version_min, max: hello.version_max };
+    if hello.message_format < MESSAGE_FORMAT.into() {
+        return Err(refuse_version(link, LinkProblem::PeerTooOld));
+    }
     if theirs.highest_in_common(VersionRange::OWN).is_none() {
-        let problem = LinkProblem::NoCommonVersion { theirs };
-        link.log.refused(peer, &problem.to_string());
-        link.status_watch.incoming.send_modify(|status| status.problem = Some(problem));
-        return Err(SessionEnd::refused(Reason::Version));
+        return Err(refuse_version(link, LinkProblem::NoCommonVersion { theirs }));
     }
     if hello.cluster_id != site.cluster_id {
         return Err(SessionEnd::refused(Reason::Cluster));
@@ -262,6 +267,12 @@ fn check_hello(
         link.log.refused(peer, &error.to_string());
         SessionEnd::refused(Reason::Certificate)
     })
+}
+
+fn refuse_version(link: &Link, problem: LinkProblem) -> SessionEnd {
+    link.log.refused(&link.peer, &problem.to_string());
+    link.status_watch.incoming.send_modify(|status| status.problem = Some(problem));
+    SessionEnd::refused(Reason::Version)
 }
 
 /// Maximum number of acknowledgements and heartbeat responses that wait to be sent. If there are

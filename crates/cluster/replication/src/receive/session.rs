@@ -18,13 +18,13 @@ use meridian_crypto::transport::possession;
 use meridian_crypto::{RegionVerifier, SealedMaterial, SealedSecret};
 use meridian_model::{NodeId, Timestamp};
 use meridian_pki::{RegionIdentity, signed_promotions};
-use meridian_state::Command;
 use meridian_state::records::command::Arrival;
 use meridian_state::records::identity_messages::{IdentityMessage, SecretReference};
 use meridian_state::records::messages::{Delivered, MaterialReference, Message};
 use meridian_state::records::plans::PlanMessage;
 use meridian_state::records::recovery::Incarnation;
 use meridian_state::records::signed_promotions::SignedPromotion;
+use meridian_state::{Command, Op};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -124,7 +124,7 @@ pub(crate) struct ReceiverSession<'a> {
     pipeline: FuturesOrdered<BoxFuture<'a, ReceiveStep>>,
     superseded: CancellationToken,
     /// The group of the sender.
-    theirs: Option<Introduced>,
+    theirs: Introduced,
 }
 
 impl<'a> ReceiverSession<'a> {
@@ -139,7 +139,7 @@ impl<'a> ReceiverSession<'a> {
         own: SessionKeys,
         last_applied: u64,
         superseded: CancellationToken,
-        theirs: Option<Introduced>,
+        theirs: Introduced,
     ) -> Self {
         let expected = last_applied + 1;
         let pipeline = FuturesOrdered::new();
@@ -231,18 +231,17 @@ impl<'a> ReceiverSession<'a> {
     /// Ends the session once an operator has admitted another group of the sender's Region.
     fn check_group(&self) -> Result<(), SessionEnd> {
         self.site
-            .check_same_group(&self.route.from, self.theirs.as_ref())
+            .check_same_group(&self.route.from, &self.theirs)
             .map_err(|_| SessionEnd::OtherGroup)
     }
 
     /// Stores the group and the members of the sender, unless the state has them. A heartbeat shows
     /// that the sender has accepted the Welcome.
     fn store_news(&mut self, introduction: Option<&wire::Introduction>) -> Result<(), SessionEnd> {
-        if let Some(new) = self.site.meet(self.link, introduction).map_err(SessionEnd::refused)? {
-            self.theirs = Some(new);
+        if let Some(introduction) = introduction {
+            self.theirs = self.site.meet(self.link, introduction).map_err(SessionEnd::refused)?;
         }
-        let theirs = self.theirs.as_ref().filter(|_| self.site.local.state().has_safeguards());
-        let mut news = theirs.map(|theirs| self.site.news_in(theirs)).unwrap_or_default();
+        let mut news = self.site.news_in(&self.theirs);
         news.extend(self.site.end_of_data_loss(self.link));
         for op in news {
             // After a failure, the next heartbeat finds the same news.
@@ -264,9 +263,9 @@ impl<'a> ReceiverSession<'a> {
         self.expected = sequence.checked_add(1).ok_or_else(|| refused(Reason::Sequence))?;
         let committed_at = envelope.committed_at();
         let from = self.route.from.clone();
-        let sender = self.theirs.as_ref().map(|theirs| theirs.facts.group);
         let arrival = Arrival { from, sequence, committed_at, message };
-        let op = arrival.into_op(sender, self.site.local.state().format());
+        // Two restores of a Region may use the same sequence numbers, so the group is named too.
+        let op = Op::ApplyMessageOf(self.theirs.facts.group, arrival);
         let command = Command { at: self.site.clock.now(), op };
         // The pipeline polls new proposals in order of arrival, and the first poll submits the
         // command to the log. With Tokio's cooperative budget, the first poll could return early,
@@ -310,7 +309,7 @@ impl<'a> ReceiverSession<'a> {
                 "the other Region has trimmed messages; starting a resync"
             );
         }
-        match (readable_by_all_nodes(message, self.site.local.state().format()), &envelope.sealed) {
+        match (message, &envelope.sealed) {
             (Message::TransferMaterial(reference), Some(sealed)) => {
                 let sealed = self.reseal(&reference, envelope.sequence, sealed)?;
                 Ok(Delivered::Material { reference, sealed })
@@ -520,12 +519,6 @@ impl<'a> ReceiverSession<'a> {
     }
 }
 
-/// Replaces a message by one without effect if a node of this Region could not read it in the log.
-/// `format` is the newest format that all nodes can read.
-fn readable_by_all_nodes(message: Message, format: u8) -> Message {
-    message.substitute_for(format).unwrap_or(message)
-}
-
 /// Returns the reason for refusing material or a secret that cannot be opened.
 #[allow(clippy::needless_pass_by_value)] // passed to `map_err`
 fn reason_for_open_error(why: OpenError) -> Reason {
@@ -547,25 +540,3 @@ fn reason_for_seal_error(why: &ResealError) -> Reason {
 /// reads no further frames. Larger than the window of a sender, so that heartbeats are answered
 /// while the log is slow.
 const PIPELINE_MAX: usize = 512;
-
-#[cfg(test)]
-mod tests {
-    use meridian_model::KeyId;
-    use meridian_state::records::signed_promotions::SIGNED_PROMOTION_FORMAT;
-
-    use super::*;
-
-    #[test]
-    fn nothing_is_logged_that_a_node_of_an_earlier_version_cannot_read() {
-        let question = Message::WhoLeads(KeyId::multi_region([1; 16]));
-        assert_eq!(readable_by_all_nodes(question.clone(), SIGNED_PROMOTION_FORMAT), question);
-        let replaced = readable_by_all_nodes(question, 4);
-        assert_eq!(replaced, Message::NOTHING);
-        assert!(replaced.format() <= 4);
-        let digest = Message::Identity(Box::new(IdentityMessage::Digest(1)));
-        assert_eq!(readable_by_all_nodes(digest.clone(), 6), Message::NOTHING);
-        assert_eq!(readable_by_all_nodes(digest.clone(), 7), digest);
-        let known = Message::ReplicaCreated(KeyId::multi_region([1; 16]));
-        assert_eq!(readable_by_all_nodes(known.clone(), 4), known);
-    }
-}

@@ -13,11 +13,11 @@ use crate::wire;
 /// The time limit of a greeting, with a new connection.
 const TIME_MAX: Duration = Duration::from_millis(1_500);
 
-/// The response of the leader of another Region, or of any node of version 0.2.0.
+/// The response of the leader of another Region.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Greeting {
-    /// Its group; `None` while that has nodes of an earlier version.
-    pub introduced: Option<Introduced>,
+    /// Its group.
+    pub introduced: Introduced,
     /// The sequence number of its newest message for this Region; 0 if the two groups do not accept
     /// each other.
     pub last_sent: u64,
@@ -64,20 +64,15 @@ async fn greet_node(
     site.gate.pass(&site.name, &node.name).await.map_err(|_| NoGreeting::Refused)?;
     let cluster_id = site.cluster_id.clone();
     let request = wire::GreetRequest { cluster_id, introduction: site.introduce(&link.peer) };
-    let reply = match node.client().greet(request).await {
-        Ok(reply) => reply.into_inner(),
-        Err(status) if status.code() == tonic::Code::Unimplemented => {
-            return Ok(Greeting { introduced: None, last_sent: 0, has_more_pages: false });
-        }
-        Err(_) => return Err(NoGreeting::Refused),
-    };
-    let introduced =
-        site.meet(link, reply.introduction.as_ref()).map_err(|_| NoGreeting::Refused)?;
+    let reply = node.client().greet(request).await.map_err(|_| NoGreeting::Refused)?.into_inner();
+    // A group has no name before its first leader has converted the state.
+    let introduction = reply.introduction.as_ref().ok_or(NoGreeting::NotYet)?;
+    let introduced = site.meet(link, introduction).map_err(|_| NoGreeting::Refused)?;
     if !reply.leads {
         return Err(NoGreeting::NotYet);
     }
     link.leader_hint.set(Some(node.name.node));
-    let is_linked = site.check_groups(&link.peer, introduced.as_ref()).is_ok();
+    let is_linked = site.check_groups(&link.peer, &introduced).is_ok();
     Ok(Greeting {
         introduced,
         last_sent: if is_linked { reply.last_sent } else { 0 },

@@ -8,8 +8,8 @@ use meridian_pki::Authority;
 use meridian_state::RegionState;
 use meridian_state::records::groups::DataLoss;
 
-use crate::envelope::Route;
 use crate::envelope::transport_keys::OfferedKey;
+use crate::envelope::{MESSAGE_FORMAT, Route};
 use crate::link::context::{Link, LinkContext};
 use crate::link::introductions::Introduced;
 use crate::link::status::{LinkProblem, VersionRange};
@@ -24,6 +24,9 @@ pub(super) async fn welcome_in(
     first: Option<Body>,
 ) -> Result<wire::Welcome, SessionEnd> {
     match first {
+        Some(Body::Welcome(welcome)) if welcome.message_format < MESSAGE_FORMAT.into() => {
+            Err(LinkProblem::PeerTooOld.into())
+        }
         Some(Body::Welcome(welcome)) => Ok(welcome),
         Some(Body::NotLeader(not_leader)) => {
             Err(SessionEnd::NotLeader(decode_leader(not_leader.leader)))
@@ -45,18 +48,20 @@ pub(super) async fn check_group(
     site: &LinkContext,
     link: &Link,
     introduction: Option<&wire::Introduction>,
-) -> Result<Option<Introduced>, LinkProblem> {
+) -> Result<Introduced, LinkProblem> {
+    let introduction = introduction.ok_or(LinkProblem::PeerTooOld)?;
     let theirs = site
         .meet(link, introduction)
         .map_err(|_| LinkProblem::PeerProtocol("an invalid introduction"))?;
-    site.follow_if_newer(theirs.as_ref()).await;
-    site.check_groups(&link.peer, theirs.as_ref())?;
+    site.follow_if_newer(&theirs).await;
+    site.check_groups(&link.peer, &theirs)?;
     Ok(theirs)
 }
 
 /// Returns the [`LinkProblem`] for a refusal by the other Region.
 pub(super) fn refusal(refused: &wire::Refused) -> LinkProblem {
     match refused.reason() {
+        Reason::Version if refused.version_max < wire::VERSION_MIN => LinkProblem::PeerTooOld,
         Reason::Version => {
             let theirs = VersionRange { min: refused.version_min, max: refused.version_max };
             LinkProblem::NoCommonVersion { theirs }
@@ -82,11 +87,9 @@ pub(super) fn check_welcome(
         .map_err(|_| LinkProblem::PeerProtocol("a certificate that is not valid for its Region"))?;
     let offer =
         welcome.transport_key.as_ref().ok_or(LinkProblem::PeerProtocol("no transport key"))?;
-    let offered =
-        OfferedKey::verified(welcome.version, offer, &verifier, route, session, Instant::now())
-            .ok_or(LinkProblem::PeerProtocol(
-                "a transport key without a valid signature of its Region",
-            ))?;
+    let offered = OfferedKey::verified(offer, &verifier, route, session, Instant::now()).ok_or(
+        LinkProblem::PeerProtocol("a transport key without a valid signature of its Region"),
+    )?;
     Ok((verifier, offered))
 }
 

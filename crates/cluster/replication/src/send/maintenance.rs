@@ -16,8 +16,6 @@ use crate::link::context::{Link, LinkContext};
 use crate::link::status::outbox_length;
 use crate::send::session::WINDOW_ENVELOPES;
 
-/// First message format with digests.
-const DIGEST_FORMAT: u8 = 4;
 /// Maximum interval between two checks.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
@@ -74,7 +72,7 @@ fn take_snapshot(site: &LinkContext, link: &Link) -> LinkSnapshot {
         waiting: outbox_length(&state, &link.peer),
         last_sent: state.cursor(&link.peer).last_sent,
         last_acked: status.last_acked,
-        reads: status.connected.then_some(status.peer_reads_format).flatten(),
+        is_connected: status.connected,
     }
 }
 
@@ -84,8 +82,7 @@ struct LinkSnapshot {
     waiting: u64,
     last_sent: u64,
     last_acked: u64,
-    /// Newest message format that the other Region can read; `None` without a session.
-    reads: Option<u8>,
+    is_connected: bool,
 }
 
 /// The next command to propose.
@@ -127,9 +124,8 @@ impl Maintenance {
             return Some(Due::Trim { through: seen.last_sent });
         }
         // On a link that lags, a digest would only wait in the outbox.
-        let would_be_read = seen.reads.is_some_and(|reads| reads >= DIGEST_FORMAT);
         let keeps_up = unacknowledged <= WINDOW_ENVELOPES as u64;
-        (would_be_read && keeps_up && now >= self.digest_at).then_some(Due::Digest)
+        (seen.is_connected && keeps_up && now >= self.digest_at).then_some(Due::Digest)
     }
 
     fn record_proposed(&mut self, due: Due, now: Timestamp) {
@@ -158,46 +154,46 @@ mod tests {
         Maintenance::new(&timing, at(0), 0)
     }
 
-    fn seen(waiting: u64, last_acked: u64, reads: Option<u8>) -> LinkSnapshot {
-        LinkSnapshot { waiting, last_sent: last_acked + waiting, last_acked, reads }
+    fn seen(waiting: u64, last_acked: u64, is_connected: bool) -> LinkSnapshot {
+        LinkSnapshot { waiting, last_sent: last_acked + waiting, last_acked, is_connected }
     }
 
     #[test]
     fn an_outbox_is_trimmed_when_it_is_too_long_and_not_acknowledged_for_a_while() {
         let mut upkeep = upkeep();
-        assert_eq!(upkeep.due(at(1_000), &seen(10, 0, None)), None, "not too long");
+        assert_eq!(upkeep.due(at(1_000), &seen(10, 0, false)), None, "not too long");
         assert_eq!(
-            upkeep.due(at(1_001), &seen(11, 5, None)),
+            upkeep.due(at(1_001), &seen(11, 5, false)),
             None,
             "a message was acknowledged just now"
         );
-        assert_eq!(upkeep.due(at(1_060), &seen(11, 5, None)), None, "not for long enough");
+        assert_eq!(upkeep.due(at(1_060), &seen(11, 5, false)), None, "not for long enough");
         let due = Due::Trim { through: 16 };
-        assert_eq!(upkeep.due(at(1_061), &seen(11, 5, None)), Some(due));
+        assert_eq!(upkeep.due(at(1_061), &seen(11, 5, false)), Some(due));
         assert_eq!(
-            upkeep.due(at(1_062), &seen(11, 5, Some(4))),
+            upkeep.due(at(1_062), &seen(11, 5, true)),
             Some(due),
             "still due, because it was not proposed; has priority over a digest"
         );
         upkeep.record_proposed(due, at(1_062));
         assert_eq!(
-            upkeep.due(at(1_063), &seen(11, 5, None)),
+            upkeep.due(at(1_063), &seen(11, 5, false)),
             None,
             "the resync gets the same time"
         );
     }
 
     #[test]
-    fn digests_go_to_regions_that_read_them_and_keep_up_once_per_interval() {
+    fn digests_go_to_regions_that_are_connected_and_keep_up_once_per_interval() {
         let mut upkeep = upkeep();
-        assert_eq!(upkeep.due(at(99), &seen(0, 0, Some(4))), None, "too early");
-        for (waiting, reads) in [(0, None), (0, Some(3)), (257, Some(4))] {
+        assert_eq!(upkeep.due(at(99), &seen(0, 0, true)), None, "too early");
+        for (waiting, is_connected) in [(0, false), (257, true)] {
             upkeep.outbox_max = 1_000;
-            assert_eq!(upkeep.due(at(100), &seen(waiting, 0, reads)), None, "{waiting} {reads:?}");
+            assert_eq!(upkeep.due(at(100), &seen(waiting, 0, is_connected)), None, "{waiting}");
         }
-        assert_eq!(upkeep.due(at(100), &seen(256, 0, Some(4))), Some(Due::Digest));
+        assert_eq!(upkeep.due(at(100), &seen(256, 0, true)), Some(Due::Digest));
         upkeep.record_proposed(Due::Digest, at(100));
-        assert_eq!(upkeep.due(at(199), &seen(0, 0, Some(4))), None);
-        assert_eq!(upkeep.due(at(200), &seen(0, 0, Some(9))), Some(Due::Digest));
+        assert_eq!(upkeep.due(at(199), &seen(0, 0, true)), None);
+        assert_eq!(upkeep.due(at(200), &seen(0, 0, true)), Some(Due::Digest));
     }
 }

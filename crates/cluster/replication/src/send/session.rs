@@ -70,13 +70,11 @@ pub(crate) async fn run(
     link.log.record_connected(&link.peer);
     link.outgoing.sessions.inc();
     let last_acked = session.last_acked;
-    let reads = session.peer_reads;
     link.status_watch.outgoing.send_modify(|status| {
         status.connected = true;
         status.peer_leader = Some(node.node);
         status.last_acked = last_acked;
         status.sessions += 1;
-        status.peer_reads_format = Some(reads);
         status.problem = None;
     });
     match session.serve(stop).await {
@@ -108,14 +106,8 @@ struct SenderSession<'a> {
     frames: Streaming<LinkFrame>,
     out: mpsc::Sender<LinkFrame>,
     offered: OfferedKey,
-    /// The protocol version of the session.
-    version: u32,
-    /// Newest message format that the other Region can read.
-    peer_reads: u8,
-    /// Sequence number of the message that waits because the other Region cannot read its format.
-    unreadable_sequence: Option<u64>,
     /// The group of the other Region.
-    theirs: Option<Introduced>,
+    theirs: Introduced,
     /// The last introduction in a heartbeat, and the members in it.
     introduced: Option<(Introduction, BTreeMap<u64, String>)>,
     /// Envelopes that are not yet acknowledged, oldest first.
@@ -144,6 +136,7 @@ impl<'a> SenderSession<'a> {
         if site.local.is_superseded() {
             return Err(LinkProblem::Superseded.into());
         }
+        site.wait_until_converted().await;
         let session = Bytes::from(
             random_bytes::<SESSION_ID_LEN>().map_err(|_| LinkProblem::NoRandomness)?.to_vec(),
         );
@@ -191,10 +184,6 @@ impl<'a> SenderSession<'a> {
             frames,
             out,
             offered,
-            version: welcome.version,
-            peer_reads: wire::decode_message_format(welcome.message_format),
-            unreadable_sequence: None,
-
             theirs,
             introduced: None,
             in_flight: VecDeque::new(),
@@ -261,7 +250,7 @@ impl<'a> SenderSession<'a> {
         }
         let state = self.site.local.state();
         // After the state was read: an admission makes these rows those for another group.
-        self.site.check_same_group(&self.route.to, self.theirs.as_ref())?;
+        self.site.check_same_group(&self.route.to, &self.theirs)?;
         for row in state.sendable_after(&self.route.to, self.last_sent) {
             if !has_room(self.in_flight.len(), self.in_flight_bytes) {
                 break;
@@ -275,17 +264,11 @@ impl<'a> SenderSession<'a> {
                 let oldest = row.sequence;
                 return Err(LinkProblem::PeerLostState { applied, oldest }.into());
             }
-            // Sequence numbers must have no gaps.
-            let substitute = state.substitute_on_link(&row.message, self.peer_reads);
-            let placeholder =
-                substitute.map(|message| OutboxRow { message, ..OutboxRow::clone(row) });
-            let row = placeholder.as_ref().unwrap_or(row);
+            let revocation = state.revocation_instead_of(&row.message);
+            let revoked = revocation.map(|message| OutboxRow { message, ..OutboxRow::clone(row) });
+            let row = revoked.as_ref().unwrap_or(row);
             let proven = self.with_proof(&state, row);
             let row = proven.as_ref().unwrap_or(row);
-            if row.message.format() > self.peer_reads {
-                self.report_unreadable(row);
-                break;
-            }
             let envelope = match self.envelope(&state, row) {
                 // The session ends only after the envelopes in flight are acknowledged: they do not
                 // need the material that cannot be opened.
@@ -319,23 +302,6 @@ impl<'a> SenderSession<'a> {
         let context = envelope::proof_context(&self.route, row.sequence);
         let proof = possession::prove(&material, &context).to_vec();
         Some(OutboxRow { message: Message::Rejoin { reference, proof }, ..row.clone() })
-    }
-
-    /// Reports that `row` and all later rows wait until the other Region is upgraded. The upgrade
-    /// ends this session.
-    fn report_unreadable(&mut self, row: &OutboxRow) {
-        if self.unreadable_sequence.replace(row.sequence) == Some(row.sequence) {
-            return;
-        }
-        let sequence = row.sequence;
-        let format = row.message.format();
-        let reads = self.peer_reads;
-        let problem = LinkProblem::PeerTooOld { sequence, format, reads };
-        tracing::warn!(
-            to = %self.route.to, %problem,
-            "messages are waiting until the other Region is upgraded"
-        );
-        self.link.status_watch.outgoing.send_modify(|status| status.problem = Some(problem));
     }
 
     /// Returns the signed envelope of `row`, with its material sealed to the newest transport key.
@@ -426,19 +392,12 @@ impl<'a> SenderSession<'a> {
                 Ok(())
             }
             Some(Body::TransportKey(offer)) => {
-                let version = self.version;
                 let now = Instant::now();
-                self.offered = OfferedKey::verified(
-                    version,
-                    &offer,
-                    &self.verifier,
-                    &self.route,
-                    &self.session,
-                    now,
-                )
-                .ok_or(LinkProblem::PeerProtocol(
-                    "a transport key without a valid signature of its Region",
-                ))?;
+                self.offered =
+                    OfferedKey::verified(&offer, &self.verifier, &self.route, &self.session, now)
+                        .ok_or(LinkProblem::PeerProtocol(
+                        "a transport key without a valid signature of its Region",
+                    ))?;
                 Ok(())
             }
             Some(Body::NotLeader(not_leader)) => {

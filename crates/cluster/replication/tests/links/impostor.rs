@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use crate::regions::{WAIT_MAX, node_tls, region};
+use crate::regions::{BEGAN_AT, WAIT_MAX, node_tls, region};
 
 /// Node 9 of `from`, with an identity of that Region.
 pub(crate) struct Impostor {
@@ -51,18 +51,38 @@ impl Impostor {
     /// Returns a valid Hello from a leader with the highest possible term.
     pub(crate) fn hello(&self) -> Hello {
         Hello {
-            version_min: 1,
-            version_max: 1,
+            version_min: wire::VERSION_MIN,
+            version_max: wire::VERSION_MAX,
             from: self.from.to_owned(),
             to: self.to.to_owned(),
             cluster_id: "test".to_owned(),
             term: u64::MAX,
             session: vec![5; 16].into(),
             region_certificate: self.identity.cert_pem.clone().into(),
-            message_format: 0,
-            introduction: None,
+            message_format: 15,
+            introduction: Some(self.introduction()),
             acknowledged: None,
         }
+    }
+
+    /// Names the real Region's group.
+    fn introduction(&self) -> wire::Introduction {
+        let began_at_ms = BEGAN_AT.as_millis();
+        let text = with_lengths(&[
+            b"test",
+            self.from.as_bytes(),
+            &0_u32.to_be_bytes(),
+            &0_u64.to_be_bytes(),
+            &began_at_ms.to_be_bytes(),
+        ]);
+        let signer = RegionSigner::from_pkcs8_pem(&self.identity.key_pem).expect("a P-256 key");
+        let group = wire::Group {
+            began_at_ms,
+            signature: signer.sign(SignatureDomain::GROUP, &text).expect("signed").into(),
+            certificate: self.identity.cert_pem.clone().into(),
+            ..wire::Group::default()
+        };
+        wire::Introduction { group: Some(group), ..wire::Introduction::default() }
     }
 
     pub(crate) fn client(&self) -> wire::link_client::LinkClient<tonic::transport::Channel> {
@@ -123,11 +143,11 @@ pub(crate) fn sealed_to(
     material: &SecretBytes,
 ) -> SealedMaterial {
     let public = TransportPublicKey::from_bytes(&key.public_key).expect("a public key");
-    let sealed = public.seal(binding, material).expect("sealed");
+    let (encapsulated_key, secret) = public.encapsulate_secret().expect("random");
     SealedMaterial {
         transport_key_id: key.key_id.clone(),
-        encapsulated_key: sealed.encapsulated_key.into(),
-        ciphertext: sealed.ciphertext.into(),
+        encapsulated_key: encapsulated_key.into(),
+        ciphertext: secret.seal(binding, material).expect("sealed").into(),
     }
 }
 
@@ -149,6 +169,10 @@ fn signed_text(from: &str, to: &str, envelope: &Envelope) -> Vec<u8> {
             ]);
         }
     }
+    with_lengths(&fields)
+}
+
+fn with_lengths(fields: &[&[u8]]) -> Vec<u8> {
     let prefixed =
         fields.iter().flat_map(|field| [&(field.len() as u64).to_be_bytes()[..], field].concat());
     prefixed.collect()

@@ -57,6 +57,9 @@ impl Clock for SystemClock {
     }
 }
 
+/// Names the group of every Region here.
+pub(crate) const BEGAN_AT: meridian_model::Timestamp = meridian_model::Timestamp::from_millis(1);
+
 /// The replicated state of a Region, shared by all of its nodes.
 pub(crate) struct RegionLog {
     state: Mutex<Arc<RegionState>>,
@@ -72,8 +75,10 @@ pub(crate) struct RegionLog {
 
 impl RegionLog {
     fn new(region: &Region) -> Arc<Self> {
+        let mut state = RegionState::new(region.clone(), Partition::Aws);
+        meridian_state::convert(&mut state, BEGAN_AT);
         Arc::new(Self {
-            state: Mutex::new(Arc::new(RegionState::new(region.clone(), Partition::Aws))),
+            state: Mutex::new(Arc::new(state)),
             applied: watch::Sender::new(0),
             held: watch::Sender::new(false),
             commit_takes: Mutex::new(Duration::ZERO),

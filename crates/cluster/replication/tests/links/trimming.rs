@@ -6,7 +6,6 @@ use meridian_model::{Clock, KeyId, KeyState};
 use meridian_replication::LinkProblem;
 use meridian_replication::wire::{Envelope, LinkFrame, Reason};
 use meridian_state::records::messages::Message;
-use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::{IdentityChange, Op};
 
 use crate::delivery::{replicate, until_connected};
@@ -67,19 +66,16 @@ async fn quickly_trimmed() -> (Cluster, KeyId) {
     let mut plan = Plan::of(&[(EAST, 1), (WEST, 1)]);
     plan.timing.outbox_max = 20;
     plan.timing.stalled_after = Duration::from_millis(200);
-    in_newest_format(plan).await
+    with_shared_key(plan).await
 }
 
-/// Returns linked Regions in the newest format, and a key that they share.
-async fn in_newest_format(plan: Plan) -> (Cluster, KeyId) {
+/// Returns linked Regions, and a key that they share.
+async fn with_shared_key(plan: Plan) -> (Cluster, KeyId) {
     let cluster = plan.start().await;
     let (east, west) = (cluster.region(EAST), cluster.region(WEST));
     let (key_id, _) = east.create_key();
     east.reserve(key_id, WEST);
     west.until_enabled(key_id).await;
-    for here in [east, west] {
-        here.log.commit(Op::RaiseFormat(OWNERSHIP_FORMAT)).expect("newer");
-    }
     west.until_delivered(EAST).await;
     east.until_delivered(WEST).await;
     (cluster, key_id)
@@ -95,15 +91,12 @@ async fn until_period(here: &RegionOfNodes, key_id: KeyId, days: u32) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_region_is_not_complete_until_the_last_page_has_arrived() {
-    let (cluster, key_id) = in_newest_format(Plan::of(&[(EAST, 1), (WEST, 1)])).await;
+    let (cluster, key_id) = with_shared_key(Plan::of(&[(EAST, 1), (WEST, 1)])).await;
     let (east, west) = (cluster.region(EAST), cluster.region(WEST));
     for here in [east, west] {
         let regions = [EAST, WEST].map(region).into();
         let list = IdentityChange::SetRegions { home: region(EAST), regions };
         here.log.commit(Op::Identity(Box::new(list))).expect("accepted");
-    }
-    for here in [east, west] {
-        here.log.until("key set records", meridian_state::RegionState::has_set_records).await;
     }
     west.until_delivered(EAST).await;
     east.until_delivered(WEST).await;

@@ -80,9 +80,6 @@ pub(crate) const TRANSPORT: &[u8] = b"meridian key material transport v1";
 pub(crate) const TRANSPORT_SECRET: &[u8] = b"meridian transport secret v1";
 /// Key derivation: the key of one envelope.
 pub(crate) const TRANSPORT_ENVELOPE_KEY: &[u8] = b"meridian transport envelope key v1";
-/// Signed text: an envelope together with its binding.
-pub(crate) const SIGNED_ENVELOPE: &[u8] = b"meridian signed envelope v1";
-
 /// HPKE info and associated data: the keys of a backup, sealed to a recovery key.
 pub(crate) const BACKUP_KEYS: &[u8] = b"meridian backup keys v1";
 /// Key derivation: the key under which a root key authenticates backups.

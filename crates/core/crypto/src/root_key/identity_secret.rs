@@ -171,7 +171,7 @@ pub fn generate_id(prefix: &str) -> Result<String, RandomError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transport::{SealedEnvelope, TransportKeyPair};
+    use crate::transport::TransportKeyPair;
 
     fn region(name: &str) -> Region {
         name.parse().expect("valid")
@@ -235,8 +235,9 @@ mod tests {
             sequence: 7,
         };
         let secret = generate_secret_access_key().expect("random");
-        let sent: SealedEnvelope = pair.public().seal_secret(&transport, &secret).expect("sealed");
-        assert_eq!(pair.open_secret(&sent, &transport).expect("opens").expose(), secret.expose());
+        let (_, agreed) = pair.public().encapsulate_secret().expect("random");
+        let sent = agreed.seal_secret(&transport, &secret).expect("sealed");
+        assert_eq!(agreed.open_secret(&sent, &transport).expect("opens").expose(), secret.expose());
         let mut others: Vec<SecretTransportBinding> = other_bindings()
             .into_iter()
             .map(|place| SecretTransportBinding { place, ..transport.clone() })
@@ -245,7 +246,7 @@ mod tests {
         others.push(SecretTransportBinding { to: region("us-west-2"), ..transport.clone() });
         others.push(SecretTransportBinding { from: region("us-west-2"), ..transport });
         for other in others {
-            assert!(pair.open_secret(&sent, &other).is_err(), "{other:?}");
+            assert!(agreed.open_secret(&sent, &other).is_err(), "{other:?}");
         }
     }
 

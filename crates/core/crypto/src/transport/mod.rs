@@ -5,8 +5,8 @@
 //! enough), HKDF-SHA-256 and AES-256-GCM. The receiving Region generates a [`TransportKeyPair`] and
 //! publishes its public half, signed with its Region identity. It drops the key pair after a short
 //! time, so recorded envelopes cannot be decrypted later. Base mode does not authenticate the
-//! sender. The sending Region therefore signs [`SealedEnvelope::signed_text`] with its own Region
-//! identity; see [`crate::transport::region_identity`].
+//! sender. The sending Region therefore signs each envelope with its own Region identity; see
+//! [`crate::transport::region_identity`].
 //!
 //! Always true: an envelope can be opened only with exactly the binding it was sealed with.
 
@@ -30,10 +30,8 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use crate::primitives::canonical::CanonicalEncoder;
-use crate::primitives::labels;
 use crate::primitives::random::{self, RandomError};
 use crate::primitives::secret::{Secret, SecretBytes, on_wiped_stack};
-use crate::root_key::identity_secret::SecretTransportBinding;
 
 /// Errors of sealing and opening envelopes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -118,31 +116,6 @@ impl TransportKeyPair {
         &self.public
     }
 
-    /// Opens an envelope that was sealed to this key for exactly `binding`.
-    ///
-    /// # Errors
-    /// [`TransportError::NotAuthentic`] if any part of the envelope or of `binding` differs, or if
-    /// the envelope was sealed to another key.
-    pub fn open(
-        &self,
-        envelope: &SealedEnvelope,
-        binding: &TransportBinding,
-    ) -> Result<SecretBytes, TransportError> {
-        self.open_bound(envelope, &binding.encode(labels::TRANSPORT).finish())
-    }
-
-    /// Like [`TransportKeyPair::open`], for a secret of an identity.
-    ///
-    /// # Errors
-    /// See [`TransportKeyPair::open`].
-    pub fn open_secret(
-        &self,
-        envelope: &SealedEnvelope,
-        binding: &SecretTransportBinding,
-    ) -> Result<SecretBytes, TransportError> {
-        self.open_bound(envelope, &binding.encode())
-    }
-
     /// Expands the private key. Must be called and used on a wiped stack.
     pub(crate) fn private(&self) -> <XWing as Kem>::PrivateKey {
         expand(&self.seed)
@@ -196,31 +169,6 @@ impl TransportPublicKey {
         &self.0
     }
 
-    /// Seals `secret` for the holder of the private half. It can be opened only with the same
-    /// `binding`.
-    ///
-    /// # Errors
-    /// If the random number generator fails, or the public key is unusable.
-    pub fn seal(
-        &self,
-        binding: &TransportBinding,
-        secret: &SecretBytes,
-    ) -> Result<SealedEnvelope, TransportError> {
-        self.seal_bound(&binding.encode(labels::TRANSPORT).finish(), secret)
-    }
-
-    /// Like [`TransportPublicKey::seal`], for a secret of an identity.
-    ///
-    /// # Errors
-    /// See [`TransportPublicKey::seal`].
-    pub fn seal_secret(
-        &self,
-        binding: &SecretTransportBinding,
-        secret: &SecretBytes,
-    ) -> Result<SealedEnvelope, TransportError> {
-        self.seal_bound(&binding.encode(), secret)
-    }
-
     pub(crate) fn seal_bound(
         &self,
         bound: &[u8],
@@ -265,31 +213,13 @@ impl fmt::Debug for TransportPublicKey {
     }
 }
 
-/// Key material, or a secret of an identity, sealed for another Region.
+/// A secret that is sealed to a public key in one HPKE message, such as the keys of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SealedEnvelope {
     /// The encapsulated key of the KEM: 1120 bytes.
     pub encapsulated_key: Vec<u8>,
     /// The sealed secret and its tag.
     pub ciphertext: Vec<u8>,
-}
-
-impl SealedEnvelope {
-    /// Returns the text that the sending Region signs: the envelope, its binding, and the transport
-    /// key it was sealed to.
-    #[must_use]
-    pub fn signed_text(
-        &self,
-        binding: &TransportBinding,
-        sealed_to: &TransportPublicKey,
-    ) -> Vec<u8> {
-        binding
-            .encode(labels::SIGNED_ENVELOPE)
-            .field(sealed_to.as_bytes())
-            .field(&self.encapsulated_key)
-            .field(&self.ciphertext)
-            .finish()
-    }
 }
 
 /// Random bytes that are generated before sealing begins, so that a failed generator results in an

@@ -12,9 +12,9 @@ use std::path::{Path, PathBuf};
 use meridian_crypto::algorithms::usages;
 use meridian_crypto::{
     CiphertextHeader, DataKeyPair, DomainKey, ImportParameters, ImportToken, KeyMaterial,
-    MaterialBinding, MaterialCipher, PreparedKey, PublicKey, RootKey, SealedEnvelope, SealedSecret,
-    Secret, SecretBinding, SecretBytes, SecretTransportBinding, SessionKey, SessionToken,
-    TransportBinding, TransportKeyPair, TransportPublicKey,
+    MaterialBinding, MaterialCipher, PreparedKey, PublicKey, RootKey, SealedSecret, Secret,
+    SecretBinding, SecretBytes, SecretTransportBinding, SessionKey, SessionToken, TransportBinding,
+    TransportKeyPair, TransportPublicKey,
 };
 use meridian_fuzz_support::Campaign;
 use meridian_model::{
@@ -292,25 +292,14 @@ fn envelopes_of_transport() {
         epoch: 1,
         sequence: 2,
     };
-    let sealed = pair.public().seal(&binding, &SecretBytes::copy_from(&[5; 33])).expect("sealed");
-    let valid = [
-        sealed.encapsulated_key.clone(),
-        sealed.ciphertext.clone(),
-        pair.public().as_bytes().to_vec(),
-    ];
+    let (encapsulated_key, agreed) = pair.public().encapsulate_secret().expect("random");
+    let sealed = agreed.seal(&binding, &SecretBytes::copy_from(&[5; 33])).expect("sealed");
+    let valid = [encapsulated_key.clone(), sealed.clone(), pair.public().as_bytes().to_vec()];
     Campaign::new("envelopes of transport").inputs(valid).run(|bytes| {
-        let _ = TransportPublicKey::from_bytes(bytes)
-            .map(|key| key.seal(&binding, &SecretBytes::copy_from(&[5; 33])));
-        let key = SealedEnvelope {
-            encapsulated_key: bytes.to_vec(),
-            ciphertext: sealed.ciphertext.clone(),
-        };
-        assert_eq!(pair.open(&key, &binding).is_ok(), bytes == sealed.encapsulated_key);
-        let text = SealedEnvelope {
-            encapsulated_key: sealed.encapsulated_key.clone(),
-            ciphertext: bytes.to_vec(),
-        };
-        assert_eq!(pair.open(&text, &binding).is_ok(), bytes == sealed.ciphertext);
+        let _ = TransportPublicKey::from_bytes(bytes).map(|key| key.encapsulate_secret());
+        let opened = pair.decapsulate_secret(bytes).and_then(|other| other.open(&sealed, &binding));
+        assert_eq!(opened.is_ok(), bytes == encapsulated_key);
+        assert_eq!(agreed.open(bytes, &binding).is_ok(), bytes == sealed);
     });
 }
 
@@ -360,13 +349,13 @@ fn sealed_secrets() {
         to: region("eu-west-1"),
         sequence: 2,
     };
-    let sent = pair.public().seal_secret(&transport, &secret).expect("sealed");
-    let inputs = [sealed.ciphertext.clone(), sent.ciphertext.clone()];
+    let (_, agreed) = pair.public().encapsulate_secret().expect("random");
+    let sent = agreed.seal_secret(&transport, &secret).expect("sealed");
+    let inputs = [sealed.ciphertext.clone(), sent.clone()];
     Campaign::new("sealed secrets").inputs(inputs).run(|bytes| {
         let other = SealedSecret { ciphertext: bytes.to_vec(), ..sealed.clone() };
         assert_eq!(domain_key.open_secret(&other, &place).is_ok(), bytes == sealed.ciphertext);
-        let other = SealedEnvelope { ciphertext: bytes.to_vec(), ..sent.clone() };
-        assert_eq!(pair.open_secret(&other, &transport).is_ok(), bytes == sent.ciphertext);
+        assert_eq!(agreed.open_secret(bytes, &transport).is_ok(), bytes == sent);
     });
 }
 

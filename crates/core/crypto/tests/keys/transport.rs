@@ -1,106 +1,10 @@
-//! Tests of the transport of key material between Regions: an envelope can be opened only with its
-//! own key and binding, and its signature identifies the sender.
+//! Tests of the keys with which Regions seal and sign what they send to each other.
 
 use meridian_crypto::labels::SignatureDomain;
 use meridian_crypto::{
-    RegionKeyError, RegionSignatureError, RegionSigner, RegionVerifier, SealedEnvelope,
-    SecretBytes, TransportBinding, TransportError, TransportKeyPair, TransportPublicKey,
+    RegionKeyError, RegionSignatureError, RegionSigner, RegionVerifier, TransportError,
+    TransportKeyPair, TransportPublicKey,
 };
-use meridian_model::{KeyId, KeyMaterialId};
-
-fn binding() -> TransportBinding {
-    TransportBinding {
-        account: "111122223333".parse().expect("valid"),
-        key_id: KeyId::multi_region([1; 16]),
-        material_id: KeyMaterialId::from_bytes([2; 32]),
-        from: "us-east-1".parse().expect("valid"),
-        to: "eu-west-1".parse().expect("valid"),
-        epoch: 3,
-        sequence: 4,
-    }
-}
-
-fn sealed_to(pair: &TransportKeyPair) -> SealedEnvelope {
-    pair.public().seal(&binding(), &SecretBytes::copy_from(&[7; 33])).expect("seals")
-}
-
-fn assert_refused(pair: &TransportKeyPair, envelope: &SealedEnvelope, binding: &TransportBinding) {
-    assert_eq!(
-        pair.open(envelope, binding).map(|_| ()),
-        Err(TransportError::NotAuthentic),
-        "{binding:?}"
-    );
-}
-
-#[test]
-fn material_arrives() {
-    let pair = TransportKeyPair::generate().expect("random");
-    let published = TransportPublicKey::from_bytes(pair.public().as_bytes()).expect("own bytes");
-    let envelope = published.seal(&binding(), &SecretBytes::copy_from(&[7; 33])).expect("seals");
-    assert_eq!(
-        (published.as_bytes().len(), envelope.encapsulated_key.len(), envelope.ciphertext.len()),
-        (1216, 1120, 49)
-    );
-    assert_eq!(pair.open(&envelope, &binding()).expect("authentic").expose(), [7; 33]);
-}
-
-#[test]
-fn a_re_routed_envelope_is_refused() {
-    let pair = TransportKeyPair::generate().expect("random");
-    let envelope = sealed_to(&pair);
-    let right = binding();
-    let wrong = [
-        TransportBinding { account: "111122223334".parse().expect("valid"), ..right.clone() },
-        TransportBinding { key_id: KeyId::multi_region([9; 16]), ..right.clone() },
-        TransportBinding { material_id: KeyMaterialId::from_bytes([9; 32]), ..right.clone() },
-        TransportBinding { from: "us-west-2".parse().expect("valid"), ..right.clone() },
-        TransportBinding { to: "us-west-2".parse().expect("valid"), ..right.clone() },
-        TransportBinding { from: right.to.clone(), to: right.from.clone(), ..right.clone() },
-        TransportBinding { epoch: 4, ..right.clone() },
-        TransportBinding { sequence: 5, ..right.clone() },
-        TransportBinding { epoch: 4, sequence: 3, ..right.clone() },
-    ];
-    for binding in &wrong {
-        assert_refused(&pair, &envelope, binding);
-    }
-    assert_refused(&TransportKeyPair::generate().expect("random"), &envelope, &right);
-    assert!(pair.open(&envelope, &right).is_ok());
-}
-
-#[test]
-fn a_damaged_envelope_is_refused() {
-    let pair = TransportKeyPair::generate().expect("random");
-    let envelope = sealed_to(&pair);
-    // Each attempt needs a decapsulation, so only some bytes of the long encapsulated key are
-    // changed: in both of its parts, and at the boundary between them.
-    for at in (0..envelope.encapsulated_key.len()).step_by(37).chain([0, 1087, 1088, 1119]) {
-        let mut damaged = envelope.clone();
-        damaged.encapsulated_key[at] ^= 1;
-        assert_refused(&pair, &damaged, &binding());
-    }
-    for at in 0..envelope.ciphertext.len() {
-        let mut damaged = envelope.clone();
-        damaged.ciphertext[at] ^= 1;
-        assert_refused(&pair, &damaged, &binding());
-    }
-    for len in [0, 1, 15, 16, 48] {
-        let mut damaged = envelope.clone();
-        damaged.ciphertext.truncate(len);
-        assert_refused(&pair, &damaged, &binding());
-    }
-    let mut damaged = envelope.clone();
-    damaged.encapsulated_key.pop();
-    assert_refused(&pair, &damaged, &binding());
-}
-
-#[test]
-fn sealing_twice_never_gives_the_same_envelope() {
-    let pair = TransportKeyPair::generate().expect("random");
-    let one = sealed_to(&pair);
-    let two = sealed_to(&pair);
-    assert_ne!(one.encapsulated_key, two.encapsulated_key);
-    assert_ne!(one.ciphertext, two.ciphertext);
-}
 
 #[test]
 fn malformed_public_keys_are_refused() {
@@ -143,21 +47,6 @@ fn a_signature_is_good_for_its_purpose_message_and_region_only() {
         );
     }
     assert_eq!(signer.verifier().verify(SignatureDomain::TRANSPORT_KEY, b"message", &[]), refused);
-}
-
-#[test]
-fn the_signed_text_of_an_envelope_covers_envelope_binding_and_key() {
-    let one = TransportKeyPair::generate().expect("random");
-    let two = TransportKeyPair::generate().expect("random");
-    let envelope = sealed_to(&one);
-    let text = envelope.signed_text(&binding(), one.public());
-    assert_eq!(text, envelope.signed_text(&binding(), one.public()));
-    assert_ne!(text, envelope.signed_text(&binding(), two.public()));
-    assert_ne!(
-        text,
-        envelope.signed_text(&TransportBinding { epoch: 9, ..binding() }, one.public())
-    );
-    assert_ne!(text, sealed_to(&one).signed_text(&binding(), one.public()));
 }
 
 #[test]
