@@ -16,9 +16,9 @@ use crate::connection::RegionConnection;
 use crate::output::{Confirmation, Console, Output};
 use crate::status::names;
 
-const LEGACY_WARNING: &str = "Warning: the upgrade to 0.4.0 isn't finished, so changes that only \
-                              the restored Region has will be undone. Check `meridian status` \
-                              there afterwards.\n";
+const UNRANKED_WARNING: &str = "Warning: these identities come from an old release and can't be \
+                                compared, so IAM changes that only the restored Region has will \
+                                be undone. Check `meridian status` there afterwards.\n";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
@@ -56,7 +56,7 @@ impl Arguments {
             super::require_available(&cluster, region)?;
         }
         let keys = cluster.compare_key_sets().await;
-        let plan = meridian_admin::plan_admissions(&cluster, self.restored.as_ref(), keys.as_ref());
+        let plan = meridian_admin::plan_admissions(&cluster, self.restored.as_ref(), &keys);
         if plan.is_empty() {
             cluster.require_one_history()?;
         }
@@ -80,9 +80,9 @@ impl Arguments {
         }
         let mut text: String = plan.iter().map(|step| line(step, true)).collect();
         text.extend(cluster.compare_identities(None).as_ref().map(super::identities::describe));
-        text.extend(keys.as_ref().map(describe_keys));
-        let is_legacy = plan.iter().any(|step| step.keys > 0 || step.identities);
-        text.extend(is_legacy.then_some(LEGACY_WARNING));
+        text += &describe_keys(&keys);
+        let is_unranked = plan.iter().any(|step| step.identities);
+        text.extend(is_unranked.then_some(UNRANKED_WARNING));
         let successor = cluster.facts().successor_of_identity_home();
         text.extend(
             successor.map(|region| format!("{region} will be promoted to identity home.\n")),
@@ -91,7 +91,7 @@ impl Arguments {
             return Output::new(&plan, text + "Nothing was changed.\n");
         }
         let key = self.place.node.operator_key()?;
-        let promotes = successor.is_some() || is_legacy;
+        let promotes = successor.is_some() || is_unranked;
         ensure!(
             key.is_some() || !promotes || !cluster.requires_signatures(),
             super::NEEDS_OPERATOR
@@ -110,7 +110,7 @@ impl Arguments {
         }
         match settle(&cluster, &mut done, signer).await {
             Ok(mut text) => {
-                text.extend(keys.as_ref().map(describe_missing_keys));
+                text += &describe_missing_keys(&keys);
                 Output::new(&done, text)
             }
             Err(error) => {
@@ -200,8 +200,7 @@ fn line(step: &Admission, is_plan: bool) -> String {
         return format!("{region} cannot admit {restored}: {}.\n", problem.trim_end_matches('.'));
     }
     let verb = if is_plan { "will admit" } else { "has admitted" };
-    let limit = if is_plan { "up to " } else { "" };
-    let keys = (*keys > 0).then(|| format!("{limit}{}", counted(keys, "primary key")));
+    let keys = (*keys > 0).then(|| counted(keys, "primary key"));
     let roles = keys.into_iter().chain(identities.then(|| "the identity home".to_owned()));
     match roles.reduce(|keys, identities| format!("{keys} and {identities}")) {
         Some(roles) => format!("{region} {verb} {restored}, after taking over {roles}.\n"),

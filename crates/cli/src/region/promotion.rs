@@ -2,10 +2,10 @@
 
 use std::fmt::Write as _;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use meridian_admin::{
-    AdminClient, ClusterSurvey, IdentityComparison, LostChanges, Promotion, PromotionEvent,
-    PromotionOutcome, Signer,
+    AdminClient, ClusterSurvey, IdentityComparison, Promotion, PromotionEvent, PromotionOutcome,
+    Signer,
 };
 use meridian_api_types::admin::calls::GetStatus;
 use meridian_api_types::admin::{PromotedKey, PromotedKeys, RegionStatus};
@@ -32,9 +32,6 @@ pub(crate) struct Arguments {
     dry_run: bool,
     #[command(flatten)]
     confirmation: Confirmation,
-    /// The former form of `region lost-changes`.
-    #[arg(long, hide = true)]
-    report: bool,
     #[command(flatten)]
     node: Connection,
 }
@@ -46,7 +43,7 @@ struct Selection {
     #[arg(long, value_name = "REGION", conflicts_with = "key_id")]
     from: Option<Region>,
     /// Promote the replica of this key (mrk-...), wherever its primary is. Can be repeated.
-    #[arg(long, alias = "key-set")]
+    #[arg(long)]
     key_id: Vec<String>,
     /// Promote all replicas.
     #[arg(long, conflicts_with_all = ["key_id", "from"])]
@@ -57,13 +54,11 @@ struct Selection {
     identities: bool,
 }
 
-/// The result, with the parts that the command line has asked for.
-#[derive(Debug, Default, Serialize)]
+/// The result, as JSON.
+#[derive(Debug, Serialize)]
 struct Report {
     #[serde(flatten)]
-    outcome: Option<PromotionOutcome>,
-    #[serde(flatten)]
-    lost: Option<LostChanges>,
+    outcome: PromotionOutcome,
     #[serde(rename = "identityComparison", skip_serializing_if = "Option::is_none")]
     comparison: Option<IdentityComparison>,
 }
@@ -100,34 +95,23 @@ impl Selection {
 
 impl Arguments {
     pub(super) async fn run(self, console: Console) -> Result<Output> {
-        let promotion = self.selection.promotion(&self.region);
-        ensure!(
-            promotion.is_some() || self.report,
-            "choose what to promote with --from, --key-id, --all or --identities"
-        );
+        let Some(promotion) = self.selection.promotion(&self.region) else {
+            bail!("choose what to promote with --from, --key-id, --all or --identities");
+        };
         let client = self.node.client()?;
-        let (mut report, mut text) = (Report::default(), String::new());
-        if let Some(promotion) = promotion {
-            report.comparison = self.compare_identities(&client).await?;
-            let comparison = report.comparison.as_ref().map(super::identities::describe);
-            if self.dry_run {
-                text.extend(comparison);
-            } else if let Some(comparison) = comparison {
-                console.note(&comparison);
-            }
-            let outcome = self.promote(&client, &promotion, console).await?;
-            text += &summary(&outcome, &self.region, self.dry_run);
-            report.outcome = Some(outcome);
+        let comparison = self.compare_identities(&client).await?;
+        let described = comparison.as_ref().map(super::identities::describe);
+        let mut text = String::new();
+        if self.dry_run {
+            text.extend(described);
+        } else if let Some(described) = described {
+            console.note(&described);
         }
-        if self.report {
-            let lost = meridian_admin::lost_changes(&client, Some(&self.region)).await?;
-            text += &status::lost_changes(&lost);
-            report.lost = Some(lost);
-        }
+        let outcome = self.promote(&client, &promotion, console).await?;
+        text += &summary(&outcome, &self.region, self.dry_run);
+        let report = Report { outcome, comparison };
         let output = Output::new(&report, text)?;
-        if report.outcome.is_some_and(|outcome| {
-            has_failed(&outcome.keys, &self.region, !self.selection.key_id.is_empty())
-        }) {
+        if has_failed(&report.outcome.keys, &self.region, !self.selection.key_id.is_empty()) {
             return Ok(output.with_error("not every key could be promoted"));
         }
         Ok(output)

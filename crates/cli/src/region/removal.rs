@@ -7,15 +7,11 @@ use meridian_admin::{RegionRemoval, RemovalEvent};
 use meridian_api_types::admin::RegionStatus;
 use meridian_api_types::admin::calls::GetStatus;
 use meridian_model::Region;
-use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_system::plural::counted;
 use serde::Serialize;
 
 use crate::connection::RegionConnection;
 use crate::output::{Confirmation, Counter, Output};
-
-const NOT_RECORDED: &str = "Warning: some nodes run a version before 0.4.0, so a node with an \
-    outdated configuration can undo this removal. Run this command again after the upgrade.\n";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
@@ -74,9 +70,6 @@ impl Arguments {
                  another standby or witness. If there is none, run `meridian failover disable`, \
                  delete [failover] and reload."
             );
-        }
-        if status.format < Some(OWNERSHIP_FORMAT) {
-            text.push_str(NOT_RECORDED);
         }
         // These name the Regions that have yet to remove it, and a missing session key.
         for risk in &status.risks {

@@ -38,10 +38,6 @@ pub(super) fn table(statuses: &[&RegionStatus]) -> String {
 
 fn promise(plan: &PlanStatus) -> String {
     let PlanStatus { terms, uncovered_keys, .. } = plan;
-    if !plan.is_health_known {
-        return "unknown: all parties respond, but some run 0.3.0, which doesn't report its health"
-            .to_owned();
-    }
     let standby = &terms.standby;
     if plan.standby_would_refuse_changes {
         return format!(

@@ -30,7 +30,7 @@ const AT_RISK: u8 = 3;
 pub(crate) struct Arguments {
     /// Show this multi-Region key's (mrk-...) state in each Region, and whether its replicas have
     /// the same aliases, grants, policy and tags.
-    #[arg(long, alias = "key-set")]
+    #[arg(long)]
     key_id: Option<String>,
     /// Exit with code 3 if any Region reports a risk, has no leader, or doesn't respond.
     #[arg(long, conflicts_with = "key_id")]

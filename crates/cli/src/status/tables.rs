@@ -71,7 +71,7 @@ pub(super) fn witnesses(statuses: &[&RegionStatus]) -> String {
             row[0] = name.as_str();
             row[NODE_COLUMNS - 1] = plan.map_or(
                 "unreachable, or doesn't have the failover plan",
-                |_| "unknown: hasn't reported yet, or runs 0.3.0",
+                |_| "unknown: hasn't reported yet",
             );
             table.add(row.map(str::to_owned));
             continue;

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use meridian_api_types::admin::RegionStatus;
 use meridian_api_types::admin::calls::{AdmitRegion, GetStatus};
-use meridian_api_types::admin::{PromotedKeys, RegionStatus};
 use meridian_model::Region;
 use meridian_state::operator::admission::Step;
 use meridian_state::operator::key_records::KeyComparison;
@@ -32,7 +32,7 @@ pub struct Admission {
     pub restored: Region,
     /// Its ticket.
     pub ticket: String,
-    /// The number of keys that are promoted. In a plan, several Regions may count one key.
+    /// The number of keys that were promoted, because the backup lacked their primary.
     pub keys: usize,
     /// True if `region` first becomes the home of identities.
     pub identities: bool,
@@ -51,27 +51,26 @@ pub struct Admission {
 pub fn plan_admissions(
     cluster: &ClusterSurvey,
     only: Option<&Region>,
-    keys: Option<&KeyComparison>,
+    keys: &KeyComparison,
 ) -> Vec<Admission> {
     let facts = cluster.facts();
     let mut plan = Vec::new();
     let mut moved_homes = BTreeSet::new();
-    for Step { region, restored } in facts.steps() {
+    for step @ Step { region, restored } in facts.steps() {
         let is_selected = only.is_none_or(|only| only == restored);
         let ticket =
             cluster.statuses.get(restored).and_then(|status| status.recovery.ticket.clone());
         let Some(ticket) = ticket.filter(|_| is_selected) else { continue };
         let status = cluster.statuses.get(region);
-        let promotion =
-            status.map(|status| facts.legacy_promotion(status, restored)).unwrap_or_default();
+        let needs_promotion = status.is_some_and(|status| step.needs_promotion(status));
         plan.push(Admission {
             region: region.clone(),
             restored: restored.clone(),
             ticket,
-            keys: promotion.keys,
-            identities: promotion.identities && moved_homes.insert(restored),
+            keys: 0,
+            identities: needs_promotion && moved_homes.insert(restored),
             identity_comparison: cluster.compare_identities(None),
-            key_comparison: keys.cloned(),
+            key_comparison: Some(keys.clone()),
             problem: cluster.unavailable.get(region).cloned(),
         });
     }
@@ -142,23 +141,16 @@ async fn execute(
 ) -> Result<(), PromotionError> {
     let client = &cluster.client;
     let status = client.call(Some(&step.region), GetStatus).await?;
-    step.keys = 0;
     step.identities = false;
     // Roles that it has after its admission are not outdated.
     let is_admitted = status.links.iter().any(|link| {
         link.peer == step.restored && link.admitted_ticket.as_ref() == Some(&step.ticket)
     });
-    let needed = cluster.facts().legacy_promotion(&status, &step.restored);
-    let has_replicas = !is_admitted && needed.keys > 0;
-    let promotion = Promotion {
-        region: step.region.clone(),
-        keys: has_replicas.then(|| PromotedKeys::From(step.restored.clone())),
-        identities: !is_admitted && needed.identities,
-    };
-    if has_replicas || promotion.identities {
-        let outcome = promote(client, &promotion, signer, |_: PromotionEvent| {}).await?;
-        step.keys = outcome.promoted;
-        step.identities = promotion.identities;
+    let planned = Step { region: &step.region, restored: &step.restored };
+    if !is_admitted && planned.needs_promotion(&status) {
+        let promotion = Promotion { region: step.region.clone(), keys: None, identities: true };
+        promote(client, &promotion, signer, |_: PromotionEvent| {}).await?;
+        step.identities = true;
         cluster.await_delivery(&step.region, DELIVERY_TIME).await?;
     }
     let admission = AdmitRegion { restored: step.restored.clone(), ticket: step.ticket.clone() };

@@ -42,18 +42,15 @@ pub enum KeySetError {
 }
 
 impl ClusterSurvey {
-    /// Compares the Regions' copies of all key sets. Returns `None` if none has a record.
-    pub async fn compare_key_sets(&self) -> Option<KeyComparison> {
-        if !self.facts().ranks_key_sets() {
-            return None;
-        }
+    /// Compares the Regions' copies of all key sets.
+    pub async fn compare_key_sets(&self) -> KeyComparison {
         let unknown = self.unavailable.keys().cloned().collect();
         let mut comparison = KeyComparison { unknown, ..KeyComparison::default() };
         let mut lists = BTreeMap::new();
-        for (region, status) in &self.statuses {
+        for region in self.statuses.keys() {
             let entries =
                 timeout(LISTING_TIME, self.key_entries(region)).await.ok().and_then(Result::ok);
-            if entries.is_none() || !status.key_sets.has_records {
+            if entries.is_none() {
                 comparison.unknown.push(region.clone());
             }
             lists.extend(entries.map(|entries| (region, entries)));
@@ -63,7 +60,7 @@ impl ClusterSurvey {
             comparison
                 .add(&lists.iter().map(|(region, list)| (*region, list.get(key_id))).collect());
         }
-        Some(comparison)
+        comparison
     }
 
     async fn key_entries(&self, region: &Region) -> Result<BTreeMap<KeyId, KeyEntry>, ClientError> {

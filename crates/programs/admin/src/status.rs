@@ -75,7 +75,7 @@ pub async fn region_statuses(
 ) -> Result<Vec<RegionResult<RegionStatus>>, StatusError> {
     let mut results = call_each(client, region, GetStatus).await?;
     if let [RegionResult::Answer(status)] = results.as_mut_slice() {
-        // A local cluster, or a node of an earlier version, does not support this request.
+        // A local cluster does not support this request.
         status.asked_node = client.call(None, GetNodeStatus).await.ok();
     }
     Ok(results)

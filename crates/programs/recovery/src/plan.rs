@@ -8,7 +8,8 @@ use meridian_crypto::{RootKey, WrappedDomainKey};
 use meridian_model::{Region, Timestamp};
 use meridian_node::config::{NodeConfig, SealSection};
 use meridian_state::RegionState;
-use meridian_state::records::command::{COMMAND_FORMAT, Command, Op};
+use meridian_state::records::command::{Command, Op};
+use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::plans::Terms;
 use meridian_state::records::quorum::Action;
 use meridian_state::records::recovery::{Repetition, RestorePlan};
@@ -325,13 +326,11 @@ impl Plan {
             missing_changes,
             expected_nodes: preview.expected_nodes,
         };
-        // The new group starts with this node alone. It would raise the format a moment after its
-        // start, and would follow the backup's weaker rules until then.
-        if state.format() < COMMAND_FORMAT {
-            meridian_state::apply(
-                &mut state,
-                &Command { at: now, op: Op::RaiseFormat(COMMAND_FORMAT) },
-            );
+        // The restore needs the rows of this format. The conversion comes last, because the other
+        // Regions must learn that the copies in an old backup have no records of their own.
+        if state.format() < OWNERSHIP_FORMAT {
+            let command = Command { at: now, op: Op::RaiseFormat(OWNERSHIP_FORMAT) };
+            meridian_state::apply(&mut state, &command);
         }
         for region in &removed {
             let began_at = preview.later_removals.get(region).map_or(&[][..], Vec::as_slice);
@@ -342,6 +341,7 @@ impl Plan {
                 .expect("no rule refuses the end of sessions");
         }
         meridian_state::restore(&mut state, plan);
+        meridian_state::convert(&mut state, now);
         state
     }
 }

@@ -17,8 +17,6 @@ use crate::scope::{Reply, to_value};
 use crate::shapes::records::{Event, EventList, EventResource};
 
 const EVENTS_PER_PAGE: u32 = 50;
-/// From this storage format on, every node knows [`Term::KeyActivity`].
-const KEY_ACTIVITY_FORMAT: u8 = 15;
 /// The age up to which accounts find their records.
 pub const HISTORY_DAYS: u64 = 90;
 
@@ -100,16 +98,15 @@ pub(crate) fn lookup_events(context: &Context<'_>, input: &mut Input) -> Result<
         account: Some(context.account),
         since: since.max(Some(context.days_ago(HISTORY_DAYS))),
         until,
-        terms: terms.into_iter().flat_map(|term| with_uses(term, context.state.format())).collect(),
+        terms: terms.into_iter().flat_map(with_uses).collect(),
         includes_internal: false,
     };
     let limit = limit.unwrap_or(EVENTS_PER_PAGE) as usize;
     Ok(Reply::Search(Box::new(Lookup { filter, positions, limit, pages: context.pages })))
 }
 
-/// Widens a search by resource to the uses of keys. During an upgrade it finds other reads too,
-/// because a missing use could make somebody delete the key.
-fn with_uses(term: Term, format: u8) -> Vec<Term> {
+/// Widens a search by resource to the uses of keys.
+fn with_uses(term: Term) -> Vec<Term> {
     let wider = match term {
         Term::ResourceName(key) => Term::Key(key),
         Term::ResourceType(kind) if kind == RESOURCE_KEY => {
@@ -117,7 +114,7 @@ fn with_uses(term: Term, format: u8) -> Vec<Term> {
         }
         other => return vec![other],
     };
-    if format < KEY_ACTIVITY_FORMAT { vec![wider] } else { vec![wider, Term::KeyActivity] }
+    vec![wider, Term::KeyActivity]
 }
 
 fn names_a_key(name: &str) -> bool {

@@ -1,7 +1,6 @@
 //! Signatures of an operator for a promotion, which other Regions verify.
 //!
-//! A dry run tells what to sign. A node of an earlier version returns nothing to sign, and needs no
-//! signature.
+//! A dry run tells what to sign.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

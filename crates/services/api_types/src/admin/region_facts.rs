@@ -25,14 +25,6 @@ impl RegionFacts for RegionStatus {
         self.quorum.requires_signatures
     }
 
-    fn has_set_records(&self) -> bool {
-        self.key_sets.has_records
-    }
-
-    fn replicas_of(&self, primary: &Region) -> usize {
-        self.replicas_of.get(primary).copied().unwrap_or_default()
-    }
-
     fn identity_home(&self) -> Option<&Region> {
         self.identity_home.as_ref()
     }

@@ -7,9 +7,7 @@ use std::collections::BTreeMap;
 
 use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
 use meridian_state::RegionState;
-use meridian_state::records::monitoring::{
-    BOUNDED_QUEUES_FORMAT, Body, Content, Kind, Notification,
-};
+use meridian_state::records::monitoring::{Body, Content, Kind, Notification};
 use serde::{Deserialize, Serialize};
 
 use crate::Result;
@@ -53,10 +51,7 @@ pub fn seal_if_required(
     let topic = state.definition(message.account, Kind::Topic, &message.topic).map(|row| &row.body);
     let has_key =
         matches!(topic, Some(Body::Topic(attributes)) if attributes.contains_key("KmsMasterKeyId"));
-    if has_key
-        && state.format() >= BOUNDED_QUEUES_FORMAT
-        && let Some(payload) = Payload::of(message, |_, _| None)
-    {
+    if has_key && let Some(payload) = Payload::of(message, |_, _| None) {
         let plain = postcard::to_stdvec(&payload).expect("postcard can encode strings");
         message.message =
             Content::Sealed(seal(&binding(message), &SecretBytes::copy_from(&plain))?);

@@ -87,9 +87,6 @@ impl Admin {
             return Err(invalid(message).into());
         }
         let op = Op::Identity(Box::new(IdentityChange::Account(change)));
-        self.require_format(op.format()).await?;
-        // A new cluster is ready a moment before its Regions have agreed on the first record.
-        self.await_state(|state| state.identity_record().is_some() || state.is_only_region()).await;
         self.node.commit_shared(op).await.map(drop)
     }
 

@@ -8,7 +8,6 @@ use futures::future::join_all;
 use meridian_api_types::admin::Response;
 use meridian_model::{Region, ServiceError};
 use meridian_replication::{Greeting, Introduced, Replicator};
-use meridian_state::Op;
 use meridian_state::records::groups::{GroupChange, Standing};
 use meridian_state::records::recovery::Incarnation;
 use meridian_state::records::signed_promotions::Role;
@@ -50,30 +49,18 @@ impl Admin {
                 Err(not_shown(region).into())
             };
         };
-        let op = match greeting.introduced {
-            Some(theirs) => self.admission_of(theirs)?,
-            None => Op::AdmitRegion { region: region.clone(), incarnation },
-        };
+        let theirs = greeting.introduced;
+        if self.is_waiting(&theirs) {
+            self.require_former_group_gone(region)?;
+        }
+        let op = GroupChange::Admit(theirs.peer, theirs.facts).into();
         let response = self.commit_for_operator(op).await?;
         links.wake(region);
         Ok(response)
     }
 
-    fn admission_of(&self, theirs: Introduced) -> Result<Op, ServiceError> {
-        if self.is_waiting(&theirs) {
-            self.require_former_group_gone(&theirs.peer.region)?;
-        }
-        let Introduced { peer, facts, .. } = theirs;
-        Ok(if self.node.state().has_safeguards() {
-            GroupChange::Admit(peer, facts).into()
-        } else {
-            Op::AdmitRegion { region: peer.region, incarnation: facts.numbering }
-        })
-    }
-
     fn is_waiting(&self, theirs: &Introduced) -> bool {
-        self.node.state().standing_of(&theirs.peer.region, Some(&theirs.facts))
-            == Standing::NotAdmitted
+        self.node.state().standing_of(&theirs.peer.region, &theirs.facts) == Standing::NotAdmitted
     }
 
     /// Only the accepted group can have a session.
@@ -90,9 +77,8 @@ impl Admin {
 
     /// Checks that `region` was restored and waits for its admission here.
     pub(super) async fn require_waiting(&self, region: &Region) -> Result<(), ServiceError> {
-        let is_waiting =
-            |it: &Greeting| it.introduced.as_ref().is_some_and(|it| self.is_waiting(it));
-        self.links()?.greet(region, is_waiting).await.map_err(|_| not_shown(region))?;
+        let greeted = self.links()?.greet(region, |greeting| self.is_waiting(&greeting.introduced));
+        greeted.await.map_err(|_| not_shown(region))?;
         self.require_former_group_gone(region)
     }
 
@@ -105,7 +91,7 @@ impl Admin {
         let links = self.links()?;
         let greetings = join_all(others.iter().map(|region| links.greet(region, |_| true))).await;
         let is_restored = |region: &Region| {
-            let mut groups = greetings.iter().flatten().filter_map(|it| it.introduced.as_ref());
+            let mut groups = greetings.iter().flatten().map(|greeting| &greeting.introduced);
             groups.any(|theirs| theirs.peer.region == *region && theirs.facts.awaits_receiver)
         };
         let newer = || self.node.state().regions_with_newer_data(role, is_restored);
@@ -127,15 +113,12 @@ impl Admin {
     }
 }
 
-/// A Region with nodes of version 0.2.0 cannot show its incarnation, so its ticket is believed.
 async fn find_incarnation(
     links: &Replicator,
     region: &Region,
     incarnation: Incarnation,
 ) -> Option<Greeting> {
-    let is_it = |greeting: &Greeting| {
-        greeting.introduced.as_ref().is_none_or(|it| it.facts.group.incarnation == incarnation)
-    };
+    let is_it = |greeting: &Greeting| greeting.introduced.facts.group.incarnation == incarnation;
     let deadline = Instant::now() + START_TIME;
     loop {
         let greeting = links.greet(region, is_it).await.ok();

@@ -13,10 +13,8 @@ use meridian_state::operator::promotion::Inquiry;
 use meridian_state::quotas::PROMOTIONS_PER_COMMAND;
 use meridian_state::records::command::Promote;
 use meridian_state::records::lost_changes::{LostChange, LostIdentityChange};
-use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::promotion::Promotion;
 use meridian_state::records::signed_promotions::Role;
-use meridian_state::rules::identities::session_keys::SESSION_KEY_RENEWAL_FORMAT;
 use meridian_state::{CommandResult, Op, RegionState};
 
 use crate::admin::{Admin, invalid};
@@ -96,7 +94,7 @@ impl Admin {
         is_first_page: bool,
     ) -> Result<Option<BTreeSet<Region>>, Rejected> {
         let before = self.node.state();
-        if !before.has_set_records() || keys.is_empty() {
+        if keys.is_empty() {
             return Ok(None);
         }
         let inquiry = Inquiry { before: &before };
@@ -163,16 +161,14 @@ impl Admin {
     /// Removes a lost Region, or the first part of its replicas.
     pub(super) async fn remove_region(&self, region: &Region) -> Result<Response, Rejected> {
         self.node.configuration().check_removal(&self.node.state(), region).map_err(invalid)?;
-        // Earlier formats can't record the removal. A Region that has just been formed or upgraded
-        // is about to raise its format.
-        let before = self.await_state(|state| state.format() >= OWNERSHIP_FORMAT).await;
         let committed = self.node.commit(Op::RemoveRegion { region: region.clone() }).await?;
         let CommandResult::RegionRemoved(removed) = committed.result else {
             return Err(ServiceError::outcome_unknown().into());
         };
         self.node.relink().await;
         if !removed.remaining {
-            self.replace_session_keys_of(region, &before).await?;
+            // The removal has revoked the session keys. If no new one arrives, that is a risk.
+            self.await_state(|state| state.awaits_session_key_from().is_none()).await;
             self.compare_protection().await;
         }
         Ok(Response::Removal(Removal {
@@ -180,31 +176,6 @@ impl Admin {
             remaining: removed.remaining,
             orphans: removed.orphans.len(),
         }))
-    }
-
-    /// Waits for the key that replaces the revoked ones. While a Region runs an earlier version,
-    /// nothing is revoked, and the identity home renews the keys instead.
-    async fn replace_session_keys_of(
-        &self,
-        removed: &Region,
-        before: &RegionState,
-    ) -> Result<(), Rejected> {
-        if before.removal_revokes_session_keys(removed) {
-            // If no key arrives, the status shows a risk.
-            self.await_state(|state| state.awaits_session_key_from().is_none()).await;
-        } else if before.identities().is_home(before.region())
-            && before.format() >= SESSION_KEY_RENEWAL_FORMAT
-        {
-            if let Some(why) = self.await_state(RegionState::owns_identities).await.home_blocker() {
-                return Err(invalid(format!(
-                    "{removed} has been removed, but it still has the session keys. {why} Then run \
-                     this command again."
-                ))
-                .into());
-            }
-            self.renew_session_keys().await?;
-        }
-        Ok(())
     }
 }
 
@@ -266,12 +237,9 @@ fn promoted_key(
 }
 
 pub(super) fn key_set_progress(state: &RegionState) -> KeySetProgress {
-    if !state.has_set_records() {
-        return KeySetProgress::default();
-    }
     let disputed = state.disputes().filter_map(|dispute| state.key(dispute.key_id));
     KeySetProgress {
-        has_records: true,
+        has_records: state.has_set_records(),
         awaited: state.awaits_sets_from(),
         is_sending: state.other_regions().any(|region| state.resync(region).is_some()),
         orphans: state.orphans().count(),

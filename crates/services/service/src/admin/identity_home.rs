@@ -6,9 +6,7 @@ use std::time::Duration;
 use meridian_api_types::admin::{IdentityHome, IdentityStatus, Operator, Response, SignedRoles};
 use meridian_model::{ErrorCode, Region, ServiceError, Timestamp};
 use meridian_state::operator::promotion::Inquiry;
-use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::plans::Move;
-use meridian_state::records::recovery::SAFEGUARD_FORMAT;
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::rules::identities::home::require_identities;
 use meridian_state::{Op, RegionState};
@@ -48,7 +46,7 @@ impl Admin {
         inquiry: Inquiry<'_>,
     ) -> Result<Arc<RegionState>, Rejected> {
         let before = inquiry.before;
-        if before.format() < OWNERSHIP_FORMAT || before.other_regions().next().is_none() {
+        if before.other_regions().next().is_none() {
             return Ok(self.node.state());
         }
         let links = self.links()?;
@@ -93,21 +91,11 @@ impl Admin {
         if state.identities().is_home(to) {
             return Ok(Response::Done);
         }
-        if state.identity_record().is_some() {
-            require_unused_signature(&state, to, signed, self.node.now())?;
-        }
-        if !state.may_hand_identities_to(to) {
-            return Err(invalid(format!(
-                "The identity home can't be handed back to {to}, because it wasn't taken over from \
-                 that Region."
-            ))
-            .into());
-        }
+        require_unused_signature(&state, to, signed, self.node.now())?;
         self.require_linked(to).await?;
         if let Some(signed) = signed {
             self.store_signed_promotion(to, signed).await?;
         }
-        self.require_format(SAFEGUARD_FORMAT).await?;
         self.await_state(|state| state.shares_identity_term_with(to)).await;
         self.node.commit_move(Move::Home(to.clone())).await.map(|_| Response::Done)
     }
@@ -153,7 +141,7 @@ mod tests {
     use meridian_api_types::admin::SignedRole;
     use meridian_model::Partition;
     use meridian_state::records::signed_promotions::{OperatorSignature, SignedPromotion};
-    use meridian_state::{Command, apply};
+    use meridian_state::{Command, apply, convert};
 
     use super::*;
 
@@ -174,8 +162,8 @@ mod tests {
             }])
         };
         let required = Op::RequireSignedPromotions(true);
-        for op in [Op::RaiseFormat(OWNERSHIP_FORMAT), required, stored_at(2_000), stored_at(1_000)]
-        {
+        convert(&mut state, Timestamp::default());
+        for op in [required, stored_at(2_000), stored_at(1_000)] {
             apply(&mut state, &Command { at: Timestamp::default(), op });
         }
         for (signed_at_ms, key_id, now_ms, is_valid) in [

@@ -4,14 +4,12 @@ use meridian_api_types::admin::Response;
 use meridian_consensus::MembershipError;
 use meridian_model::{ErrorCode, NodeId, ServiceError};
 use meridian_state::records::groups::GroupChange;
-use meridian_state::records::recovery::RECOVERY_FORMAT;
 
 use crate::admin::{Admin, transfer_refused};
 use crate::changes::commit::Rejected;
 
 impl Admin {
     pub(super) async fn add_node(&self, node: u64, address: &str) -> Result<Response, Rejected> {
-        self.require_format(RECOVERY_FORMAT).await?;
         let joining = self.node.group().add_member(NodeId(node), address.to_owned()).await;
         Ok(Response::Joining(joining.map_err(rejected)?))
     }

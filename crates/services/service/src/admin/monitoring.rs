@@ -85,7 +85,6 @@ impl Admin {
             Edit::Delete(account, _, code) => Some((*account, Quota::find(code)?)),
             Edit::Put(_) => None,
         });
-        self.monitoring.require_monitoring_format()?;
         self.monitoring.commit_monitoring(change).await?;
         let quotas = changed.map(|(account, quota)| self.quota_status(account, quota));
         Ok(Response::Quotas(Quotas { quotas: quotas.into_iter().collect(), requests: Vec::new() }))

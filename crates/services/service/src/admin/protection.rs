@@ -21,20 +21,16 @@ const KEYS_MAX: usize = 10_000;
 /// More Regions than any cluster has. It keeps a stored list within the size of a row.
 const REGIONS_MAX: usize = 256;
 
-/// The rules and settings of a Region. Version 0.3.0 sends only the first two fields.
+/// The rules and settings of a Region.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Protection {
     quorum: u8,
     /// Those of the named keys that exist there, and are not protected.
     unprotected: Vec<KeyId>,
-    #[serde(default)]
-    requires_signatures: Option<bool>,
-    #[serde(default)]
+    requires_signatures: bool,
     regions: Option<BTreeSet<Region>>,
-    #[serde(default)]
     settings: SettingDigests,
     /// The fingerprint of the key that opens its backups.
-    #[serde(default)]
     recovery_key: Option<String>,
 }
 
@@ -103,7 +99,7 @@ impl Admin {
             return Comparison {
                 weakness: weakness(&own, &theirs),
                 other_settings,
-                requires_signatures: theirs.requires_signatures == Some(true),
+                requires_signatures: theirs.requires_signatures,
             };
         }
         let weakness = has_rules.then(|| "no response".to_owned());
@@ -126,7 +122,7 @@ impl Admin {
         Protection {
             quorum: state.quorum(),
             unprotected: keys.iter().copied().filter(is_unprotected).collect(),
-            requires_signatures: Some(state.requires_signed_promotions()),
+            requires_signatures: state.requires_signed_promotions(),
             regions: state.identities().regions().map(|known| known.regions.clone()),
             settings: self.node.cluster_settings(),
             recovery_key: state.recovery_recipient().map(|stored| stored.fingerprint.clone()),
@@ -159,7 +155,7 @@ fn weakness(own: &Protection, theirs: &Protection) -> Option<String> {
     let Protection { quorum, unprotected, requires_signatures, .. } = theirs;
     let lower =
         (*quorum < own.quorum).then(|| format!("quorum {quorum} instead of {}", own.quorum));
-    let is_unsigned = own.requires_signatures == Some(true) && *requires_signatures == Some(false);
+    let is_unsigned = own.requires_signatures && !requires_signatures;
     let unsigned = is_unsigned.then(|| "[admin] require_approvals isn't set".to_owned());
     let keys = unprotected.split_first().map(|(first, others)| match others.len() {
         0 => format!("{first} is not protected"),
@@ -173,16 +169,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_answer_of_an_earlier_version_shows_no_difference() {
-        let earlier = serde_json::from_str(r#"{"quorum":0,"unprotected":[]}"#).unwrap();
+    fn differences_to_another_region_are_named() {
         let with = |is_strict: bool, regions: &[&str]| Protection {
-            requires_signatures: Some(is_strict),
+            requires_signatures: is_strict,
             regions: Some(regions.iter().map(|name| name.parse().unwrap()).collect()),
             settings: [("credentials".to_owned(), [u8::from(is_strict); 16])].into(),
             ..Protection::default()
         };
         let own = with(true, &["us-east-1"]);
-        assert_eq!((weakness(&own, &earlier), other_settings(&own, &earlier)), (None, None));
+        assert_eq!((weakness(&own, &own), other_settings(&own, &own)), (None, None));
         let other = with(false, &["us-east-1", "eu-west-1"]);
         assert_eq!(weakness(&own, &other).unwrap(), "[admin] require_approvals isn't set");
         assert_eq!(other_settings(&own, &other).unwrap(), "credentials, the list of Regions");

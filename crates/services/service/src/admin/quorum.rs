@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use meridian_api_types::admin::{ActionStatus, LISTED_MAX, Listed, QuorumStatus, Response};
 use meridian_model::{ErrorCode, KeyId, Region, ServiceError, Timestamp};
 use meridian_pki::SignedAction;
-use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::quorum::{Action, ActionRequest, QuorumChange, UnknownAction};
 use meridian_state::{Op, RegionState};
 use sha2::{Digest, Sha256};
@@ -46,7 +45,6 @@ impl Admin {
 
     /// Ends signed promotions. Any node that still has the setting would bring them back as leader.
     pub(super) async fn allow_unsigned_promotions(&self) -> Result<Response, Rejected> {
-        self.require_format(OWNERSHIP_FORMAT).await?;
         self.compare_nodes().await;
         let is_configured = self.node.configuration().requires_signed_promotions;
         if is_configured || !self.is_same_on_all_nodes(REQUIRE_APPROVALS) {
@@ -62,7 +60,7 @@ impl Admin {
     /// Stores the authorities that this node trusts. That ends all approvals if one was removed.
     pub(crate) async fn ensure_authorities(&self) -> Result<(), Rejected> {
         let state = self.node.state();
-        let Some(links) = self.node.replicator().filter(|_| state.has_safeguards()) else {
+        let Some(links) = self.node.replicator() else {
             return Ok(());
         };
         let trusted = fingerprints(&links.authority_pem());

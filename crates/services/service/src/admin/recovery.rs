@@ -4,14 +4,14 @@ use futures::future::BoxFuture;
 use std::sync::Arc;
 
 use meridian_api_types::admin::{LISTED_MAX, Listed, MissingChange, RecoveryStatus, Response};
-use meridian_model::{ErrorCode, ServiceError, Timestamp};
+use meridian_model::{ServiceError, Timestamp};
 use meridian_state::records::recovery::LastBackup;
 use meridian_state::{Op, RegionState};
 
 use crate::admin::{Admin, fail_back, no_leader};
 use crate::changes::commit::Rejected;
 use crate::key_ring::KeyRing;
-use crate::node::{NodeContext, read_deadline};
+use crate::node::NodeContext;
 
 /// The data for a backup.
 #[derive(Debug)]
@@ -49,23 +49,10 @@ impl Admin {
         self.commit_for_operator(Op::RecordBackup(LastBackup { at, node })).await
     }
 
-    /// Commits a command that has no result, once all nodes can read it.
+    /// Commits a command that has no result.
     pub(super) async fn commit_for_operator(&self, op: Op) -> Result<Response, Rejected> {
-        self.require_format(op.format()).await?;
         self.node.commit(op).await?;
         Ok(Response::Done)
-    }
-
-    /// Waits briefly, because a new Region raises its format shortly after its start.
-    pub(super) async fn require_format(&self, format: u8) -> Result<(), ServiceError> {
-        let mut applied = self.node.group().applied();
-        let raised = async {
-            while self.node.state().format() < format && applied.changed().await.is_ok() {}
-        };
-        tokio::time::timeout_at(read_deadline(), raised).await.map_err(|_| {
-            let message = "Some nodes in this Region run an earlier version. Upgrade them first.";
-            ServiceError::new(ErrorCode::UnsupportedOperation, message)
-        })
     }
 }
 

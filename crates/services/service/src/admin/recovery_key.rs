@@ -44,9 +44,8 @@ impl Admin {
         let Some(key) = self.file_recovery_key.lock().clone() else { return };
         let state = self.node.state();
         let fingerprint = meridian_crypto::backup::fingerprint(&key);
-        let is_new = state.has_safeguards()
-            && state.takes_recovery_key_from_files()
-            && !state.knows_recovery_key(&fingerprint);
+        let is_new =
+            state.takes_recovery_key_from_files() && !state.knows_recovery_key(&fingerprint);
         let is_everywhere =
             || self.recovery_keys_in_files().iter().all(|it| it.as_ref() == Some(&fingerprint));
         if is_new && self.node.is_leader() && is_everywhere() {

@@ -60,7 +60,7 @@ impl Admin {
         })?;
         answer.strip_prefix(PREFIX).and_then(|it| postcard::from_bytes(it).ok()).unwrap_or_else(
             || {
-                let message = format!("{to} runs an earlier version; run the commands there.");
+                let message = format!("{to} doesn't support this request; run the commands there.");
                 Err(ServiceError::new(ErrorCode::UnsupportedOperation, message))
             },
         )
@@ -115,10 +115,10 @@ impl Admin {
             Administration::Promote { keys: PromotedKeys::From(restored), .. } => {
                 self.require_waiting(restored).await
             }
-            // The admission checks the ticket, unless the Region cannot name its group.
+            // The admission checks the ticket against the Region's greeting.
             Administration::AdmitRegion { restored, .. } => {
-                let named = self.links()?.greet(restored, |it| it.introduced.is_some()).await.ok();
-                named.map(drop).ok_or_else(|| not_shown(restored))
+                let greeting = self.links()?.greet(restored, |_| true).await;
+                greeting.map(drop).map_err(|_| not_shown(restored))
             }
             Administration::MoveIdentityHome if self.node.state().identities_lack_owner() => Ok(()),
             // An operator signs for the current home again.

@@ -212,9 +212,7 @@ impl Kind {
             Self::ExpiredCertificates => expired_certificates(situation),
             Self::UnfinishedMemberChange => unfinished_member_change(situation),
             Self::OutdatedMembers => outdated_members(situation),
-            Self::MixedVersions => {
-                mixed_versions(situation).or_else(|| situation.found.outdated_parties())
-            }
+            Self::MixedVersions => mixed_versions(situation),
             Self::NoBackup => {
                 situation.backup_age.is_none().then(|| "the Region has no backup".into())
             }

@@ -3,7 +3,6 @@
 
 use meridian_api_types::admin::{RenewedSessionKeys, Response};
 use meridian_model::{ErrorCode, ServiceError};
-use meridian_state::rules::identities::session_keys::SESSION_KEY_RENEWAL_FORMAT;
 use meridian_state::{IdentityChange, Op};
 
 use crate::admin::Admin;
@@ -21,7 +20,6 @@ impl Admin {
                 format!("Session keys can be renewed only in {}, the identity home.", regions.home);
             return Err(ServiceError::new(ErrorCode::Validation, message).into());
         }
-        self.require_format(SESSION_KEY_RENEWAL_FORMAT).await?;
         self.node.ensure_domain_key().await?;
         let new = self.iam.new_session_key()?;
         let session_key = new.id.to_string();

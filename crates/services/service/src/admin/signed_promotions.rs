@@ -5,9 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use meridian_api_types::admin::{Response, SIGNED_ROLES_MAX, SignedRole, SignedRoles, Signing};
 use meridian_model::{ErrorCode, Region, ServiceError, Timestamp};
-use meridian_state::records::signed_promotions::{
-    OperatorSignature, Role, SIGNED_PROMOTION_FORMAT, SignedPromotion,
-};
+use meridian_state::records::signed_promotions::{OperatorSignature, Role, SignedPromotion};
 use meridian_state::{Op, RegionState};
 
 use crate::admin::failover::parse_key_id;
@@ -17,8 +15,7 @@ use crate::changes::commit::Rejected;
 impl Admin {
     /// Returns `None` if this Region cannot verify signatures yet.
     pub(super) fn signing(&self, state: &RegionState) -> Option<Signing> {
-        let replicator =
-            self.node.replicator().filter(|_| state.format() >= SIGNED_PROMOTION_FORMAT)?;
+        let replicator = self.node.replicator()?;
         let identity_home_generation =
             state.home_generation_to_promote(state.clock().max(self.node.now()));
         Some(Signing { cluster_id: replicator.cluster_id().to_owned(), identity_home_generation })
@@ -30,16 +27,7 @@ impl Admin {
         region: &Region,
         signed_roles: &SignedRoles,
     ) -> Result<Response, Rejected> {
-        let state = self.node.state();
-        let replicator = self
-            .node
-            .replicator()
-            .filter(|_| state.format() >= SIGNED_PROMOTION_FORMAT)
-            .ok_or_else(|| {
-                let message = "Some nodes in this Region run an earlier version that doesn't \
-                               support operator signatures. Upgrade them first.";
-                ServiceError::new(ErrorCode::UnsupportedOperation, message)
-            })?;
+        let replicator = self.links()?;
         let promotions = signed_promotions(signed_roles, region)?;
         for promotion in &promotions {
             replicator.check_signed_promotion(promotion).map_err(|error| {

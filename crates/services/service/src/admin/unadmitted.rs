@@ -1,5 +1,5 @@
 //! Refuses a promotion that would discard the data of a Region that is waiting for its admission.
-//! No link can fetch that data yet, and the `region admit` of 0.3.0 always promotes first.
+//! No link can fetch that data yet.
 
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ impl Admin {
             keys.binary_search(&entry.key_id).is_ok()
                 && copies.is_some_and(|(theirs, own)| theirs.replaces(&own.record))
         };
-        for region in self.unadmitted_regions().into_iter().filter(|_| state.has_set_records()) {
+        for region in self.unadmitted_regions() {
             let mut unchecked = keys;
             while let Some((first, later)) = unchecked.split_first() {
                 let request = Administration::ListKeyRecords { after: preceding(*first) };
@@ -110,7 +110,7 @@ fn preceding(key_id: KeyId) -> Option<KeyId> {
 
 fn admit_first(region: &Region) -> ServiceError {
     invalid(format!(
-        "{region} has newer data and is waiting to be admitted. Run `meridian region admit` with \
-         version 0.4.0 or later. To discard that data instead, stop {region} first."
+        "{region} has newer data and is waiting to be admitted. Run `meridian region admit`. To \
+         discard that data instead, stop {region} first."
     ))
 }

@@ -51,17 +51,6 @@ pub(crate) fn depends_on_state(refusal: &ServiceError) -> bool {
 }
 
 impl NodeContext {
-    /// Refuses a change that a node of this Region could not read. Clients repeat the request, because
-    /// the nodes agree on the format soon after they were started or upgraded.
-    pub(crate) fn require_format_for_client(&self, format: u8) -> Result<(), ServiceError> {
-        if format <= self.state().format() {
-            return Ok(());
-        }
-        let message = "Some nodes in this Region run an earlier version that doesn't support this \
-                       request. Upgrade them, and try the request again.";
-        Err(ServiceError::new(ErrorCode::ServiceUnavailable, message))
-    }
-
     /// Proposes one command and waits until this node has applied it.
     pub(crate) async fn commit(&self, op: Op) -> Result<Committed, Rejected> {
         let command = Command { at: self.now(), op };
@@ -74,6 +63,7 @@ impl NodeContext {
                 Err(Rejected::Refused(ServiceError::change_too_long(bytes)))
             }
             Err(ProposeError::NoSpace) => Err(Rejected::Refused(ServiceError::disks_full())),
+            Err(ProposeError::OldNodes) => Err(Rejected::Refused(ServiceError::old_nodes())),
             // The node ends, and logs the reason if that is a failure.
             Err(ProposeError::Stopped) => Err(Rejected::Refused(ServiceError::outcome_unknown())),
             Err(error) => {

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::audit_context::AuditContext;
-use crate::changes::plan::{LeaderReply, ResponseElements};
+use crate::changes::plan::{ChangeResponse, LeaderReply};
 use crate::changes::signed_calls;
 use crate::changes::signed_calls::{Attachment, VerifiedRequest};
 use crate::node::NodeContext;
@@ -25,8 +25,7 @@ use crate::node::NodeContext;
 pub(crate) const LEADER_DEADLINE: Duration = Duration::from_secs(8);
 
 /// A change that is sent to the leader or to another Region, followed by the signed request. The
-/// receiver takes the caller from the verified signature; only nodes of the first released version
-/// trust `caller`.
+/// receiver takes the caller from the verified signature, and ignores `caller`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ForwardedCall {
     pub(crate) caller: Caller,
@@ -174,7 +173,7 @@ impl NodeContext {
         change: ChangeRequest<'_>,
         audit_context: &mut AuditContext,
         as_leader: &(dyn Fn() -> BoxFuture<'a, LeaderReply> + Sync),
-    ) -> Result<(Vec<u8>, ResponseElements), ServiceError> {
+    ) -> Result<ChangeResponse, ServiceError> {
         let deadline = Instant::now() + LEADER_DEADLINE;
         loop {
             let mut leadership = self.group().leadership();

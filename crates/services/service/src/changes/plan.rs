@@ -38,6 +38,9 @@ pub(crate) enum LeaderReply {
     NotLeader,
 }
 
+/// The body of a change's response, and its `responseElements` for the audit record.
+pub(crate) type ChangeResponse = (Vec<u8>, Option<JsonText>);
+
 /// A committed change. `Debug` omits the body, because the response for a new access key contains
 /// its secret.
 #[derive(Serialize, Deserialize)]
@@ -48,25 +51,16 @@ pub(crate) struct CommittedChange {
     pub(crate) audit_context: AuditContext,
     /// Log index of the command. The change is visible on every node that has applied it.
     pub(crate) log_index: u64,
-    /// It follows the encoded reply, where nodes of version 0.2.0 ignore it.
+    /// The `responseElements` for the audit record of a change of keys. They follow the encoded
+    /// reply.
     #[serde(skip)]
-    pub(crate) elements: ResponseElements,
-}
-
-/// The `responseElements` for the audit record of a change of keys.
-#[derive(Debug, Default)]
-pub(crate) enum ResponseElements {
-    /// The leader has not sent them.
-    #[default]
-    Unknown,
-    /// The elements, if the response has any.
-    Known(Option<JsonText>),
+    pub(crate) elements: Option<JsonText>,
 }
 
 impl CommittedChange {
-    /// Returns a change without [`ResponseElements`].
+    /// Returns a change without response elements.
     pub(crate) fn new(body: Vec<u8>, audit_context: AuditContext, log_index: u64) -> Self {
-        Self { body, audit_context, log_index, elements: ResponseElements::Unknown }
+        Self { body, audit_context, log_index, elements: None }
     }
 
     /// Returns a change of keys. One that only precedes another request has no `response`.
@@ -77,17 +71,17 @@ impl CommittedChange {
     ) -> Self {
         let body = response.map(Response::to_json).unwrap_or_default();
         let elements = response.and_then(|it| response_elements(it, audit_context.keys.last()));
-        Self { body, audit_context, log_index, elements: ResponseElements::Known(elements) }
+        Self { body, audit_context, log_index, elements }
     }
 }
 
 impl LeaderReply {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let encoded = match self {
-            Self::Done(CommittedChange { elements: ResponseElements::Known(elements), .. }) => {
+            Self::Done(CommittedChange { elements, .. }) => {
                 postcard::to_stdvec(&(self, elements.as_ref().map(JsonText::as_str)))
             }
-            Self::Done(_) | Self::Refused(..) | Self::NotLeader => postcard::to_stdvec(self),
+            Self::Refused(..) | Self::NotLeader => postcard::to_stdvec(self),
         };
         encoded.expect("postcard can encode every reply")
     }
@@ -99,7 +93,7 @@ impl LeaderReply {
         {
             let text: Option<&str> = postcard::from_bytes(rest)?;
             let parse = |text| JsonText::parse(text).ok_or(postcard::Error::DeserializeBadEncoding);
-            change.elements = ResponseElements::Known(text.map(parse).transpose()?);
+            change.elements = text.map(parse).transpose()?;
         }
         Ok(reply)
     }
@@ -121,24 +115,18 @@ mod tests {
 
     use super::*;
 
-    fn elements(reply: LeaderReply) -> ResponseElements {
+    fn elements(reply: LeaderReply) -> Option<JsonText> {
         let LeaderReply::Done(change) = reply else { panic!("{reply:?}") };
         assert_eq!(change.log_index, 7);
         change.elements
     }
 
     #[test]
-    fn replies_are_understood_with_and_without_response_elements() {
+    fn a_reply_keeps_its_response_elements() {
         let grant = CreateGrantResponse { grant_id: "1".into(), ..CreateGrantResponse::default() };
         let change = CommittedChange::of_keys(Some(&grant.into()), AuditContext::default(), 7);
         let reply = LeaderReply::Done(change);
         let read = elements(LeaderReply::decode(&reply.encode()).unwrap());
-        let ResponseElements::Known(Some(text)) = read else { panic!("{read:?}") };
-        assert_eq!(text.as_str(), r#"{"grantId":"1"}"#);
-
-        let by_released_follower = postcard::from_bytes(&reply.encode()).unwrap();
-        assert!(matches!(elements(by_released_follower), ResponseElements::Unknown));
-        let of_released_leader = LeaderReply::decode(&postcard::to_stdvec(&reply).unwrap());
-        assert!(matches!(elements(of_released_leader.unwrap()), ResponseElements::Unknown));
+        assert_eq!(read.unwrap().as_str(), r#"{"grantId":"1"}"#);
     }
 }

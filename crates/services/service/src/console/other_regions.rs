@@ -79,7 +79,7 @@ impl ConsoleBackend {
         })?;
         let answer = answer.strip_prefix(PREFIX).and_then(|it| postcard::from_bytes(it).ok());
         let answer: Answer = answer.ok_or_else(|| {
-            let message = format!("{to} runs an earlier version.");
+            let message = format!("{to} doesn't support this request.");
             ServiceError::new(ErrorCode::UnsupportedOperation, message)
         })?;
         serde_json::from_slice(&answer?).map_err(|_| ServiceError::internal())

@@ -277,7 +277,6 @@ impl Iam {
                 return self.node.confirmed(Role::IdentityHome, refusal).await;
             }
         };
-        self.node.require_format_for_client(plan.change.format())?;
         let op = Op::Identity(Box::new(plan.change));
         let committed = self.node.commit_for(&context.caller, context.caller.account, op).await?;
         Ok(((plan.reply)(&self.node.state(), &committed.result), committed.log_index))
@@ -293,8 +292,7 @@ fn not_for_iam() -> QueryError {
 
 /// Refuses changes outside of the home Region of identities, except the deletion of an access key.
 fn require_home(state: &Arc<RegionState>, request: &IamRequest) -> Result<(), ServiceError> {
-    let works_anywhere =
-        matches!(request, IamRequest::DeleteAccessKey { .. }) && state.has_safeguards();
+    let works_anywhere = matches!(request, IamRequest::DeleteAccessKey { .. });
     match state.identities().regions() {
         Some(_) if works_anywhere => Ok(()),
         Some(regions) if regions.home == *state.region() => Ok(()),

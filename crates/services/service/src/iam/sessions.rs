@@ -408,8 +408,7 @@ pub(super) fn session_policies(
         let arn = text.parse::<PolicyArn>().ok().filter(|arn| match arn.owner() {
             Some(owner) => owner == account && state.identities().policy_by_arn(arn).is_some(),
             None => {
-                managed::is_known_in_format(arn, state.format())
-                    || state.has_safeguards() && managed_policies::is_emulated(authority, arn)
+                managed::document_of(arn).is_some() || managed_policies::is_emulated(authority, arn)
             }
         });
         arn.ok_or_else(|| validation(format!("Policy {text} does not exist or is not attachable.")))

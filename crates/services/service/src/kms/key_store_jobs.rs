@@ -164,7 +164,7 @@ impl Kms {
         if !(is_unfinished || (cluster.rotates_password() && may_rotate)) {
             return Ok(KeyStoreChange::Connected { partly_rotated: None });
         }
-        let may_give_up = !cluster.rotates_password() && self.node.state().has_safeguards();
+        let may_give_up = !cluster.rotates_password();
         Ok(match login.rotate(&self.begin_rotation(store).await?).await {
             Ok(partly_rotated) => KeyStoreChange::Connected { partly_rotated },
             Err(RotationError::Refused) if may_give_up => {

@@ -9,7 +9,7 @@ use meridian_monitoring::topics::{Signer, seal_if_required};
 use meridian_monitoring::{MonitoringCall, Plan, Reply};
 use meridian_state::RegionState;
 use meridian_state::records::monitoring::{
-    Edit, Kind, MONITORING_FORMAT, MonitoringChange, NotificationKey, topic_of,
+    Edit, Kind, MonitoringChange, NotificationKey, topic_of,
 };
 use meridian_state::{CommandResult, Op};
 use meridian_system::workload::{Claim, Lane};
@@ -32,20 +32,6 @@ const TIME_PER_ROW: Duration = Duration::from_micros(50);
 const TIME_PER_KIB: Duration = Duration::from_micros(20);
 
 impl Monitoring {
-    /// Refuses a change that a node of this Region could not read.
-    pub(crate) fn require_monitoring_format(&self) -> Result<(), ServiceError> {
-        self.node.require_format_for_client(MONITORING_FORMAT)
-    }
-
-    /// Same, but first waits a moment: a new Region is ready before its leader has raised the
-    /// format.
-    pub(super) async fn await_monitoring_format(&self) -> Result<(), ServiceError> {
-        let mut applied = self.node.group().applied();
-        let raised = applied.wait_for(|_| self.node.state().format() >= MONITORING_FORMAT);
-        drop(tokio::time::timeout_at(read_deadline(), raised).await);
-        self.require_monitoring_format()
-    }
-
     /// Executes a change. Only the leader can do this.
     pub(crate) async fn change_monitoring_as_leader(
         &self,
@@ -89,7 +75,6 @@ impl Monitoring {
         context: &CallContext,
         call: &MonitoringCall,
     ) -> Result<Value, Rejected> {
-        self.require_monitoring_format()?;
         self.node.ensure_domain_key().await?;
         let claim = self.node.claim(&context.caller, Lane::Queries);
         match self.run_operation(context, call).await? {
@@ -106,7 +91,6 @@ impl Monitoring {
                 let edits =
                     MonitoringChange { edits: plan.change.edits.clone(), ..Default::default() };
                 let edits = Op::Monitoring(Box::new(edits));
-                self.node.require_format_for_client(edits.format())?;
                 require_room_for(&self.node.state(), context.caller.account, &edits)?;
                 plan.change.key =
                     self.first_notification_key(context.caller.account, &plan.change).await?;

@@ -198,7 +198,6 @@ impl Monitoring {
         context: &CallContext,
         as_leader: &(dyn Fn() -> BoxFuture<'a, LeaderReply> + Sync),
     ) -> Result<Value, ServiceError> {
-        self.await_monitoring_format().await?;
         let unused = &mut AuditContext::default();
         let (body, _) =
             self.node.change(context, ChangeRequest::Monitoring, unused, as_leader).await?;

@@ -27,7 +27,6 @@ pub(super) enum Question {
         before: Option<u64>,
         limit: usize,
         /// Whose share the search uses; `None` for an operator.
-        #[serde(deserialize_with = "if_present")]
         principal: Option<String>,
     },
     /// The answer is an `Exchange`.
@@ -36,8 +35,8 @@ pub(super) enum Question {
     Charge { account: AccountId, rate: Rate, limit: u64 },
     /// For the leader. The answer has the share for each demand.
     Divide(Vec<Demand>),
-    /// Only version 0.3.0 asks this, and needs no answer.
-    SettingsFingerprint,
+    /// Keeps the numbers of the later variants.
+    Unused,
     /// The answer is a [`SettingDigests`].
     Settings,
     /// The answer is true if the node has stored the acknowledgement.
@@ -48,12 +47,6 @@ pub(super) enum Question {
     Sightings(NodeName),
     /// The account's alarms have evaluated the node's values for these minutes. Needs no answer.
     Evaluated { account: AccountId, minutes: Range<u64> },
-}
-
-/// Questions from version 0.3.0 end before this field.
-#[expect(clippy::unnecessary_wraps, reason = "serde requires this signature")]
-fn if_present<'de, D: serde::Deserializer<'de>>(rest: D) -> Result<Option<String>, D::Error> {
-    Ok(Option::deserialize(rest).unwrap_or_default())
 }
 
 /// Answers the questions of the other nodes.
@@ -118,7 +111,7 @@ impl Monitoring {
                 monitoring.filter_positions.note_evaluation(account, minutes);
                 None
             }
-            Question::SettingsFingerprint => None,
+            Question::Unused => None,
             Question::Settings => encoded(&self.node.compared_settings()),
             Question::AcknowledgeGap(gap) => encoded(&self.acknowledge_own_gap(gap).await),
             Question::Witness(report) => {

@@ -92,9 +92,7 @@ impl Monitoring {
         });
         let (mut pages, mut missing) = (BTreeMap::new(), BTreeMap::new());
         for (node, answer) in join_all(asked).await {
-            match answer.unwrap_or_else(|| {
-                Err("it isn't responding, or runs an earlier version".to_owned())
-            }) {
+            match answer.unwrap_or_else(|| Err("it isn't responding".to_owned())) {
                 Ok(page) => drop(pages.insert(node, page)),
                 Err(reason) if reason == Overload::Busy.to_string() => {
                     return Err(Overload::Busy.into());

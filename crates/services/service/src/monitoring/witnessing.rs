@@ -145,7 +145,7 @@ impl Monitoring {
         is_stored.unwrap_or(false)
     }
 
-    /// Returns `None` if the Region doesn't answer, or runs an earlier version.
+    /// Returns `None` if the Region doesn't answer.
     async fn ask_region<T: DeserializeOwned>(
         &self,
         region: &Region,

@@ -40,13 +40,6 @@ impl ForwardHandler for Forwarding {
                     | Forwarded::Monitoring(origin),
                     Some(attachment),
                 )) => self.0.execute_forwarded(from, attachment, origin).await,
-                // From format 6 on, every node of the Region sends signatures. A change without one
-                // does not come from such a node.
-                Ok((Forwarded::Call(_) | Forwarded::Identities { .. }, None))
-                    if self.0.node.state().has_rules_of_format_6() =>
-                {
-                    LeaderReply::NotLeader
-                }
                 Ok((forwarded, _)) => self.0.handle_forwarded(from, forwarded).await,
                 Err(error) => LeaderReply::Refused(decode_error(&error), AuditContext::default()),
             };
@@ -56,19 +49,13 @@ impl ForwardHandler for Forwarding {
 }
 
 impl Services {
-    /// Executes a forwarded message that has no signed request. Trusts the caller that the sender
-    /// names.
+    /// Executes a forwarded message that has no signed request.
     async fn handle_forwarded(&self, from: &NodeName, forwarded: Forwarded) -> LeaderReply {
         match forwarded {
-            Forwarded::Call(call) => match call.decode() {
-                Ok((context, request)) => self.kms.change_keys_here(&context, &request).await,
-                Err(error) => LeaderReply::Refused(error, AuditContext::default()),
-            },
-            Forwarded::Identities { caller, origin, form } => {
-                let context = origin.into_context(Arc::new(caller), None);
-                self.iam.change_identities_as_leader(&context, &form).await
+            // Without the client's signature, a stolen node key could name any caller.
+            Forwarded::Call(_) | Forwarded::Identities { .. } | Forwarded::Monitoring(_) => {
+                LeaderReply::NotLeader
             }
-            Forwarded::Monitoring(_) => LeaderReply::NotLeader,
             Forwarded::Uses(_) if !self.node.is_leader() => LeaderReply::NotLeader,
             Forwarded::Uses(uses) => self.kms.record_usage(uses).await,
             Forwarded::Administration(json) => match serde_json::from_slice(&json) {

@@ -25,9 +25,6 @@ impl Scheduler {
                 return;
             }
             self.wakeup.notify_one();
-            if let Err(error) = self.node.group().raise_format().await {
-                tracing::debug!(%error, "the storage format could not be upgraded; retrying");
-            }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }

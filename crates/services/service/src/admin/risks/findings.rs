@@ -31,7 +31,7 @@ pub(in crate::admin) struct Findings {
     pub(in crate::admin) awaits_sets_from: Vec<Region>,
     /// A Region that disagrees about the identity home.
     pub(in crate::admin) home_dispute: Option<Region>,
-    /// True if a rollback has caused that dispute.
+    /// True if the two have copies without a common history.
     pub(in crate::admin) has_two_histories: bool,
     pub(in crate::admin) identities_lack_owner: bool,
     /// Why this Region refuses changes although it is the identity home.
@@ -162,10 +162,18 @@ impl Findings {
             Some(HomeBlocker::Behind(region) | HomeBlocker::PossiblyReplaced(region)) => {
                 format!("{region} may have newer ones")
             }
+            Some(HomeBlocker::AwaitsAgreement(region)) if self.home_dispute.is_none() => {
+                return Some(format!(
+                    "identities cannot be changed until {region} has confirmed the identity home; \
+                     upgrade and start {region}. If it is lost, run `meridian region promote \
+                     --region REGION --identities` here"
+                ));
+            }
             // These have risks of their own.
             Some(
                 HomeBlocker::Restored
                 | HomeBlocker::Rival(_)
+                | HomeBlocker::AwaitsAgreement(_)
                 | HomeBlocker::RolledBack
                 | HomeBlocker::OtherHistory(_),
             )
@@ -213,8 +221,7 @@ impl Findings {
         let home = self.awaits_session_key_from.as_ref()?;
         Some(format!(
             "the session keys were revoked, so this Region can't issue temporary credentials until \
-             it gets a new key from the identity home; check the status of {home}, and run \
-             `meridian region renew-session-keys` there if it still runs 0.3.0"
+             it gets a new key from the identity home; check the status of {home}"
         ))
     }
 
@@ -303,17 +310,6 @@ impl Findings {
     pub(super) fn no_takeover(&self) -> Option<String> {
         let blocker = self.no_takeover.as_ref()?;
         Some(format!("the standby would not take over if this Region were lost: {blocker}"))
-    }
-
-    pub(super) fn outdated_parties(&self) -> Option<String> {
-        let PlanStatus { terms, is_health_known, .. } = self.plan.as_ref()?;
-        (!is_health_known && self.no_takeover.is_none()).then(|| {
-            format!(
-                "{} or {} runs 0.3.0, which doesn't report whether it could do its part in a \
-                 takeover; finish the upgrade",
-                terms.standby, terms.witness
-            )
-        })
     }
 
     /// A witness has no status of its own, and takes no operator commands.

@@ -13,7 +13,7 @@ use crate::authorization::access::{Access, AuthorizationInput};
 use crate::authorization::grant_tokens::NamedGrants;
 use crate::changes::commit::Rejected;
 use crate::changes::forwarding::ChangeRequest;
-use crate::changes::plan::{CommittedChange, LeaderReply, Plan, ResponseElements};
+use crate::changes::plan::{ChangeResponse, CommittedChange, LeaderReply, Plan};
 use crate::kms::Kms;
 use crate::kms::dispatch::unsupported;
 use crate::kms::operations::{aliases, grants, import, key_stores, keys, policies, rotation, tags};
@@ -25,7 +25,7 @@ impl Kms {
         context: &'a CallContext,
         request: &'a Request,
         audit_context: &'a mut AuditContext,
-    ) -> BoxFuture<'a, Result<(Vec<u8>, ResponseElements), ServiceError>> {
+    ) -> BoxFuture<'a, Result<ChangeResponse, ServiceError>> {
         Box::pin(async move {
             let as_leader = || self.change_keys_here(context, request).boxed();
             self.node.change(context, ChangeRequest::Keys(request), audit_context, &as_leader).await

@@ -22,7 +22,6 @@ use crate::audit_context::AuditContext;
 use crate::authorization::access::{Access, AuthorizationInput};
 use crate::authorization::grant_tokens::NamedGrants;
 use crate::authorization::service_calls;
-use crate::changes::plan::ResponseElements;
 use crate::kms::Kms;
 use crate::kms::operations::work::Work;
 use crate::kms::operations::{
@@ -151,12 +150,10 @@ impl Kms {
         let response = match Route::of(request.operation()) {
             Route::Cryptography => self.use_key(context, request, audit_context).await,
             Route::Read => Box::pin(self.read(context, request, audit_context)).await,
-            Route::Change => match self.change_keys(context, request, audit_context).await? {
-                (body, ResponseElements::Known(elements)) => {
-                    return Ok(Executed { body, elements });
-                }
-                (body, ResponseElements::Unknown) => Response::decode(request.operation(), &body),
-            },
+            Route::Change => {
+                let (body, elements) = self.change_keys(context, request, audit_context).await?;
+                return Ok(Executed { body, elements });
+            }
         }?;
         let elements = response_elements(&response, audit_context.keys.last());
         Ok(Executed { body: response.to_json(), elements })

@@ -421,7 +421,7 @@ pub(crate) fn metadata(state: &RegionState, key: &KeyRecord) -> KeyMetadata {
         } else {
             KeyManagerType::Customer
         },
-        customer_master_key_spec: customer_master_key_spec(state, key.spec),
+        customer_master_key_spec: Some(key.spec),
         key_spec: key.spec,
         encryption_algorithms: algorithms.encryption.to_vec(),
         signing_algorithms: algorithms.signing.to_vec(),
@@ -442,13 +442,6 @@ pub(crate) fn metadata(state: &RegionState, key: &KeyRecord) -> KeyMetadata {
             .filter(|_| has_versions)
             .map(|id| id.to_string()),
     }
-}
-
-/// Returns the deprecated copy of `KeySpec`. Newer specs have none while the Region has nodes of an
-/// earlier version, because these cannot read them.
-pub(crate) fn customer_master_key_spec(state: &RegionState, spec: KeySpec) -> Option<KeySpec> {
-    let is_readable = spec.is_customer_master_key_spec() || state.format() >= 7;
-    is_readable.then_some(spec)
 }
 
 fn multi_region_configuration(

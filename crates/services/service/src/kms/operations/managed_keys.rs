@@ -10,7 +10,6 @@ use meridian_model::{
 };
 use meridian_policy::ManagedKey;
 use meridian_state::records::command::{CreateKey, CreateManagedKey};
-use meridian_state::rules::managed_keys::MANAGED_KEY_FORMAT;
 use meridian_state::{Op, RegionState};
 
 use crate::authorization::conditions::request::key_identifier;
@@ -36,7 +35,7 @@ impl ManagedAlias {
         account: AccountId,
         request: &Request,
     ) -> Option<Self> {
-        if !names_managed_key(request) || state.format() < MANAGED_KEY_FORMAT {
+        if !names_managed_key(request) {
             return None;
         }
         let identifier = key_identifier(request, true)?;
@@ -88,26 +87,21 @@ pub(crate) fn aliases_without_key(
 ) -> impl Iterator<Item = AliasName> + '_ {
     ManagedKey::predefined()
         .map(ManagedKey::alias)
-        .filter(move |_| state.format() >= MANAGED_KEY_FORMAT)
         .filter(move |alias| state.alias(account, alias).is_none())
 }
 
 #[cfg(test)]
 mod tests {
+    use meridian_model::Partition;
     use meridian_model::shapes::DescribeKeyRequest;
-    use meridian_model::{Partition, Timestamp};
-    use meridian_state::{Command, apply};
 
     use super::*;
 
     const ACCOUNT: &str = "111122223333";
 
-    /// Returns the account and the alias that a node sees in a request to describe `key_id`, in a
-    /// Region whose nodes all read `format`.
-    fn alias_in(key_id: &str, format: u8) -> Option<String> {
-        let mut state = RegionState::new("eu-west-1".parse().expect("valid"), Partition::Aws);
-        let command = Command { at: Timestamp::from_millis(1), op: Op::RaiseFormat(format) };
-        apply(&mut state, &command).outcome.expect("never refused");
+    /// Returns the account and the alias that a node sees in a request to describe `key_id`.
+    fn alias_in(key_id: &str) -> Option<String> {
+        let state = RegionState::new("eu-west-1".parse().expect("valid"), Partition::Aws);
         let request = DescribeKeyRequest { key_id: key_id.to_owned(), grant_tokens: Vec::new() };
         let account = ACCOUNT.parse().expect("12 digits");
         ManagedAlias::of_request(&state, account, &request.into()).map(|alias| alias.arn(&state))
@@ -118,18 +112,13 @@ mod tests {
         let arn =
             |region: &str, account: &str| format!("arn:aws:kms:{region}:{account}:alias/aws/ebs");
         let own = arn("eu-west-1", ACCOUNT);
-        assert_eq!(alias_in("alias/aws/ebs", 7), Some(own.clone()));
-        assert_eq!(alias_in(&own, 7), Some(own));
+        assert_eq!(alias_in("alias/aws/ebs"), Some(own.clone()));
+        assert_eq!(alias_in(&own), Some(own));
         let foreign = arn("eu-west-1", "444455556666");
-        assert_eq!(alias_in(&foreign, 7), Some(foreign));
+        assert_eq!(alias_in(&foreign), Some(foreign));
         for other in [&arn("us-east-1", ACCOUNT), "alias/aws/logs", "alias/ebs", "x:alias/aws/ebs"]
         {
-            assert_eq!(alias_in(other, 7), None, "{other}");
+            assert_eq!(alias_in(other), None, "{other}");
         }
-    }
-
-    #[test]
-    fn the_aliases_are_unknown_until_every_node_reads_the_keys() {
-        assert_eq!(alias_in("alias/aws/ebs", 6), None);
     }
 }

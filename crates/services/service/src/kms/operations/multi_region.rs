@@ -31,14 +31,11 @@ use crate::changes::region_requests::{Answer, RegionRequest};
 use crate::changes::room::require_room;
 use crate::changes::signed_calls::{self};
 use crate::kms::Kms;
-use crate::kms::operations::keys::{customer_master_key_spec, metadata, tag_map};
+use crate::kms::operations::keys::{metadata, tag_map};
 use crate::kms::operations::policies;
 
 /// Maximum time for the creation of the replica. After that, the client has to repeat the request.
 const CREATION_DEADLINE: Duration = Duration::from_secs(6);
-
-/// First message format of Regions that send signatures.
-const SIGNED_FORMAT: u8 = 6;
 
 impl Kms {
     /// `ReplicateKey`. Returns after the other Region has created the replica, in the state
@@ -106,20 +103,9 @@ impl Kms {
         let response = ReplicateKeyResponse {
             replica_key_metadata: replica,
             replica_policy: request.policy.as_deref().map_or_else(default_policy, shown),
-            // Nodes of earlier versions cannot read a response without this member.
-            replica_tags: Some(request.tags.clone())
-                .filter(|tags| !tags.is_empty() || access.state.format() < 7),
+            replica_tags: Some(request.tags.clone()).filter(|tags| !tags.is_empty()),
         };
         Ok((Response::from(response), committed.log_index))
-    }
-
-    /// Returns whether the leader of `region` sends signatures. If the link does not know, this is
-    /// assumed.
-    fn sends_signatures(&self, region: &Region) -> bool {
-        let status =
-            self.node.replicator().and_then(|replicator| replicator.watch_outgoing(region));
-        let peer_format = status.and_then(|status| status.borrow().peer_reads_format);
-        peer_format.is_none_or(|format| format >= SIGNED_FORMAT)
     }
 
     /// Waits until the other Region has confirmed the replica, or has refused it.
@@ -203,9 +189,8 @@ impl Kms {
                 call.origin.complete(&attachment);
             }
             (RegionRequest::CreateReplica { .. } | RegionRequest::BecomePrimary { .. }, None) => {
-                if self.sends_signatures(from) {
-                    return Err(ServiceError::region_not_upgraded(from));
-                }
+                // Without the client's signature, the other Region could name any caller.
+                return Err(ServiceError::internal());
             }
             (RegionRequest::MultiRegionRole { .. }, _) => {}
         }
@@ -278,9 +263,7 @@ fn check_replica(state: &RegionState, account: AccountId, key_id: KeyId) -> Answ
     let is_replica = |key: &KeyRecord| {
         key.multi_region.as_ref().is_some_and(|set| &set.primary != state.region())
     };
-    if let Some(key) =
-        state.key(key_id).filter(|key| !(is_replica(key) && state.has_rules_of_format_6()))
-    {
+    if let Some(key) = state.key(key_id).filter(|key| !is_replica(key)) {
         return Err(ServiceError::key_exists(state.key_arn(key)));
     }
     if state.is_key_quota_reached(account) {
@@ -307,7 +290,7 @@ fn replica_metadata(
         ..KeyRecord::clone(key)
     };
     KeyMetadata {
-        customer_master_key_spec: customer_master_key_spec(state, key.spec),
+        customer_master_key_spec: Some(key.spec),
         ..metadata(&RegionState::new(reserve.region.clone(), state.partition()), &replica)
     }
 }

@@ -49,7 +49,7 @@ pub(crate) fn put(
         access.check_lockout_of(&key, &Policy::parse_stored(&policy, PolicyKind::Key))?;
     }
     let key_id = key.key_id;
-    let op = if is_unchecked && access.state.is_protected(key_id) && access.state.has_safeguards() {
+    let op = if is_unchecked && access.state.is_protected(key_id) {
         Op::PutUncheckedKeyPolicy { key_id, policy }
     } else {
         Op::PutKeyPolicy { key_id, policy }

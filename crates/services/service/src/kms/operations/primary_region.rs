@@ -230,12 +230,7 @@ impl Kms {
             IdentifierForms::Key,
             Requirement::Replicable,
         )?;
-        let is_outdated = if access.state.has_set_records() {
-            access.state.may_be_outdated(key_id)
-        } else {
-            access.state.awaits_rotation_settings(key_id)
-        };
-        if is_outdated {
+        if access.state.may_be_outdated(key_id) {
             // This Region would not take the role, although the client got a successful response.
             return Err(ServiceError::unknown_rotation_of_primary(access.state.key_arn(&key)));
         }

@@ -26,8 +26,7 @@ use meridian_model::{
 };
 use meridian_policy::action::{self, InAccount};
 use meridian_state::records::key_stores::{
-    Backend, Connection, KEY_STORE_FORMAT, KeyStoreChange, KeyStoreCommand, KeyStoreRecord,
-    XksBackend,
+    Backend, Connection, KeyStoreChange, KeyStoreCommand, KeyStoreRecord, XksBackend,
 };
 use meridian_state::{Command, RegionState, apply};
 use subtle::ConstantTimeEq;
@@ -139,10 +138,6 @@ impl Kms {
         request: &CreateCustomKeyStoreRequest,
     ) -> Result<Plan, ServiceError> {
         access.allow_in_account::<action::CreateCustomKeyStore>(Subject::KeyStores)?;
-        // The nodes of a new Region need a moment to learn each other's versions.
-        if !self.await_state(|state| state.format() >= KEY_STORE_FORMAT).await {
-            return Err(ServiceError::key_stores_need_upgrade());
-        }
         let account = access.account();
         let random = random::random_bytes().map_err(log_internal("generating a key store ID"))?;
         let id = KeyStoreId::new(random);
