@@ -28,10 +28,13 @@ from released_data import (
     two_regions,
 )
 
+# Version 0.1.0 had neither backups nor slots.
+LATER_VERSIONS = ("0.2.0", "0.3.0", "0.4.0")
 
-@pytest.fixture(params=["0.2.0", "0.3.0"])
-def stored(request) -> Path:
-    return GOLDEN / request.param
+
+@pytest.fixture
+def stored(version) -> Path:
+    return GOLDEN / version
 
 
 @pytest.fixture
@@ -46,7 +49,7 @@ def regions(stored, known) -> Iterator[TwoRegions]:
         subprocess.run(["tar", "-xf", stored / "nodes.tar.xz", "-C", regions.folder], check=True)
         for region in REGIONS:
             regions.edit(region, 'cluster_id = ".+"', f'cluster_id = "{known["clusterId"]}"')
-        for name, secret in (known["secrets"] | {"recovery.key": known["recoveryKey"]}).items():
+        for name, secret in known.get("secrets", {}).items():
             (regions.folder / name).write_text(secret)
         regions.access_key = known["accessKey"]
         yield regions
@@ -84,6 +87,7 @@ def assert_replica_and_permissions_work(regions, known):
         ciphertext(user, key_id)
 
 
+@pytest.mark.parametrize("version", ["0.1.0", *LATER_VERSIONS])
 @pytest.mark.parametrize("removed", [None, "state"], ids=["whole", "only snapshot and log"])
 def test_the_data_folders_open(regions, known, removed):
     key_id = known["replicated"]["id"]
@@ -101,16 +105,21 @@ def test_the_data_folders_open(regions, known, removed):
     tags = us.list_resource_tags(KeyId=key_id)["Tags"]
     assert tags == [{"TagKey": "team", "TagValue": "orders"}]
 
-    # The Regions still exchange key material, and continue their trails.
+    # The Regions still exchange key material and identities, and continue their trails.
     eventually(lambda: us.rotate_key_on_demand(KeyId=key_id))
     await_rotations(us, key_id, 2)
     assert_decrypts(eu, ciphertext(us, key_id))
+    iam = regions.client(US, "iam")
+    eventually(lambda: iam.create_user(UserName="later"))
+    eventually(lambda: regions.client(EU, "iam").get_user(UserName="later"))
     regions.kill(*REGIONS)
     for trail in trails:
         meridian("audit", "verify", trail)
 
 
+@pytest.mark.parametrize("version", LATER_VERSIONS)
 def test_the_backup_is_restored(regions, stored, known):
+    (regions.folder / "recovery.key").write_text(known["recoveryKey"])
     shutil.rmtree(regions.data(EU))
     backup, key = stored / "backup", f"--recovery-key={regions.folder}/recovery.key"
     meridian("backup", "verify", backup, key, f"--root-key={regions.file(EU, 'root.key')}")
@@ -123,6 +132,7 @@ def test_the_backup_is_restored(regions, stored, known):
     assert_replica_and_permissions_work(regions, known)
 
 
+@pytest.mark.parametrize("version", LATER_VERSIONS)
 @pytest.mark.parametrize(
     ("slot", "secrets"), [("passphrase", ["passphrase"]), ("shamir", ["share-3", "share-1"])]
 )

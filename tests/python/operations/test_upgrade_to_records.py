@@ -1,41 +1,23 @@
-"""A 0.3.0 cluster switches to ownership records without losing anything."""
+"""A cluster with a failover plan is upgraded without losing anything."""
 
-import base64
-import json
 import os
-import re
-import subprocess
 
 import pytest
 
-from edited_files import remove_section
 from own_deployment import eventually
-from own_regions import EU, US, WEST, initialized, linked, started
+from own_regions import EU, US, WEST, started
 from paths import GOLDEN
 from planned_regions import failover, planned
 from processes import binary, wait_until
 from released_failover import PERIOD_DAYS
+from released_regions import await_newest_format, known_of, message, unpacked
 from role_history import Workload, checked
-
-STORED = GOLDEN / "0.3.0-failover"
-
-
-def stored_regions(folder, known):
-    """Puts the stored data into a new deployment, because certificates expire."""
-    regions = initialized(folder, (US, EU, WEST), 1, "")
-    subprocess.run(["tar", "-xf", STORED / "nodes.tar.xz", "-C", regions[0].files], check=True)
-    for region in regions:
-        file = region.file("meridian.toml")
-        cluster_id = f'cluster_id = "{known["clusterId"]}"'
-        file.write_text(re.sub('cluster_id = ".+"', cluster_id, file.read_text()))
-        region.access_key = known["accessKey"]
-    return regions
 
 
 def assert_complete(region, known, messages):
     key_id = known["keyId"]
-    for message in messages:
-        region.assert_decrypts(message)
+    for encrypted in messages:
+        region.assert_decrypts(encrypted)
     assert region.kms().get_key_rotation_status(KeyId=key_id)["RotationPeriodInDays"] == PERIOD_DAYS
     users = region.client("iam").list_users()["Users"]
     assert {user["UserName"] for user in users} == {"admin", "ann", "bob"}
@@ -45,11 +27,12 @@ def assert_complete(region, known, messages):
     assert status["lostChanges"]["first"] == status["lostIdentities"]["first"] == []
 
 
-def test_data_after_a_failover_opens_and_outranks_its_old_backup(tmp_path):
-    known = json.loads((STORED / "known.json").read_text())
+@pytest.mark.parametrize("name", ["0.3.0-failover", "0.4.0-failover"])
+def test_data_after_a_failover_opens_and_outranks_its_old_backup(tmp_path, name):
+    known = known_of(name)
     key_id = known["keyId"]
-    messages = [{"CiphertextBlob": base64.b64decode(text)} for text in known["ciphertexts"]]
-    with started(stored_regions(tmp_path, known)) as regions:
+    messages = list(map(message, known["ciphertexts"]))
+    with started(unpacked(tmp_path, name, (US, EU, WEST))) as regions:
         us, eu, _ = regions
 
         def rotations():
@@ -64,7 +47,7 @@ def test_data_after_a_failover_opens_and_outranks_its_old_backup(tmp_path):
         wait_until(lambda: failover(eu)["isProtected"], "the pairing")
 
         us.lose(1)
-        us.restore(STORED / "backup")
+        us.restore(GOLDEN / name / "backup")
         us.start(1)
         eu.command("region", "admit", "--yes")
         for region in regions:
@@ -87,36 +70,29 @@ def lose_for_a_while(region, standby, workload):
     region.start(*region.nodes)
 
 
-def assert_takeover_is_unknown(cluster):
-    cluster.await_protection()
-    for region in cluster.regions:
-        region.await_output("unknown: all parties respond")
-
-
 @pytest.mark.released
 @pytest.mark.parametrize("order", ["owner first", "standby first", "takeover halfway"])
 def test_a_rolling_upgrade_under_a_plan(tmp_path, monkeypatch, order):
+    """The gateway stays at the released version, and the witness does until the end."""
     current = binary()
     monkeypatch.setenv("MERIDIAN_BIN", os.environ["MERIDIAN_CHAOS_RELEASED"])
     with planned(tmp_path, (US, EU), nodes=3) as cluster:
         us, eu = cluster.regions
-        assert us.status()["format"] == 13
         workload = Workload(cluster.regions)
         monkeypatch.setenv("MERIDIAN_BIN", current)
         first, second = (eu, us) if order == "standby first" else (us, eu)
         with checked(cluster, workload):
             restart_one_by_one(first, workload)
-            assert_takeover_is_unknown(cluster)
+            await_newest_format(first)
+            cluster.await_protection()
             if order == "takeover halfway":
-                cluster.await_protection()
                 lose_for_a_while(us, eu, workload)
             restart_one_by_one(second, workload)
-            assert_takeover_is_unknown(cluster)
-            us.await_output("finish the upgrade")
+            await_newest_format(second)
+            cluster.await_protection()
             cluster.witness.kill()
             cluster.witness.start()
             for region in cluster.regions:
-                region.await_identity_record()
                 region.await_output("yes, after")
         owner, standby = (eu, us) if order == "takeover halfway" else (us, eu)
         assert standby.primary(workload.common) == owner.region
@@ -124,22 +100,3 @@ def test_a_rolling_upgrade_under_a_plan(tmp_path, monkeypatch, order):
         with checked(cluster, workload):
             lose_for_a_while(owner, standby, workload)
         assert owner.primary(workload.common) == standby.region
-
-
-@pytest.mark.released
-def test_a_removal_before_the_upgrade_warns_and_can_be_recorded_afterwards(tmp_path, monkeypatch):
-    current = binary()
-    monkeypatch.setenv("MERIDIAN_BIN", os.environ["MERIDIAN_CHAOS_RELEASED"])
-    with linked(tmp_path) as (us, eu):
-        monkeypatch.setenv("MERIDIAN_BIN", current)
-        eu.kill(1)
-        outdated = us.file("meridian.toml").read_text()
-        remove_section(us, "peer_regions")
-        us.command("node", "reload")
-        assert "again after the upgrade" in us.command("region", "remove", EU, "--yes")
-        us.kill(1)
-        us.start(1)
-        assert "Warning" not in us.command("region", "remove", EU, "--yes")
-        us.file("meridian.toml").write_text(outdated)
-        assert f"lists {EU}, which was removed" in us.command("node", "reload")
-        assert us.status()["links"] == []

@@ -3,12 +3,9 @@
 Usage: MERIDIAN_BIN=path/to/meridian python released_failover.py VERSION
 """
 
-import json
 import pathlib
-import re
 import shutil
 import sys
-import tarfile
 import tempfile
 
 from own_deployment import Json, eventually
@@ -16,7 +13,8 @@ from own_regions import EU, US, WEST
 from paths import GOLDEN
 from planned_regions import Planned, enable, planned
 from processes import wait_until
-from released_data import encoded, without_scratch_files
+from released_data import encoded
+from released_regions import pack
 
 PERIOD_DAYS = 100
 
@@ -53,8 +51,6 @@ def fail_over(cluster: Planned, folder: pathlib.Path) -> Json:
         "keyId": key_id,
         "ciphertexts": [encoded(message["CiphertextBlob"]) for message in messages],
         "inactiveAccessKey": [access["AccessKeyId"], access["SecretAccessKey"]],
-        "accessKey": us.access_key,
-        "clusterId": re.findall('cluster_id = "(.+)"', us.file("meridian.toml").read_text())[0],
     }
 
 
@@ -62,12 +58,7 @@ def store(scratch: pathlib.Path, folder: pathlib.Path) -> None:
     folder.mkdir()
     with planned(scratch, plans=False) as cluster:
         known = fail_over(cluster, folder)
-    files = cluster.regions[0].files
-    kept = [region.file(name) for region in cluster.regions for name in ("data", "root.key")]
-    with tarfile.open(folder / "nodes.tar.xz", "w:xz") as archive:
-        for path in (*kept, files / "ca/recovery.key"):
-            archive.add(path, path.relative_to(files), filter=without_scratch_files)
-    (folder / "known.json").write_text(json.dumps(known, indent=2) + "\n")
+    pack(cluster.regions, known, folder)
 
 
 if __name__ == "__main__":
