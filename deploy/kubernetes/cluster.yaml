@@ -58,7 +58,7 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
       containers:
         - name: init
-          image: meridian:0.4.0
+          image: meridian:0.5.0
           command: [/meridian, kubernetes, with-secrets, --directory=/deployment, --]
           args:
             - deployment

@@ -80,7 +80,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: meridian-gateway}
       containers:
         - name: gateway
-          image: meridian:0.4.0
+          image: meridian:0.5.0
           args:
             - gateway
             - --json

@@ -5,7 +5,7 @@ resources: [cluster.yaml, gateway.yaml, us-east-1, eu-west-1]
 # For automatic failover, with a witness:
 # components: [witness]
 images:
-  - {name: meridian, newName: meridian, newTag: 0.4.0}  # newName: the image in your registry
+  - {name: meridian, newName: meridian, newTag: 0.5.0}  # newName: the image in your registry
 patches:
   - target: {kind: Job}
     patch: |

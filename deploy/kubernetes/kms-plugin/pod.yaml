@@ -12,7 +12,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: plugin
-      image: meridian:0.4.0
+      image: meridian:0.5.0
       args:
         - kms-plugin
         - --key-id=mrk-00000000000000000000000000000000

@@ -57,7 +57,7 @@ spec:
       initContainers:
         # Gives the pod only its own files, with the permissions that a root key needs.
         - name: unpack
-          image: meridian:0.4.0
+          image: meridian:0.5.0
           args: [kubernetes, unpack, --secret=/secret, --pod=$(POD), --directory=/etc/meridian]
           env:
             - name: POD
@@ -71,7 +71,7 @@ spec:
             - {name: config, mountPath: /etc/meridian}
       containers:
         - name: node
-          image: meridian:0.4.0
+          image: meridian:0.5.0
           args: [node, --config=/etc/meridian/meridian.toml]
           env:
             # Use a subdirectory, because the node must own it and root owns the volume.

@@ -48,7 +48,7 @@ spec:
       initContainers:
         # Gives the pod only its own files, with the permissions that a root key needs.
         - name: unpack
-          image: meridian:0.4.0
+          image: meridian:0.5.0
           args: [kubernetes, unpack, --secret=/secret, --pod=$(POD), --directory=/etc/meridian]
           env:
             - name: POD
@@ -62,7 +62,7 @@ spec:
             - {name: config, mountPath: /etc/meridian}
       containers:
         - name: witness
-          image: meridian:0.4.0
+          image: meridian:0.5.0
           args: [witness, --config=/etc/meridian/witness.toml]
           env:
             # Use a subdirectory, because the witness must own it and root owns the volume.
