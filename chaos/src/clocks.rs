@@ -339,7 +339,7 @@ async fn new_session(cluster: &Cluster, place: Place) -> Result<Credentials> {
 /// reloads its configuration.
 async fn read_clock(cluster: &Cluster, place: Place) -> Result<SystemTime> {
     let before = cluster.log_lines(place, RELOADED)?.len();
-    cluster.run_cluster_command(place, &["reload"])?;
+    cluster.run_at(place, &["node", "reload"])?;
     let what = format!("{place} logs that it has reloaded its configuration");
     let find = async || cluster.log_lines(place, RELOADED).ok()?.into_iter().nth(before);
     let line = until(&what, find).await?;

@@ -85,7 +85,7 @@ impl Cluster {
         let names = REGIONS[..usize::from(regions)].join(",");
         let directory = text(&folder.join("deployment"))?;
         let init = [
-            "cluster",
+            "deployment",
             "init",
             "--plain-http",
             "--directory",
@@ -104,7 +104,7 @@ impl Cluster {
             folder: folder.to_owned(),
             network: Network::start(places.clone()).await?,
             running: BTreeMap::new(),
-            credentials: Credentials::new(id.trim(), secret.trim(), None, None, "cluster init"),
+            credentials: Credentials::new(id.trim(), secret.trim(), None, None, "deployment init"),
             settings: settings
                 .iter()
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
@@ -163,15 +163,11 @@ impl Cluster {
         .map(drop)
     }
 
-    /// Writes the addresses of the relays to the other nodes into the configuration of a node. Also
-    /// removes the settings that older released versions do not know.
+    /// Writes the addresses of the relays to the other nodes into the configuration of a node.
     fn write_addresses(&self, place: Place, all: &[Place]) -> Result<()> {
         let path = self.configuration(place);
         let made = std::fs::read_to_string(&path)
-            .with_context(|| format!("reading {}", path.display()))?
-            .replace("delete_secret_file = true\n", "");
-        let sections = made.split_inclusive("\n\n");
-        let made: String = sections.filter(|section| !section.starts_with("[console]")).collect();
+            .with_context(|| format!("reading {}", path.display()))?;
         let reachable = all.iter().fold(made, |text, other| {
             text.replace(
                 &format!("\"{other}:1\""),
@@ -403,8 +399,7 @@ impl Cluster {
 
     fn leader_by(&self, place: Place) -> Option<Place> {
         let status: Value =
-            serde_json::from_str(&self.run_cluster_command(place, &["status", "--json"]).ok()?)
-                .ok()?;
+            serde_json::from_str(&self.run_at(place, &["status", "--json"]).ok()?).ok()?;
         let node = u8::try_from(status[0]["leader"].as_u64()?).ok()?;
         Some(Place { node, ..place })
     }
@@ -420,7 +415,7 @@ impl Cluster {
                 return Some(());
             }
             // The command is refused while the node lags behind, or while there is no leader.
-            let _ = self.run_cluster_command(to, &["transfer-leader", "--to", &node]);
+            let _ = self.run_at(to, &["member", "transfer-leader", "--to", &node]);
             None
         })
         .await
@@ -434,14 +429,6 @@ impl Cluster {
         let log = std::fs::read_to_string(self.log(place))
             .with_context(|| format!("the log of {place}"))?;
         Ok(log.lines().filter(|line| line.contains(text)).map(str::to_owned).collect())
-    }
-
-    /// Runs `meridian cluster` with these arguments on a node, and returns its output.
-    ///
-    /// # Errors
-    /// If the command fails. The error contains its message.
-    pub fn run_cluster_command(&self, place: Place, arguments: &[&str]) -> Result<String> {
-        self.run_at(place, &[&["cluster"], arguments].concat())
     }
 
     /// Returns a client of one node that acts as the administrator. It does not retry requests, so
@@ -494,7 +481,7 @@ impl Cluster {
                     .map(|line| format!("{place}: {line}")),
             );
             let verify = run(Command::new(&self.binary)
-                .args(["audit", "verify", "--directory"])
+                .args(["audit", "verify", "--audit-trail"])
                 .arg(self.data(place).join("audit")));
             faults.extend(verify.err().map(|error| format!("the audit trail of {place}: {error}")));
         }

@@ -18,7 +18,7 @@ pub(crate) async fn replace_node(cluster: &mut Cluster) -> Result<()> {
     let lost = cluster.await_leader(1, None).await?;
     lose(cluster, &[lost])?;
     let leader = cluster.await_leader(1, Some(lost)).await?;
-    cluster.run_cluster_command(leader, &["remove-node", &lost.node.to_string()])?;
+    cluster.run_at(leader, &["member", "remove", &lost.node.to_string()])?;
     add(cluster, leader, &[lost]).await?;
     cluster.move_leadership(lost).await
 }
@@ -47,7 +47,7 @@ impl Backup {
             tokio::spawn(create_keys(cluster.client(Place { node: 2, ..FIRST }), sender));
         let before = await_more(&mut created).await?;
         let file = cluster.path(&format!("{}.backup", before[0]))?;
-        cluster.run_cluster_command(FIRST, &["backup", &file])?;
+        cluster.run_at(FIRST, &["backup", "create", &file])?;
         let later = await_more(&mut created).await?.split_off(before.len());
         creating.abort();
         Ok(Self { file, before, later })
@@ -122,8 +122,7 @@ async fn add(cluster: &mut Cluster, at: Place, new: &[Place]) -> Result<()> {
     for place in new {
         let (node, address) =
             (place.node.to_string(), cluster.network.address(*place, *place).to_string());
-        cluster
-            .run_cluster_command(at, &["add-node", &node, "--address", &address, "--wait=60s"])?;
+        cluster.run_at(at, &["member", "add", &node, "--address", &address, "--timeout=60s"])?;
         cluster.await_ready(*place).await?;
     }
     Ok(())

@@ -85,9 +85,10 @@ impl MultiRegionKeys {
         cluster.kill_region(lost)?;
         self.decrypt_all_messages(cluster, remaining, "while the Region of the primary is down")
             .await?;
-        let promote = ["promote", "--region", name(remaining), "--from", name(lost), "--yes"];
+        let promote =
+            ["region", "promote", "--region", name(remaining), "--from", name(lost), "--yes"];
         cluster
-            .run_cluster_command(Place { region: remaining, node: 1 }, &promote)
+            .run_at(Place { region: remaining, node: 1 }, &promote)
             .context("promoting the replicas")?;
         self.primary_region = remaining;
         self.check_primaries(cluster, remaining, true).await?;
@@ -112,12 +113,12 @@ impl MultiRegionKeys {
         self.violations.extend(backup.violations(cluster).await?);
         self.check_primaries(cluster, 1, false).await?;
         let other = Place { region: 2, node: 1 };
-        let admit = ["admit-region", name(1), "--ticket", &ticket];
-        cluster.run_cluster_command(
+        let admit = ["region", "admit", name(1), "--ticket", &ticket];
+        cluster.run_at(
             other,
-            &["promote", "--region", name(2), "--all", "--identities", "--yes"],
+            &["region", "promote", "--region", name(2), "--all", "--identities", "--yes"],
         )?;
-        cluster.run_cluster_command(other, &admit)?;
+        cluster.run_at(other, &admit)?;
         for key_id in &self.key_ids {
             until("the restored key is a replica", async || {
                 let set = describe(&primary, key_id).await?.multi_region_configuration?;

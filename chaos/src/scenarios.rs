@@ -61,8 +61,7 @@ pub enum Scenario {
     /// The disk of the leader is full, then the disks of all nodes.
     DiskFull,
     /// A Region of the released version is upgraded node by node, while the leadership moves
-    /// between the versions. Also named `rolling-upgrade`.
-    #[value(alias = "rolling-upgrade")]
+    /// between the versions.
     MixedVersions,
     /// An XKS proxy hangs and HSMs disappear, and both return. The leader is killed while it
     /// connects the key stores.

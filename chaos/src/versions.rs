@@ -3,26 +3,26 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use aws_sdk_kms::Client;
 use aws_sdk_kms::primitives::Blob;
 use aws_sdk_kms::types::{GrantOperation, KeySpec, KeyUsageType, Tag};
 use serde_json::Value;
-use tokio::time::sleep;
+use tokio::task::JoinSet;
 
-use crate::clients::{Clients, check_decryption, retry_until_known};
+use crate::clients::{Clients, check_decryption, create_key, retry_until_known};
 use crate::cluster::{Cluster, Place};
 use crate::copies::copy_folder;
 use crate::scenarios::{RECOVERY, WRITES_BETWEEN};
 use crate::waiting::until;
 
-/// Time in which a leader that still sees the older format in use would log this several times.
-const RAISE_LOG_WAIT: Duration = Duration::from_secs(3);
-/// What a leader logs when it raises the format: in this version, and in the released one.
-const RAISED: [&str; 2] =
-    ["all nodes support a newer storage format", "all members read a newer version of commands"];
+/// Number of clients that lengthen the log before the upgrade.
+const WRITERS: usize = 32;
+/// Changes by each of them in one round.
+const CHANGES_PER_ROUND: usize = 10;
+/// Enough rounds for twice the 5,000 entries after which a node writes a snapshot.
+const ROUNDS_MAX: usize = 32;
 
 /// A Region whose nodes first run the released version.
 #[derive(Debug)]
@@ -46,7 +46,8 @@ impl Versions {
         Self { copies, facts: BTreeMap::new(), messages: Vec::new(), violations: Vec::new() }
     }
 
-    /// Creates keys with tags, aliases and grants, and copies the data folders.
+    /// Creates keys with tags, aliases and grants, ownership records and snapshots, and copies the
+    /// data folders.
     ///
     /// # Errors
     /// If the released version refuses a request, or does not restart.
@@ -76,6 +77,8 @@ impl Versions {
         for (key_id, facts) in &mut self.facts {
             *facts = describe(&kms, key_id).await?;
         }
+        create_records(cluster).await?;
+        cause_snapshots(cluster).await?;
         nodes.iter().try_for_each(|place| cluster.stop_node(*place))?;
         for place in &nodes {
             copy_folder(&cluster.data(*place), &self.copy_of(*place))?;
@@ -83,8 +86,8 @@ impl Versions {
         cluster.start_region(1).await
     }
 
-    /// Upgrades one node after the other. After each upgrade, the leadership moves to the new
-    /// version and back `moves` times.
+    /// Upgrades one node after the other. While the versions are mixed, a node of each version
+    /// takes the lead from the other version `rounds` times, in each way that Raft has.
     ///
     /// # Errors
     /// If a node does not start or does not become the leader, or if clients cannot write.
@@ -92,39 +95,28 @@ impl Versions {
         &mut self,
         cluster: &mut Cluster,
         clients: &mut Clients,
-        moves: u32,
+        rounds: u32,
     ) -> Result<()> {
         let nodes = cluster.nodes(1);
         let released_format = await_newest_format(cluster).await?;
-        let released_raises = count_format_raises(cluster, &nodes)?;
-        for (index, place) in nodes.iter().enumerate() {
-            self.check_format(cluster, &nodes, released_raises)?;
-            cluster.stop_node(*place)?;
-            cluster.set_program(*place, None);
-            cluster.start_node(*place)?;
-            cluster.await_ready(*place).await?;
-            let Some(released) = nodes.get(index + 1) else { break };
-            for leader in [place, released].into_iter().cycle().take(2 * usize::try_from(moves)?) {
-                cluster.move_leadership(*leader).await?;
-                clients
-                    .await_writes(WRITES_BETWEEN, RECOVERY)
-                    .await
-                    .with_context(|| format!("while {leader} was the leader"))?;
+        for (index, &upgraded) in nodes.iter().enumerate() {
+            cluster.stop_node(upgraded)?;
+            cluster.set_program(upgraded, None);
+            cluster.start_node(upgraded)?;
+            cluster.await_ready(upgraded).await?;
+            let Some(&released) = nodes.get(index + 1) else { break };
+            for _ in 0..rounds {
+                for (leader, follower) in [(upgraded, released), (released, upgraded)] {
+                    let roles = || format!("with {leader} as the leader of {follower}");
+                    elect(cluster, clients, leader, follower).await.with_context(roles)?;
+                    send_snapshot(cluster, clients, follower).await.with_context(roles)?;
+                    self.check_format(cluster, released_format).await?;
+                    cluster.move_leadership(follower).await.with_context(roles)?;
+                    clients.await_writes(WRITES_BETWEEN, RECOVERY).await.with_context(roles)?;
+                }
             }
         }
-        let format = await_newest_format(cluster).await?;
-        let before = count_format_raises(cluster, &nodes)?;
-        ensure!(
-            format.is_some() && (format > released_format) == (before > released_raises),
-            "the format went from {released_format:?} to {format:?}, and leaders raised it {} \
-             times",
-            before - released_raises
-        );
-        sleep(RAISE_LOG_WAIT).await;
-        ensure!(
-            count_format_raises(cluster, &nodes)? == before,
-            "leaders still see the older format in use"
-        );
+        await_newest_format(cluster).await?;
         self.check(cluster, "after the upgrade").await
     }
 
@@ -152,15 +144,14 @@ impl Versions {
 
     /// Checks that the Region does not use the newer format yet, which nodes of the released
     /// version cannot read.
-    fn check_format(
-        &mut self,
-        cluster: &Cluster,
-        nodes: &[Place],
-        released_raises: usize,
-    ) -> Result<()> {
-        if count_format_raises(cluster, nodes)? > released_raises {
+    async fn check_format(&mut self, cluster: &Cluster, released_format: u64) -> Result<()> {
+        let format = until("the Region reports its format", async || {
+            status(cluster).await?["format"].as_u64()
+        })
+        .await?;
+        if format != released_format {
             self.violations
-                .push("the newer format was used beside a node of the released version".to_owned());
+                .push(format!("format {format} was used beside a node of the released version"));
         }
         Ok(())
     }
@@ -190,24 +181,110 @@ impl Versions {
     }
 }
 
-/// Waits until the Region uses the newest format that its nodes read, and returns it. Version 0.1.0
-/// reports no formats.
-async fn await_newest_format(cluster: &Cluster) -> Result<Option<u64>> {
-    until("the Region uses the newest format of its nodes", async || {
-        let leader = cluster.await_leader(1, None).await.ok()?;
-        let status = cluster.run_cluster_command(leader, &["status", "--json"]).ok()?;
-        let status: Value = serde_json::from_str(&status).ok()?;
-        let nodes = status[0]["nodes"].as_array()?;
-        let newest = nodes.iter().filter_map(|node| node["report"]["format"].as_u64()).max();
-        (status[0]["format"].as_u64() == newest).then_some(newest)
+/// Makes `winner` win an election after a crash of the leader, with the vote of `voter`.
+async fn elect(
+    cluster: &mut Cluster,
+    clients: &mut Clients,
+    winner: Place,
+    voter: Place,
+) -> Result<()> {
+    let third = cluster.nodes(1).into_iter().find(|place| ![winner, voter].contains(place));
+    let third = third.context("the Region has no third node")?;
+    cluster.move_leadership(third).await?;
+    // The voter misses these writes. A node with a shorter log gets no vote, so it cannot win.
+    cluster.kill(voter)?;
+    clients.await_writes(WRITES_BETWEEN, RECOVERY).await?;
+    cluster.kill(third)?;
+    cluster.start_node(voter)?;
+    let leader = cluster.await_leader(1, Some(third)).await?;
+    ensure!(leader == winner, "{leader} was elected without the newest writes");
+    // Only the two versions together are a majority.
+    clients.await_writes(WRITES_BETWEEN, RECOVERY).await?;
+    cluster.start_node(third)?;
+    cluster.await_ready(third).await
+}
+
+/// Empties the disk of a follower. The leader's log no longer has its first entries, so the
+/// follower needs the leader's snapshot.
+async fn send_snapshot(cluster: &mut Cluster, clients: &mut Clients, to: Place) -> Result<()> {
+    cluster.kill(to)?;
+    let data = cluster.data(to);
+    std::fs::remove_dir_all(&data).with_context(|| format!("removing {}", data.display()))?;
+    cluster.start_node(to)?;
+    cluster.await_ready(to).await?;
+    ensure!(has_snapshot(cluster, to), "{to} caught up without a snapshot");
+    // Until it votes again, the loss of another node would stop the Region.
+    until(&format!("{to} votes again"), async || {
+        let status = status(cluster).await?;
+        let node = status["nodes"].as_array()?.iter().find(|node| node["node"] == to.node)?;
+        (node["report"].is_object() && node["report"]["catchingUp"].is_null()).then_some(())
+    })
+    .await?;
+    clients.await_writes(WRITES_BETWEEN, RECOVERY).await
+}
+
+/// A rolling upgrade needs ownership records, which a single Region of version 0.4.0 creates only
+/// with its first change to an account.
+async fn create_records(cluster: &Cluster) -> Result<()> {
+    await_newest_format(cluster).await?;
+    let leader = cluster.await_leader(1, None).await?;
+    let caller = cluster.sts_client(leader).get_caller_identity().send().await?;
+    let account = caller.account.context("the administrator has no account")?;
+    cluster.run_at(leader, &["account", "attach-policy", &account, "FullAWSAccess"])?;
+    until("the Region has an ownership record", async || {
+        status(cluster).await?["identities"]["record"].is_object().then_some(())
     })
     .await
 }
 
-/// Returns how often leaders have logged that they raise the format.
-fn count_format_raises(cluster: &Cluster, nodes: &[Place]) -> Result<usize> {
-    let logs = nodes.iter().flat_map(|place| RAISED.map(|text| cluster.log_lines(*place, text)));
-    logs.map(|lines| lines.map(|lines| lines.len())).sum()
+/// Lengthens the log until every node has written a snapshot.
+async fn cause_snapshots(cluster: &Cluster) -> Result<()> {
+    let kms = cluster.client(cluster.await_leader(1, None).await?);
+    let key_id = create_key(&kms).await?;
+    let change = kms.update_key_description().key_id(key_id).description("a longer log");
+    for _ in 0..ROUNDS_MAX {
+        let mut writers = JoinSet::new();
+        for _ in 0..WRITERS {
+            let change = change.clone();
+            writers.spawn(async move {
+                for _ in 0..CHANGES_PER_ROUND {
+                    let _ = change.clone().send().await; // a later round makes up for a failure
+                }
+            });
+        }
+        writers.join_all().await;
+        if cluster.nodes(1).into_iter().all(|place| has_snapshot(cluster, place)) {
+            return Ok(());
+        }
+    }
+    bail!("the nodes have written no snapshots")
+}
+
+fn has_snapshot(cluster: &Cluster, place: Place) -> bool {
+    let files = std::fs::read_dir(cluster.data(place).join("snapshots"));
+    files
+        .into_iter()
+        .flatten()
+        .flatten()
+        .any(|file| file.file_name().to_string_lossy().starts_with("snapshot-"))
+}
+
+/// Waits until the Region uses the newest format that its nodes read, and returns it.
+async fn await_newest_format(cluster: &Cluster) -> Result<u64> {
+    until("the Region uses the newest format of its nodes", async || {
+        let status = status(cluster).await?;
+        let nodes = status["nodes"].as_array()?;
+        let newest = nodes.iter().filter_map(|node| node["report"]["format"].as_u64()).max()?;
+        (status["format"] == newest).then_some(newest)
+    })
+    .await
+}
+
+/// Returns the Region's status as its leader reports it.
+async fn status(cluster: &Cluster) -> Option<Value> {
+    let leader = cluster.await_leader(1, None).await.ok()?;
+    let json = cluster.run_at(leader, &["status", "--json"]).ok()?;
+    serde_json::from_str::<Vec<Value>>(&json).ok()?.pop()
 }
 
 /// Creates a key with a tag, an alias and a grant.

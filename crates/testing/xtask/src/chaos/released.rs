@@ -12,8 +12,8 @@ pub(crate) const V0_1: &str = "01280ce";
 pub(crate) const V0_2: &str = "db998e3";
 /// The commit of version 0.3.0.
 pub(crate) const V0_3: &str = "c74481c";
-/// The commit of the last released version.
-pub(crate) const LAST: &str = V0_3;
+/// The commit of the last released version, 0.4.0. Only its nodes run beside those of this version.
+pub(crate) const LAST: &str = "c261a46a";
 
 /// The environment variable with which the scenario `mixed-versions` finds its binary.
 pub(crate) const VARIABLE: &str = "MERIDIAN_CHAOS_RELEASED";
