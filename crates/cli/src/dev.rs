@@ -55,5 +55,5 @@ async fn serve(arguments: &Arguments, console: Console) -> Result<()> {
             print("Stopping ...\n");
         }
     };
-    meridian_dev::run(&arguments.cluster, on_ready, stop).await
+    meridian_dev::run(&arguments.cluster, Box::new(on_ready), Box::pin(stop)).await
 }

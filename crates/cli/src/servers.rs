@@ -41,7 +41,7 @@ pub(crate) fn gateway(arguments: &GatewayArguments, console: Console) -> Result<
     start_log(console, LogFormat::Text, "info")?;
     block_on(async {
         let mut termination = Termination::listen()?;
-        meridian_gateway::run(arguments, hangups()?, termination.requested()).await?;
+        meridian_gateway::run(arguments, hangups()?, Box::pin(termination.requested())).await?;
         Ok(Output::none())
     })
 }
@@ -51,7 +51,8 @@ pub(crate) fn xks_proxy(arguments: &ProxyArguments, console: Console) -> Result<
     block_on(async {
         let mut termination = Termination::listen()?;
         let clock = Arc::new(SystemClock);
-        meridian_xks_proxy::run(arguments, clock, hangups()?, termination.requested()).await?;
+        meridian_xks_proxy::run(arguments, clock, hangups()?, Box::pin(termination.requested()))
+            .await?;
         Ok(Output::none())
     })
 }
@@ -61,7 +62,7 @@ pub(crate) fn kms_plugin(arguments: &PluginArguments, console: Console) -> Resul
     block_on(async {
         let mut termination = Termination::listen()?;
         tokio::spawn(decline_reloads(hangups()?));
-        plugin::run(arguments, termination.requested()).await?;
+        plugin::run(arguments, Box::pin(termination.requested())).await?;
         Ok(Output::none())
     })
 }

@@ -31,6 +31,7 @@ mod workload;
 
 pub use arguments::Credentials;
 use clap::Subcommand;
+use futures::future::LocalBoxFuture;
 pub use replication::ReplicationArguments;
 pub use report::{Report, Show};
 pub use simulated::{SimulatedCase, SimulationArguments};
@@ -54,9 +55,9 @@ pub enum BenchCommand {
 /// # Errors
 /// Returns an error if the server cannot be reached or refuses a request before the measurement.
 /// Errors during the measurement are counted.
-pub async fn run(command: BenchCommand, show: Show<'_>) -> anyhow::Result<Report> {
+pub fn run(command: BenchCommand, show: Show<'_>) -> LocalBoxFuture<'_, anyhow::Result<Report>> {
     match command {
-        BenchCommand::Throughput(arguments) => throughput::run(*arguments, show).await,
-        BenchCommand::Replication(arguments) => replication::run(*arguments, show).await,
+        BenchCommand::Throughput(arguments) => Box::pin(throughput::run(*arguments, show)),
+        BenchCommand::Replication(arguments) => Box::pin(replication::run(*arguments, show)),
     }
 }

@@ -155,8 +155,8 @@ impl LocalCluster {
         let running = tokio::task::spawn_blocking(move || {
             runtime.block_on(meridian_dev::run(
                 &arguments,
-                |ready| drop(sender.send(ready)),
-                stopped,
+                Box::new(|ready| drop(sender.send(ready))),
+                Box::pin(stopped),
             ))
         });
         let Ok(ready) = ready.await else {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
+use futures::future::LocalBoxFuture;
 use meridian_dev::{DevArguments, SharedService, inherited_upstream};
 use meridian_model::Region;
 use meridian_reports::checks::{self, Check};
@@ -47,7 +48,7 @@ pub struct RunArguments {
     credentials_file: Option<PathBuf>,
     /// Create the keys and aliases in this seed file for your application, as `meridian dev
     /// --seed-file` does.
-    #[arg(long = "seed-file", alias = "keys", value_name = "FILE", conflicts_with = "endpoint")]
+    #[arg(long = "seed-file", value_name = "FILE", conflicts_with = "endpoint")]
     keys: Option<PathBuf>,
     /// Turn on automatic failover, as `meridian dev --failover` does. `region-lost` and
     /// `region-hangs` then leave the takeover to the cluster instead of forcing a promotion.
@@ -64,7 +65,7 @@ pub struct RunArguments {
     upstream_services: Vec<SharedService>,
     /// Random seed. Pass the seed from an earlier run to repeat its random choices. By default,
     /// each run gets a new seed.
-    #[arg(long = "random-seed", alias = "seed", value_name = "N")]
+    #[arg(long = "random-seed", value_name = "N")]
     seed: Option<u64>,
     /// Directory to write report.html, report.json, junit.xml and history.json to. Existing reports
     /// are overwritten.
@@ -91,7 +92,15 @@ struct Run<'a> {
 ///
 /// # Errors
 /// If the scenario is not valid, or the run cannot begin.
-pub async fn run(
+pub fn run<'a>(
+    arguments: &'a RunArguments,
+    show: Show<'a>,
+    interrupt: &'a CancellationToken,
+) -> LocalBoxFuture<'a, Result<Report>> {
+    Box::pin(run_scenario(arguments, show, interrupt))
+}
+
+async fn run_scenario(
     arguments: &RunArguments,
     show: Show<'_>,
     interrupt: &CancellationToken,

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use futures::future::LocalBoxFuture;
 use meridian_client::LastingConnection;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
@@ -42,7 +43,12 @@ pub enum Verdict {
 /// # Errors
 /// If an argument is invalid, the endpoint cannot be used, the run ended early, or something that
 /// it created is left.
-pub async fn run(arguments: ConformanceArguments) -> Result<Verdict> {
+#[must_use]
+pub fn run(arguments: ConformanceArguments) -> LocalBoxFuture<'static, Result<Verdict>> {
+    Box::pin(execute(arguments))
+}
+
+async fn execute(arguments: ConformanceArguments) -> Result<Verdict> {
     let cases = if arguments.clean { Vec::new() } else { chosen_cases(&arguments)? };
     if arguments.list {
         let names = cases.iter().map(|case| format!("{}: {}\n", case.topic, case.name));

@@ -29,6 +29,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
+use futures::future::LocalBoxFuture;
 use meridian_admin::AdminListener;
 use meridian_consensus::Timing;
 use meridian_faults::Faults;
@@ -70,7 +71,16 @@ const READY_LIMIT: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 /// Returns an error if a port or the folder is in use, the seed file is invalid, or a node fails.
-pub async fn run(
+#[must_use]
+pub fn run<'a>(
+    arguments: &'a DevArguments,
+    on_ready: Box<dyn FnOnce(Ready) + 'a>,
+    stop: LocalBoxFuture<'a, ()>,
+) -> LocalBoxFuture<'a, Result<()>> {
+    Box::pin(serve(arguments, on_ready, stop))
+}
+
+async fn serve(
     arguments: &DevArguments,
     on_ready: impl FnOnce(Ready),
     stop: impl Future<Output = ()>,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -120,13 +121,16 @@ impl Connection {
         Self::over(stream, ANSWER_BYTES_MAX).await
     }
 
-    pub(crate) async fn over(
+    /// Boxed, so that hyper's client is compiled here and not in each crate that connects.
+    pub(crate) fn over(
         stream: Box<dyn Stream>,
         response_bytes_max: usize,
-    ) -> Result<Self, TransportError> {
-        let (sender, connection) =
-            handshake(TokioIo::new(stream)).await.map_err(TransportError::Transport)?;
-        Ok(Self { sender, driver: Some(Box::pin(connection)), response_bytes_max })
+    ) -> BoxFuture<'static, Result<Self, TransportError>> {
+        Box::pin(async move {
+            let (sender, connection) =
+                handshake(TokioIo::new(stream)).await.map_err(TransportError::Transport)?;
+            Ok(Self { sender, driver: Some(Box::pin(connection)), response_bytes_max })
+        })
     }
 
     pub(crate) fn is_open(&self) -> bool {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Context, Result, anyhow, ensure};
+use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Uri};
 use meridian_system::dns::{self, Proof};
 use parking_lot::RwLock;
@@ -22,6 +23,9 @@ use tokio_rustls::TlsConnector;
 use crate::connection::OutgoingRequest;
 use crate::proxy::Proxy;
 use crate::url::{Url, UrlError};
+
+/// A new connection, with the certificate of a server that uses TLS.
+type Connected = (Box<dyn Stream>, Option<CertificateDer<'static>>);
 
 /// A connection in both directions.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -180,9 +184,13 @@ impl Endpoint {
     }
 
     /// Opens a new connection. Also returns the certificate of a server with TLS.
-    pub(crate) async fn connect_with_certificate(
-        &self,
-    ) -> Result<(Box<dyn Stream>, Option<CertificateDer<'static>>)> {
+    ///
+    /// Boxed, so that name lookups and TLS are compiled here and not in each crate that connects.
+    pub(crate) fn connect_with_certificate(&self) -> BoxFuture<'_, Result<Connected>> {
+        Box::pin(self.connect_and_shake_hands())
+    }
+
+    async fn connect_and_shake_hands(&self) -> Result<Connected> {
         let to = || format!("connecting to {}:{}", self.host, self.port);
         let stream = match &self.proxy {
             // Boxed, because it is large and rare.

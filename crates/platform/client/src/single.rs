@@ -1,6 +1,7 @@
 //! One request on a connection of its own, with a response that is read as it arrives.
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::StatusCode;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
@@ -25,17 +26,20 @@ pub struct StreamedResponse {
 ///
 /// # Errors
 /// If the connection fails.
-pub async fn send_once(
+#[must_use]
+pub fn send_once(
     stream: Box<dyn Stream>,
     request: OutgoingRequest,
-) -> hyper::Result<StreamedResponse> {
-    let (mut sender, connection) = handshake(TokioIo::new(stream)).await?;
-    let connection = AbortOnDropHandle::new(tokio::spawn(connection));
-    let response = sender.send_request(request).await?;
-    Ok(StreamedResponse {
-        status: response.status(),
-        body: response.into_body(),
-        _connection: connection,
+) -> BoxFuture<'static, hyper::Result<StreamedResponse>> {
+    Box::pin(async move {
+        let (mut sender, connection) = handshake(TokioIo::new(stream)).await?;
+        let connection = AbortOnDropHandle::new(tokio::spawn(connection));
+        let response = sender.send_request(request).await?;
+        Ok(StreamedResponse {
+            status: response.status(),
+            body: response.into_body(),
+            _connection: connection,
+        })
     })
 }
 

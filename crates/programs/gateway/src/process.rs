@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use futures::future::join_all;
+use futures::future::{LocalBoxFuture, join_all};
 use meridian_client::{Endpoint, LastingConnection};
 use meridian_cloudformation::{CloudFormation, WithCloudFormation};
 use meridian_console::{Access, Console, WithConsole};
@@ -195,10 +195,19 @@ impl GatewayArguments {
 ///
 /// # Errors
 /// If an argument or a file is not valid, or the port is in use.
-pub async fn run(
+#[must_use]
+pub fn run<'a>(
+    arguments: &'a GatewayArguments,
+    hangups: Signal,
+    stop: LocalBoxFuture<'a, ()>,
+) -> LocalBoxFuture<'a, Result<()>> {
+    Box::pin(serve(arguments, hangups, stop))
+}
+
+async fn serve(
     arguments: &GatewayArguments,
     hangups: Signal,
-    stop: impl Future<Output = ()>,
+    stop: LocalBoxFuture<'_, ()>,
 ) -> Result<()> {
     let regions = arguments.regions()?;
     let listener = arguments.listener()?;

@@ -2,6 +2,7 @@
 //! with the same limits.
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{Response, StatusCode};
 use http_body_util::Full;
@@ -33,6 +34,77 @@ pub trait Handler: Send + Sync + 'static {
         parts: &Parts,
         body: BodySource,
     ) -> impl Future<Output = Option<Answer>> + Send;
+}
+
+/// Any handler, behind a pointer.
+pub(crate) struct BoxedHandler(Box<dyn DynHandler>);
+
+impl BoxedHandler {
+    pub(crate) fn new(handler: impl Handler) -> Self {
+        Self(Box::new(handler))
+    }
+}
+
+impl Handler for BoxedHandler {
+    fn limits(&self) -> &Limits {
+        self.0.dyn_limits()
+    }
+
+    fn metrics(&self) -> Option<&Metrics> {
+        self.0.dyn_metrics()
+    }
+
+    fn admits(&self, certificate: Option<&CertificateDer<'_>>) -> bool {
+        self.0.dyn_admits(certificate)
+    }
+
+    async fn answer(
+        &self,
+        connection: &Connection,
+        parts: &Parts,
+        body: BodySource,
+    ) -> Option<Answer> {
+        self.0.dyn_answer(connection, parts, body).await
+    }
+}
+
+/// [`Handler`] in a form that can be a trait object.
+trait DynHandler: Send + Sync {
+    fn dyn_limits(&self) -> &Limits;
+
+    fn dyn_metrics(&self) -> Option<&Metrics>;
+
+    fn dyn_admits(&self, certificate: Option<&CertificateDer<'_>>) -> bool;
+
+    fn dyn_answer<'a>(
+        &'a self,
+        connection: &'a Connection,
+        parts: &'a Parts,
+        body: BodySource,
+    ) -> BoxFuture<'a, Option<Answer>>;
+}
+
+impl<H: Handler> DynHandler for H {
+    fn dyn_limits(&self) -> &Limits {
+        self.limits()
+    }
+
+    fn dyn_metrics(&self) -> Option<&Metrics> {
+        self.metrics()
+    }
+
+    fn dyn_admits(&self, certificate: Option<&CertificateDer<'_>>) -> bool {
+        self.admits(certificate)
+    }
+
+    fn dyn_answer<'a>(
+        &'a self,
+        connection: &'a Connection,
+        parts: &'a Parts,
+        body: BodySource,
+    ) -> BoxFuture<'a, Option<Answer>> {
+        Box::pin(self.answer(connection, parts, body))
+    }
 }
 
 /// A protocol over HTTP besides those of KMS, IAM and STS.

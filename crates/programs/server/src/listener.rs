@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Either, Full};
@@ -19,11 +20,11 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use parking_lot::RwLock;
 use rustls::ServerConfig;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{interval, timeout};
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -32,7 +33,7 @@ use crate::addresses::{AddressShares, Portion};
 use crate::answer::without_body;
 use crate::body::BodySource;
 use crate::connection::Connection;
-use crate::handler::{Handler, Protocol, ProtocolHandler};
+use crate::handler::{BoxedHandler, Handler, Protocol, ProtocolHandler};
 use crate::limits::Limits;
 use crate::relay::{Relay, StreamedBody};
 use crate::streams::{StreamMemory, Streams};
@@ -157,15 +158,36 @@ impl Listener {
         }
     }
 
-    /// Like [`Listener::serve`], for another protocol.
-    pub async fn serve_protocol(
+    /// Like [`Listener::serve`], at the price of one allocation per request. `serve` compiles the
+    /// whole HTTP server again for each type of handler, whereas these handlers share one copy.
+    pub fn serve_boxed(
+        &self,
+        socket: TcpListener,
+        handler: impl Handler,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'_, ()> {
+        self.serve_any(socket, BoxedHandler::new(handler), shutdown)
+    }
+
+    /// Like [`Listener::serve_boxed`], for another protocol.
+    pub fn serve_protocol(
         &self,
         socket: TcpListener,
         protocol: impl Protocol,
         limits: Limits,
         shutdown: CancellationToken,
-    ) {
-        self.serve(socket, Arc::new(ProtocolHandler::new(protocol, limits)), shutdown).await;
+    ) -> BoxFuture<'_, ()> {
+        self.serve_boxed(socket, ProtocolHandler::new(protocol, limits), shutdown)
+    }
+
+    /// Not generic, so that it is compiled in this crate and not in the caller's.
+    fn serve_any(
+        &self,
+        socket: TcpListener,
+        handler: BoxedHandler,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'_, ()> {
+        Box::pin(self.serve(socket, Arc::new(handler), shutdown))
     }
 }
 
@@ -201,6 +223,9 @@ fn http_builder(limits: &Limits) -> auto::Builder<TokioExecutor> {
     http
 }
 
+/// One type for connections with and without TLS, so that the HTTP server is compiled only once.
+type Socket = tokio_util::either::Either<TcpStream, TlsStream<TcpStream>>;
+
 /// One connection, from its handshake to its end.
 struct ConnectionTask<H> {
     listener: Listener,
@@ -227,7 +252,7 @@ impl<H: Handler> ConnectionTask<H> {
         connections.inc();
         let activity = Activity::begin();
         match &self.listener.tls {
-            None => self.serve(stream, Connection::new(peer, None, activity)).await,
+            None => self.serve(Socket::Left(stream), Connection::new(peer, None, activity)).await,
             Some(acceptor) => {
                 let acceptor = acceptor.read().clone();
                 let handshake =
@@ -244,18 +269,14 @@ impl<H: Handler> ConnectionTask<H> {
                         .admits(stream.get_ref().1.peer_certificates().and_then(<[_]>::first))
                 {
                     let tls = Some(tls::session(stream.get_ref().1));
-                    self.serve(stream, Connection::new(peer, tls, activity)).await;
+                    self.serve(Socket::Right(stream), Connection::new(peer, tls, activity)).await;
                 }
             }
         }
         connections.dec();
     }
 
-    async fn serve(
-        &self,
-        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-        connection: Connection,
-    ) {
+    async fn serve(&self, stream: Socket, connection: Connection) {
         let limits = self.handler.limits();
         let activity = Arc::clone(&connection.activity);
         let io = TokioIo::new(ActivityStream::new(stream, Arc::clone(&activity)));

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Args;
+use futures::future::LocalBoxFuture;
 use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_client::{Endpoint, Signer, authorities};
 use meridian_model::{Clock, Region};
@@ -78,11 +79,20 @@ pub struct ProxyArguments {
 ///
 /// # Errors
 /// If a file, the address or the credentials cannot be used.
-pub async fn run(
+pub fn run<'a>(
+    arguments: &'a ProxyArguments,
+    clock: Arc<dyn Clock>,
+    hangups: Signal,
+    stop: LocalBoxFuture<'a, ()>,
+) -> LocalBoxFuture<'a, Result<()>> {
+    Box::pin(serve(arguments, clock, hangups, stop))
+}
+
+async fn serve(
     arguments: &ProxyArguments,
     clock: Arc<dyn Clock>,
     hangups: Signal,
-    stop: impl Future<Output = ()>,
+    stop: LocalBoxFuture<'_, ()>,
 ) -> Result<()> {
     let server_config = tls(arguments)?;
     let nodes = endpoints(arguments)?;

@@ -256,9 +256,8 @@ fn serve(
     let gateway =
         Api::new(endpoints, &regions[0], verifier, Arc::new(SystemClock), metrics, limits.clone());
     let listener = Listener::new(&limits, None).context("starting the connection threads")?;
-    let gateway = Arc::new(gateway);
     let stop = stop.clone();
     let mut serving = JoinSet::new();
-    serving.spawn(async move { listener.serve(socket, gateway, stop).await });
+    serving.spawn(async move { listener.serve_boxed(socket, gateway, stop).await });
     Ok(serving)
 }

@@ -14,6 +14,7 @@ pub(crate) mod xml;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use meridian_identity::delegation::Action;
 use meridian_model::{AccountId, Clock as _, Region, Timestamp};
 use meridian_server::answer::Answer;
@@ -111,8 +112,11 @@ impl Reply {
     }
 }
 
-pub(crate) async fn respond(shared: Arc<Shared>, incoming: Incoming) -> Answer {
-    execute(shared, &incoming).await.unwrap_or_else(|error| xml::refusal(&error))
+/// Boxed, so that the operations are compiled here and not in each crate that has a listener.
+pub(crate) fn respond(shared: Arc<Shared>, incoming: Incoming) -> BoxFuture<'static, Answer> {
+    Box::pin(async move {
+        execute(shared, &incoming).await.unwrap_or_else(|error| xml::refusal(&error))
+    })
 }
 
 async fn execute(shared: Arc<Shared>, incoming: &Incoming) -> Result<Answer> {

@@ -11,6 +11,7 @@ mod update;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use meridian_system::error_text::with_causes;
 
 use crate::client::{CallError, Client};
@@ -62,7 +63,13 @@ struct Run {
 }
 
 /// Works on a stack until its operation has ended.
-pub(crate) async fn drive(shared: Arc<Shared>, place: Place) {
+///
+/// Boxed, so that the engine is compiled here and not in each crate that starts CloudFormation.
+pub(crate) fn drive(shared: Arc<Shared>, place: Place) -> BoxFuture<'static, ()> {
+    Box::pin(run_operation(shared, place))
+}
+
+async fn run_operation(shared: Arc<Shared>, place: Place) {
     let stacks = shared.store.lock(place.account, &place.region).await;
     let Some(stack) = stacks.find(&place.stack_id) else { return };
     let Some(authority) = stack.authority.clone() else { return };

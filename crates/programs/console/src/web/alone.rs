@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use http::request::Parts;
 use meridian_server::answer::Answer;
 use meridian_server::body::{self, BodySource};
@@ -36,12 +37,15 @@ impl Console {
     ///
     /// # Errors
     /// The threads for connections cannot be started.
-    pub async fn serve_alone(self, socket: TcpListener) -> std::io::Result<()> {
-        let listener = Listener::new(&Limits::default(), None)?;
-        let handler = WithConsole::new(Arc::new(NoApi(Limits::default())), Some(self));
-        let stop = CancellationToken::new();
-        let _stopping = stop.clone().drop_guard();
-        listener.serve(socket, Arc::new(handler), stop).await;
-        Ok(())
+    #[must_use]
+    pub fn serve_alone(self, socket: TcpListener) -> BoxFuture<'static, std::io::Result<()>> {
+        Box::pin(async move {
+            let listener = Listener::new(&Limits::default(), None)?;
+            let handler = WithConsole::new(Arc::new(NoApi(Limits::default())), Some(self));
+            let stop = CancellationToken::new();
+            let _stopping = stop.clone().drop_guard();
+            listener.serve_boxed(socket, handler, stop).await;
+            Ok(())
+        })
     }
 }

@@ -63,7 +63,7 @@ impl<H: Handler> Handler for WithConsole<H> {
         };
         let mut answer = if is_console(parts.uri.path()) {
             let api = Arc::new(InProcess(Arc::clone(&self.api), connection.duplicate()));
-            Box::pin(console.answer(api, connection, parts, body)).await
+            console.answer(api, connection, parts, body).await
         } else if is_typed_address(parts) {
             super::response::redirect(crate::settings::PATH)
         } else {

@@ -14,6 +14,7 @@ mod switch;
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 pub use host::{WithConsole, is_console, region_of};
 use http::request::Parts;
 use http::{Method, StatusCode};
@@ -78,7 +79,18 @@ impl Console {
         }))
     }
 
-    async fn answer(
+    /// Boxed, so that the pages are compiled here and not in each crate that has a listener.
+    fn answer<'a>(
+        &'a self,
+        api: Arc<dyn Transport>,
+        connection: &'a Connection,
+        parts: &'a Parts,
+        body: BodySource,
+    ) -> BoxFuture<'a, Answer> {
+        Box::pin(self.answer_in_task(api, connection, parts, body))
+    }
+
+    async fn answer_in_task(
         &self,
         api: Arc<dyn Transport>,
         connection: &Connection,

@@ -29,6 +29,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use futures::future::LocalBoxFuture;
 use futures::{FutureExt, TryStreamExt};
 use meridian_client::{CredentialSettings, Credentials, Route};
 use meridian_model::{KeyId, Region};
@@ -160,7 +161,15 @@ impl PluginArguments {
 ///
 /// # Errors
 /// If an argument is invalid, or the socket cannot be created.
-pub async fn run(arguments: &PluginArguments, stop: impl Future<Output = ()>) -> Result<()> {
+#[must_use]
+pub fn run<'a>(
+    arguments: &'a PluginArguments,
+    stop: LocalBoxFuture<'a, ()>,
+) -> LocalBoxFuture<'a, Result<()>> {
+    Box::pin(serve(arguments, stop))
+}
+
+async fn serve(arguments: &PluginArguments, stop: LocalBoxFuture<'_, ()>) -> Result<()> {
     let timeout = arguments.timeout;
     let servers = Servers::new(arguments.servers().await?, timeout);
     let provider = Provider { key: CurrentKey::new(arguments.key_id.clone()), servers };

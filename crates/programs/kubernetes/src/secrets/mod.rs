@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
+use futures::future::LocalBoxFuture;
 
 use self::api::Api;
 
@@ -68,7 +69,12 @@ impl Command {
     ///
     /// # Errors
     /// Names the Secret or the file.
-    pub async fn run(self, output: Stdio) -> Result<Vec<Stored>> {
+    #[must_use]
+    pub fn run(self, output: Stdio) -> LocalBoxFuture<'static, Result<Vec<Stored>>> {
+        Box::pin(self.execute(output))
+    }
+
+    async fn execute(self, output: Stdio) -> Result<Vec<Stored>> {
         match self {
             Self::WithSecrets { directory, service_account, command } => {
                 let api = Api::in_cluster(&service_account)?;

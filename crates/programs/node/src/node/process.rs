@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow};
+use futures::future::LocalBoxFuture;
 use meridian_faults::{Faults, FaultyNode};
 use meridian_identity::ReloadableCredentials;
 use meridian_service::{KeyWorkers, KeyWorkersConfig};
@@ -48,7 +49,12 @@ pub enum Ending {
 ///
 /// # Errors
 /// Returns an error if the node cannot be started, or if it stops by itself.
-pub async fn run(config: NodeConfig, file: PathBuf) -> Result<Ending> {
+#[must_use]
+pub fn run(config: NodeConfig, file: PathBuf) -> LocalBoxFuture<'static, Result<Ending>> {
+    Box::pin(serve_after_maintenance(config, file))
+}
+
+async fn serve_after_maintenance(config: NodeConfig, file: PathBuf) -> Result<Ending> {
     let mut termination = Termination::listen()?;
     let hangups = signal(SignalKind::hangup()).context("listening for SIGHUP")?;
     let starting = tokio::select! {

@@ -1,6 +1,7 @@
 //! The process of `meridian witness`.
 
 use anyhow::{Context, Result, bail};
+use futures::future::LocalBoxFuture;
 use meridian_consensus::PeerListener;
 use meridian_deployment::certificates::cluster_id;
 use meridian_pki::Notary;
@@ -23,7 +24,12 @@ use crate::node::{Termination, raft_timing};
 ///
 /// # Errors
 /// If the node cannot be started, or stops by itself.
-pub async fn run(config: WitnessConfig) -> Result<()> {
+#[must_use]
+pub fn run(config: WitnessConfig) -> LocalBoxFuture<'static, Result<()>> {
+    Box::pin(serve(config))
+}
+
+async fn serve(config: WitnessConfig) -> Result<()> {
     let mut termination = Termination::listen()?;
     let mut hangups = signal(SignalKind::hangup()).context("listening for SIGHUP")?;
     let credentials = Credentials::read(&config)?;
