@@ -155,10 +155,8 @@ def test_the_job_never_replaces_root_keys(initialized: ControlPlane, image: str)
     plane.kubectl("create", "--filename=-", text=copy)
     assert secrets(plane) == before
 
-    assert (
-        run_job(plane, image, "deployment", "renew-certificates", "--directory=/deployment").returncode
-        == 0
-    )
+    renewal = ["deployment", "renew-certificates", "--directory=/deployment"]
+    assert run_job(plane, image, *renewal).returncode == 0
     changed = secrets(plane)[f"meridian-{US}"].items() - before[f"meridian-{US}"].items()
     assert {re.split(r"__|\.", name)[1] for name, _ in changed} == {"api", "node", "region"}
 

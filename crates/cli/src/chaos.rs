@@ -31,7 +31,7 @@ pub(crate) enum Command {
         /// Scenario name.
         scenario: String,
         /// Random seed used to generate the `random` scenario.
-        #[arg(long = "random-seed", alias = "seed", value_name = "N", default_value_t = 1)]
+        #[arg(long = "random-seed", value_name = "N", default_value_t = 1)]
         seed: u64,
         /// Print the variant for clusters with automatic failover.
         #[arg(long)]

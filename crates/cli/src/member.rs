@@ -19,9 +19,8 @@ use crate::connection::RegionConnection;
 use crate::output::{Confirmation, Console, Output};
 use crate::status;
 
-const DONE: &str = "The other nodes and Regions pick up this change automatically, except that \
-                    Regions running 0.2.0 need the new node list in [[peer_regions]]. If a gateway \
-                    or load balancer lists the nodes, update it too.\n";
+const DONE: &str = "The other nodes and Regions pick up this change automatically. If a gateway or \
+                    load balancer lists the nodes, update it too.\n";
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -75,7 +74,7 @@ pub(crate) struct AddArguments {
     #[arg(long, value_name = "DIR")]
     directory: Option<PathBuf>,
     /// How long to wait for the new node.
-    #[arg(long, alias = "wait", value_name = "DURATION", default_value = "30m")]
+    #[arg(long, value_name = "DURATION", default_value = "30m")]
     #[arg(value_parser = parse_duration)]
     timeout: Duration,
     #[command(flatten)]

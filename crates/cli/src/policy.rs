@@ -60,7 +60,7 @@ pub(crate) struct SimulateArguments {
     #[arg(long)]
     action: String,
     /// Key ID, key ARN, alias name or alias ARN. Omit it for actions that don't apply to a key.
-    #[arg(long, alias = "key")]
+    #[arg(long)]
     key_id: Option<String>,
     /// Alias name, such as alias/payments, for actions that apply to an alias.
     #[arg(long)]

@@ -1,8 +1,7 @@
-"""Every command and flag of the released versions, as their users have written them into scripts.
+"""The commands, flags and JSON fields of the last release, as its users have put them in scripts.
 
-The test also passes with the binary of 0.2.0 in MERIDIAN_BIN. golden/json-fields-0.2.0.json has
-`Operator.fields` of such a run. Flags for an HSM or for Kubernetes are used up to the point where
-that system is missing; other tests have these systems.
+The tests also pass with the binary of that release in MERIDIAN_BIN. Flags for an HSM or for
+Kubernetes are used up to the point where that system is missing; other tests have these systems.
 """
 
 import json
@@ -18,7 +17,7 @@ from local_cluster import free_ports
 from own_deployment import OwnDeployment, deployed, eventually, run
 from paths import ROOT
 from processes import wait_until
-from released_commands import Operator
+from released_commands import Operator, released
 from tls_files import certificate
 from token_issuer import EllipticKey
 
@@ -42,7 +41,17 @@ def client(url, ca=None):
     return boto3.Session("test", "test").client("kms", "us-east-1", endpoint_url=url, verify=ca)
 
 
-def test_every_command_and_flag_of_the_released_versions(tmp_path, monkeypatch):
+def test_every_command_and_flag_of_the_last_release_exists():
+    commands = released()
+    assert len(commands) > 80
+    for command, flags in commands.items():
+        done = run(*command.split(), "--help")
+        assert done.returncode == 0, done.stderr
+        declared = re.findall(r"^ +(?:-\w, )?(--[a-z0-9-]+)", done.stdout, re.MULTILINE)
+        assert flags - set(declared) == set(), command
+
+
+def test_scripts_for_the_last_release_keep_working(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "test")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "test")
@@ -64,18 +73,18 @@ def test_every_command_and_flag_of_the_released_versions(tmp_path, monkeypatch):
 
 def prepare_files(operator):
     operator.run(
-        "cluster init --directory=other --regions=us-east-1 --nodes-per-region=1 "
+        "deployment init --directory=other --regions=us-east-1 --nodes-per-region=1 "
         "--address=node-{node}.{region}:7700 --data-dir=data --account=111122223333 "
-        f"--owner={os.getuid()}:{os.getgid()} --passphrase-file=passphrase --require-approvals "
+        f"--owner={os.getuid()}:{os.getgid()} --passphrase-file=passphrase --require-signed-promotions "
         "--api-name=kms.example.com"
     )
-    operator.run("cluster init --directory=plain --regions=us-east-1 --plain-http")
+    operator.run("deployment init --directory=plain --regions=us-east-1 --plain-http")
     assert "require_approvals = true" in read("other/us-east-1/node-1/meridian.toml")
     before = read("plain/us-east-1/node-1/ca.pem")
-    operator.run("cluster renew-certificates --directory=plain --replace-ca")
+    operator.run("deployment renew-certificates --directory=plain --replace-ca")
     assert read("plain/us-east-1/node-1/ca.pem") != before
     operator.run(
-        "cluster renew-certificates --directory=other --api-name=kms.example.org "
+        "deployment renew-certificates --directory=other --api-name=kms.example.org "
         "--passphrase-file=passphrase"
     )
     config = "other/us-east-1/node-1/meridian.toml"
@@ -89,7 +98,7 @@ def use_tools(operator):
     operator.run("man-pages man")
     assert pathlib.Path("man/meridian.1").exists()
     operator.run("hsm-agent tokens /absent.so", fails="meridian")
-    operator.run("backup create-key new.key")
+    operator.run("backup create-recovery-key new.key")
     assert pathlib.Path("new.pub").exists()
     pathlib.Path("secret").mkdir()
     operator.run(
@@ -97,13 +106,13 @@ def use_tools(operator):
         fails="no files of node-2",
     )
     operator.run(
-        "kubernetes with-secrets --directory=secrets --service-account=absent -- cluster init",
+        "kubernetes with-secrets --directory=secrets --service-account=absent -- deployment init",
         fails="meridian:",
     )
     operator.run(
-        "bench replication --delay=1ms --jitter=1ms --loss=0% --regions=2 --nodes-per-region=1 "
-        "--seed=7 --cases=keys --keys=1 --bulk-keys=2 --burst=2 --away=1m --clients=2 "
-        "--plot=lag.svg --plot-outage=1s --json simulated.json"
+        "bench replication --delay=1ms --jitter=1ms --loss=0% --region-count=2 --nodes-per-region=1 "
+        "--random-seed=7 --cases=keys --key-count=1 --bulk-keys=2 --burst=2 --away=1m --clients=2 "
+        "--plot=lag.svg --plot-outage=1s --out simulated.json"
     )
     assert operator.json("bench simulated", read("simulated.json"))["benchmark"] == "replication"
     assert "<svg" in read("lag.svg")
@@ -116,7 +125,7 @@ def use_local_cluster(operator):
     line = (
         f"dev --listen=127.0.0.1:{port} --danger-allow-remote --tls --tls-port={port + 3} "
         "--tls-name=kms.example.com --regions=us-east-1,eu-west-1 --nodes-per-region=1 "
-        f"--data-dir=data --seed={ROOT}/config/seed.toml --clock=virtual --link-delay-ms=1 "
+        f"--data-dir=data --seed-file={ROOT}/config/seed.toml --clock=virtual --link-delay-ms=1 "
         "--attestation-root=other/ca/ca.pem --openid-issuer=https://issuer.example=issuer.json "
         "--key-stores=stores.toml --json --stop-with-stdin"
     )
@@ -129,6 +138,7 @@ def use_local_cluster(operator):
         compare(operator, url, ca)
         serve_others(operator, url, ca)
         simulate(operator, f"http://127.0.0.1:{port}")
+        administer(operator)
         fail_over(operator)
         assert "It is now" in operator.run("clock advance 1d --data-dir=data")
     for storage in ("--ephemeral", "--in-memory"):
@@ -138,20 +148,19 @@ def use_local_cluster(operator):
 
 
 def measure(operator, url, ca, process_id):
-    client = f"--ca-file={ca} --access-key=test --secret-key=test --max-time=1m"
+    client = f"--ca={ca} --access-key=test --secret-key=test --max-time=1m"
     operator.run(
         f"bench throughput --endpoint={url} {client} {EAST} --operations=Encrypt --concurrency=1 "
         "--duration=200ms --floor-duration=200ms --warmup=10ms --presign=2 --plaintext-bytes=8 "
         f"--key-id={SEEDED} --server-pid={process_id} --max-keys=1 --max-rsa-keys=1 "
-        "--rsa-stock-time=0s --max-requests=100000 --json throughput.json"
+        "--rsa-stock-time=0s --max-requests=100000 --out throughput.json"
     )
     report = operator.json("bench throughput", read("throughput.json"))
     assert report["parameters"]["json"] == "throughput.json"
-    for flag in ("--endpoint", "--gateway"):
-        operator.run(
-            f"bench replication {flag}={url} {client} --from=us-east-1 --to=eu-west-1 --keys=1 "
-            "--warmup-keys=0 --poll-interval=5ms --timeout=30s --link-delay-ms=1 --json=lags.json"
-        )
+    operator.run(
+        f"bench replication --endpoint={url} {client} --from=us-east-1 --to=eu-west-1 --key-count=1 "
+        "--warmup-keys=0 --poll-interval=5ms --timeout=30s --link-delay-ms=1 --out=lags.json"
+    )
     assert operator.json("bench replication", read("lags.json"))["results"]["errors"] == []
 
 
@@ -162,8 +171,8 @@ def compare(operator, url, ca):
     server = f"conformance --endpoint={url} --ca={ca} {EAST} --yes --allow-plain-http"
     operator.run(
         f"{server} --other-region=eu-west-1 --other-endpoint={url} --only=GenerateRandom "
-        "--cases=cases.json --known=known.json --format=json --output=results.json "
-        "--time-limit=5 --max-keys=10"
+        "--cases=cases.json --known=known.json --format=json --out=results.json "
+        "--max-time=5m --max-keys=10"
     )
     assert operator.json("conformance", read("results.json"))
     assert "were removed" in operator.run(f"{server} --clean")
@@ -181,14 +190,14 @@ def serve_others(operator, url, ca):
     plugin = (
         f"kms-plugin --key-id={SEEDED} --listen=unix:///proc/self/cwd/kms.sock --endpoint={url} "
         f"{EAST} --replica=eu-west-1={url} --ca={ca} --credentials-file=credentials "
-        "--timeout-ms=900"
+        "--timeout=900ms"
     )
     with operator.serving(plugin, "serving"):
         assert pathlib.Path("kms.sock").is_socket()
     kms = client(url, ca)
     arn = kms.describe_key(KeyId=SEEDED)["KeyMetadata"]["Arn"]
     slots = operator.run(
-        f"seal --directory=plain {EAST} add kms --name=outer --endpoint={url} --key-arn={arn} "
+        f"deployment slot --directory=plain {EAST} add kms --name=outer --endpoint={url} --key-id={arn} "
         f"--credentials-file=credentials --ca={ca}"
     )
     assert "outer: " in slots
@@ -197,7 +206,7 @@ def serve_others(operator, url, ca):
 def simulate(operator, url):
     allow_all = {"Effect": "Allow", "Principal": "*", "Action": "*", "Resource": "*"}
     write("endpoint.json", json.dumps({"Statement": [allow_all]}))
-    line = f"policy simulate {EAST} {PRINCIPAL} --key={SEEDED}"
+    line = f"policy simulate {EAST} {PRINCIPAL} --key-id={SEEDED}"
     allowed = operator.ask(
         f"{line} --action=kms:Encrypt --context=kms:EncryptionContext:a=b "
         "--endpoint-policy=endpoint.json --fail-if-denied --json",
@@ -213,45 +222,59 @@ def simulate(operator, url):
     assert check["refused"] == 0
 
 
+def administer(operator):
+    account = "444455556666"
+    for name, line in (
+        ("account create", f"account create {account}"),
+        ("account join-organization", f"account join-organization {account} o-a1b2c3d4e5"),
+        ("account list", f"account list {account}"),
+        ("audit search", "audit search --operation=CreateGrant"),
+        ("member list", "member list"),
+        ("quota list", f"quota list --account={account}"),
+        ("region lost-changes", "region lost-changes"),
+    ):
+        assert operator.json(name, operator.run(f"{line} {EAST} --json {DEV}"))
+
+
 def fail_over(operator):
-    [status] = operator.json("status", operator.ask(f"cluster status {EAST} --json", DEV))
+    [status] = operator.json("status", operator.ask(f"status {EAST} --json", DEV))
     assert status["leader"] == 1
-    key_set = operator.run(f"cluster status --key-set={SEEDED} --json {DEV}")
+    key_set = operator.run(f"status --key-id={SEEDED} --json {DEV}")
     assert {one["primary"] for one in operator.json("key set", key_set)} == {"us-east-1"}
-    assert json.loads(operator.ask(f"cluster vpc-endpoints {EAST}", DEV)) == []
-    operator.ask(f"cluster renew-session-keys {EAST}", DEV)
-    operator.ask(f"cluster admit-region us-east-1 --ticket=x {WEST}", DEV, fails="ticket doesn't belong to")
-    operator.ask(f"cluster stop-region {EAST}", DEV)
-    assert "would be promoted" in operator.ask(f"cluster promote {WEST} --all --dry-run", DEV)
-    promoted = operator.run(f"cluster promote {WEST} --key-set={SEEDED} --yes --json {DEV}")
+    assert json.loads(operator.ask(f"config vpc-endpoints --json {EAST}", DEV)) == []
+    operator.ask(f"region renew-session-keys {EAST}", DEV)
+    operator.ask(f"region admit us-east-1 --ticket=x {WEST}", DEV, fails="ticket doesn't belong to")
+    operator.ask(f"region stop {EAST}", DEV)
+    assert "would be promoted" in operator.ask(f"region promote {WEST} --all --dry-run", DEV)
+    promoted = operator.run(f"region promote {WEST} --key-id={SEEDED} --yes --json {DEV}")
     assert operator.json("promote", promoted)["promoted"] == 1
-    operator.run(f"cluster promote {WEST} --from=us-east-1 --identities --yes {DEV}")
-    report = operator.run(f"cluster promote {WEST} --report {DEV}")
-    assert re.search("(has lost no|hasn't lost any) shared change", report)
-    assert "would" in operator.ask(f"cluster remove-region us-east-1 {WEST} --dry-run", DEV)
-    operator.run(f"cluster remove-region us-east-1 {WEST} --yes {DEV}", fails="peer_regions")
-    operator.ask(f"cluster start-region {EAST}", DEV)
+    operator.run(f"region promote {WEST} --from=us-east-1 --identities --yes {DEV}")
+    report = operator.run(f"region lost-changes {WEST} {DEV}")
+    assert "hasn't lost any shared change" in report
+    assert "would" in operator.ask(f"region remove us-east-1 {WEST} --dry-run", DEV)
+    operator.run(f"region remove us-east-1 {WEST} --yes {DEV}", fails="peer_regions")
+    operator.ask(f"region start {EAST}", DEV)
 
 
 def change_members(operator, own: OwnDeployment):
     node, files = own.socket(), f"--directory={own.files} {EAST}"
-    for command, number in (("add-node", 2), ("replace-node 2", 3)):
-        line = f"cluster {command} {number} --address={own.address(number)} {files}"
-        operator.ask(f"{line} --wait=1s", node, fails="does not vote yet")
+    for command, number in (("add", 2), ("replace 2", 3)):
+        line = f"member {command} {number} --address={own.address(number)} {files}"
+        operator.ask(f"{line} --timeout=1s", node, fails="does not vote yet")
         own.spawn(number)
         operator.run(f"{line} {node}")
-    moved = operator.ask(f"cluster transfer-leader {EAST} --to=1", node)
-    assert re.search("Node 1 (leads|is now the leader)", moved)
-    operator.ask(f"cluster remove-node 3 {files}", node)
+    moved = operator.ask(f"member transfer-leader {EAST} --to=1", node)
+    assert "Node 1 is now the leader" in moved
+    operator.ask(f"member remove 3 {files}", node)
     own.kill(2, 3)
     assert [member["node"] for member in own.status()["nodes"]] == [1]
-    operator.ask(f"cluster reload {EAST}", node)
+    operator.ask(f"node reload {EAST}", node)
 
 
 def use_approvals(operator, own: OwnDeployment, key_id):
     node = own.socket()
-    operator.run(f"cluster add-operator second --directory={own.files} --out=second")
-    operator.ask(f"cluster set-quorum 1 {EAST}", node, fails="0 of 1")
+    operator.run(f"deployment add-operator second --directory={own.files} --out=second")
+    operator.ask(f"approval set-quorum 1 {EAST}", node, fails="0 of 1")
     for action, command in (
         ("set-quorum:1", "set-quorum 1"),
         (None, f"protect-key {key_id}"),
@@ -259,22 +282,22 @@ def use_approvals(operator, own: OwnDeployment, key_id):
     ):
         if action:
             operator.ask(
-                f"cluster approve {action} --valid-for=5m {EAST}", f"{node} --operator=second"
+                f"approval sign {action} --valid-for=5m {EAST}", f"{node} --operator=second"
             )
-        operator.ask(f"cluster {command} {EAST}", node)
+        operator.ask(f"approval {command} {EAST}", node)
 
 
 def approval(operator, line):
     """Returns the flag with the approval that `line` needs."""
     action = re.search(r"(\S+) --region \S+ --operator DIRECTORY", run(*line.split()).stderr)[1]
     file = f"{action.partition(':')[0]}.json"
-    operator.run(f"cluster approve {action} {EAST} --operator=second --out={file}")
+    operator.run(f"approval sign {action} {EAST} --operator=second --out={file}")
     return f"--approval={file}"
 
 
 def change_seals(operator, own: OwnDeployment):
     """Returns the flags that open the root key."""
-    node, seal = own.socket(), f"seal --directory={own.files} {EAST}"
+    node, seal = own.socket(), f"deployment slot --directory={own.files} {EAST}"
     shares = "--share-file=shares/share-1 --share-file=shares/share-2"
     unlock = f"--passphrase-file=passphrase {shares}"
     operator.run(f"{seal} add passphrase --name=typed --new-passphrase-file=passphrase")
@@ -291,36 +314,36 @@ def change_seals(operator, own: OwnDeployment):
         "shared",
         "typed",
     ]
-    operator.run(f"cluster renew-certificates --directory={own.files} {unlock}")
+    operator.run(f"deployment renew-certificates --directory={own.files} {unlock}")
     for means in (["--automatic"], ["--passphrase-file=passphrase"], shares.split()):
-        operator.ask(f"cluster seal {EAST}", node)
-        wait_until(lambda: "sealed" in run("cluster", "status", node).stdout, "a sealed node")
+        operator.ask(f"node seal {EAST}", node)
+        wait_until(lambda: "sealed" in run("status", node).stdout, "a sealed node")
         for flag in means:
-            operator.ask(f"cluster unseal {EAST} {flag}", node)
+            operator.ask(f"node unseal {EAST} {flag}", node)
         own.await_ready()
-    operator.run(f"cluster unseal --share {node}", fails="no terminal")
+    operator.run(f"node unseal --share {node}", fails="no terminal")
     return unlock
 
 
 def use_backups(operator, own: OwnDeployment, key_id, unlock):
-    operator.ask(f"cluster backup one.backup --with-root-key {EAST}", own.socket())
+    operator.ask(f"backup create one.backup --with-root-key {EAST}", own.socket())
     summary = operator.json("backup inspect", operator.run("backup inspect one.backup --json"))
     keys = f"{own.recovery_key} --root-key={own.file('root.key')} {unlock}"
     assert "is authentic" in operator.run(f"backup verify one.backup {keys}")
-    drilled = operator.run(f"drill restore one.backup {own.config()} --max-age=1h {keys}")
+    drilled = operator.run(f"backup drill one.backup {own.config()} --max-age=1h {keys}")
     assert summary["checksum"] in drilled
     public = rsa.generate_private_key(65537, 2048).public_key()
     form = serialization.PublicFormat.SubjectPublicKeyInfo
     write("receiver.pem", public.public_bytes(serialization.Encoding.PEM, form).decode())
     export = (
         f"backup export-key one.backup {own.config()} --key-id={key_id} --public-key=receiver.pem "
-        f"--out=wrapped.json --audit-directory=exports {keys}"
+        f"--out=wrapped.json --audit-trail=exports {keys}"
     )
     operator.run(f"{export} {approval(operator, export)}")
     assert operator.json("export-key", read("wrapped.json"))["Versions"]
-    head = re.search(r"Head: (\S+)", operator.run("audit verify --directory=exports"))[1]
-    operator.run(f"audit verify --directory=exports --head={head}")
-    operator.run(f"audit verify --directory=exports --start={head}", fails="meridian:")
+    head = re.search(r"Head: (\S+)", operator.run("audit verify --audit-trail=exports"))[1]
+    operator.run(f"audit verify --audit-trail=exports --head={head}")
+    operator.run(f"audit verify --audit-trail=exports --start={head}", fails="meridian:")
 
 
 def recover(operator, own: OwnDeployment, unlock):
@@ -340,7 +363,6 @@ def recover(operator, own: OwnDeployment, unlock):
         f"--yes {own.recovery_key} --root-key={own.file('root.key')} {unlock}"
     )
     assert "Start this node" in operator.run(f"{restore} {approval(operator, restore)}")
-    operator.note(f"node {config}")
     own.start(1)
     assert eventually(own.kms().list_keys)["Keys"]
     name, *_ = wait_until(lambda: operator.run(f"backup list {config}").split(), "a backup", 90)

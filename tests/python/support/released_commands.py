@@ -1,4 +1,4 @@
-"""Runs command lines of the released versions, and notes which commands and flags they have used."""
+"""Runs command lines of the last release, and notes the fields in their JSON output."""
 
 import contextlib
 import json
@@ -11,18 +11,14 @@ from own_deployment import run
 from paths import GOLDEN
 from processes import wait_until
 
-VERSIONS = ("0.1.0", "0.2.0")
-FIELDS = GOLDEN / "json-fields-0.2.0.json"
+COMMANDS = GOLDEN / "commands-0.4.0.txt"
+FIELDS = GOLDEN / "json-fields-0.4.0.json"
 
 
 def released():
-    """The flags of each command of the released versions."""
-    commands = {}
-    for version in VERSIONS:
-        for line in (GOLDEN / f"commands-{version}.txt").read_text().splitlines()[1:]:
-            command, *flags = line.split(" --")
-            commands.setdefault(command, set()).update(f"--{flag}" for flag in flags)
-    return commands
+    """The flags of each command of the last release."""
+    lines = (line.split(" --") for line in COMMANDS.read_text().splitlines()[1:])
+    return {command: {f"--{flag}" for flag in flags} for command, *flags in lines}
 
 
 def fields(value, path=""):
@@ -42,25 +38,11 @@ class Operator:
     """Types lines in the current folder. Words are separated by spaces."""
 
     def __init__(self):
-        self.unused = released()
-        self.unseen = set(self.unused)
         self.fields = {}
         self.nobody = f"127.0.0.1:{free_ports(1)}"
 
-    def note(self, line):
-        words = line.split(" -- ")[0].split()
-        flags = {word.split("=")[0] for word in words}
-        # Only `seal` has flags between its names, and they have the form --flag=value.
-        names = " ".join(word for word in words if not word.startswith("--")) + " "
-        matching = [command for command in self.unused if names.startswith(f"{command} ")]
-        longest = max(matching, key=len)
-        for command in matching if longest.startswith("seal") else [longest]:
-            self.unused[command] -= flags
-            self.unseen.discard(command)
-
     def run(self, line, fails=None):
         """Returns standard output. With `fails`, the line must end with this error."""
-        self.note(line)
         done = run(*line.split())
         shown = f"meridian {line}\n{done.stdout}{done.stderr}"
         assert done.returncode == (0 if fails is None else 1), shown
@@ -81,7 +63,6 @@ class Operator:
     @contextlib.contextmanager
     def serving(self, line, ready):
         """Runs a server until the block ends. Yields the process and its output so far."""
-        self.note(line)
         log = pathlib.Path(f"{line.split()[0]}.log")
         with log.open("wb") as output:
             process = subprocess.Popen(
@@ -102,8 +83,6 @@ class Operator:
             process.communicate(timeout=60)
 
     def assert_complete(self):
-        """All commands and flags were used, and all members of the JSON of 0.2.0 are there."""
-        assert self.unseen == set()
-        assert {command: flags for command, flags in self.unused.items() if flags} == {}
+        """The JSON output still has all fields of the last release."""
         for name, expected in json.loads(FIELDS.read_text()).items():
             assert set(expected) - set(self.fields[name]) == set(), name

@@ -21,7 +21,7 @@ const HAS_GAPS: &str = "the trail is broken: the node has recorded a gap";
 pub(crate) struct Arguments {
     /// Directory containing the audit trail. This is `<data_dir>/audit` unless the node's
     /// configuration says otherwise.
-    #[arg(long, alias = "directory", value_name = "DIR")]
+    #[arg(long, value_name = "DIR")]
     audit_trail: PathBuf,
     /// A head (the trail's latest position and hash) printed by an earlier verification. The trail
     /// must still contain it.

@@ -1,11 +1,9 @@
 //! From the words of a command line to a [`Cli`].
 //!
 //! Before clap sees the words, flags in front of the command are moved behind it
-//! ([`shared_flags`]), and the names of earlier versions are replaced ([`former_names`]). So each
-//! command is declared once, with only the flags that it uses.
+//! ([`shared_flags`]). So each command is declared with only the flags that it uses.
 
 mod examples;
-mod former_names;
 mod help;
 #[cfg(test)]
 mod reference;
@@ -27,19 +25,13 @@ pub(crate) fn tree() -> clap::Command {
 /// # Errors
 /// Returns the mistake in the words, or the help page or version that they ask for.
 pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
-    let mut tree = tree().subcommand(former_names::help_page());
-    let words = normalize(&tree, words.into_iter().collect());
+    let mut tree = tree();
+    let words = shared_flags::move_behind_command(words.into_iter().collect(), |path| {
+        find(&tree, path).is_some()
+    });
     let program = OsString::from(tree.get_name());
     let mut matches = tree.try_get_matches_from_mut(std::iter::once(program).chain(words))?;
     Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut tree))
-}
-
-/// Returns the words with the present names, and with the command in front of all flags.
-fn normalize(tree: &clap::Command, words: Vec<OsString>) -> Vec<OsString> {
-    let words = shared_flags::move_behind_command(words, |path| {
-        former_names::is_known(path) || find(tree, path).is_some()
-    });
-    former_names::replace(words)
 }
 
 /// Returns the command with this path, such as `["member", "add"]`.
@@ -88,60 +80,10 @@ mod tests {
             ("node", "seal"),
             ("policy", "check"),
             ("backup", "create file"),
-            ("cluster", "status"),
         ] {
             let last = parsed(&format!("{group} {rest} {flags}"));
             assert_eq!(parsed(&format!("{flags} {group} {rest}")), last);
             assert_eq!(parsed(&format!("{group} {flags} {rest}")), last);
-        }
-    }
-
-    #[test]
-    fn former_lines_mean_the_same_as_the_present_ones() {
-        for (former, present) in [
-            ("cluster status --key-set k", "status --key-id k"),
-            (
-                "cluster add-node 4 --address a:1 --wait 5m",
-                "member add 4 --address a:1 --timeout 5m --yes",
-            ),
-            ("cluster remove-node 3", "member remove 3 --yes"),
-            ("cluster vpc-endpoints", "config vpc-endpoints --json"),
-            ("cluster vpc-endpoints --json", "config vpc-endpoints --json"),
-            ("drill restore f --recovery-key k", "backup drill f --recovery-key k"),
-            ("audit verify --directory d", "audit verify --audit-trail d"),
-            ("bench throughput --json f --ca-file c", "bench throughput --out f --ca c"),
-            ("conformance --output f --time-limit 5", "conformance --out f --max-time 5m"),
-            (
-                "seal --directory d --region us-east-1 remove file",
-                "deployment slot remove file --directory d --region us-east-1 --yes",
-            ),
-            (
-                "kms-plugin --key-id k --listen unix:///s --endpoint u --timeout-ms 900",
-                "kms-plugin --key-id k --listen unix:///s --endpoint u --timeout 900ms",
-            ),
-        ] {
-            assert_eq!(parsed(former), parsed(present));
-        }
-    }
-
-    #[test]
-    fn renamed_flags_keep_their_old_names_as_hidden_aliases() {
-        for (command, former, present) in [
-            ("dev", "--seed", "--seed-file"),
-            ("chaos run random", "--keys", "--seed-file"),
-            ("chaos run random", "--seed", "--random-seed"),
-            ("chaos show random", "--seed", "--random-seed"),
-            ("fault add error", "--seed", "--random-seed"),
-            ("bench replication --delay 1ms", "--seed", "--random-seed"),
-            ("bench replication", "--keys", "--key-count"),
-            ("bench replication --delay 1ms", "--regions", "--region-count"),
-        ] {
-            let expected = parsed(&format!("{command} {present} 4"));
-            assert_ne!(parsed(command), expected, "{command} {present}");
-            assert_eq!(parsed(&format!("{command} {former} 4")), expected);
-            let help = parse(words(&format!("{command} --help"))).expect_err(command).to_string();
-            assert!(help.contains(&format!("{present} <")), "{help}");
-            assert!(!help.contains(&format!("{former} <")), "{help}");
         }
     }
 
@@ -167,21 +109,6 @@ mod tests {
         {
             let error = parse(words(line)).expect_err(line);
             assert_eq!(error.kind(), ErrorKind::UnknownArgument, "{line}");
-        }
-    }
-
-    #[test]
-    fn former_groups_have_help_pages() {
-        for (line, part) in [
-            ("cluster", "meridian member add"),
-            ("cluster --help", "meridian member add"),
-            ("help cluster status", "Usage: meridian status"),
-            ("cluster promote -h", "Usage: meridian region promote"),
-            ("drill --help", "Usage: meridian backup drill"),
-            ("cluster statsu", "'status'"),
-        ] {
-            let text = parse(words(line)).expect_err(line).to_string();
-            assert!(text.contains(part), "{line}: {text}");
         }
     }
 }

@@ -45,7 +45,7 @@ pub(crate) struct Arguments {
     passphrase_file: Option<PathBuf>,
     /// Require an operator's signature (`region promote --operator`) before a Region can take over
     /// another Region's keys or identities by force.
-    #[arg(long, alias = "require-approvals")]
+    #[arg(long)]
     require_signed_promotions: bool,
     /// Address where nodes accept remote operator commands (--connect), such as 0.0.0.0:7650.
     #[arg(long, value_name = "IP:PORT")]

@@ -103,7 +103,7 @@ enum Kind {
         #[arg(long, value_name = "URL")]
         endpoint: String,
         /// Key ARN or alias ARN of a symmetric encryption key. The slot always stores the key ARN.
-        #[arg(long, alias = "key-arn", value_name = "ARN")]
+        #[arg(long, value_name = "ARN")]
         key_id: String,
         /// File containing the access key, in the same format as ~/.aws/credentials. By default,
         /// each node takes the credentials from its environment.

@@ -28,7 +28,7 @@ pub(crate) struct ExportArguments {
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     /// Directory for the audit trail that records this Region's key exports.
-    #[arg(long, alias = "audit-directory", value_name = "DIR")]
+    #[arg(long, value_name = "DIR")]
     audit_trail: PathBuf,
     #[command(flatten)]
     approvals: Approvals,

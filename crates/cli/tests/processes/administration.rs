@@ -55,12 +55,11 @@ fn every_node_reports_the_status_of_its_region() {
         let mode = std::fs::metadata(path).expect("a socket").permissions().mode() & 0o777;
         assert_eq!(mode, 0o600, "only the owner may open the socket, which gives full access");
     }
-    let leader_by = |path: &str| {
-        json_of(&["cluster", "status", "--socket", path, "--json"])[0]["leader"].clone()
-    };
+    let leader_by =
+        |path: &str| json_of(&["status", "--socket", path, "--json"])[0]["leader"].clone();
     let leader = leader_by(&sockets[0]);
     for path in &sockets {
-        let status = json_of(&["cluster", "status", "--socket", path, "--json"]);
+        let status = json_of(&["status", "--socket", path, "--json"]);
         assert_eq!(status[0]["region"], REGION);
         assert_eq!(
             status[0]["answeredBy"], leader,
@@ -69,12 +68,12 @@ fn every_node_reports_the_status_of_its_region() {
         assert_eq!(status[0]["keys"], 1);
         assert_eq!(status[0]["nodes"].as_array().map(Vec::len), Some(3));
     }
-    let shown = output_of(&["cluster", "status", "--socket", &sockets[1]]);
+    let shown = output_of(&["status", "--socket", &sockets[1]]);
     assert!(shown.contains(&format!("{REGION}  node {leader} ")), "{shown}");
 
     let next = leader.as_u64().expect("a number") % 3 + 1;
     let answer = output_of(&[
-        "cluster",
+        "member",
         "transfer-leader",
         "--socket",
         &sockets[0],
@@ -85,11 +84,10 @@ fn every_node_reports_the_status_of_its_region() {
     wait_for("all nodes report the new leader", || {
         sockets.iter().all(|path| leader_by(path) == next).then_some(())
     });
-    let refused = meridian(&["cluster", "transfer-leader", "--socket", &sockets[0], "--to", "9"]);
+    let refused = meridian(&["member", "transfer-leader", "--socket", &sockets[0], "--to", "9"]);
     assert_eq!(refused.code, Some(1));
     assert!(refused.stderr.contains("there is no node 9"), "{}", refused.stderr);
-    let elsewhere =
-        meridian(&["cluster", "status", "--socket", &sockets[0], "--region", "us-east-1"]);
+    let elsewhere = meridian(&["status", "--socket", &sockets[0], "--region", "us-east-1"]);
     assert!(elsewhere.stderr.contains("belongs to eu-central-1"), "{}", elsewhere.stderr);
 
     for node in nodes {
@@ -131,8 +129,13 @@ fn a_running_region_explains_its_decisions() {
         .expect("writable");
     let decide = |place: [&str; 2], more: &[&str]| {
         json_of(
-            &[&simulate[..], &place, &["--action", "kms:Decrypt", "--key", &key, "--json"], more]
-                .concat(),
+            &[
+                &simulate[..],
+                &place,
+                &["--action", "kms:Decrypt", "--key-id", &key, "--json"],
+                more,
+            ]
+            .concat(),
         )
     };
     let running = ["--socket", socket.as_str()];
@@ -162,16 +165,16 @@ fn a_region_of_a_local_cluster_is_lost_and_comes_back() {
     let dev = start_regions(&folder, &["us-east-1", "eu-west-1"]);
     let socket = socket(&folder);
     let at = |command: &str, region: &str| {
-        output_of(&["cluster", command, "--socket", &socket, "--region", region])
+        output_of(&["region", command, "--socket", &socket, "--region", region])
     };
-    let status = || json_of(&["cluster", "status", "--socket", &socket, "--json"]);
+    let status = || json_of(&["status", "--socket", &socket, "--json"]);
     wait_for("the links are connected", || {
         let connected = |region: &Value| region["links"][0]["outgoing"]["connected"] == true;
         status().as_array().expect("a list").iter().all(connected).then_some(())
     });
 
     let key = dev.client("us-east-1").create_key();
-    assert_eq!(at("stop-region", "us-east-1"), "us-east-1 is stopped (nodes stopped: 1).");
+    assert_eq!(at("stop", "us-east-1"), "us-east-1 is stopped (nodes stopped: 1).");
     let stopped = status();
     assert_eq!(stopped[1], json!({"region": "us-east-1", "problem": "us-east-1 is stopped."}));
     assert_eq!(stopped[0]["region"], "eu-west-1");
@@ -183,10 +186,10 @@ fn a_region_of_a_local_cluster_is_lost_and_comes_back() {
     assert_eq!(refused.status, 503);
     dev.client("eu-west-1").create_key();
 
-    assert_eq!(at("start-region", "us-east-1"), "us-east-1 is running again (nodes started: 1).");
+    assert_eq!(at("start", "us-east-1"), "us-east-1 is running again (nodes started: 1).");
     dev.client("us-east-1").call_until_done("DescribeKey", &json!({"KeyId": key}));
-    assert_eq!(at("start-region", "us-east-1"), "us-east-1 is running again (nodes started: 0).");
-    let without_region = meridian(&["cluster", "stop-region", "--socket", &socket]);
+    assert_eq!(at("start", "us-east-1"), "us-east-1 is running again (nodes started: 0).");
+    let without_region = meridian(&["region", "stop", "--socket", &socket]);
     assert!(
         without_region.stderr.contains("Choose a Region with --region"),
         "{}",
@@ -203,20 +206,9 @@ fn a_replica_is_promoted_and_the_lost_primary_is_fenced_when_it_comes_back() {
     let folder = temp.path().join("data");
     let dev = start_regions(&folder, &["us-east-1", "us-west-2", "eu-west-1"]);
     let socket = socket(&folder);
-    let cluster =
-        |arguments: &[&str]| output_of(&[&["cluster"], arguments, &["--socket", &socket]].concat());
+    let operate = |arguments: &[&str]| output_of(&[arguments, &["--socket", &socket]].concat());
     let set = |region: &str, key: &str| {
-        let place = [
-            "cluster",
-            "status",
-            "--json",
-            "--socket",
-            &socket,
-            "--region",
-            region,
-            "--key-set",
-            key,
-        ];
+        let place = ["status", "--json", "--socket", &socket, "--region", region, "--key-id", key];
         json_of(&place)[0].clone()
     };
     let lost = dev.client("us-east-1");
@@ -232,12 +224,12 @@ fn a_replica_is_promoted_and_the_lost_primary_is_fenced_when_it_comes_back() {
     let ciphertext = lost.encrypt(&key, "before");
 
     // a change of the primary that no other Region receives ...
-    cluster(&["stop-region", "--region", "us-west-2"]);
-    cluster(&["stop-region", "--region", "eu-west-1"]);
+    operate(&["region", "stop", "--region", "us-west-2"]);
+    operate(&["region", "stop", "--region", "eu-west-1"]);
     lost.call("EnableKeyRotation", &json!({"KeyId": key, "RotationPeriodInDays": 100}));
-    cluster(&["stop-region", "--region", "us-east-1"]); // ... before its Region is lost
-    cluster(&["start-region", "--region", "eu-west-1"]);
-    cluster(&["start-region", "--region", "us-west-2"]);
+    operate(&["region", "stop", "--region", "us-east-1"]); // ... before its Region is lost
+    operate(&["region", "start", "--region", "eu-west-1"]);
+    operate(&["region", "start", "--region", "us-west-2"]);
     wait_for("the Region of the replica serves requests", || {
         (survivor.try_call("ListKeys", &json!({})).ok()?.status == 200).then_some(())
     });
@@ -250,33 +242,33 @@ fn a_replica_is_promoted_and_the_lost_primary_is_fenced_when_it_comes_back() {
         "a replica cannot change shared properties"
     );
 
-    let place = ["promote", "--region", "eu-west-1", "--from", "us-east-1"];
-    let unsure = meridian(&[&["cluster"], &place[..], &["--socket", &socket]].concat());
+    let place = ["region", "promote", "--region", "eu-west-1", "--from", "us-east-1"];
+    let unsure = meridian(&[&place[..], &["--socket", &socket]].concat());
     assert!(unsure.stderr.contains("1 key from us-east-1"), "{}", unsure.stderr);
     assert!(unsure.stderr.contains("Add --yes"), "{}", unsure.stderr);
-    let tried = cluster(&[&place[..], &["--dry-run"]].concat());
+    let tried = operate(&[&place[..], &["--dry-run"]].concat());
     assert!(
         tried.contains(&format!("{key}: would be promoted (previous primary: us-east-1)")),
         "{tried}"
     );
     assert_eq!(set("eu-west-1", &key)["role"], "REPLICA", "nothing was changed");
-    let promoted = cluster(&[&place[..], &["--yes"]].concat());
+    let promoted = operate(&[&place[..], &["--yes"]].concat());
     assert!(promoted.contains(&format!("{key}: promoted in epoch ")), "{promoted}");
     assert!(promoted.contains("1 promoted in eu-west-1"), "{promoted}");
-    let again = cluster(&[&place[..], &["--yes"]].concat());
+    let again = operate(&[&place[..], &["--yes"]].concat());
     assert!(again.contains("0 promoted in eu-west-1"), "{again}");
-    let named = cluster(&["promote", "--region", "eu-west-1", "--key-set", &key, "--yes"]);
+    let named = operate(&["region", "promote", "--region", "eu-west-1", "--key-id", &key, "--yes"]);
     assert!(named.contains("refused, the key is the primary already"), "{named}");
     let generation = set("eu-west-1", &key)["generation"].as_u64().unwrap();
     assert!(generation > 0 && promoted.contains(&format!("epoch {generation}.0")), "{promoted}");
     survivor.call("EnableKeyRotation", &json!({"KeyId": key, "RotationPeriodInDays": 200}));
 
-    cluster(&["start-region", "--region", "us-east-1"]);
+    operate(&["region", "start", "--region", "us-east-1"]);
     wait_for("the former primary is fenced", || {
         let known = set("us-east-1", &key);
         (known["role"] == "REPLICA" && known["primary"] == "eu-west-1").then_some(())
     });
-    let lost_changes = || cluster(&["promote", "--region", "us-east-1", "--report"]);
+    let lost_changes = || operate(&["region", "lost-changes", "--region", "us-east-1"]);
     let report = wait_for("the lost change is reported", || {
         Some(lost_changes()).filter(|report| report.contains(&key))
     });
@@ -291,7 +283,7 @@ fn a_replica_is_promoted_and_the_lost_primary_is_fenced_when_it_comes_back() {
         (status.json()["RotationPeriodInDays"] == 200).then_some(())
     });
     assert_eq!(lost.decrypt(&survivor.encrypt(&key, "after")), "after");
-    let everything = cluster(&["status"]);
+    let everything = operate(&["status"]);
     assert!(everything.contains("shared changes lost in forced failovers: 1"), "{everything}");
     for (region, event) in
         [("eu-west-1", "PromoteMultiRegionKey"), ("us-east-1", "LoseMultiRegionKeyChange")]
@@ -310,11 +302,9 @@ fn the_home_of_identities_moves_and_a_region_is_forgotten() {
     let folder = temp.path().join("data");
     let dev = start_regions(&folder, &["us-east-1", "eu-west-1"]);
     let socket = socket(&folder);
-    let cluster =
-        |arguments: &[&str]| output_of(&[&["cluster"], arguments, &["--socket", &socket]].concat());
+    let operate = |arguments: &[&str]| output_of(&[arguments, &["--socket", &socket]].concat());
     let home = |region: &str| {
-        json_of(&["cluster", "status", "--json", "--socket", &socket, "--region", region])[0]
-            ["identityHome"]
+        json_of(&["status", "--json", "--socket", &socket, "--region", region])[0]["identityHome"]
             .clone()
     };
     assert_eq!(
@@ -323,17 +313,17 @@ fn the_home_of_identities_moves_and_a_region_is_forgotten() {
         "set as soon as the cluster is ready"
     );
     // a change that the other Region does not receive before the home Region is lost
-    cluster(&["stop-region", "--region", "eu-west-1"]);
+    operate(&["region", "stop", "--region", "eu-west-1"]);
     dev.client("us-east-1").iam("Action=CreateUser&Version=2010-05-08&UserName=unheard");
-    cluster(&["stop-region", "--region", "us-east-1"]);
-    cluster(&["start-region", "--region", "eu-west-1"]);
+    operate(&["region", "stop", "--region", "us-east-1"]);
+    operate(&["region", "start", "--region", "eu-west-1"]);
     dev.client("eu-west-1").call_until_done("ListKeys", &json!({}));
-    let moved = cluster(&["promote", "--region", "eu-west-1", "--identities", "--yes"]);
+    let moved = operate(&["region", "promote", "--region", "eu-west-1", "--identities", "--yes"]);
     assert!(moved.contains("The identity home is now eu-west-1."), "{moved}");
     assert_eq!(home("eu-west-1"), "eu-west-1");
-    cluster(&["start-region", "--region", "us-east-1"]);
+    operate(&["region", "start", "--region", "us-east-1"]);
     wait_for("the former home follows", || (home("us-east-1") == "eu-west-1").then_some(()));
-    let lost_changes = || cluster(&["promote", "--region", "us-east-1", "--report"]);
+    let lost_changes = || operate(&["region", "lost-changes", "--region", "us-east-1"]);
     wait_for("the lost change is reported", || {
         lost_changes().contains("user/unheard: made or changed").then_some(())
     });
@@ -341,8 +331,8 @@ fn the_home_of_identities_moves_and_a_region_is_forgotten() {
     let event = "\"eventName\":\"LoseIdentityChange\"";
     wait_for("the lost change is recorded", || read_trail(&trail).contains(event).then_some(()));
     let refused = meridian(&[
-        "cluster",
-        "remove-region",
+        "region",
+        "remove",
         "us-east-1",
         "--region",
         "eu-west-1",
@@ -361,11 +351,11 @@ fn certificates_and_regions_are_read_again() {
     let nodes = deployment.start();
     let leader = {
         let place = socket(&deployment.data(1));
-        let status = json_of(&["cluster", "status", "--socket", &place, "--json"]);
+        let status = json_of(&["status", "--socket", &place, "--json"]);
         u8::try_from(status[0]["leader"].as_u64().expect("a number")).expect("a node")
     };
     let socket = socket(&deployment.data(leader));
-    let reload = ["cluster", "reload", "--socket", &socket];
+    let reload = ["node", "reload", "--socket", &socket];
     assert_eq!(output_of(&reload), "Certificates were loaded.");
     let configuration = deployment.configuration(leader);
     let before = std::fs::read_to_string(&configuration).expect("made by init");
@@ -373,18 +363,15 @@ fn certificates_and_regions_are_read_again() {
                 members = [{ id = 1, address = \"127.0.0.9:7700\" }]\n";
     std::fs::write(&configuration, format!("{before}{more}")).expect("written");
     assert_eq!(output_of(&reload), "Certificates were loaded. Linked with eu-west-1.");
-    let status = json_of(&["cluster", "status", "--socket", &socket, "--json"]);
+    let status = json_of(&["status", "--socket", &socket, "--json"]);
     assert_eq!(
         (&status[0]["answeredBy"], &status[0]["links"][0]["peer"]),
         (&json!(leader), &json!("eu-west-1"))
     );
     std::fs::write(&configuration, &before).expect("written");
     output_of(&reload);
-    output_of(&["cluster", "remove-region", "eu-west-1", "--yes", "--socket", &socket]);
-    assert_eq!(
-        json_of(&["cluster", "status", "--socket", &socket, "--json"])[0]["links"],
-        json!([])
-    );
+    output_of(&["region", "remove", "eu-west-1", "--yes", "--socket", &socket]);
+    assert_eq!(json_of(&["status", "--socket", &socket, "--json"])[0]["links"], json!([]));
 
     let key = deployment.node_folder(1).join("node.key");
     let own = std::fs::read(&key).expect("made by init");
@@ -415,7 +402,7 @@ fn operators_with_a_certificate_are_answered_over_the_network_and_nobody_else() 
 
     let address = format!("127.0.0.1:{port}");
     let operator = text(&deployment.folder.join("admin"));
-    let status = ["cluster", "status", "--json", "--connect", &address, "--operator"];
+    let status = ["status", "--json", "--connect", &address, "--operator"];
     let answer = json_of(&[&status[..], &[&operator]].concat());
     assert_eq!(answer[0]["region"], REGION);
 
@@ -447,7 +434,7 @@ fn operators_with_a_certificate_are_answered_over_the_network_and_nobody_else() 
     {
         std::fs::write(&authority, trusted).expect("written");
         assert_eq!(
-            output_of(&["cluster", "reload", "--socket", &socket]),
+            output_of(&["node", "reload", "--socket", &socket]),
             "Certificates were loaded."
         );
         assert_eq!(meridian(&arguments).code == Some(0), is_answered);
@@ -509,6 +496,6 @@ fn whatever_is_written_to_the_socket_the_node_goes_on() {
         stream.read_to_string(&mut answer).expect("an answer");
         assert!(answer.starts_with("HTTP/1.1 400"), "{body}: {answer}");
     }
-    output_of(&["cluster", "status", "--socket", &socket]);
+    output_of(&["status", "--socket", &socket]);
     dev.process.end(Signal::TERM).assert_clean();
 }

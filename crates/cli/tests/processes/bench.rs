@@ -15,7 +15,7 @@ fn links_are_simulated_measured_and_drawn() {
                 --burst 10 --clients 4 \
                 --plot-outage 600ms";
     let mut arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-    arguments.extend(["--json".to_owned(), text(&json), "--plot".to_owned(), text(&svg)]);
+    arguments.extend(["--out".to_owned(), text(&json), "--plot".to_owned(), text(&svg)]);
     let process = Process::start_with("bench", &arguments, &std::collections::BTreeMap::new());
     let ended = process.wait_end();
     assert_eq!(ended.code, Some(0), "{ended:?}");
@@ -62,7 +62,7 @@ fn one_region_has_nothing_to_replicate_but_commits() {
         "replication",
         "--delay",
         "1ms",
-        "--regions",
+        "--region-count",
         "1",
         "--nodes-per-region",
         "1",

@@ -101,7 +101,7 @@ impl Dev {
     }
 }
 
-/// Files of a Region with three nodes, made by `cluster init`, and the ports of the nodes.
+/// Files of a Region with three nodes, made by `deployment init`, and the ports of the nodes.
 pub struct Deployment {
     /// Folder of the deployment.
     pub folder: PathBuf,
@@ -115,7 +115,7 @@ pub struct Deployment {
 pub const REGION: &str = "eu-central-1";
 
 impl Deployment {
-    /// Runs `cluster init` for three nodes below `folder`. Each node has its own loopback address.
+    /// Runs `deployment init` for three nodes below `folder`. Each node has its own loopback address.
     pub fn init(folder: &Path) -> Self {
         Self::init_with(folder, &[])
     }
@@ -134,13 +134,13 @@ impl Deployment {
         deployment
     }
 
-    /// Runs `cluster init` with the same arguments again, and additional ones.
+    /// Runs `deployment init` with the same arguments again, and additional ones.
     pub fn init_again(&self, more: &[&str]) -> Ended {
         let address = format!("127.0.0.{{node}}:{}", self.peer_port);
         let folder = text(&self.folder);
         let data = text(&self.data[0]);
         let arguments = [
-            "cluster",
+            "deployment",
             "init",
             "--plain-http",
             "--directory",
@@ -154,7 +154,7 @@ impl Deployment {
             "--data-dir",
             &data,
         ];
-        Process::start("cluster init", &[&arguments, more].concat()).wait_end()
+        Process::start("deployment init", &[&arguments, more].concat()).wait_end()
     }
 
     /// Returns the folder of a node's configuration.
@@ -226,7 +226,7 @@ impl Deployment {
     }
 }
 
-/// Returns the access key that `cluster init` has created in `folder`.
+/// Returns the access key that `deployment init` has created in `folder`.
 pub fn administrator(folder: &Path) -> ClientCredentials {
     let read =
         |file: &str| std::fs::read_to_string(folder.join("ca").join(file)).expect("made by init");

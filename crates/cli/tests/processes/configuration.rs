@@ -39,9 +39,9 @@ fn init_refuses_invalid_arguments() {
     let file = temp.path().join("file");
     fs::write(&file, "in the way").expect("writable");
     let check = |arguments: &[&str], parts: &[&str]| {
-        let mut all = vec!["cluster", "init"];
+        let mut all = vec!["deployment", "init"];
         all.extend(arguments);
-        Process::start("cluster init", &all).wait_end().assert_refused(parts);
+        Process::start("deployment init", &all).wait_end().assert_refused(parts);
     };
     check(&[], &["--directory", "--regions"]);
     check(&["--directory", &folder, "--regions", "moon"], &["--regions", "moon"]);

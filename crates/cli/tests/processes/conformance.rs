@@ -45,7 +45,7 @@ fn all_responses_are_as_on_aws_and_the_page_is_current() {
     let results = text(&temp.path().join("results.md"));
     let ended = conformance(
         "--region us-east-1 --other-region eu-west-1 --format markdown",
-        &["--endpoint", &endpoint, "--known", KNOWN, "--output", &results],
+        &["--endpoint", &endpoint, "--known", KNOWN, "--out", &results],
     );
     println!("all cases took {:?}", ended.took);
     let results = std::fs::read_to_string(results).unwrap_or_default();

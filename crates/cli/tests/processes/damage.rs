@@ -70,7 +70,8 @@ fn a_full_disk_loses_nothing_that_was_acknowledged() {
     for node in 1..=3 {
         let trail = text(&disk.path().join(format!("data/us-east-1/node-{node}/audit")));
         let verified =
-            Process::start("audit verify", &["audit", "verify", "--directory", &trail]).wait_end();
+            Process::start("audit verify", &["audit", "verify", "--audit-trail", &trail])
+                .wait_end();
         assert_eq!(verified.code, Some(0), "the trail of node {node}: {}", verified.stderr);
     }
 }

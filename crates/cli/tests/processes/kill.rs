@@ -60,7 +60,7 @@ fn acknowledged_writes_survive_kills() {
 }
 
 fn verify(trail: &Path) -> Ended {
-    Process::start("audit verify", &["audit", "verify", "--directory", &text(trail)]).wait_end()
+    Process::start("audit verify", &["audit", "verify", "--audit-trail", &text(trail)]).wait_end()
 }
 
 /// All acknowledged writes.

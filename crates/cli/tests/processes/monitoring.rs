@@ -100,8 +100,7 @@ fn a_lost_majority_is_reported_by_log_status_and_metrics() {
     let deployment = Deployment::init(temp.path());
     let mut nodes = deployment.start().map(Some);
     let paths = [1, 2, 3].map(|node| socket(&deployment.data(node)));
-    let leader =
-        json_of(&["cluster", "status", "--socket", &paths[0], "--json"])[0]["leader"].as_u64();
+    let leader = json_of(&["status", "--socket", &paths[0], "--json"])[0]["leader"].as_u64();
     let leader = usize::try_from(leader.expect("a leader")).expect("a node");
     let others: Vec<usize> = (1..=3).filter(|node| *node != leader).collect();
     let number = |node: usize| u8::try_from(node).expect("a node");
@@ -110,7 +109,7 @@ fn a_lost_majority_is_reported_by_log_status_and_metrics() {
     stop(nodes[others[0] - 1].take());
     let process = nodes[leader - 1].as_mut().expect("running");
     process.wait_stderr("node lost");
-    let shown = output_of(&["cluster", "status", "--socket", &paths[leader - 1]]);
+    let shown = output_of(&["status", "--socket", &paths[leader - 1]]);
     let stopped = format!("{REGION}  {} ", others[0]);
     let line = shown.lines().find(|line| line.starts_with(&stopped)).expect("a line for each node");
     assert!(line.contains("  no contact for "), "{shown}");
@@ -119,7 +118,7 @@ fn a_lost_majority_is_reported_by_log_status_and_metrics() {
     stop(nodes[others[1] - 1].take());
     let process = nodes[leader - 1].as_mut().expect("running");
     process.wait_stderr("no leader: this node cannot reach a majority");
-    let shown = output_of(&["cluster", "status", "--socket", &paths[leader - 1]]);
+    let shown = output_of(&["status", "--socket", &paths[leader - 1]]);
     assert!(
         shown.contains("can vote to form a majority: there is no response from nodes"),
         "{shown}"
@@ -178,11 +177,11 @@ fn certificates_are_renewed_while_the_nodes_run() {
     let renew = |more: &[&str]| {
         let before = read();
         let folder = text(&temp.path().join("deployment"));
-        let output =
-            output_of(&[&["cluster", "renew-certificates", "--directory", &folder], more].concat());
+        let output = output_of(
+            &[&["deployment", "renew-certificates", "--directory", &folder], more].concat(),
+        );
         for node in 1..=3 {
-            let done =
-                output_of(&["cluster", "reload", "--socket", &socket(&deployment.data(node))]);
+            let done = output_of(&["node", "reload", "--socket", &socket(&deployment.data(node))]);
             assert_eq!(done, "Certificates were loaded.");
         }
         (output, before != read())

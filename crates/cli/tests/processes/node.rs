@@ -152,7 +152,7 @@ fn a_passphrase_opens_nodes_that_were_sealed_by_it() {
         let socket = socket(&deployment.data(node));
         Process::start(
             "unseal",
-            &["cluster", "unseal", "--socket", &socket, "--passphrase-file", file],
+            &["node", "unseal", "--socket", &socket, "--passphrase-file", file],
         )
         .wait_end()
     };

@@ -32,7 +32,7 @@ impl TwoRegions {
         let address = format!("{{region}}:{}", regions.peer_port);
         let directory = text(&regions.folder);
         let init = [
-            "cluster",
+            "deployment",
             "init",
             "--plain-http",
             "--directory",
@@ -125,27 +125,19 @@ fn a_region_is_removed_and_an_empty_one_of_its_name_joins() {
     lost.kill();
 
     let socket = socket(&data);
-    let reload = || output_of(&["cluster", "reload", "--socket", &socket]);
+    let reload = || output_of(&["node", "reload", "--socket", &socket]);
     let configuration = regions.configuration(HOME);
     let with_both = std::fs::read_to_string(&configuration).expect("made by init");
     let (before, rest) = with_both.split_once("[[peer_regions]]").expect("the other Region");
     let (_, after) = rest.split_once("\n]\n").expect("the end of its members");
     std::fs::write(&configuration, format!("{before}{after}")).expect("written");
     assert!(reload().contains(&format!("lacks {LOST}, which stays linked")));
-    let removed = output_of(&[
-        "cluster",
-        "remove-region",
-        LOST,
-        "--region",
-        HOME,
-        "--yes",
-        "--socket",
-        &socket,
-    ]);
+    let removed =
+        output_of(&["region", "remove", LOST, "--region", HOME, "--yes", "--socket", &socket]);
     assert!(removed.contains("dropped from 1 key set."), "{removed}");
     assert!(removed.contains(&format!("whose primary is in {LOST}: 1.")), "{removed}");
     output_of(&[
-        "cluster", "promote", "--region", HOME, "--from", LOST, "--yes", "--socket", &socket,
+        "region", "promote", "--region", HOME, "--from", LOST, "--yes", "--socket", &socket,
     ]);
     assert_eq!(here.decrypt(&of_orphan), "before");
 
@@ -165,7 +157,8 @@ fn a_region_is_removed_and_an_empty_one_of_its_name_joins() {
 #[test]
 fn only_an_operators_signature_lets_a_region_take_over() {
     let temp = tempfile::tempdir().expect("a temporary folder");
-    let regions = TwoRegions::init(&temp.path().join("deployment"), &["--require-approvals"]);
+    let regions =
+        TwoRegions::init(&temp.path().join("deployment"), &["--require-signed-promotions"]);
     let data = temp.path().join("home");
     let lost_data = temp.path().join("lost");
     let (mut home, here) = regions.start(HOME, &data);
@@ -178,7 +171,7 @@ fn only_an_operators_signature_lets_a_region_take_over() {
 
     let socket = socket(&data);
     let promote =
-        ["cluster", "promote", "--region", HOME, "--from", LOST, "--yes", "--socket", &socket];
+        ["region", "promote", "--region", HOME, "--from", LOST, "--yes", "--socket", &socket];
     let refused = meridian(&promote);
     assert_eq!(refused.code, Some(1), "{}", refused.stderr);
     assert!(
@@ -222,7 +215,7 @@ fn the_key_of_a_region_is_sealed_like_its_root_key() {
         let data = temp.path().join(region);
         let (process, client) = regions.launch(region, &data);
         wait_for("the admin socket exists", || data.join("admin.sock").exists().then_some(()));
-        output_of(&[&["cluster", "unseal", "--socket", &socket(&data)], &given[..]].concat());
+        output_of(&[&["node", "unseal", "--socket", &socket(&data)], &given[..]].concat());
         client.call_until_done("ListKeys", &json!({}));
         (process, client)
     });
@@ -236,12 +229,12 @@ fn the_key_of_a_region_is_sealed_like_its_root_key() {
     assert!(!is_sealed(HOME));
     let directory = text(&regions.folder);
     output_of(
-        &[&["cluster", "renew-certificates", "--directory", &directory], &given[..]].concat(),
+        &[&["deployment", "renew-certificates", "--directory", &directory], &given[..]].concat(),
     );
     assert!(is_sealed(HOME) && is_sealed(LOST), "the new keys are sealed as well");
     assert!(!own_key.with_extension("key.old").exists(), "the former key must not stay in clear");
     for region in [HOME, LOST] {
-        output_of(&["cluster", "reload", "--socket", &socket(&temp.path().join(region))]);
+        output_of(&["node", "reload", "--socket", &socket(&temp.path().join(region))]);
     }
     primary.call("RotateKeyOnDemand", &json!({"KeyId": key}));
     let rotated = primary.encrypt(&key, "after");

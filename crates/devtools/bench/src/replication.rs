@@ -40,11 +40,11 @@ const REGION_PLACEHOLDER: &str = "{region}";
 pub struct ReplicationArguments {
     /// URL of a gateway that serves all Regions. To use a separate endpoint for each Region, put
     /// {region} in the URL.
-    #[arg(long, alias = "gateway", default_value = "http://127.0.0.1:7600")]
+    #[arg(long, default_value = "http://127.0.0.1:7600")]
     #[arg(value_name = "URL")]
     endpoint: String,
     /// PEM file with the CA certificates to trust for HTTPS. Defaults to the system's CAs.
-    #[arg(long = "ca", alias = "ca-file", value_name = "FILE")]
+    #[arg(long = "ca", value_name = "FILE")]
     ca_file: Option<PathBuf>,
     #[command(flatten)]
     credentials: Credentials,
@@ -60,7 +60,7 @@ pub struct ReplicationArguments {
     )]
     to: Vec<Region>,
     /// Number of keys to measure.
-    #[arg(long = "key-count", alias = "keys", value_name = "N")]
+    #[arg(long = "key-count", value_name = "N")]
     #[arg(default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1000))]
     keys: u16,
     /// Number of warm-up keys to replicate before measuring starts.
@@ -443,7 +443,6 @@ mod tests {
                 "{line:?}: {error:?}"
             );
         }
-        assert_eq!(parse(&["--gateway", "http://h:1"]).expect("an alias").endpoint, "http://h:1");
     }
 
     #[test]
@@ -462,7 +461,7 @@ mod tests {
         let url = server.url();
         let line = [
             &[
-                "--gateway",
+                "--endpoint",
                 &url,
                 "--access-key",
                 "test",

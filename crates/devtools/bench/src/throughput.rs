@@ -42,7 +42,7 @@ pub struct ThroughputArguments {
     #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:7601")]
     endpoint: String,
     /// PEM file with the CA certificates to trust for HTTPS. Defaults to the system's CAs.
-    #[arg(long = "ca", alias = "ca-file", value_name = "FILE")]
+    #[arg(long = "ca", value_name = "FILE")]
     ca_file: Option<PathBuf>,
     /// Region to sign requests for.
     #[arg(long, default_value = "us-east-1")]

@@ -53,7 +53,7 @@ pub struct ConformanceArguments {
     #[arg(long, value_enum, default_value_t = Format::Text)]
     pub(crate) format: Format,
     /// Write the results to this file instead of standard output.
-    #[arg(long, alias = "output", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
     /// Stop the run after this long, then clean up what it created.
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = parse_max_time)]

@@ -76,7 +76,7 @@ pub struct DevArguments {
     pub in_memory: bool,
     /// Create the keys and aliases listed in this file, with fixed IDs and key material. Accepts
     /// TOML, or the YAML format used by Local KMS.
-    #[arg(long = "seed-file", alias = "seed", env = "MERIDIAN_DEV_SEED", value_name = "FILE")]
+    #[arg(long = "seed-file", env = "MERIDIAN_DEV_SEED", value_name = "FILE")]
     pub seed: Option<PathBuf>,
     /// Account ID for the `test` access key, and for seeded keys that don't specify an account.
     #[arg(long, env = "MERIDIAN_DEV_ACCOUNT", default_value = DEV_ACCOUNT)]

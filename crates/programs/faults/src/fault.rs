@@ -84,7 +84,7 @@ pub struct Fault {
     pub loss: Option<Percent>,
     /// For request faults: a comma-separated list of KMS, IAM or STS operations to affect. Defaults
     /// to all operations.
-    #[arg(long, alias = "operation", value_delimiter = ',')]
+    #[arg(long, value_delimiter = ',')]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub operations: Vec<String>,
     /// For request faults: the percentage of requests to affect, such as 20%. Defaults to all
@@ -98,7 +98,7 @@ pub struct Fault {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
     /// Random seed for jitter, message loss and the choice of affected requests.
-    #[arg(long = "random-seed", alias = "seed", value_name = "N")]
+    #[arg(long = "random-seed", value_name = "N")]
     #[serde(default, alias = "random_seed", skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
     /// How long the fault lasts.

@@ -330,9 +330,7 @@ fn read_report(
 ) -> Result<(NodeName, NodeReadiness), String> {
     let Ok(readiness) = serde_json::from_slice::<Readiness>(&response.body) else {
         let message = Some(response.error_message()).filter(|message| !message.is_empty());
-        return Err(message.unwrap_or_else(|| {
-            "it isn't a Meridian node running version 0.3.0 or later".to_owned()
-        }));
+        return Err(message.unwrap_or_else(|| "it isn't a Meridian node".to_owned()));
     };
     let nodes: Vec<_> = readiness.regions.into_iter().flat_map(|it| it.nodes).collect();
     let Ok([node]) = <[NodeReadiness; 1]>::try_from(nodes) else {

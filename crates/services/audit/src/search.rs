@@ -20,7 +20,7 @@ use std::io;
 use std::path::PathBuf;
 
 use meridian_model::Timestamp;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
 pub use self::filter::{Filter, Term};
 pub use self::gaps::GapPeriod;
@@ -56,14 +56,7 @@ pub struct Page {
     /// The part of the trail that was not searched; `None` if the search is complete.
     pub rest: Option<Rest>,
     /// The gaps in the filter's whole time range, including those that this page doesn't reach.
-    #[serde(deserialize_with = "gaps_if_present")]
     pub gaps: Vec<GapPeriod>,
-}
-
-/// Nodes send pages in a format without field names, and those of version 0.3.0 end early.
-#[expect(clippy::unnecessary_wraps, reason = "serde requires this signature")]
-fn gaps_if_present<'de, D: Deserializer<'de>>(rest: D) -> Result<Vec<GapPeriod>, D::Error> {
-    Ok(Vec::deserialize(rest).unwrap_or_default())
 }
 
 /// The place at which a search has stopped.

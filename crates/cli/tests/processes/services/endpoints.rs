@@ -92,7 +92,7 @@ fn private_endpoints_bound_what_passes_and_are_seen_by_policies_and_records() {
     );
 
     let admin_socket = socket(&scene.deployment.data(1));
-    let shown = json_of(&["cluster", "vpc-endpoints", "--socket", &admin_socket]);
+    let shown = json_of(&["config", "vpc-endpoints", "--json", "--socket", &admin_socket]);
     let ids = ["vpce-1234abcdf5678c90a", "vpce-0fe1dcba"];
     assert_eq!([0, 1].map(|at| shown[at]["vpcEndpointId"].as_str().unwrap_or_default()), ids);
     assert_eq!(

@@ -43,15 +43,10 @@ pub struct LinkMetrics {
 }
 
 impl LinkMetrics {
-    /// Creates metrics and registers them under `link_*`, and under their former name
-    /// `meridian_link_*`. The registry of the process adds the prefix `meridian_` to both. Must be
-    /// called once per registry.
+    /// Creates metrics and registers them under `link_*`. Must be called once per registry.
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::unregistered();
-        // The former name will be removed in the version after 0.1.
-        for prefix in ["link", "meridian_link"] {
-            metrics.register_under(registry.sub_registry_with_prefix(prefix));
-        }
+        metrics.register_under(registry.sub_registry_with_prefix("link"));
         metrics
     }
 
@@ -171,9 +166,7 @@ mod tests {
             format!(r#"link_shared_change_everywhere_seconds_bucket{{le="0.3",{link}}} 1"#),
             format!(r#"link_envelopes_refused_total{{{link},reason="signature"}} 1"#),
         ] {
-            for line in [format!("\n{line}"), format!("\nmeridian_{line}")] {
-                assert!(text.contains(&line), "{line} is not in\n{text}");
-            }
+            assert!(text.contains(&format!("\n{line}")), "{line} is not in\n{text}");
         }
     }
 }

@@ -39,7 +39,6 @@ pub struct SimulationArguments {
     /// Number of Regions to simulate.
     #[arg(
         long = "region-count",
-        alias = "regions",
         value_name = "N",
         default_value_t = 3,
         requires = "delay",
@@ -55,7 +54,7 @@ pub struct SimulationArguments {
     )]
     nodes_per_region: u8,
     /// Random seed for jitter and message loss.
-    #[arg(long = "random-seed", alias = "seed", value_name = "N")]
+    #[arg(long = "random-seed", value_name = "N")]
     #[arg(default_value_t = 1, requires = "delay")]
     seed: u64,
     /// Comma-separated list of cases to measure.
@@ -260,7 +259,7 @@ mod tests {
     #[test]
     fn a_simulation_refuses_options_for_running_clusters() {
         for other in
-            ["--gateway http://h:1", "--from eu-west-1", "--to eu-west-1", "--link-delay-ms 5"]
+            ["--endpoint http://h:1", "--from eu-west-1", "--to eu-west-1", "--link-delay-ms 5"]
         {
             assert!(parse(&format!("--delay 1ms {other}")).is_err(), "{other}");
         }

@@ -54,7 +54,7 @@ pub enum Term {
     ErrorCode(String),
     /// Finds every record with an `errorCode`.
     Failed,
-    /// Finds changes and cryptographic uses of any key. Version 0.3.0 doesn't know this term.
+    /// Finds changes and cryptographic uses of any key.
     KeyActivity,
 }
 

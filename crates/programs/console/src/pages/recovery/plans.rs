@@ -71,7 +71,6 @@ fn state(survey: &Survey, seen: &Seen) -> (Tone, &'static str) {
         (Some("took over"), _) => (Tone::Warn, "Taken over"),
         (None, _) if seen.last().is_some() && plan(seen).is_none() => (Tone::Plain, "No plan"),
         (Some(_) | None, Some(true)) => match plan(seen) {
-            Some(plan) if !plan.is_health_known => (Tone::Warn, "Unknown until upgraded"),
             Some(plan) if plan.standby_has_expired_certificate => {
                 (Tone::Warn, "Standby certificate expired")
             }
