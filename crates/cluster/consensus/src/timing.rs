@@ -75,8 +75,8 @@ impl Timing {
             max_in_snapshot_log_to_keep: self.entries_kept,
             purge_batch_size: self.entries_kept / 4,
             max_payload_entries: 1024,
-            // The timer of the engine waits twice before an election, and wakes every node five
-            // times for each heartbeat. `group::elections` and `group::heartbeats` replace it.
+            // The engine waits twice before an election, and knows nothing of nodes that must not
+            // lead. `group::heartbeats` and `group::elections` replace its two timers.
             enable_tick: false,
             enable_elect: false,
             // A restarted leader must be elected again before it may serve reads.
@@ -84,7 +84,7 @@ impl Timing {
             // Lets the leader send all entries again to a member that lost its disk. This is safe
             // only because such a member abstains at first (see `crate::group::rejoin`).
             allow_log_reversion: Some(true),
-            backoff: "50ms 100ms 200ms ...500ms".to_owned(),
+            backoff: Some("50ms 100ms 200ms ...500ms".to_owned()),
             ..Config::default()
         };
         config.validate()

@@ -57,7 +57,7 @@ pub type Vote = openraft::type_config::alias::VoteOf<TypeConfig>;
 /// One entry of the log.
 pub type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;
 /// The payload of an entry.
-pub type Payload = openraft::EntryPayload<Proposal, u64, Member>;
+pub type Payload = openraft::EntryPayload<Proposal, Membership>;
 /// The members of the group.
 pub type Membership = openraft::Membership<u64, Member>;
 /// A membership with the position of the entry that set it.
@@ -69,14 +69,4 @@ pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>
 #[must_use]
 pub fn log_id(term: u64, node: u64, index: u64) -> LogId {
     LogId::new(LeaderId { term, node_id: node }, index)
-}
-
-/// Returns the entries that were read for a follower, or none if the one at `start` is purged.
-///
-/// openraft may still ask for a purged entry, and would send the later ones with a gap before them.
-/// Without entries, it sends a heartbeat instead.
-#[must_use]
-pub fn without_gap(start: u64, entries: Vec<Entry>) -> Vec<Entry> {
-    let has_start = entries.first().is_some_and(|first| first.log_id.index == start);
-    if has_start { entries } else { Vec::new() }
 }

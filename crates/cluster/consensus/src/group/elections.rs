@@ -77,26 +77,31 @@ pub(crate) async fn newest_vote(engine: &Engine) -> Result<Vote, Fatal<TypeConfi
 /// Makes this node refuse all leaders before `leader`, unless it has a later vote already. This
 /// grants no vote, because the response goes to nobody.
 pub(crate) async fn adopt_vote(engine: &Engine, leader: LeaderId) -> Result<(), Fatal<TypeConfig>> {
-    // Entries that arrive in between make the engine refuse the request.
-    while newest_vote(engine).await?.leader_id < leader {
+    // Entries or votes that arrive in between make the engine refuse the request.
+    loop {
+        let own_vote = newest_vote(engine).await?;
+        if own_vote.leader_id >= leader {
+            return Ok(());
+        }
         let request = VoteRequest {
             vote: Vote::new(leader.term, leader.node_id),
             last_log_id: last_entry(engine).await?,
-            leadership_transfer: true,
+            // Overrides the lease of the current leader.
+            leadership_transfer_from: Some(own_vote),
         };
         engine.vote(request).await.map_err(|error| error.into_fatal().unwrap_or(Fatal::Stopped))?;
     }
-    Ok(())
 }
 
 /// Returns whether the leader of this node works, so that no other one may be elected. Otherwise
 /// lets the engine vote.
 pub(crate) async fn keeps_leader(core: &Core, engine: &Engine) -> Result<bool, Fatal<TypeConfig>> {
     let vote = Core::own_vote(engine);
-    let Some(contact) = core.leader_watch.contact(vote.leader_id) else { return Ok(false) };
-    if Instant::now() < contact.fails_at(&core.timing) {
+    let contact = core.leader_watch.contact(vote.leader_id);
+    if contact.is_some_and(|contact| Instant::now() < contact.fails_at(&core.timing)) {
         return Ok(true);
     }
+    // Also without any contact, because the engine renews the lease when it starts.
     end_lease(core, engine, vote).await?;
     Ok(false)
 }

@@ -1,11 +1,13 @@
 //! The heartbeats of a leader, and the time since a majority has responded to it.
 //!
-//! A follower responds to a heartbeat only after it has synced all earlier entries. If responses
-//! are overdue, the leader therefore also sends pings, so that stalled disks cause no election.
-//! Pings do not count for long: the other nodes may be a majority without a disk that hangs. For
-//! the same reason, the leader stops counting itself if its own disk hangs.
+//! A stalled disk must cause no election. A follower responds to heartbeats while it syncs entries,
+//! but not while it stores generations or starts a log file, and version 0.4.0 waits for every
+//! sync. If responses are overdue, the leader therefore also sends pings.
+//!
+//! A disk that hangs must not hold the Region up, because the other nodes may be a majority without
+//! it. So a node that syncs nothing counts only for a while, whether it leads or follows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,16 +33,32 @@ struct Known {
     /// The last moment at which a majority had responded, or the begin of the term.
     majority: Option<Instant>,
     nodes: BTreeMap<NodeId, Instant>,
-    /// The last response of each node to a heartbeat or to entries.
+    /// The last response of each node that showed a working disk.
     synced: BTreeMap<NodeId, Instant>,
+    /// The nodes that have entries to sync.
+    syncing: BTreeSet<NodeId>,
 }
 
 impl Responses {
-    /// Notes a response of `node` to a heartbeat or to entries.
-    pub(crate) fn add(&self, node: NodeId) {
+    /// Notes whether `node` has entries to sync.
+    pub(crate) fn set_syncing(&self, node: NodeId, is_syncing: bool) {
+        let syncing = &mut self.lock().syncing;
+        if is_syncing {
+            syncing.insert(node);
+        } else {
+            syncing.remove(&node);
+        }
+    }
+
+    /// Notes a response of `node` to a heartbeat or to entries. While the node has entries to sync,
+    /// it shows no more than the response to a ping.
+    pub(crate) fn add(&self, node: NodeId, timing: &Timing) {
         let mut known = self.lock();
-        known.nodes.insert(node, Instant::now());
-        known.synced.insert(node, Instant::now());
+        if !known.syncing.contains(&node) {
+            known.synced.insert(node, Instant::now());
+        }
+        drop(known);
+        self.add_ping(node, timing);
     }
 
     /// Notes a response to a ping, unless the disk of `node` has stalled for too long.
@@ -109,11 +127,8 @@ pub(crate) async fn send(core: &Arc<Core>, engine: &Engine) -> Result<(), Fatal<
 fn respond_to_self(core: &Core, engine: &Engine, synced_before: Option<u64>) -> Option<u64> {
     let appended = engine.metrics().borrow_watched().last_log_index;
     let synced = engine.watch_log_progress().get().and_then(|at| at.last_log_id).map(|id| id.index);
-    if synced == synced_before && synced < appended {
-        core.responses.add_ping(core.name.node, &core.timing);
-    } else {
-        core.responses.add(core.name.node);
-    }
+    core.responses.set_syncing(core.name.node, synced == synced_before && synced < appended);
+    core.responses.add(core.name.node, &core.timing);
     synced
 }
 
@@ -159,16 +174,20 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn pings_bridge_a_stalled_disk_but_not_one_that_hangs() {
-        let responses = Responses::default();
-        let others = [NodeId(2), NodeId(3)];
-        responses.add(NodeId(2));
-        for unanswered_seconds in [0, 0, 0, 2, 4] {
-            tokio::time::advance(Duration::from_secs(2)).await;
-            responses.add(NodeId(1));
-            responses.add_ping(NodeId(2), &Timing::default());
-            responses.count(NodeId(1), &others);
-            assert_eq!(responses.unanswered().as_secs(), unanswered_seconds);
+    async fn pings_and_heartbeats_bridge_a_stalled_disk_but_not_one_that_hangs() {
+        let timing = Timing::default();
+        for respond in [Responses::add_ping, Responses::add] {
+            let responses = Responses::default();
+            let others = [NodeId(2), NodeId(3)];
+            responses.add(NodeId(2), &timing);
+            responses.set_syncing(NodeId(2), true);
+            for unanswered_seconds in [0, 0, 0, 2, 4] {
+                tokio::time::advance(Duration::from_secs(2)).await;
+                responses.add(NodeId(1), &timing);
+                respond(&responses, NodeId(2), &timing);
+                responses.count(NodeId(1), &others);
+                assert_eq!(responses.unanswered().as_secs(), unanswered_seconds);
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_model::{Clock as _, NodeId};
-use meridian_storage::raft_types::{LeaderId, Member, TypeConfig, Vote};
+use meridian_storage::raft_types::{LeaderId, Member, Membership, TypeConfig, Vote};
 use meridian_storage::{SnapshotFile, StorageHandle};
 use openraft::RPCTypes;
 use openraft::errors::{
@@ -14,7 +14,7 @@ use openraft::errors::{
 use openraft::network::v2::RaftNetworkV2;
 use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::storage::Snapshot;
@@ -76,7 +76,7 @@ impl PeerClient {
         &self,
         request: &AppendEntriesRequest<TypeConfig>,
         deadline: Duration,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, CallError> {
+    ) -> Result<AppendResult<TypeConfig>, CallError> {
         let unanswered = self.core.responses.unanswered();
         if heartbeats::is_silent(unanswered, &self.core.timing) {
             return Err(CallError::Silent);
@@ -99,21 +99,29 @@ impl PeerClient {
             message.standing.is_some().then(|| self.core.clock.now().as_millis());
         let mut client = peer.control();
         let sent_at = self.core.clock.uptime();
-        let reply = self.core.peers.call(&peer.name, deadline, client.append(message)).await?;
+        let has_entries = !request.entries.is_empty();
+        if has_entries {
+            self.core.responses.set_syncing(peer.name.node, true);
+        }
+        let reply = self.core.peers.call(&peer.name, deadline, client.append(message)).await;
+        // After a timeout, the follower may still be waiting for its disk.
+        if has_entries && !matches!(reply, Err(CallError::Timeout(_))) {
+            self.core.responses.set_syncing(peer.name.node, false);
+        }
+        let reply = reply?;
         peer.store_echo(reply.clock);
         self.core.peers.group.met.add_reported(reply.met);
         let checksum = reply.report.as_ref().and_then(|report| report.checksum);
         self.core.on_response(peer.name.node, sent_at, reply.report);
-        let response = wire::append_reply_in(reply.result).map_err(malformed)?;
+        let response = wire::append_reply_in(reply.result, request).map_err(malformed)?;
         let response = response.ok_or(CallError::Abstains)?;
         let differs = self.core.differs_from(checksum.map(wire::checksum_in)).await;
-        if differs && !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        if differs && !matches!(response, Err(AppendError::HigherVote(_))) {
             // The follower notices it with the next message.
             return Err(CallError::Abstains);
         }
-        self.core.responses.add(peer.name.node);
-        if matches!(response, AppendEntriesResponse::Success) {
-            let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+        self.core.responses.add(peer.name.node, &self.core.timing);
+        if let Ok(last) = response {
             self.core.memory.record_acknowledged(peer.name.node, last);
         }
         Ok(response)
@@ -154,6 +162,8 @@ impl PeerClient {
         file: SnapshotFile,
     ) -> Result<SnapshotResponse<TypeConfig>, CallError> {
         let peer = self.peer()?;
+        // A snapshot may take much longer than a stall, and replaces the entries that timed out.
+        self.core.responses.set_syncing(peer.name.node, false);
         let deadline =
             self.core.timing.snapshot + Duration::from_secs(file.length() / SNAPSHOT_RATE_MIN);
         let mut client = peer.bulk();
@@ -205,9 +215,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<TypeConfig>> {
+    ) -> Rpc<AppendResult<TypeConfig>> {
         // For messages with entries, the engine's own limit of one heartbeat is too short for a
-        // slow disk. The engine does not enforce it.
+        // slow disk. The engine enforces neither limit.
         let deadline =
             if request.entries.is_empty() { option.hard_ttl() } else { self.core.timing.append };
         let reply = self.append(&request, deadline).await;
@@ -235,7 +245,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<LeaderId, u64, Member, SnapshotFile>,
+        snapshot: Snapshot<LeaderId, Membership, SnapshotFile>,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {

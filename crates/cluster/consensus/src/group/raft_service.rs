@@ -16,7 +16,7 @@ use meridian_state::RegionState;
 use meridian_storage::raft_types::{LogId, TypeConfig, Vote};
 use meridian_storage::{Generations, SnapshotFile, snapshot_meta};
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::{AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendError, AppendResult, VoteRequest, VoteResponse};
 use openraft::storage::Snapshot;
 use parking_lot::RwLock;
 use tonic::metadata::MetadataMap;
@@ -120,7 +120,7 @@ impl RaftService {
         &self,
         from: &NodeName,
         request: Request<proto::AppendRequest>,
-    ) -> Result<Option<AppendEntriesResponse<TypeConfig>>, Status> {
+    ) -> Result<Option<AppendResult<TypeConfig>>, Status> {
         let engine = self.engine()?;
         let generations = wire::generations_of(request.metadata());
         if !self.trusts(from, generations.as_ref()).await {
@@ -156,7 +156,7 @@ impl RaftService {
         self.core.peers.group.remember_leader(&headers).await.map_err(stopped)?;
         self.core.hear_generations(&generations.unwrap_or_default()).await;
         let response = engine.append_entries(append).await.map_err(stopped)?;
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.core.freshness.on_leader_message(message.echo, message.standing);
             let written = self.core.freshness.written_after(message.echo, self.core.clock.uptime());
             if let Some((time, read_after)) = message.region_time_ms.zip(written) {
@@ -183,8 +183,9 @@ impl RaftService {
         let is_trusted = self.trusts(from, wire::generations_of(request.metadata()).as_ref()).await;
         let message = request.get_ref();
         self.core.check_lost_entries(engine, from.node, message.acknowledged).await;
-        let request = wire::vote_request_in(message)?;
-        let keeps_leader = !request.leadership_transfer
+        let own_vote = elections::newest_vote(engine).await.map_err(stopped)?;
+        let request = wire::vote_request_in(message, own_vote)?;
+        let keeps_leader = !message.leadership_transfer
             && elections::keeps_leader(&self.core, engine).await.map_err(stopped)?;
         if is_trusted && !keeps_leader && self.core.rejoining.may_vote_for(request.last_log_id) {
             return Ok(Ok(request));

@@ -12,7 +12,7 @@ use meridian_storage::{
     CodecError, Generation, Generations, StateChecksum, decode_entry, encode_entry,
 };
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use prost::Message as _;
@@ -33,6 +33,8 @@ pub(crate) enum WireError {
     Entry(#[from] CodecError),
     #[error("the entries would leave a gap in the log")]
     Gap,
+    #[error("a conflict was reported for a request without a previous entry")]
+    ImpossibleConflict,
 }
 
 impl From<WireError> for tonic::Status {
@@ -163,51 +165,56 @@ pub(crate) fn append_in(
 
 /// Converts a response. `None` is an abstention.
 pub(crate) fn append_reply_out(
-    response: Option<&AppendEntriesResponse<TypeConfig>>,
+    response: Option<&AppendResult<TypeConfig>>,
 ) -> proto::append_reply::Result {
     use proto::append_reply::Result;
-    let Some(response) = response else { return Result::Abstention(proto::Done {}) };
     match response {
-        AppendEntriesResponse::Success => Result::Success(proto::Done {}),
-        AppendEntriesResponse::PartialSuccess(last) => {
-            Result::Partial(proto::PartialSuccess { last: last.as_ref().map(log_id_out) })
-        }
-        AppendEntriesResponse::Conflict => Result::Conflict(proto::Done {}),
-        AppendEntriesResponse::HigherVote(vote) => Result::HigherVote(vote_out(vote)),
+        Some(Ok(_)) => Result::Success(proto::Done {}),
+        Some(Err(AppendError::Conflict { .. })) => Result::Conflict(proto::Done {}),
+        Some(Err(AppendError::HigherVote(vote))) => Result::HigherVote(vote_out(vote)),
+        None => Result::Abstention(proto::Done {}),
     }
 }
 
-/// Converts a response. `None` is an abstention.
+/// Converts the response to `request`. `None` is an abstention.
 pub(crate) fn append_reply_in(
     result: Option<proto::append_reply::Result>,
-) -> Result<Option<AppendEntriesResponse<TypeConfig>>, WireError> {
+    request: &AppendEntriesRequest<TypeConfig>,
+) -> Result<Option<AppendResult<TypeConfig>>, WireError> {
     use proto::append_reply::Result;
-    Ok(Some(match result.ok_or(WireError::Missing("the result"))? {
-        Result::Success(_) => AppendEntriesResponse::Success,
-        Result::Partial(partial) => {
-            AppendEntriesResponse::PartialSuccess(partial.last.map(log_id_in))
+    Ok(match result.ok_or(WireError::Missing("the result"))? {
+        Result::Success(_) => Some(Ok(request.last_log_id())),
+        Result::Conflict(_) => {
+            let log_id = request.prev_log_id.ok_or(WireError::ImpossibleConflict)?;
+            Some(Err(AppendError::Conflict { log_id, hint: None }))
         }
-        Result::Conflict(_) => AppendEntriesResponse::Conflict,
-        Result::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote_in(Some(vote))?),
-        Result::Abstention(_) => return Ok(None),
-    }))
+        Result::HigherVote(vote) => Some(Err(AppendError::HigherVote(vote_in(Some(vote))?))),
+        Result::Abstention(_) => None,
+    })
 }
 
 pub(crate) fn vote_request_out(request: &VoteRequest<TypeConfig>) -> proto::VoteRequest {
     proto::VoteRequest {
         vote: Some(vote_out(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id_out),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
         acknowledged: None,
     }
 }
 
+/// Converts a request to a node that has `own_vote`.
+///
+/// The engine honours a transfer only if it comes from the leader that this node follows, to protect
+/// reads under a lease. There are no such reads here, so the message doesn't name that leader.
 pub(crate) fn vote_request_in(
     request: &proto::VoteRequest,
+    own_vote: Vote,
 ) -> Result<VoteRequest<TypeConfig>, WireError> {
-    let mut converted = VoteRequest::new(vote_in(request.vote)?, request.last.map(log_id_in));
-    converted.leadership_transfer = request.leadership_transfer;
-    Ok(converted)
+    Ok(VoteRequest {
+        vote: vote_in(request.vote)?,
+        last_log_id: request.last.map(log_id_in),
+        leadership_transfer_from: request.leadership_transfer.then_some(own_vote),
+    })
 }
 
 pub(crate) fn vote_reply_out(response: &VoteResponse<TypeConfig>) -> proto::VoteReply {
@@ -308,5 +315,24 @@ mod tests {
         assert!(is_refused_for_a_gap(Some(4), &[6, 7]));
         assert!(is_refused_for_a_gap(Some(4), &[5, 7]));
         assert!(is_refused_for_a_gap(Some(u64::MAX), &[0]));
+    }
+
+    #[test]
+    fn a_response_refers_to_the_entries_of_its_request() {
+        use proto::append_reply::Result::{Conflict, Success};
+        let reply = |result, prev_log_id| {
+            let request = AppendEntriesRequest::<TypeConfig> {
+                vote: Vote::new_committed(1, 1),
+                prev_log_id,
+                entries: vec![Entry { log_id: log_id(1, 1, 5), payload: Payload::Blank }],
+                leader_commit: None,
+            };
+            append_reply_in(Some(result), &request).ok().flatten()
+        };
+        let previous = log_id(1, 1, 4);
+        let conflict = AppendError::Conflict { log_id: previous, hint: None };
+        assert_eq!(reply(Success(proto::Done {}), Some(previous)), Some(Ok(Some(log_id(1, 1, 5)))));
+        assert_eq!(reply(Conflict(proto::Done {}), Some(previous)), Some(Err(conflict)));
+        assert_eq!(reply(Conflict(proto::Done {}), None), None);
     }
 }

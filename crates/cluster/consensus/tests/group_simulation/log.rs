@@ -9,7 +9,7 @@ use std::io;
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
-use meridian_storage::raft_types::{Entry, LogId, TypeConfig, Vote, without_gap};
+use meridian_storage::raft_types::{Entry, LogId, TypeConfig, Vote};
 use meridian_storage::{NodeLog, encode_entry};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use parking_lot::Mutex;
@@ -174,7 +174,9 @@ impl RaftLogReader<TypeConfig> for SimulatedLog {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        Ok(without_gap(start, self.try_get_log_entries(start..end).await?))
+        let purged = self.0.written.lock().purged;
+        assert!(purged.is_none_or(|id| id.index < start), "entry {start} is read after its purge");
+        self.try_get_log_entries(start..end).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {

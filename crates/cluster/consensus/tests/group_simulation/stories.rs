@@ -55,6 +55,24 @@ fn a_leader_whose_disk_hangs_gives_way_to_an_intact_majority() {
     world.finish(&ALL).unwrap();
 }
 
+/// The leader hears only two of its four followers, and one of those answers nothing but heartbeats.
+#[test]
+fn a_leader_that_needs_a_follower_whose_disk_hangs_gives_way_to_an_intact_majority() {
+    let all = [1, 2, 3, 4, 5];
+    let mut world = World::formed(1, 5, Origin::Production);
+    let leader = world.leader().unwrap();
+    let followers: Vec<u64> = all.into_iter().filter(|node| *node != leader).collect();
+    world.hinder(followers[0], Hindrance::StalledDisk);
+    world.cut(followers[1], leader);
+    world.cut(followers[2], leader);
+    world.run_for(Duration::from_secs(5));
+    assert_eq!(world.leader(), Some(leader), "a short stall causes no election");
+    world.require_progress();
+    world.heal();
+    world.hinder(followers[0], Hindrance::None);
+    world.finish(&all).unwrap();
+}
+
 #[test]
 fn a_node_that_lost_data_does_not_follow_a_deposed_leader() {
     for seed in SEEDS {

@@ -33,7 +33,7 @@ use crate::folder::disk::Disk;
 use crate::log::files::{DiskFailure, LogFileState, LogFiles, closed};
 use crate::log::flushes::Listener;
 use crate::log::records::{Records, StoredVote, entry_from_record, entry_to_record};
-use crate::raft_types::{Entry, LogId, TypeConfig, Vote, without_gap};
+use crate::raft_types::{Entry, LogId, TypeConfig, Vote};
 
 /// Approximate size of the batches of entries that replication reads, in bytes.
 const PORTION_SIZE: usize = 2 * 1024 * 1024;
@@ -204,7 +204,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        Ok(without_gap(start, self.entries(start..end, PORTION_SIZE).await?))
+        self.entries(start..end, PORTION_SIZE).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {

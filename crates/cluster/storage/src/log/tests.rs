@@ -49,16 +49,6 @@ async fn a_truncation_is_durable_when_it_returns() {
     assert_eq!(log.0.flushes.mark.offset(), files(&folder)[0].1);
 }
 
-#[tokio::test]
-async fn a_follower_gets_no_entries_if_the_first_one_it_needs_is_purged() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut log = LogStore::open(folder.path()).unwrap();
-    append(&mut log, (0..10).map(|index| entry(index, 100))).await;
-    log.purge(log_id(1, 1, 4)).await.unwrap();
-    assert_eq!(log.limited_get_log_entries(4, 10).await.unwrap().len(), 0);
-    assert_eq!(log.limited_get_log_entries(5, 10).await.unwrap().len(), 5);
-}
-
 /// Returns a log whose first file is almost full, so that the record of a purge begins the second.
 async fn almost_full(folder: &TempDir) -> LogStore {
     let mut log = LogStore::open(folder.path()).unwrap();

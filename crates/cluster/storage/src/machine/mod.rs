@@ -19,7 +19,7 @@ use futures::{Stream, StreamExt};
 use meridian_model::{Partition, Region};
 use meridian_state::records::groups::Tenure;
 use meridian_state::{Applied, Command, RegionState, RowChange};
-use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine, Snapshot};
+use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
 use parking_lot::RwLock;
 use tokio::sync::watch;
@@ -30,7 +30,9 @@ use crate::image::panic_text;
 use crate::image::writer::ImageWriter;
 use crate::log::growth::LogGrowth;
 use crate::machine::checksum::Checksums;
-use crate::raft_types::{Entry, LogId, Response, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::raft_types::{
+    Entry, LeaderId, LogId, Response, SnapshotMeta, StoredMembership, TypeConfig,
+};
 use crate::snapshot::file::SnapshotFile;
 use crate::snapshot::store::Snapshots;
 
@@ -188,7 +190,7 @@ impl StateMachine {
 
 /// Applies the entry `id`, which has no command, and may be the first one of its leader.
 pub(crate) fn apply_blank(state: &mut RegionState, id: LogId) -> Applied {
-    let LeaderIdOf { term, node_id: node } = id.leader_id;
+    let LeaderId { term, node_id: node } = id.leader_id;
     let tenure = Tenure { first_index: id.index, term, node, first_command_at: None };
     meridian_state::apply_blank(state, tenure)
 }
@@ -265,15 +267,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok(())
     }
 
-    async fn get_current_snapshot(
-        &mut self,
-    ) -> io::Result<Option<Snapshot<LeaderIdOf, u64, MemberOf, SnapshotFile>>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         Ok(self.stores.snapshots.current().map(to_engine))
     }
 }
 
-type LeaderIdOf = crate::raft_types::LeaderId;
-type MemberOf = crate::raft_types::Member;
+type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, SnapshotFile>;
 
 /// Writes one state to a snapshot file.
 #[derive(Debug)]
@@ -296,9 +295,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotFile;
 
     /// Waits if there is not enough disk space, because an error would stop the engine.
-    async fn build_snapshot(
-        &mut self,
-    ) -> io::Result<Snapshot<LeaderIdOf, u64, MemberOf, SnapshotFile>> {
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let state = self.state.clone();
         let position = self.position.clone();
         let snapshots = self.stores.snapshots.clone();
@@ -313,7 +310,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     }
 }
 
-fn to_engine(file: SnapshotFile) -> Snapshot<LeaderIdOf, u64, MemberOf, SnapshotFile> {
+fn to_engine(file: SnapshotFile) -> Snapshot {
     Snapshot { meta: snapshot_meta(file.position()), snapshot: file }
 }
 
