@@ -48,10 +48,9 @@ impl Freshness {
     }
 
     /// Returns an uptime of this machine after which the leader wrote the message with `echo`.
-    /// Messages of leaders before 0.4.0 cannot be dated, and count as written `now`.
-    pub(crate) fn written_after(&self, echo: Option<Echo>, now: Duration) -> Option<Duration> {
+    pub(crate) fn written_after(&self, echo: Option<Echo>) -> Option<Duration> {
         let echo = echo.filter(|echo| echo.run == self.run)?;
-        Some(echo.uptime_ms.map_or(now, Duration::from_millis))
+        echo.uptime_ms.map(Duration::from_millis)
     }
 
     /// Processes an accepted message of the leader. `echo` is a reading of this node's clock, and
@@ -175,10 +174,9 @@ mod tests {
     #[test]
     fn only_a_reading_of_this_run_dates_a_message() {
         let echo = Freshness::new(1).reading(UPTIME);
-        let written_after = |run, echo| Freshness::new(run).written_after(echo, 2 * UPTIME);
+        let written_after = |run, echo| Freshness::new(run).written_after(echo);
         assert_eq!(written_after(1, Some(echo)), Some(UPTIME));
         assert_eq!(written_after(2, Some(echo)), None);
         assert_eq!(written_after(1, None), None);
-        assert_eq!(written_after(1, Some(Echo { uptime_ms: None, ..echo })), Some(2 * UPTIME));
     }
 }

@@ -80,7 +80,7 @@ fn others(core: &Core) -> impl Iterator<Item = NodeId> {
 }
 
 async fn is_new(core: &Core, node: NodeId) -> Option<bool> {
-    Some(core.describe(node).await?.is_new)
+    Some(core.describe(node).await?.last.is_none())
 }
 
 /// Allows all other members to vote. Returns whether all of them have confirmed it.

@@ -214,16 +214,9 @@ impl Core {
 
     /// Stores the report of a peer from its response to this leader. The request was sent at the
     /// uptime `sent_at`.
-    pub(crate) fn on_response(
-        &self,
-        node: NodeId,
-        sent_at: Duration,
-        report: Option<proto::NodeReport>,
-    ) {
-        if let Some(report) = &report {
-            self.clock.add_reading(node, sent_at, Timestamp::from_millis(report.clock_ms));
-            self.clock.follow_majority(&self.other_voters());
-        }
+    pub(crate) fn on_response(&self, node: NodeId, sent_at: Duration, report: proto::NodeReport) {
+        self.clock.add_reading(node, sent_at, Timestamp::from_millis(report.clock_ms));
+        self.clock.follow_majority(&self.other_voters());
         self.reports.on_response(node, report);
     }
 

@@ -39,16 +39,22 @@ pub(crate) struct Discovery {
     wanted: Notify,
 }
 
+impl Discovery {
+    /// Has the known nodes asked again soon.
+    pub(crate) fn request(&self) {
+        self.wanted.notify_one();
+    }
+}
+
 /// What a node says about its data.
 #[derive(Clone, Debug)]
 pub(crate) struct Description {
-    /// True if it has no log.
-    pub(crate) is_new: bool,
+    /// `None` if it has no log.
     pub(crate) last: Option<LogId>,
     /// The newest entry that it knows to be committed, unless its history is in doubt.
     pub(crate) committed: Option<LogId>,
     pub(crate) vote: Option<LeaderId>,
-    /// The members in its log. Nodes before version 0.4.0 leave the addresses empty.
+    /// The members in its log.
     pub(crate) members: BTreeMap<NodeId, String>,
     /// The way in which it has lost data, if it has not caught up since.
     pub(crate) loss: Option<CatchUpReason>,
@@ -64,14 +70,12 @@ impl Description {
         let vote = wire::vote_in(reply.vote).ok().map(|vote| vote.leader_id);
         let report = reply.report.map(NodeReport::from_wire).unwrap_or_default();
         let is_intact = !report.has_diverged && report.catching_up.is_none();
-        let numbers = reply.members.into_iter().map(|node| (NodeId(node), String::new()));
         let addresses = reply.addresses.into_iter().map(|one| (NodeId(one.node), one.address));
         Self {
-            is_new: reply.is_new,
             last,
             committed: reply.committed.map(wire::log_id_in).filter(|_| is_intact),
             vote: vote.max(last.map(|id| id.leader_id)),
-            members: numbers.chain(addresses).collect(),
+            members: addresses.collect(),
             loss: report.loss(),
             is_electable: reply.is_voter && report.may_be_candidate(),
             group: reply.group.map(GroupName::from_wire).unwrap_or_default(),
@@ -87,7 +91,7 @@ impl Description {
 
     /// Returns whether this is possibly the description of a leader, whose number is `node`.
     pub(crate) fn may_lead(&self, node: NodeId) -> bool {
-        !self.is_new && self.last.is_none_or(|last| last.leader_id.node_id == node.0)
+        self.last.is_some_and(|last| last.leader_id.node_id == node.0)
     }
 }
 
@@ -109,7 +113,7 @@ impl Core {
         let (last, members) = &*self.reported();
         let is_reported = *last > metrics.last_applied && members.contains_key(&name.node);
         if !is_reported {
-            self.discovery.wanted.notify_one();
+            self.discovery.request();
         }
         is_reported
     }
@@ -160,7 +164,6 @@ impl Core {
             is_new: last.is_none(),
             last: last.as_ref().map(wire::log_id_out),
             committed: committed.as_ref().map(wire::log_id_out),
-            members: members.nodes().map(|(node, _)| *node).collect(),
             format: report.format.into(),
             // Only a leader uses the clock in a report.
             report: Some(report.to_wire(Timestamp::default())),
@@ -172,11 +175,15 @@ impl Core {
         })
     }
 
-    /// Returns the description of another node; `None` if it does not respond.
+    /// Returns the description of another node; `None` if it does not respond, or is too old.
     pub(crate) async fn describe(&self, node: NodeId) -> Option<Description> {
         let reply = self.peers.describe(&*self.peer(node).ok()?).await;
         let log = |error: &_| tracing::debug!(%node, %error, "a node isn't responding");
-        let description = Description::from_wire(reply.inspect_err(log).ok()?);
+        let reply = reply.inspect_err(log).ok()?;
+        if self.peers.old_nodes.contains(node) {
+            return None;
+        }
+        let description = Description::from_wire(reply);
         self.check_own_generation(node, &description.generations).await;
         Some(description)
     }
@@ -202,7 +209,8 @@ impl Core {
     }
 }
 
-/// Asks other nodes for their members whenever an unknown node has sent a request.
+/// Asks the other nodes to describe themselves whenever an unknown node has sent a request, or the
+/// engine wants to call one that was too old.
 pub(crate) async fn run(core: Arc<Core>) {
     loop {
         core.discovery.wanted.notified().await;
@@ -263,8 +271,7 @@ fn peer_data(reply: DescribeReply, own: &GroupName, cluster_id: &Arc<str>) -> Pe
     } else if is_unrelated {
         PeerData::Unrelated
     } else {
-        let last = reply.last.unwrap_or_default(); // the first version does not send it
-        PeerData::Until(last.term, last.index)
+        reply.last.map_or(PeerData::Unknown, |last| PeerData::Until(last.term, last.index))
     }
 }
 

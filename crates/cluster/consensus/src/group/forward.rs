@@ -10,17 +10,17 @@ pub(crate) const FORWARD_VERSION: u32 = 1;
 
 tokio::task_local! {
     /// The term for which the request that this task handles was forwarded.
-    static TERM: Option<u64>;
+    static TERM: u64;
 }
 
 /// Runs a handler whose proposals are refused unless this node leads in `term`.
-pub(crate) async fn in_term<T>(term: Option<u64>, handler: impl Future<Output = T>) -> T {
+pub(crate) async fn in_term<T>(term: u64, handler: impl Future<Output = T>) -> T {
     TERM.scope(term, handler).await
 }
 
 /// Returns the only term in which the current task may propose commands.
 pub(crate) fn required_term() -> Option<u64> {
-    TERM.try_with(|term| *term).ok().flatten()
+    TERM.try_with(|term| *term).ok()
 }
 
 /// The effects that the handler of a request has on the leader.

@@ -137,7 +137,7 @@ fn fail(callers: Vec<Caller>, error: &ForwardError) {
 /// Returns whether the leader of `contact` was replaced, and the log has none of its entries after
 /// those that this node knew then. Waits for the time of an election.
 async fn has_committed_nothing(core: &Core, contact: &LeaderContact) -> bool {
-    let Some(engine) = core.engine().filter(|_| contact.obeys_term) else { return false };
+    let Some(engine) = core.engine() else { return false };
     let successor = engine.wait(Some(core.timing.election_max * 2));
     let is_newer = |id: Option<LogId>| id.is_some_and(|id| id.leader_id > contact.leader);
     let applied = successor.metrics(|now| is_newer(now.last_applied), "a successor").await;

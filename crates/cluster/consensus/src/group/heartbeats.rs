@@ -146,13 +146,6 @@ fn response_of_majority(own: Option<Instant>, mut others: Vec<Option<Instant>>) 
     others[(others.len() - 1) / 2]
 }
 
-/// Returns whether a leader without responses must send nothing now. Followers of version 0.2.0
-/// elect another one only during such a pause.
-pub(crate) fn is_silent(unanswered: Duration, timing: &Timing) -> bool {
-    let phase = timing.election_max * 2;
-    unanswered.as_millis() / phase.as_millis().max(1) % 2 == 1
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -189,14 +182,5 @@ mod tests {
                 assert_eq!(responses.unanswered().as_secs(), unanswered_seconds);
             }
         }
-    }
-
-    #[test]
-    fn a_leader_without_responses_pauses_and_tries_again() {
-        let is_silent = |ms| is_silent(Duration::from_millis(ms), &Timing::default());
-        assert_eq!(
-            [0, 1_399, 1_400, 2_799, 2_800].map(is_silent),
-            [false, false, true, true, false]
-        );
     }
 }

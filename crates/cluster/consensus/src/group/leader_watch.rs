@@ -21,8 +21,8 @@ pub(crate) struct LeaderMessage {
     pub(crate) leader: LeaderId,
     /// The newest index of the leader's log that the message names.
     pub(crate) index: u64,
-    /// Time since a majority last responded to the leader, if it says so.
-    pub(crate) unanswered: Option<Duration>,
+    /// Time since a majority last responded to the leader.
+    pub(crate) unanswered: Duration,
     /// The connection on which the message has arrived.
     pub(crate) connection: Weak<()>,
 }
@@ -33,8 +33,6 @@ pub(crate) struct LeaderContact {
     pub(crate) leader: LeaderId,
     /// An index that the log of the leader has reached.
     pub(crate) index: u64,
-    /// True if the leader obeys the term of forwarded requests.
-    pub(crate) obeys_term: bool,
     /// The last moment at which the leader is known to have worked.
     pub(crate) alive_at: Instant,
     connection: Weak<()>,
@@ -67,10 +65,9 @@ impl LeaderWatch {
         let LeaderMessage { leader, index, unanswered, connection } = message;
         let now = Instant::now();
         // Without requests, a leader gets responses only once for each heartbeat.
-        let doubt = unanswered.unwrap_or_default().saturating_sub(timing.heartbeat);
+        let doubt = unanswered.saturating_sub(timing.heartbeat);
         let alive_at = now.checked_sub(doubt.min(timing.election_min)).unwrap_or(now);
-        let obeys_term = unanswered.is_some();
-        let mut contact = LeaderContact { leader, index, obeys_term, alive_at, connection };
+        let mut contact = LeaderContact { leader, index, alive_at, connection };
         let mut known = self.lock();
         match &*known {
             Some(known) if known.leader > leader => return,
@@ -105,7 +102,7 @@ mod tests {
         let message = LeaderMessage {
             leader,
             index: 7,
-            unanswered: Some(Duration::from_millis(unanswered_ms)),
+            unanswered: Duration::from_millis(unanswered_ms),
             connection: Arc::downgrade(connection),
         };
         watch.on_message(message, &Timing::default());

@@ -91,7 +91,10 @@ impl Group {
             )),
             Err(error) => Ok(Joining::Unreachable(error.to_string())),
             Ok(reply) if !reply.is_new => refused(format!("node {node} has data; {remedy}")),
-            Ok(reply) if reply.format < self.state().format().into() => {
+            Ok(reply)
+                if reply.format < self.state().format().into()
+                    || self.core().peers.old_nodes.contains(node) =>
+            {
                 refused(format!("node {node} runs an earlier version; upgrade it"))
             }
             Ok(_) => {
@@ -114,7 +117,7 @@ impl Group {
     fn can_vote(&self, member: &MemberStatus) -> bool {
         let is_intact = |report: &NodeReport| report.catching_up.is_none() && !report.has_diverged;
         member.last_contact.is_some_and(|silence| silence < self.core().timing.election_max)
-            && member.report.as_ref().is_none_or(is_intact)
+            && member.report.as_ref().is_some_and(is_intact)
     }
 
     /// Waits briefly, because a new leader may not have heard from all members yet.

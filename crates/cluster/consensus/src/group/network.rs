@@ -21,7 +21,7 @@ use openraft::storage::Snapshot;
 use tonic::Code;
 
 use crate::group::core::Core;
-use crate::group::{heartbeats, snapshots};
+use crate::group::snapshots;
 use crate::proto;
 use crate::transport::peers::{CallError, Peer};
 use crate::transport::wire;
@@ -54,7 +54,13 @@ pub(crate) struct PeerClient {
 
 impl PeerClient {
     fn peer(&self) -> Result<Arc<Peer>, CallError> {
-        self.core.peers.peer(NodeId(self.target), Some(&self.address))
+        let node = NodeId(self.target);
+        // An old node would follow this one, and stop at the first command that it can't read.
+        if self.core.peers.old_nodes.contains(node) {
+            self.core.discovery.request(); // notices its upgrade
+            return Err(CallError::TooOld);
+        }
+        self.core.peers.peer(node, Some(&self.address))
     }
 
     fn rpc_error(&self, action: RPCTypes, error: &CallError) -> RPCError<TypeConfig> {
@@ -65,7 +71,7 @@ impl PeerClient {
             }
             CallError::Refused(_) => RPCError::Network(NetworkError::from_string(error)),
             CallError::Cut
-            | CallError::Silent
+            | CallError::TooOld
             | CallError::Abstains
             | CallError::Unreachable(_)
             | CallError::Unknown => RPCError::Unreachable(Unreachable::from_string(error)),
@@ -78,9 +84,6 @@ impl PeerClient {
         deadline: Duration,
     ) -> Result<AppendResult<TypeConfig>, CallError> {
         let unanswered = self.core.responses.unanswered();
-        if heartbeats::is_silent(unanswered, &self.core.timing) {
-            return Err(CallError::Silent);
-        }
         let peer = self.peer()?;
         let mut message = wire::append_out(request);
         let reported = self.core.reports.checksum(peer.name.node);
@@ -111,8 +114,10 @@ impl PeerClient {
         let reply = reply?;
         peer.store_echo(reply.clock);
         self.core.peers.group.met.add_reported(reply.met);
-        let checksum = reply.report.as_ref().and_then(|report| report.checksum);
-        self.core.on_response(peer.name.node, sent_at, reply.report);
+        let report =
+            reply.report.ok_or_else(|| malformed(wire::WireError::Missing("the report")))?;
+        let checksum = report.checksum;
+        self.core.on_response(peer.name.node, sent_at, report);
         let response = wire::append_reply_in(reply.result, request).map_err(malformed)?;
         let response = response.ok_or(CallError::Abstains)?;
         let differs = self.core.differs_from(checksum.map(wire::checksum_in)).await;

@@ -24,7 +24,7 @@ impl Group {
     }
 
     /// Returns the answer of another member. Returns `None` if it does not answer `within` that
-    /// time, or runs a version without questions.
+    /// time.
     pub async fn ask_member(&self, node: NodeId, body: Bytes, within: Duration) -> Option<Bytes> {
         let core = self.core();
         let peer = core.peer(node).ok()?;

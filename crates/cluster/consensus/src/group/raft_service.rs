@@ -1,8 +1,9 @@
 //! The service for the other nodes of the group.
 //!
-//! Always true: only members of the same group are served. The engine sees no message of a leader
-//! while this node abstains (see [`super::rejoin`]), and none from another history (see
-//! [`super::divergence`]). A snapshot is completely verified before the engine receives it.
+//! Always true: only members of the same group are served, and those before version 0.4.0 get
+//! nothing but a description. The engine sees no message of a leader while this node abstains (see
+//! [`super::rejoin`]), and none from another history (see [`super::divergence`]). A snapshot is
+//! completely verified before the engine receives it.
 
 use std::io;
 use std::sync::Arc;
@@ -32,7 +33,7 @@ use crate::proto;
 use crate::proto::raft_server::{Raft, RaftServer};
 use crate::proto::snapshot_part::Part;
 use crate::transport::group_name::GroupName;
-use crate::transport::{peers, wire};
+use crate::transport::{old_nodes, peers, wire};
 
 /// Maximum length of a received snapshot, in bytes.
 const SNAPSHOT_MAX: u64 = 64 * 1024 * 1024 * 1024;
@@ -52,13 +53,28 @@ impl RaftService {
             .max_encoding_message_size(peers::MESSAGE_MAX)
     }
 
-    /// Returns the name of the sender if it is a member of the group.
+    /// Returns the name of the sender if it is a member of the group, and not too old.
     fn authenticate_member<T>(&self, request: &Request<T>) -> Result<NodeName, Status> {
-        self.require_member(self.identify(request)?)
+        let name = self.require_member(self.identify(request)?)?;
+        self.generations_of(&name, request.metadata())?;
+        Ok(name)
     }
 
-    /// Like [`Self::authenticate_member`], but first lets any node of the group tell this one that
-    /// it is outdated. An outdated log may lack the very members that know it.
+    /// Returns the generations that a member knows. Refuses a node that is too old to know any,
+    /// because nobody could tell if it ran on a foreign or outdated disk.
+    fn generations_of(
+        &self,
+        from: &NodeName,
+        headers: &MetadataMap,
+    ) -> Result<Generations, Status> {
+        wire::generations_of(headers).ok_or_else(|| {
+            self.core.peers.old_nodes.add(from);
+            Status::failed_precondition(old_nodes::advice(from))
+        })
+    }
+
+    /// Returns the name of the sender if it is a member, but first lets any node of the group tell
+    /// this one that it is outdated. An outdated log may lack the very members that know it.
     async fn listen_to_member<T: Sync>(&self, request: &Request<T>) -> Result<NodeName, Status> {
         let name = self.identify(request)?;
         if name.region == self.core.name.region
@@ -96,18 +112,13 @@ impl RaftService {
     }
 
     /// Returns whether this node and the sender of a request may be part of one quorum.
-    async fn trusts(&self, from: &NodeName, theirs: Option<&Generations>) -> bool {
-        match theirs {
-            Some(theirs) => self.core.are_both_current(from.node, theirs).await,
-            None if self.core.peers.group.is_upgraded() => false,
-            // Versions before 0.4.0 cannot tell us if our data is foreign. Only the root key can.
-            None => self.core.applied() == 0 || !self.core.report().facts.is_sealed,
-        }
+    async fn trusts(&self, from: &NodeName, headers: &MetadataMap) -> Result<bool, Status> {
+        Ok(self.core.are_both_current(from.node, &self.generations_of(from, headers)?).await)
     }
 
     /// Refuses a request unless this node may count toward the quorum of its sender.
     async fn require_to_count(&self, from: &NodeName, headers: &MetadataMap) -> Result<(), Status> {
-        let is_trusted = self.trusts(from, wire::generations_of(headers).as_ref()).await;
+        let is_trusted = self.trusts(from, headers).await?;
         if is_trusted && self.core.counts_for_leader() { Ok(()) } else { Err(abstention()) }
     }
 
@@ -122,8 +133,8 @@ impl RaftService {
         request: Request<proto::AppendRequest>,
     ) -> Result<Option<AppendResult<TypeConfig>>, Status> {
         let engine = self.engine()?;
-        let generations = wire::generations_of(request.metadata());
-        if !self.trusts(from, generations.as_ref()).await {
+        let generations = self.generations_of(from, request.metadata())?;
+        if !self.core.are_both_current(from.node, &generations).await {
             return Ok(None);
         }
         let identity = request.extensions().get::<PeerIdentity>();
@@ -136,7 +147,7 @@ impl RaftService {
         if self.core.counts_for_leader() {
             // Noted first, because the engine may be waiting for the disk.
             let index = entries.last().map_or(0, |id| id.index);
-            let unanswered = message.unanswered_micros.map(Duration::from_micros);
+            let unanswered = Duration::from_micros(message.unanswered_micros());
             let message = LeaderMessage { leader, index, unanswered, connection };
             self.core.leader_watch.on_message(message, &self.core.timing);
         }
@@ -154,11 +165,11 @@ impl RaftService {
             return Ok(None);
         }
         self.core.peers.group.remember_leader(&headers).await.map_err(stopped)?;
-        self.core.hear_generations(&generations.unwrap_or_default()).await;
+        self.core.hear_generations(&generations).await;
         let response = engine.append_entries(append).await.map_err(stopped)?;
         if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.core.freshness.on_leader_message(message.echo, message.standing);
-            let written = self.core.freshness.written_after(message.echo, self.core.clock.uptime());
+            let written = self.core.freshness.written_after(message.echo);
             if let Some((time, read_after)) = message.region_time_ms.zip(written) {
                 self.core.clock.follow_leader(Timestamp::from_millis(time), read_after);
             }
@@ -180,7 +191,7 @@ impl RaftService {
         from: &NodeName,
         request: &Request<proto::VoteRequest>,
     ) -> Result<Result<VoteRequest<TypeConfig>, VoteResponse<TypeConfig>>, Status> {
-        let is_trusted = self.trusts(from, wire::generations_of(request.metadata()).as_ref()).await;
+        let is_trusted = self.trusts(from, request.metadata()).await?;
         let message = request.get_ref();
         self.core.check_lost_entries(engine, from.node, message.acknowledged).await;
         let own_vote = elections::newest_vote(engine).await.map_err(stopped)?;
@@ -332,7 +343,7 @@ impl Raft for RaftService {
     ) -> Reply<proto::SnapshotReply> {
         let from = self.authenticate_member(&request)?;
         self.require_to_count(&from, request.metadata()).await?;
-        let generations = wire::generations_of(request.metadata()).unwrap_or_default();
+        let generations = self.generations_of(&from, request.metadata())?;
         let (vote, file, lineage) = self.receive(request.into_inner()).await?;
         self.core.peers.group.check_name(from.node, &GroupName::of(&lineage))?;
         let tenures: Vec<_> = lineage.tenures().copied().collect();
@@ -359,8 +370,7 @@ impl Raft for RaftService {
         request: Request<proto::Confirmation>,
     ) -> Reply<proto::ReadIndexReply> {
         let from = self.authenticate_member(&request)?;
-        let generations = wire::generations_of(request.metadata());
-        let is_trusted = self.trusts(&from, generations.as_ref()).await;
+        let is_trusted = self.trusts(&from, request.metadata()).await?;
         // Heartbeats would reveal this too, but the follower may be unable to receive them.
         if self.core.differs_from(request.get_ref().checksum.map(wire::checksum_in)).await {
             return Err(Status::failed_precondition("the two nodes have different states"));
@@ -391,7 +401,7 @@ impl Raft for RaftService {
     async fn forward(&self, request: Request<proto::ForwardRequest>) -> Reply<Self::ForwardStream> {
         let from = self.authenticate_member(&request)?;
         let handler = self.forward.read().clone();
-        let term = request.get_ref().term;
+        let term = request.get_ref().term();
         let leads = self.engine()?.metrics().borrow_watched().state.is_leader();
         let Some(handler) = handler.filter(|_| leads) else {
             return Err(Status::failed_precondition("this node is not the leader"));
@@ -426,6 +436,7 @@ impl Raft for RaftService {
         request: Request<proto::DescribeRequest>,
     ) -> Reply<proto::DescribeReply> {
         let from = self.listen_to_member(&request).await?;
+        // Commands for a stopped node ask too, and they know no generations.
         let generations = wire::generations_of(request.metadata()).unwrap_or_default();
         self.core.check_own_generation(from.node, &generations).await;
         // The generations of another group would make healthy nodes of this one look outdated.

@@ -106,8 +106,7 @@ impl Core {
 struct Floor {
     group: GroupName,
     vote: Option<LeaderId>,
-    /// Unknown only if the leader runs version 0.1.0.
-    entry: Option<LogId>,
+    entry: LogId,
     /// An index that the node must apply.
     committed: u64,
     generations: Generations,
@@ -152,7 +151,7 @@ async fn recover(core: &Core, engine: &Engine) -> Result<(), Stopped> {
     core.rejoining.part.send_replace(Part::Abstains);
     // The first floor tells this node its former generation. The second spreads the new one.
     let first = take_floor(core, engine).await?;
-    let has_newest_log = first.entry.is_some() && first.entry <= last_entry(engine).await?;
+    let has_newest_log = Some(first.entry) <= last_entry(engine).await?;
     if has_newest_log && core.is_only_voter() {
         continue_alone(core).await;
     } else {
@@ -183,9 +182,9 @@ async fn follow_group(core: &Core, engine: &Engine, known: &Generations) -> Resu
     }
     let floor = take_floor(core, engine).await?;
     let own = last_entry(engine).await?;
-    core.rejoining.part.send_replace(Part::CatchesUp(floor.entry));
-    if own < floor.entry {
-        wait_until_synced(engine, floor.entry).await?;
+    core.rejoining.part.send_replace(Part::CatchesUp(Some(floor.entry)));
+    if own < Some(floor.entry) {
+        wait_until_synced(engine, Some(floor.entry)).await?;
     }
     // The state must be complete too, because the root key is checked against it.
     let committed = engine.with_raft_state(|state| state.local_committed().copied()).await?;
@@ -241,7 +240,7 @@ async fn floor_of_leader(core: &Core, node: NodeId) -> Option<Floor> {
     Some(Floor {
         group: leader.group,
         vote: leader.vote,
-        entry: leader.last,
+        entry: leader.last?,
         committed,
         generations: leader.generations,
     })
@@ -260,7 +259,7 @@ fn floor_of_all(own_id: NodeId, own: &Description, answers: &Answers) -> Option<
         return None;
     }
     let generations: Generations = all.values().flat_map(|node| node.generations.iter()).collect();
-    // A node may not know that it is outdated, and versions before 0.4.0 never do.
+    // A node may not know that it is outdated.
     let loss_of = |node: &NodeId| {
         let answer = all.get(node)?;
         let is_outdated = answer.generations.of(node.0) < generations.of(node.0);
@@ -270,13 +269,12 @@ fn floor_of_all(own_id: NodeId, own: &Description, answers: &Answers) -> Option<
     let worst_loss = others.map(loss_of).collect::<Option<Vec<_>>>()?.into_iter().max().flatten();
     let is_covered =
         worst_loss.is_none() || worst_loss.max(own.loss) == Some(CatchUpReason::Copied);
-    // Nodes of version 0.1.0 name neither their newest entry nor their members.
-    let is_complete = all.values().all(|node| node.is_new || node.last.is_some());
     let is_one_group = all.values().all(|node| !node.group.contradicts(&newest.group));
-    (is_covered && is_complete && is_one_group).then(|| Floor {
+    let entry = newest.last?;
+    (is_covered && is_one_group).then(|| Floor {
         group: newest.group.clone(),
         vote: all.values().filter_map(|node| node.vote).max(),
-        entry: newest.last,
+        entry,
         committed: 0,
         generations,
     })
@@ -335,7 +333,6 @@ mod tests {
             };
             let last = term.map(|term| log_id(term, 1, 9));
             Some(Description {
-                is_new: last.is_none(),
                 last,
                 committed: last,
                 vote: last.map(|id| id.leader_id),

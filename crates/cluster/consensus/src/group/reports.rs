@@ -78,9 +78,9 @@ pub struct NodeReport {
     pub is_short_of_disk: bool,
     /// True if its state differs from its leader's. It then serves no requests.
     pub has_diverged: bool,
-    /// The `cluster_id` in its configuration. Nodes before version 0.4.0 report none.
+    /// The `cluster_id` in its configuration.
     pub cluster_id: Option<Arc<str>>,
-    /// The partition in its configuration. Nodes before version 0.4.0 report none.
+    /// The partition in its configuration.
     pub partition: Option<Partition>,
     /// The newest checksum of its state.
     pub(crate) checksum: Option<StateChecksum>,
@@ -198,8 +198,7 @@ pub(crate) struct Reports {
 #[derive(Clone, Debug)]
 struct Contact {
     at: Instant,
-    /// `None` from nodes of the first version.
-    report: Option<NodeReport>,
+    report: NodeReport,
 }
 
 impl Reports {
@@ -216,8 +215,8 @@ impl Reports {
     }
 
     /// Stores the report in a response of `node`.
-    pub(crate) fn on_response(&self, node: NodeId, report: Option<proto::NodeReport>) {
-        let contact = Contact { at: Instant::now(), report: report.map(NodeReport::from_wire) };
+    pub(crate) fn on_response(&self, node: NodeId, report: proto::NodeReport) {
+        let contact = Contact { at: Instant::now(), report: NodeReport::from_wire(report) };
         self.others().insert(node, contact);
     }
 
@@ -233,12 +232,12 @@ impl Reports {
 
     /// Returns the newest report of `node`.
     pub(crate) fn report(&self, node: NodeId) -> Option<NodeReport> {
-        self.others().get(&node)?.report.clone()
+        Some(self.others().get(&node)?.report.clone())
     }
 
     /// Returns the checksum in the newest report of `node`.
     pub(crate) fn checksum(&self, node: NodeId) -> Option<StateChecksum> {
-        self.others().get(&node)?.report.as_ref()?.checksum
+        self.others().get(&node)?.report.checksum
     }
 
     fn others(&self) -> MutexGuard<'_, BTreeMap<NodeId, Contact>> {

@@ -51,7 +51,7 @@ pub struct MemberStatus {
     /// Difference of its clock from the time of the Region, in milliseconds. Negative if the clock
     /// is behind.
     pub clock_ahead_ms: Option<i64>,
-    /// Its report about itself. Nodes of the first version send none.
+    /// Its last report about itself, if there was one.
     pub report: Option<NodeReport>,
 }
 

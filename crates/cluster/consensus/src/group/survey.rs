@@ -28,7 +28,7 @@ pub enum Surveyed {
     Answers {
         /// Term and index of its last entry; `None` if it has no log.
         last: Option<(u64, u64)>,
-        /// Its report. Nodes of version 0.2.0 send none.
+        /// Its report, with the storage format that it reads.
         report: Option<Box<NodeReport>>,
     },
 }
@@ -64,13 +64,10 @@ impl Group {
         let core = self.core();
         let Ok(peer) = core.peer(node) else { return Surveyed::Silent };
         match core.peers.describe(&peer).await {
-            Ok(reply) => {
-                let last = reply.last.unwrap_or_default(); // the first version does not send it
-                Surveyed::Answers {
-                    last: (!reply.is_new).then_some((last.term, last.index)),
-                    report: reply.report.map(NodeReport::from_wire).map(Box::new),
-                }
-            }
+            Ok(reply) => Surveyed::Answers {
+                last: reply.last.map(|last| (last.term, last.index)),
+                report: reply.report.map(NodeReport::from_wire).map(Box::new),
+            },
             Err(CallError::Refused(status)) if status.code() == tonic::Code::PermissionDenied => {
                 Surveyed::Refuses { is_current: status.metadata().contains_key(CURRENT_MEMBERS) }
             }

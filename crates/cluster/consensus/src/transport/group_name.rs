@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use meridian_model::{NodeId, Timestamp};
 use meridian_state::RegionState;
-use meridian_state::records::groups::{GroupId, LINEAGE_FORMAT};
+use meridian_state::records::groups::GroupId;
 use meridian_state::records::recovery::Incarnation;
 use meridian_storage::StorageHandle;
 use parking_lot::{Mutex, MutexGuard};
@@ -26,9 +26,8 @@ use crate::transport::wire;
 
 /// Absent in requests of the first incarnation.
 const INCARNATION: &str = "meridian-incarnation";
-/// Absent in requests from earlier versions, whose groups have no founder.
 const FOUNDER: &str = "meridian-founder";
-/// Absent in requests from versions before 0.4.0, like the next one.
+/// Absent while the sender's data doesn't name it, like the next one.
 const BEGAN_AT: &str = "meridian-began-at";
 const DEPLOYMENT: &str = "meridian-deployment-bin";
 /// The incarnation of a sender that has no data yet.
@@ -65,8 +64,8 @@ impl GroupName {
             || differ(self.began_at, other.began_at)
     }
 
-    /// Returns whether this is a later restore than `other`, in the deployment `configured`. Nodes
-    /// before version 0.4.0 name neither a deployment nor a beginning, and are believed.
+    /// Returns whether this is a later restore than `other`, in the deployment `configured`. Data
+    /// from before version 0.4.0 may name neither a deployment nor a beginning, and is believed.
     fn succeeds(&self, other: &Self, configured: Option<&Arc<str>>) -> bool {
         let is_of_deployment = self.deployment.as_ref() == configured || self.began_at.is_none();
         let is_later = self.restore.zip(other.restore).is_some_and(|(own, other)| own > other);
@@ -236,13 +235,6 @@ impl OwnGroup {
             GroupName::of(&storage.reader().state()).or(only(storage.recorded_deployment()))
         };
         stored.or(self.joined.lock().clone())
-    }
-
-    /// Returns whether all members have run version 0.4.0 or later. A node with an earlier version
-    /// is then on an image from before the upgrade, and cannot notice that itself.
-    pub(crate) fn is_upgraded(&self) -> bool {
-        let format = self.storage.as_ref().map(|storage| storage.reader().state().format());
-        format >= Some(LINEAGE_FORMAT)
     }
 
     /// Refuses all other groups from now on, although the data of `group` has not arrived yet.

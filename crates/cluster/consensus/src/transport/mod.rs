@@ -3,5 +3,6 @@
 
 pub(crate) mod group_name;
 pub(crate) mod listener;
+pub(crate) mod old_nodes;
 pub(crate) mod peers;
 pub(crate) mod wire;

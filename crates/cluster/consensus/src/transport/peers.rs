@@ -30,6 +30,7 @@ use tower::{BoxError, ServiceExt as _};
 use crate::proto::raft_client::RaftClient;
 use crate::proto::{DescribeReply, DescribeRequest, Done, Echo};
 use crate::transport::group_name::OwnGroup;
+use crate::transport::old_nodes::OldNodes;
 use crate::transport::wire;
 
 /// Maximum length of a message of the peer protocol, in bytes. Much longer than a batch of entries
@@ -119,8 +120,8 @@ impl Transport for PeerTls {
 pub(crate) enum CallError {
     #[error("the connection is cut")]
     Cut,
-    #[error("this leader has lost its quorum and sends nothing for a while")]
-    Silent,
+    #[error("the peer runs a version before 0.4.0")]
+    TooOld,
     #[error("the peer has lost data or has another state, and counts toward no quorum")]
     Abstains,
     #[error("no response within {0:?}")]
@@ -193,6 +194,7 @@ pub(crate) struct Peers {
     /// Addresses from the configuration. They take precedence over those in the log.
     configured: Mutex<BTreeMap<NodeId, String>>,
     pub(crate) group: OwnGroup,
+    pub(crate) old_nodes: OldNodes,
     known: Mutex<BTreeMap<NodeId, (String, Arc<Peer>)>>,
 }
 
@@ -208,6 +210,7 @@ impl Peers {
             faults,
             configured: Mutex::new(configured),
             group,
+            old_nodes: OldNodes::default(),
             known: Mutex::default(),
         }
     }
@@ -224,13 +227,9 @@ impl Peers {
         Ok(response.await?.into_inner())
     }
 
-    /// Returns whether a peer responds to a ping in time, if only by not knowing the call.
+    /// Returns whether a peer responds to a ping in time.
     pub(crate) async fn responds(&self, peer: &Peer, deadline: Duration) -> bool {
-        match self.call(&peer.name, deadline, peer.control().ping(Done {})).await {
-            Ok(Done {}) => true,
-            Err(CallError::Refused(status)) => status.code() == tonic::Code::Unimplemented,
-            Err(_) => false,
-        }
+        self.call(&peer.name, deadline, peer.control().ping(Done {})).await.is_ok()
     }
 
     /// Returns the name of this node.
@@ -282,8 +281,8 @@ impl Peers {
         // Not an `async fn`, whose future would hold the large `call` once more.
         self.exchange(to, deadline, call).map(|response| {
             let response = response?;
-            if wire::is_from_earlier_version(&response) && self.group.is_upgraded() {
-                return Err(CallError::Abstains);
+            if wire::is_from_earlier_version(&response) {
+                return Err(CallError::TooOld);
             }
             Ok(response.into_inner())
         })
@@ -301,6 +300,11 @@ impl Peers {
             self.faults.pass(own, to).await.map_err(|_| CallError::Cut)?;
             let answer = call.await.inspect_err(|status| self.group.on_refusal(to.node, status))?;
             self.faults.pass(to, own).await.map_err(|_| CallError::Cut)?;
+            if wire::is_from_earlier_version(&answer) {
+                self.old_nodes.add(to);
+            } else {
+                self.old_nodes.remove(to.node);
+            }
             Ok(answer)
         };
         tokio::time::timeout(deadline, guarded).await.unwrap_or(Err(CallError::Timeout(deadline)))

@@ -152,7 +152,7 @@ pub(crate) fn append_in(
         entries: request.entries.iter().map(decode_entry).collect::<Result<_, CodecError>>()?,
         leader_commit: request.leader_commit.map(log_id_in),
     };
-    // openraft checks this only in debug builds, and a leader before 0.4.0 can send such a gap.
+    // openraft checks this only in debug builds.
     let mut previous = append.prev_log_id.map(|id| id.index);
     for entry in &append.entries {
         if entry.log_id.index.checked_sub(1) != previous {

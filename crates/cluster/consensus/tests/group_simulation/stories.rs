@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::disk::Disk;
 use crate::faults::ForeignDisks;
 use crate::node::Hindrance;
-use crate::shared::{MemberChange, TICK};
+use crate::shared::MemberChange;
 use crate::world::{Origin, RECOVERY, World};
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=5;
@@ -170,32 +170,25 @@ fn a_machine_that_is_reverted_to_before_its_upgrade_counts_toward_no_quorum() {
     }
 }
 
-/// Such a leader cannot say which data it has, and a sealed node cannot check its own.
 #[test]
-fn during_an_upgrade_only_an_unsealed_node_follows_an_earlier_version() {
+fn an_old_node_gets_no_entries_until_it_is_upgraded() {
     for seed in SEEDS {
-        let mut world = World::new(seed, 3, Origin::Production);
-        for node in ALL {
-            world.start(node);
-        }
-        while world.group(1).is_none_or(|group| group.other_members().is_empty()) {
-            world.run_for(TICK);
-        }
-        // Node 3 never reports its version, so the Region keeps the oldest format.
-        world.crash(3);
-        world.require_progress();
-        let leader = world.leader().unwrap();
-        let follower = world.group(if leader == 1 { 2 } else { 1 }).unwrap();
-        world.shared.mail.lock().earlier_version = Some(leader);
+        let mut world = World::formed(seed, 3, Origin::Production);
+        // With even seeds it has been the leader, and it asks for votes in any case.
+        let old = (world.leader().unwrap() + seed % 2 - 1) % 3 + 1;
+        world.crash(old);
+        world.shared.mail.lock().earlier_version = Some(old);
+        world.start(old);
+        world.run_for(Duration::from_secs(3));
+        let last_entry = |world: &World| world.group(old).unwrap().status().last_log_index;
+        let before = last_entry(&world);
         world.require_changes(10);
+        assert_eq!(last_entry(&world), before, "seed {seed}");
+        assert_ne!(world.leader(), Some(old), "seed {seed}");
 
-        follower.change_facts(|facts| facts.is_sealed = true);
-        world.run_for(Duration::from_secs(1));
-        let acknowledged = world.acknowledged();
-        world.run_for(Duration::from_secs(5));
-        assert_eq!(world.acknowledged(), acknowledged, "seed {seed}");
-        follower.change_facts(|facts| facts.is_sealed = false);
-        world.finish(&[1, 2]).unwrap();
+        world.shared.mail.lock().earlier_version = None;
+        world.require("it follows again", Duration::from_secs(3), |now| last_entry(now) > before);
+        world.finish(&ALL).unwrap();
     }
 }
 

@@ -1,12 +1,13 @@
 //! Access to the peer listener: only nodes with a certificate can connect, and only members of the
 //! group may use the Raft service.
 
+use std::io::{Read as _, Seek as _};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_consensus::connect;
 use meridian_model::{NodeId, NodeName};
 use meridian_pki::tls::{CertifiedPem, ClusterCa, PeerTls};
-use meridian_state::records::groups::LINEAGE_FORMAT;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::{Code, Request, Status};
@@ -68,18 +69,28 @@ async fn only_nodes_of_the_group_are_answered() {
     cluster.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_upgraded_region_forms_no_quorum_with_nodes_of_earlier_versions() {
+// With one thread, the nodes log to this test's subscriber.
+#[tokio::test]
+async fn an_old_node_is_refused_with_advice_that_is_logged_once() {
+    let log = Arc::new(tempfile::tempfile().unwrap());
+    let subscriber = tracing_subscriber::fmt().with_writer(Arc::clone(&log)).finish();
+    let _logging = tracing::subscriber::set_default(subscriber);
     let mut cluster = Cluster::start(3).await;
     let to = cluster.settled_leader().await;
-    let leader = cluster.group(to);
-    let is_upgraded = |_: &u64| leader.state().format() >= LINEAGE_FORMAT;
-    let mut applied = leader.applied();
-    tokio::time::timeout(WAIT_MAX, applied.wait_for(is_upgraded)).await.unwrap().map(drop).unwrap();
-    let from = cluster.ids().into_iter().find(|node| *node != to).unwrap();
+    // Node 1 has to run, because `call` gets the addresses from it.
+    let from = if to == NodeId(3) { NodeId(2) } else { NodeId(3) };
+    cluster.kill(from).await;
     let authority = cluster.ca.pem().cert_pem.clone();
-    let earlier = cluster.ca.issue_node(&Cluster::name(from), &[], &[]).unwrap();
-    let refused = call("Ping", &cluster, &authority, &earlier, to).await.unwrap_err();
-    assert!(refused.message().contains("counts toward no quorum"), "{refused}");
-    cluster.stop_all().await;
+    let old = cluster.ca.issue_node(&Cluster::name(from), &[], &[]).unwrap();
+
+    let advice = "Stop all nodes in us-east-1, upgrade them, and start them again";
+    for method in ["Append", "PreVote", "Vote", "Ping", "ReadIndex", "TransferLeader", "Form"] {
+        let refused = call(method, &cluster, &authority, &old, to).await.unwrap_err();
+        assert!(refused.message().contains(advice), "{method}: {refused}");
+    }
+    cluster.kill_all().await;
+    let mut logged = String::new();
+    (&*log).rewind().unwrap();
+    (&*log).read_to_string(&mut logged).unwrap();
+    assert_eq!(logged.matches(advice).count(), 1, "{logged}");
 }
