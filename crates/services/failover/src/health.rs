@@ -1,7 +1,7 @@
 //! Whether a party of a plan can commit, sign and serve. An answer alone doesn't show that.
 //!
 //! An owner that can't do so stops its heartbeats. A standby or a witness appends its health to
-//! each answer. Version 0.3.0 neither sends nor reads it.
+//! each answer.
 
 use std::time::Duration;
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use meridian_consensus::{Group, ProposeError};
-use meridian_model::{Clock, ErrorCode, Region, ServiceError};
-use meridian_state::records::plans::{PLAN_FORMAT, Plan};
+use meridian_model::{Clock, Region, ServiceError};
+use meridian_state::records::plans::Plan;
 use meridian_state::{Command, Op};
 
 use crate::protocol::{invalid, unavailable};
@@ -34,21 +34,8 @@ pub(crate) async fn commit(group: &Group, op: impl Into<Op>) -> Result<(), Servi
     }
 }
 
-/// Checks that all nodes read plans. Waits briefly, because a new group raises its format shortly
-/// after its start.
-pub(crate) async fn require_format(group: &Group) -> Result<(), ServiceError> {
-    let mut applied = group.applied();
-    let raised = applied.wait_for(|_| group.state().format() >= PLAN_FORMAT);
-    if tokio::time::timeout(CALL_TIME, raised).await.is_ok_and(|raised| raised.is_ok()) {
-        return Ok(());
-    }
-    let region = &group.name().region;
-    let message = format!("Some nodes in {region} run an earlier version. Upgrade them first.");
-    Err(ServiceError::new(ErrorCode::UnsupportedOperation, message))
-}
-
 /// Checks that `from` is the owner of a plan, and that `party` is this group.
-pub(crate) async fn check_sender(
+pub(crate) fn check_sender(
     group: &Group,
     from: &Region,
     plan: &Plan,
@@ -60,7 +47,7 @@ pub(crate) async fn check_sender(
             group.name().region
         )));
     }
-    require_format(group).await
+    Ok(())
 }
 
 /// Logs a step that is tried again later.

@@ -13,13 +13,13 @@ use meridian_state::records::ownership::Term;
 use meridian_state::records::plans::{Decision, OwnPlan, SignedDecision, Terms};
 use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, RwLock};
 use tokio::time::Instant;
 
 use crate::failure_detector::FailureDetector;
 use crate::health::{WitnessHealth, leader_obstacle};
-use crate::leader::{CALL_TIME, HEARTBEAT, require_format, while_leader};
+use crate::leader::{CALL_TIME, HEARTBEAT, while_leader};
 use crate::peer_status::{Contact, PeerStatus};
 use crate::protocol::{
     self, PeerCall, Question, WitnessQuestion, WitnessReport, invalid, unavailable,
@@ -60,11 +60,11 @@ pub(crate) struct WitnessView {
     pub(crate) acknowledged: Option<u64>,
 }
 
-/// The answer to a call of a witness. One of version 0.3.0 sends only the report.
+/// The answer to a call of a witness.
 pub(crate) struct WitnessAnswer {
     /// `None` if the witness lacks the plan.
     pub(crate) report: Option<WitnessReport>,
-    pub(crate) status: Option<WitnessStatus>,
+    pub(crate) status: WitnessStatus,
     pub(crate) acknowledged: Option<u64>,
 }
 
@@ -127,7 +127,7 @@ impl Failover {
             Question::Witness(question) => {
                 self.witness.answer(from, question, acknowledged, &self.links.notary()).await
             }
-            Question::Format => require_format(&self.group).await.map(|()| protocol::answer(&())),
+            Question::Format => Ok(protocol::answer(&())),
         };
         Some(answer.unwrap_or_else(|error| protocol::refusal(&error)))
     }
@@ -138,8 +138,8 @@ impl Failover {
         question: &Question,
         within: Duration,
     ) -> Result<T, ServiceError> {
-        let answer = self.ask_with_health::<T, IgnoredAny>(party, question, within).await;
-        answer.map(|(content, _)| content)
+        let answer = self.send(party, question, within).await?;
+        protocol::decode(&answer).unwrap_or_else(|| Err(unreadable_answer(party)))
     }
 
     /// Calls the witness of a plan.
@@ -151,12 +151,12 @@ impl Failover {
         let is_owner = terms.owner == self.group.name().region;
         let told = self.group.state().acknowledged_by(&terms.standby).filter(|_| is_owner);
         let question = (Question::Witness(WitnessQuestion::Call(call)), told);
-        let (report, health): (_, Option<WitnessHealth>) =
+        let (report, health): (_, WitnessHealth) =
             self.ask_with_health(&terms.witness, &question, CALL_TIME).await?;
         Ok(WitnessAnswer {
             report,
-            acknowledged: health.as_ref().and_then(|health| health.acknowledged),
-            status: health.map(|health| health.checked(&terms.witness, &self.links.notary())),
+            acknowledged: health.acknowledged,
+            status: health.checked(&terms.witness, &self.links.notary()),
         })
     }
 
@@ -165,9 +165,19 @@ impl Failover {
         party: &Region,
         question: &(impl Serialize + Sync),
         within: Duration,
-    ) -> Result<(T, Option<H>), ServiceError> {
+    ) -> Result<(T, H), ServiceError> {
+        let answer = self.send(party, question, within).await?;
+        protocol::decode_with_health(&answer).unwrap_or_else(|| Err(unreadable_answer(party)))
+    }
+
+    async fn send(
+        &self,
+        party: &Region,
+        question: &(impl Serialize + Sync),
+        within: Duration,
+    ) -> Result<Bytes, ServiceError> {
         let answer = self.links.call(party, &protocol::encode(question), within).await;
-        let answer = answer.map_err(|error| match error {
+        answer.map_err(|error| match error {
             AskError::UnknownRegion(_) => invalid(format!(
                 "{party} is not listed in [[peer_regions]] or [[witnesses]] on {}. To create a \
                  witness, run `meridian deployment init --failover`.",
@@ -175,10 +185,6 @@ impl Failover {
             )),
             AskError::Unreachable { .. } => unavailable(format!("{party} isn't responding.")),
             AskError::TooLong(_) => invalid("The failover plan is too large."),
-        })?;
-        protocol::decode_answer(&answer).unwrap_or_else(|| {
-            let message = format!("{party} runs an earlier version. Upgrade it first.");
-            Err(ServiceError::new(ErrorCode::UnsupportedOperation, message))
         })
     }
 
@@ -227,4 +233,9 @@ impl Failover {
     pub(crate) fn witnesses(&self) -> MutexGuard<'_, BTreeMap<Region, Contact<WitnessView>>> {
         self.witnesses.lock()
     }
+}
+
+fn unreadable_answer(party: &Region) -> ServiceError {
+    let message = format!("{party} runs an earlier version. Upgrade it first.");
+    ServiceError::new(ErrorCode::UnsupportedOperation, message)
 }

@@ -62,12 +62,11 @@ impl Failover {
         let standby = &own.plan.terms.standby;
         let asked_in = self.home_term();
         let acknowledged = self.group.state().acknowledged_by(standby);
-        let (report, health): (Option<StandbyReport>, Option<StandbyHealth>) =
+        let (report, health): (Option<StandbyReport>, StandbyHealth) =
             self.ask_with_health(standby, &question, CALL_TIME).await.ok()?;
         let mut peer_status = self.peer_status(own);
         peer_status.standby.record(Instant::now(), report);
-        peer_status.standby_health =
-            health.unwrap_or_default().checked(acknowledged, self.group.clock().now());
+        peer_status.standby_health = health.checked(acknowledged, self.group.clock().now());
         peer_status.asked_in = asked_in;
         // Ending the pairing at the witness keeps the standby from taking over with what is left.
         if peer_status.standby_health.has_lost_data && own.phase == Phase::Paired {

@@ -69,8 +69,7 @@ pub(crate) struct PeerStatus {
     pub(crate) standby_health: StandbyHealth,
     /// The term of the identity home when the owner asked for that answer.
     pub(crate) asked_in: Option<Term>,
-    /// A witness of version 0.3.0 reports no health.
-    pub(crate) witness: Contact<Option<WitnessStatus>>,
+    pub(crate) witness: Contact<WitnessStatus>,
     /// The pairing in which a change has waited too long.
     pub(crate) wants_alone_in: Option<u64>,
     /// The last change whose client got no confirmation, until the standby has confirmed it.
@@ -161,19 +160,8 @@ impl PeerStatus {
         own.phase == Phase::Paired && lacks_standby && lacks_witness
     }
 
-    pub(crate) fn witness_status(&self, now: Instant) -> Option<&WitnessStatus> {
-        self.witness.report(now)?.as_ref()
-    }
-
-    /// Returns false if a party runs version 0.3.0. A standby passes on the health of a witness
-    /// that the owner doesn't reach, and its own always has the last applied message.
-    pub(crate) fn is_health_known(&self, now: Instant) -> bool {
-        self.standby_health.applied.is_some()
-            && self.witness.report(now).is_none_or(Option::is_some)
-    }
-
     fn witness_obstacle(&self, now: Instant) -> Option<&String> {
-        self.witness_status(now)?.obstacle.as_ref()
+        self.witness.report(now)?.obstacle.as_ref()
     }
 
     /// Returns a party that responds, but no longer has the plan.
@@ -335,7 +323,7 @@ mod tests {
     fn peer_status(now: Instant, report: Option<StandbyReport>) -> PeerStatus {
         let mut peer_status = PeerStatus::new(1, now);
         peer_status.standby.record(now, report);
-        peer_status.witness.record(now, Some(None));
+        peer_status.witness.record(now, Some(WitnessStatus::default()));
         peer_status
     }
 
@@ -390,7 +378,7 @@ mod tests {
         assert!(peer_status.is_cut_off(&paired, later));
         assert!(!peer_status.is_cut_off(&own(Phase::Alone, 2), later));
         assert!(peer_status.is_cut_off(&own(Phase::Replaced, 2), start));
-        peer_status.witness.record(later, Some(None));
+        peer_status.witness.record(later, Some(WitnessStatus::default()));
         assert!(!peer_status.is_cut_off(&paired, later));
         let mut strict = paired;
         strict.plan.terms.requires_standby = true;
@@ -445,7 +433,7 @@ mod tests {
         let mut peer_status = healthy();
         let later = now + SECOND * 4;
         let witness = WitnessStatus { obstacle: full(), ..WitnessStatus::default() };
-        peer_status.witness.record(later, Some(Some(witness)));
+        peer_status.witness.record(later, Some(witness));
         assert!(peer_status.is_cut_off(&paired, later), "nobody could allow a change");
     }
 

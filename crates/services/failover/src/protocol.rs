@@ -15,7 +15,7 @@ const PREFIX: &[u8] = b"\xfffailover 1\n";
 pub(crate) enum Question {
     Standby(StandbyQuestion),
     Witness(WitnessQuestion),
-    /// Asks whether all nodes of a Region read mandates. The answer is `()`.
+    /// Version 0.4.0 asks every Region this before it stores a signed plan. The answer is `()`.
     Format,
 }
 
@@ -100,12 +100,12 @@ pub(crate) fn encode(message: &impl Serialize) -> Bytes {
 }
 
 /// Returns `None` if the bytes are not of this protocol.
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     postcard::from_bytes(bytes.strip_prefix(PREFIX)?).ok()
 }
 
 /// Returns a question, and the number that follows an owner's call of its witness: the last message
-/// that the standby has acknowledged. Version 0.3.0 neither sends nor reads that number.
+/// that the standby has acknowledged. Other questions end without it.
 pub(crate) fn decode_question(bytes: &[u8]) -> Option<(Question, Option<u64>)> {
     decode(bytes).or_else(|| Some((decode(bytes)?, None)))
 }
@@ -117,7 +117,7 @@ pub(crate) fn answer(content: &impl Serialize) -> Bytes {
     encode(&Ok::<_, ServiceError>(content))
 }
 
-/// Appends the health of the party as JSON. Version 0.3.0 ignores the bytes after the content.
+/// Appends the health of the party as JSON.
 pub(crate) fn answer_with_health(content: &impl Serialize, health: &impl Serialize) -> Bytes {
     let health = serde_json::to_vec(health).expect("JSON can encode the health of a party");
     [&answer(content)[..], &health].concat().into()
@@ -125,12 +125,15 @@ pub(crate) fn answer_with_health(content: &impl Serialize, health: &impl Seriali
 
 /// Returns the content of an answer and the health behind it; `None` if the bytes are not of this
 /// protocol.
-pub(crate) fn decode_answer<T: DeserializeOwned, H: DeserializeOwned>(
+pub(crate) fn decode_with_health<T: DeserializeOwned, H: DeserializeOwned>(
     bytes: &[u8],
-) -> Option<Result<(T, Option<H>), ServiceError>> {
+) -> Option<Result<(T, H), ServiceError>> {
     let (answer, rest): (Result<T, ServiceError>, _) =
         postcard::take_from_bytes(bytes.strip_prefix(PREFIX)?).ok()?;
-    Some(answer.map(|content| (content, serde_json::from_slice(rest).ok())))
+    Some(match answer {
+        Ok(content) => Ok((content, serde_json::from_slice(rest).ok()?)),
+        Err(refusal) => Err(refusal),
+    })
 }
 
 pub(crate) fn refusal(error: &ServiceError) -> Bytes {
@@ -157,23 +160,23 @@ mod tests {
         let read = decode::<Result<Option<WitnessReport>, ServiceError>>;
         assert_eq!(read(&refusal(&invalid("no"))), Some(Err(invalid("no"))));
         assert_eq!(read(&answer(&None::<WitnessReport>)), Some(Ok(None)));
-        assert_eq!(read(&[0]), None, "the answer of an earlier version");
+        assert_eq!(read(&[0]), None, "the answer of another protocol");
     }
 
     #[test]
-    fn answers_with_and_without_health_are_read_by_both_versions() {
-        let with_health = answer_with_health(&7_u64, &"well");
-        assert_eq!(decode::<Result<u64, ServiceError>>(&with_health), Some(Ok(7)));
-        assert_eq!(decode_answer(&with_health), Some(Ok((7_u64, Some("well".to_owned())))));
-        assert_eq!(decode_answer::<u64, String>(&answer(&7_u64)), Some(Ok((7, None))));
+    fn the_health_follows_an_answer_but_not_a_refusal() {
+        let read = decode_with_health::<u64, String>;
+        assert_eq!(read(&answer_with_health(&7_u64, &"well")), Some(Ok((7, "well".to_owned()))));
+        assert_eq!(read(&refusal(&invalid("no"))), Some(Err(invalid("no"))));
+        assert_eq!(read(&answer(&7_u64)), None);
     }
 
     #[test]
-    fn questions_with_and_without_a_number_are_read_by_both_versions() {
-        let with_number = encode(&(Question::Format, Some(7_u64)));
-        assert_eq!(decode(&with_number), Some(Question::Format));
-        assert_eq!(decode_question(&with_number), Some((Question::Format, Some(7))));
-        assert_eq!(decode_question(&encode(&Question::Format)), Some((Question::Format, None)));
+    fn a_number_may_follow_a_question() {
+        let question = Question::Witness(WitnessQuestion::Plan(PlanRequest::Forget(1)));
+        let with_number = encode(&(&question, Some(7_u64)));
+        assert_eq!(decode_question(&with_number), Some((question.clone(), Some(7))));
+        assert_eq!(decode_question(&encode(&question)), Some((question, None)));
     }
 
     #[test]

@@ -4,15 +4,13 @@
 
 use std::time::Duration;
 
-use futures::future::try_join_all;
 use meridian_model::{Clock, ErrorCode, Region, ServiceError};
-use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::plans::{Consent, OwnPlan, OwnerChange, Phase, Plan, Terms};
 use meridian_state::records::quorum::Action;
 use meridian_state::records::signed_promotions::OperatorSignature;
 use tokio::time::Instant;
 
-use crate::leader::{CALL_TIME, commit, require_format};
+use crate::leader::{CALL_TIME, commit};
 use crate::node::Failover;
 use crate::peer_status::enable_command;
 use crate::protocol::{PlanRequest, Question, StandbyQuestion, invalid, unavailable};
@@ -25,7 +23,7 @@ impl Failover {
     /// changes nothing while all of them have the plan.
     ///
     /// # Errors
-    /// If the plan is not valid, or a party is unknown, unreachable or not upgraded.
+    /// If the plan is not valid, or a party is unknown or unreachable.
     pub async fn enable(
         &self,
         terms: Terms,
@@ -41,7 +39,6 @@ impl Failover {
         }
         let now = self.group.clock().now();
         let plan = Plan { terms, serial: self.next_serial(), signed };
-        require_format(&self.group).await?;
         self.check_plan(&plan)?;
         if state.active_plan().is_some_and(|own| self.is_in_force(own, &plan)) {
             return Ok(());
@@ -72,9 +69,6 @@ impl Failover {
         let Some(former) = self.plan_to_resume() else { return Ok(()) };
         let plan = Plan { serial: self.next_serial(), ..former };
         let command = enable_command(&plan.terms);
-        if !self.can_resume() {
-            return Err(invalid(format!("Finish the upgrade, or run `{command}`.")));
-        }
         self.check_plan(&plan).map_err(|error| match error.code {
             ErrorCode::AccessDenied => {
                 invalid(format!("It has no valid signature; run `{command}` with --operator."))
@@ -94,10 +88,6 @@ impl Failover {
         state.interrupted_plan().or_else(forgotten).cloned()
     }
 
-    fn can_resume(&self) -> bool {
-        self.group.state().format() >= OWNERSHIP_FORMAT
-    }
-
     /// The time keeps the numbers growing if the Region has lost its data.
     fn next_serial(&self) -> u64 {
         let lowest = self.group.state().own_plan().map_or(0, |own| own.pairing + 2);
@@ -107,10 +97,9 @@ impl Failover {
     /// Ends the current plan, and stores `plan` in its standby and its witness. If that stops half
     /// way, the current plan is resumed.
     async fn replace_in_parties(&self, plan: &Plan) -> Result<(), ServiceError> {
-        self.check_others(plan).await?;
+        self.ask_both(plan, PlanRequest::Check(plan.clone()), CHECK_TIME).await?;
         self.require_link(&plan.terms.standby)?;
-        let end = if self.can_resume() { OwnerChange::Interrupt } else { OwnerChange::Disable };
-        self.end_by_consent(end).await?;
+        self.end_by_consent(OwnerChange::Interrupt).await?;
         let stored = self.ask_both(plan, PlanRequest::Store(plan.clone()), CHECK_TIME).await;
         if stored.is_err() {
             self.ask_to_forget(plan).await;
@@ -141,17 +130,6 @@ impl Failover {
             && peer_status.witness.report(now).is_some()
     }
 
-    async fn check_others(&self, plan: &Plan) -> Result<(), ServiceError> {
-        let state = self.group.state();
-        // Every Region must read the mandate of a signed plan.
-        let readers: Vec<&Region> =
-            state.other_regions().filter(|_| plan.signed.is_some()).collect();
-        let formats =
-            readers.into_iter().map(|it| self.ask::<()>(it, &Question::Format, CHECK_TIME));
-        let parties = self.ask_both(plan, PlanRequest::Check(plan.clone()), CHECK_TIME);
-        tokio::try_join!(parties, try_join_all(formats)).map(drop)
-    }
-
     /// Ends the plan of this Region, if it has one.
     ///
     /// # Errors
@@ -169,7 +147,7 @@ impl Failover {
             let forced = OwnerChange::Disable(own.plan.serial, Consent::Forced);
             return commit(&self.group, forced).await;
         }
-        if self.can_resume() { commit(&self.group, OwnerChange::Abandon).await } else { Ok(()) }
+        commit(&self.group, OwnerChange::Abandon).await
     }
 
     /// Ends the current plan with the command `end`, once no takeover can follow.

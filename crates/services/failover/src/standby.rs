@@ -70,7 +70,7 @@ impl Failover {
     }
 
     async fn check_watch(&self, from: &Region, plan: &Plan) -> Result<(), ServiceError> {
-        check_sender(&self.group, from, plan, &plan.terms.standby).await?;
+        check_sender(&self.group, from, plan, &plan.terms.standby)?;
         self.check_plan(plan)?;
         // Shows that this Region can reach the witness too.
         let call = PeerCall { id: plan.id(), pairing: 0, wants_decision: false, echo: None };
@@ -267,7 +267,7 @@ impl Failover {
         let WitnessAnswer { report, status, acknowledged } = answer;
         let now = Instant::now();
         let is_open = report.as_ref().map(|report| could_replace(report, watch.pairing));
-        let obstacle = status.and_then(|status| status.obstacle);
+        let obstacle = status.obstacle;
         let view = is_open.map(|is_open| WitnessView { is_open, obstacle, acknowledged });
         self.witnesses().entry(terms.owner.clone()).or_insert(Contact::new(now)).record(now, view);
         let signed =

@@ -151,10 +151,10 @@ impl Failover {
             terms: own.plan.terms.clone(),
             state: state.to_owned(),
             reaches_witness: !peer_status.witness.is_useless(now),
-            witness: peer_status.witness_status(now).cloned(),
+            witness: peer_status.witness.report(now).cloned(),
             standby_would_refuse_changes: peer_status.standby_health.needs_owner,
             standby_has_expired_certificate: peer_status.standby_health.has_expired_certificate,
-            is_health_known: peer_status.is_health_known(now),
+            is_health_known: true,
             uncovered_keys,
         }
     }

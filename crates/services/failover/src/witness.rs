@@ -10,7 +10,6 @@ use meridian_consensus::Group;
 use meridian_model::{Region, ServiceError};
 use meridian_pki::Notary;
 use meridian_replication::{AskHandler, CannotAnswer};
-use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::plans::{
     Case, Decision, Plan, PlanChange, PlanId, Verdict, WitnessChange,
 };
@@ -33,7 +32,7 @@ pub struct Witness {
     failure_detector: FailureDetector,
     /// For each owner, the serial number of its plan and the last message that its standby has
     /// acknowledged. With that, a standby can tell that it has lost data after the owner is gone.
-    /// The Raft state has these numbers too, but not during an upgrade or while the disk is full.
+    /// The Raft state has these numbers too, but not while the disk is full.
     acknowledged: Mutex<BTreeMap<Region, (u64, u64)>>,
 }
 
@@ -83,8 +82,7 @@ impl Witness {
     /// Stores what the owner has `told`. If that fails, the next heartbeat retries.
     async fn note_acknowledged(&self, id: &PlanId, told: u64) {
         self.acknowledged.lock().insert(id.owner.clone(), (id.serial, told));
-        let state = self.group.state();
-        if state.format() >= OWNERSHIP_FORMAT && state.standby_progress(id) < Some(told) {
+        if self.group.state().standby_progress(id) < Some(told) {
             let storing = commit(&self.group, WitnessChange::NoteAcknowledged(id.clone(), told));
             if let Ok(stored) = timeout(STORING_TIME, storing).await {
                 note_delay(stored);
@@ -100,9 +98,9 @@ impl Witness {
 
     async fn handle(&self, from: &Region, request: PlanRequest) -> Result<(), ServiceError> {
         match request {
-            PlanRequest::Check(plan) => self.check(from, &plan).await,
+            PlanRequest::Check(plan) => self.check(from, &plan),
             PlanRequest::Store(plan) => {
-                self.check(from, &plan).await?;
+                self.check(from, &plan)?;
                 self.failure_detector.restart(from);
                 // The signature is of no use here.
                 commit(&self.group, WitnessChange::Attend(Plan { signed: None, ..plan })).await
@@ -117,8 +115,8 @@ impl Witness {
         }
     }
 
-    async fn check(&self, from: &Region, plan: &Plan) -> Result<(), ServiceError> {
-        check_sender(&self.group, from, plan, &plan.terms.witness).await
+    fn check(&self, from: &Region, plan: &Plan) -> Result<(), ServiceError> {
+        check_sender(&self.group, from, plan, &plan.terms.witness)
     }
 
     async fn report(
