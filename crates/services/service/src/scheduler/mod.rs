@@ -24,7 +24,6 @@ use meridian_state::records::identity_changes::IdentityChange;
 use meridian_state::records::messages::Message;
 use meridian_state::records::plans::PlanMessage;
 use meridian_state::records::quorum::{Action, QuorumChange};
-use meridian_state::records::signed_promotions::SIGNED_PROMOTION_FORMAT;
 use meridian_state::rules::clock::IDLE_MAX;
 use meridian_state::tables::schedule::Due;
 use meridian_state::{Op, OutboxRow};
@@ -174,7 +173,7 @@ impl Scheduler {
         let state = self.node.state();
         let now = self.node.now();
         let is_idle = now.since(state.clock()) > IDLE_MAX;
-        if (state.is_tick_due(now) || is_idle) && self.node.group().is_time_trusted() {
+        if state.is_tick_due(now) || is_idle {
             self.node.commit(Op::Tick).await?;
         }
         self.rotate_due_keys().await?;
@@ -237,8 +236,7 @@ impl Scheduler {
     /// so. Only an operator's command ends that.
     async fn ensure_signed_promotion_rule(&self) -> Result<(), Rejected> {
         let state = self.node.state();
-        if state.format() < SIGNED_PROMOTION_FORMAT
-            || state.requires_signed_promotions()
+        if state.requires_signed_promotions()
             || !self.node.configuration().requires_signed_promotions
         {
             return Ok(());
@@ -316,7 +314,7 @@ impl Scheduler {
     async fn record_successor(&self) -> Result<bool, Rejected> {
         let Some(successor) = self.node.group().successor() else { return Ok(false) };
         let state = self.node.state();
-        if state.has_safeguards() && state.successor(None) != Some(successor) {
+        if state.successor(None) != Some(successor) {
             self.node.commit(GroupChange::Supersede(successor).into()).await?;
             tracing::error!(
                 incarnation = successor.incarnation.0,
