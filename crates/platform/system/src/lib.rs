@@ -6,13 +6,15 @@
 //! such a folder that is removed again. `text_file` reads the files that people write, and
 //! `error_text` formats errors for them. `dns` resolves host names and connects to them.
 //! `metrics` is the Prometheus registry of the process, and tests disturb the network through a
-//! `fault_gate`. `workload` shares CPU time and memory among accounts.
+//! `fault_gate`. `workload` shares CPU time and memory among accounts. `pace` has the pauses of
+//! background work.
 
 mod clock;
 pub mod dns;
 pub mod error_text;
 pub mod fault_gate;
 pub mod metrics;
+pub mod pace;
 pub mod plural;
 pub mod private_files;
 mod rate_limit;

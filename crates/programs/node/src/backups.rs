@@ -15,6 +15,7 @@ use meridian_consensus::Group;
 use meridian_crypto::TransportPublicKey;
 use meridian_model::Clock;
 use meridian_state::RegionState;
+use meridian_system::pace::paced;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
@@ -62,7 +63,7 @@ impl NodeAdministrator {
         loop {
             let key = key_files::read_public(&self.backup.recovery_key).ok();
             self.services.admin.note_recovery_key(key).await;
-            tokio::time::sleep(KEY_FILE_INTERVAL).await;
+            tokio::time::sleep(paced(KEY_FILE_INTERVAL)).await;
         }
     }
 

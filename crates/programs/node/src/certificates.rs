@@ -14,6 +14,7 @@ use meridian_deployment::certificates::expiries;
 use meridian_model::time::days;
 use meridian_model::{Clock, Timestamp};
 use meridian_system::SystemClock;
+use meridian_system::pace::paced;
 use meridian_system::time_text::date;
 use parking_lot::RwLock;
 use prometheus_client::collector::Collector;
@@ -129,7 +130,7 @@ impl CertificateWatch {
             self.report_to(&group);
             tokio::select! {
                 _ = days.tick() => self.log(SystemClock.now()),
-                () = tokio::time::sleep(REPORT_INTERVAL) => {}
+                () = tokio::time::sleep(paced(REPORT_INTERVAL)) => {}
             }
         }
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use meridian_audit::Trail;
 use meridian_consensus::Group;
+use meridian_system::pace::paced;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
@@ -42,7 +43,7 @@ async fn watch(directory: &Path, report: impl Fn(bool)) {
         let written = probe(directory, file, || conclude(Some(&ErrorKind::TimedOut.into()))).await;
         conclude(written.as_ref().err().filter(|error| is_disk_fault(error)));
         file = written.ok();
-        sleep(INTERVAL).await;
+        sleep(paced(INTERVAL)).await;
     }
 }
 

@@ -4,6 +4,7 @@
 //! lock before it opens its data, and holds it until it responds to operators. So a command finds a
 //! node either running or waiting. The lock ends with its process, also if that is killed.
 
+use meridian_system::pace::paced;
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::Path;
@@ -46,7 +47,7 @@ impl Maintenance {
             if let Some(locked) = Self::try_lock(data_dir) {
                 return locked;
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            tokio::time::sleep(paced(POLL_INTERVAL)).await;
         }
     }
 

@@ -7,6 +7,7 @@ use anyhow::{Result, ensure};
 use meridian_audit::search::TrailReader;
 use meridian_audit::{Trail, TrailConfig};
 use meridian_backup::{Bucket, BucketSection};
+use meridian_system::pace::paced;
 use meridian_system::private_files::{FileError, read_or_make};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
@@ -54,12 +55,12 @@ impl Shipping {
         loop {
             match self.ship_next().await {
                 Ok(true) => {}
-                Ok(false) => tokio::time::sleep(INTERVAL).await,
+                Ok(false) => tokio::time::sleep(paced(INTERVAL)).await,
                 Err(error) => {
                     self.failures.inc();
                     let error = format!("{error:#}");
                     tracing::error!(error, "an audit file could not be copied to [audit.s3]");
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(paced(PAUSE)).await;
                 }
             }
         }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use meridian_consensus::SlotFacts;
 use meridian_key_stores::hsm::TokenPlace;
 use meridian_seals::{SealFile, SealingKms};
+use meridian_system::pace::paced;
 
 use crate::admin_handlers::NodeAdministrator;
 
@@ -31,7 +32,7 @@ impl NodeAdministrator {
     pub(crate) async fn watch_slots(&self) {
         // A slot `file` contains the root key, which a sealed node must not have in memory.
         while self.services.node.readiness().is_sealed {
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(paced(INTERVAL)).await;
         }
         let mut known = None;
         loop {
@@ -45,7 +46,7 @@ impl NodeAdministrator {
             self.group.change_facts(|facts| facts.slots = slots);
             let tokens = known.as_ref().map(|examined| examined.tokens.clone());
             self.services.kms.key_stores().set_seal_tokens(tokens.unwrap_or_default());
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(paced(INTERVAL)).await;
         }
     }
 }

@@ -6,6 +6,7 @@ use anyhow::{Context, Result, ensure};
 use meridian_admin::Passphrase;
 use meridian_pki::RegionIdentity;
 use meridian_seals::{SealFile, Share, Unlock};
+use meridian_system::pace::paced;
 
 use crate::admin_handlers::NodeAdministrator;
 use crate::region_identity;
@@ -57,7 +58,7 @@ impl NodeAdministrator {
     pub(crate) async fn await_kms(&self) {
         let has_kms = || self.seal_file().is_ok_and(|file| file.accepts(&Unlock::Kms));
         while std::env::var_os(START_SEALED).is_none() && has_kms() {
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(paced(RETRY_PAUSE)).await;
             if let Err(error) = self.unseal(Unlock::Kms).await {
                 tracing::debug!(error = format!("{error:#}"), "the node is still sealed");
             }

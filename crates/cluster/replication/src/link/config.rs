@@ -8,6 +8,7 @@ use meridian_model::{Clock, Region};
 use meridian_pki::tls::PeerTls;
 use meridian_pki::{Authority, RegionIdentity};
 use meridian_system::fault_gate::FaultGate;
+use meridian_system::pace::paced;
 
 use crate::envelope::transport_keys::TransportKeyLimits;
 use crate::link::dialer::PeerAddress;
@@ -73,7 +74,7 @@ impl Default for LinkTiming {
             silence_max: Duration::from_secs(3),
             connect: Duration::from_secs(3),
             backoff_min: Duration::from_millis(50),
-            backoff_max: Duration::from_secs(5),
+            backoff_max: paced(Duration::from_secs(5)),
             acknowledge_after: Duration::from_millis(50),
             transport_keys: TransportKeyLimits::default(),
             outbox_max: 100_000,

@@ -29,6 +29,7 @@ use meridian_state::{Command, Op};
 use meridian_storage::StorageHandle;
 use meridian_system::SystemClock;
 use meridian_system::fault_gate::NoFaults;
+use meridian_system::pace::paced;
 use parking_lot::RwLock;
 pub use process::run;
 use tokio_util::task::AbortOnDropHandle;
@@ -163,7 +164,7 @@ async fn publish_decisions(group: &Group, trail: &Trail) {
             && let Err(error) = publish_next(group, trail).await
         {
             tracing::warn!(error = format!("{error:#}"), "a decision hasn't been recorded yet");
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(paced(RETRY_PAUSE)).await;
         }
     }
 }

@@ -12,6 +12,7 @@ use meridian_state::Op;
 use meridian_state::records::groups::{GroupChange, Standing};
 use meridian_state::records::recovery::Incarnation;
 use meridian_state::records::signed_promotions::Role;
+use meridian_system::pace::paced;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::admin::{Admin, invalid, no_leader};
@@ -142,7 +143,7 @@ async fn find_incarnation(
         if greeting.is_some() || Instant::now() >= deadline {
             return greeting;
         }
-        sleep(GREETING_PAUSE).await;
+        sleep(paced(GREETING_PAUSE)).await;
     }
 }
 

@@ -12,6 +12,7 @@ use meridian_api_types::admin::FailoverStatus;
 use meridian_consensus::{GroupStatus, MemberStatus};
 use meridian_failover::Gaps;
 use meridian_state::RegionState;
+use meridian_system::pace::paced;
 use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue};
@@ -58,7 +59,7 @@ impl Monitor {
             else {
                 return;
             };
-            let mut looks = tokio::time::interval(OBSERVATION_INTERVAL);
+            let mut looks = tokio::time::interval(paced(OBSERVATION_INTERVAL));
             looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             let mut counted: Option<(Instant, u64)> = None;
             loop {
@@ -66,8 +67,9 @@ impl Monitor {
                 let Some(admin) = self.admin.upgrade() else { return };
                 let state = admin.node.state();
                 let applied = admin.node.applied_index();
-                let is_due = counted
-                    .is_none_or(|(at, index)| index != applied && at.elapsed() >= COUNT_EVERY);
+                let is_due = counted.is_none_or(|(at, index)| {
+                    index != applied && at.elapsed() >= paced(COUNT_EVERY)
+                });
                 if is_due && admin.node.is_leader() {
                     self.count(Arc::clone(&state)).await;
                     counted = Some((Instant::now(), applied));

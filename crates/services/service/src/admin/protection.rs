@@ -8,6 +8,7 @@ use futures::future::join_all;
 use meridian_model::{KeyId, Region};
 use meridian_state::RegionState;
 use meridian_state::records::groups::{GroupChange, RegionList};
+use meridian_system::pace::paced;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::Admin;
@@ -68,7 +69,7 @@ impl Admin {
     /// Compares nodes and Regions while this node leads, until the future is dropped.
     pub(crate) async fn run_comparisons(&self) {
         loop {
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(paced(INTERVAL)).await;
             self.compare_nodes().await;
             if self.node.is_leader() {
                 self.compare_protection().await;

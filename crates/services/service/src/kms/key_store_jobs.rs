@@ -19,6 +19,7 @@ use meridian_state::records::key_stores::{
     Backend, Connection, DeletedHsmKey, HsmBackend, KeyStoreChange, KeyStoreCommand,
     KeyStoreRecord, XksBackend,
 };
+use meridian_system::pace::paced;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::changes::commit::Rejected;
@@ -103,7 +104,7 @@ impl Kms {
             && error.is_retryable()
         {
             tracing::warn!(key_store = %id, %error, "a key store task failed; retrying");
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(paced(RETRY_PAUSE)).await;
         }
     }
 

@@ -14,6 +14,7 @@ use std::time::Duration;
 use meridian_identity::CallContext;
 use meridian_model::{KeyArn, KeyLastUsageTrackingOperation, Operation, ServiceError, WireEnum};
 use meridian_state::{Op, UsageRecord};
+use meridian_system::pace::paced;
 use uuid::Uuid;
 
 use crate::audit_context::AuditContext;
@@ -57,10 +58,13 @@ impl Kms {
     pub(crate) async fn run_usage_flush(&self) {
         loop {
             // Continues after the interval, or earlier if the memory for uses fills up.
-            let _ =
-                tokio::time::timeout(FLUSH_INTERVAL, self.pending_usage.half_full.notified()).await;
+            let _ = tokio::time::timeout(
+                paced(FLUSH_INTERVAL),
+                self.pending_usage.half_full.notified(),
+            )
+            .await;
             if !self.flush_noted_uses().await {
-                tokio::time::sleep(RETRY_PAUSE).await;
+                tokio::time::sleep(paced(RETRY_PAUSE)).await;
             }
         }
     }

@@ -15,6 +15,7 @@ use meridian_audit::{Head, ids};
 use meridian_model::{Clock as _, NodeId, NodeName, Region};
 use meridian_replication::Replicator;
 use meridian_system::SystemClock;
+use meridian_system::pace::paced;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, MissedTickBehavior};
@@ -54,7 +55,7 @@ impl Monitoring {
     pub(crate) async fn run_head_reports(&self) {
         let run = ids::unique_id().as_u64_pair().0;
         let mut delivered: BTreeMap<Witness, (Head, Instant)> = BTreeMap::new();
-        let mut rounds = tokio::time::interval(REPORT_INTERVAL);
+        let mut rounds = tokio::time::interval(paced(REPORT_INTERVAL));
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             rounds.tick().await;
