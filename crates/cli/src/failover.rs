@@ -10,6 +10,7 @@ use meridian_model::nodes::parse_party;
 use meridian_model::{Clock, Region};
 use meridian_state::records::plans::Terms;
 use meridian_system::SystemClock;
+use meridian_system::pace::poll_pause;
 use tokio::time::{Instant, sleep};
 
 use crate::connection::RegionConnection;
@@ -103,15 +104,15 @@ impl EnableArguments {
         let key = place.node.operator_key()?;
         let signed = key.map(|key| key.sign_plan(&cluster_id, &terms, SystemClock.now()));
         place.call(EnableFailover { terms, signed: signed.transpose()? }).await?;
-        let deadline = Instant::now() + PAIRING_TIME;
+        let started = Instant::now();
         loop {
             let status = place.call(GetStatus).await?;
             if status.failover.as_ref().is_some_and(|it| it.is_protected)
-                || Instant::now() > deadline
+                || started.elapsed() > PAIRING_TIME
             {
                 return show(status);
             }
-            sleep(POLL_INTERVAL).await;
+            sleep(poll_pause(started.elapsed(), POLL_INTERVAL)).await;
         }
     }
 }

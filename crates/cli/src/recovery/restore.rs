@@ -12,6 +12,7 @@ use meridian_node::config::NodeConfig;
 use meridian_node::maintenance::Maintenance;
 use meridian_recovery::{NewGroup, OtherCopy, Preview, Started, Trails};
 use meridian_system::error_text::with_causes;
+use meridian_system::pace::poll_pause;
 use serde::Serialize;
 use serde_json::json;
 
@@ -206,7 +207,7 @@ async fn pause(client: &AdminClient, config: &NodeConfig) -> Result<()> {
     client.call(None, calls::Restart).await?;
     let started = Instant::now();
     while meridian_recovery::is_in_use(config) && started.elapsed() < STOP_TIME {
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        tokio::time::sleep(poll_pause(started.elapsed(), Duration::from_millis(100))).await;
     }
     Ok(())
 }

@@ -8,6 +8,7 @@ use meridian_api_types::admin::RegionStatus;
 use meridian_api_types::admin::calls::{GetStatus, ListRegions};
 use meridian_model::Region;
 use meridian_state::operator::admission::Survey;
+use meridian_system::pace::poll_pause;
 use tokio::time::Instant;
 
 use crate::client::{AdminClient, ClientError};
@@ -102,7 +103,7 @@ impl ClusterSurvey {
             if is_done(&status) || started.elapsed() >= wait {
                 return Ok(status);
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            tokio::time::sleep(poll_pause(started.elapsed(), POLL_INTERVAL)).await;
         }
     }
 

@@ -9,6 +9,7 @@ use meridian_api_types::admin::RegionStatus;
 use meridian_api_types::admin::calls::{AddNode, GetStatus, RemoveNode};
 use meridian_model::Region;
 use meridian_model::nodes::Joining;
+use meridian_system::pace::poll_pause;
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -241,7 +242,7 @@ async fn await_vote(
         if started.elapsed() >= wait {
             return Err(MemberError::NotVotingYet(node));
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        tokio::time::sleep(poll_pause(started.elapsed(), POLL_INTERVAL)).await;
     }
 }
 
