@@ -13,7 +13,9 @@ use std::time::Duration;
 
 use meridian_model::NodeId;
 use meridian_storage::raft_types::{LogId, Member, TypeConfig};
+use meridian_system::pace::poll_pause;
 use openraft::error::{Fatal, RaftError};
+use tokio::time::{Instant, sleep};
 
 use crate::group::core::{Core, Engine};
 use crate::group::rejoin::found_group;
@@ -22,7 +24,7 @@ use crate::transport::peers::CallError;
 
 /// Timeout for the message that allows a member to vote.
 const ANSWER: Duration = Duration::from_secs(1);
-/// Pause between two attempts.
+/// The longest pause between two attempts.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 
 /// Forms the group if this is the lowest node.
@@ -30,6 +32,7 @@ pub(crate) async fn run(core: Arc<Core>, engine: Engine) {
     if core.members.keys().next() != Some(&core.name.node) {
         return;
     }
+    let started = Instant::now();
     while let Ok(begun @ (Progress::Nothing | Progress::Alone)) = progress(&engine).await {
         let answers =
             futures::future::join_all(others(&core).map(|node| is_new(&core, node))).await;
@@ -43,7 +46,7 @@ pub(crate) async fn run(core: Arc<Core>, engine: Engine) {
         if are_all_new && allow_others_to_vote(&core).await && begun == Progress::Nothing {
             initialize(&core, &engine).await;
         }
-        tokio::time::sleep(ASK_AGAIN).await;
+        sleep(poll_pause(started.elapsed(), ASK_AGAIN)).await;
     }
 }
 

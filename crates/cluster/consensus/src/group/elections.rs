@@ -17,17 +17,16 @@ use crate::group::core::{Core, Engine};
 use crate::timing::Timing;
 
 /// Starts elections when they are due. Must be started again when the vote or the members change.
-/// With `is_alone`, there is no leader to wait for. Ends only with the engine.
+/// The first election is due after `patience`, unless a leader is heard. Ends only with the engine.
 pub(crate) async fn campaign(
     core: &Core,
     engine: &Engine,
-    mut is_alone: bool,
+    mut patience: Duration,
 ) -> Result<(), Fatal<TypeConfig>> {
     loop {
         let vote = newest_vote(engine).await?;
-        let wait = if is_alone { Duration::ZERO } else { core.timing.election_min };
-        campaign_against(core, engine, vote, Instant::now() + wait).await?;
-        is_alone = false;
+        campaign_against(core, engine, vote, Instant::now() + patience).await?;
+        patience = core.timing.election_min;
     }
 }
 

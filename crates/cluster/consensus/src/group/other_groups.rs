@@ -9,6 +9,7 @@ use meridian_model::nodes::Joining;
 use meridian_model::{Clock as _, NodeId};
 use meridian_state::Command;
 use meridian_state::records::groups::{GroupChange, GroupId};
+use meridian_system::pace::paced;
 
 use crate::group::Group;
 use crate::group::core::Core;
@@ -82,7 +83,7 @@ pub(super) async fn add_expected_nodes(group: Group) {
                     group.add_expected_node(NodeId(*node), address).await;
                 }
             }
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(paced(INTERVAL)).await;
         }
     };
     stop.run_until_cancelled(adding).await;

@@ -22,6 +22,7 @@ use std::time::Duration;
 use meridian_model::NodeId;
 use meridian_storage::raft_types::{LeaderId, LogId, TypeConfig};
 use meridian_storage::{CatchUpReason, Generations};
+use meridian_system::pace::paced;
 use openraft::errors::Fatal;
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
@@ -199,7 +200,7 @@ async fn take_floor(core: &Core, engine: &Engine) -> Result<Floor, Stopped> {
         if let Some(floor) = find_floor(core, engine).await? {
             break floor;
         }
-        sleep(ASK_AGAIN).await;
+        sleep(paced(ASK_AGAIN)).await;
     };
     core.peers.group.join(floor.group.clone());
     if let Some(vote) = floor.vote {
@@ -299,7 +300,7 @@ async fn compare_with_peers(core: &Core, engine: &Engine) -> Result<(), Stopped>
     while last_entry(engine).await? < floor {
         core.rejoining.part.send_replace(Part::CatchesUp(floor));
         let ask_again = async {
-            sleep(ASK_AGAIN).await;
+            sleep(paced(ASK_AGAIN)).await;
             newest_entry(&responding().await)
         };
         tokio::select! {

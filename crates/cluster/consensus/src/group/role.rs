@@ -1,6 +1,7 @@
 //! Follows the role of this node: publishes the leadership, and runs the timer of the role.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use meridian_model::NodeId;
 use openraft::async_runtime::WatchReceiver;
@@ -13,8 +14,9 @@ use crate::group::{Leadership, elections, heartbeats};
 pub(crate) async fn run(core: Arc<Core>, engine: Engine, sender: watch::Sender<Leadership>) {
     // These metrics change only with the vote, the role and the members.
     let mut metrics = engine.server_metrics();
+    let Ok(vote_at_start) = elections::newest_vote(&engine).await else { return };
     loop {
-        let (leadership, is_alone) = {
+        let (leadership, patience) = {
             let metrics = metrics.borrow_and_update();
             let leadership = Leadership {
                 leader: metrics.current_leader.map(NodeId),
@@ -22,7 +24,16 @@ pub(crate) async fn run(core: Arc<Core>, engine: Engine, sender: watch::Sender<L
                 term: metrics.vote.leader_id.term,
             };
             let is_only_voter = metrics.membership_config.voter_ids().eq([core.name.node.0]);
-            (leadership, is_only_voter && metrics.state.is_follower())
+            let patience = if is_only_voter && metrics.state.is_follower() {
+                Duration::ZERO
+            } else if metrics.vote.leader_id == vote_at_start.leader_id {
+                // The restart has closed the connections. A leader that runs opens them again with
+                // its next heartbeat.
+                core.timing.overdue()
+            } else {
+                core.timing.election_min
+            };
+            (leadership, patience)
         };
         sender.send_if_modified(|known| std::mem::replace(known, leadership) != leadership);
         let timer = async {
@@ -30,7 +41,7 @@ pub(crate) async fn run(core: Arc<Core>, engine: Engine, sender: watch::Sender<L
                 heartbeats::send(&core, &engine).await
             } else {
                 core.responses.clear();
-                elections::campaign(&core, &engine, is_alone).await
+                elections::campaign(&core, &engine, patience).await
             }
         };
         let changed = tokio::select! {
