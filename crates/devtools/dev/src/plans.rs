@@ -9,6 +9,7 @@ use meridian_model::nodes::default_witness;
 use meridian_model::{ErrorCode, Region};
 use meridian_service::Services;
 use meridian_state::records::plans::Terms;
+use meridian_system::pace::poll_pause;
 use tokio::time::{Instant, sleep};
 
 use crate::DevArguments;
@@ -47,9 +48,9 @@ pub(crate) async fn begin(cluster: &LocalCluster, plans: &[Terms]) -> Result<()>
 }
 
 async fn begin_one(cluster: &LocalCluster, terms: &Terms) -> Result<()> {
-    let deadline = Instant::now() + PAIRING_TIME;
+    let started = Instant::now();
     let mut blocker = "it has no leader".to_owned();
-    while Instant::now() < deadline {
+    while started.elapsed() < PAIRING_TIME {
         if let Some(node) =
             cluster.nodes_of(&terms.owner).find(|it| it.services().node.is_leading())
         {
@@ -60,7 +61,7 @@ async fn begin_one(cluster: &LocalCluster, terms: &Terms) -> Result<()> {
                 None => return Ok(()),
             }
         }
-        sleep(POLL_INTERVAL).await;
+        sleep(poll_pause(started.elapsed(), POLL_INTERVAL)).await;
     }
     tracing::warn!("automatic failover isn't ready for {} yet: {blocker}", terms.owner);
     Ok(())

@@ -10,6 +10,7 @@ use meridian_state::Op;
 use meridian_state::records::plans::{Move, OwnPlan, OwnerChange, Phase};
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::tables::plans::{Acknowledgement, Ticket};
+use meridian_system::pace::paced;
 use tokio::sync::RwLockReadGuard;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -98,7 +99,7 @@ impl Failover {
     /// Asks for the confirmation of a change whose client has got an error.
     pub(crate) async fn confirm_overdue(&self) {
         loop {
-            sleep(HEARTBEAT).await;
+            sleep(paced(HEARTBEAT)).await;
             let Some(own) = self.group.state().active_plan().cloned() else { continue };
             let Some(position) = self.peer_status(&own).overdue else { continue };
             if position.pairing != own.pairing || self.is_confirmed(&own, position).await {

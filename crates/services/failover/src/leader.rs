@@ -5,7 +5,7 @@ use std::time::Duration;
 use meridian_consensus::{Group, ProposeError};
 use meridian_model::{Clock, Region, ServiceError};
 use meridian_state::records::plans::Plan;
-use meridian_state::{Command, Op};
+use meridian_state::{Command, Op, RegionState};
 
 use crate::protocol::{invalid, unavailable};
 
@@ -22,6 +22,14 @@ pub(crate) async fn while_leader<F: Future>(group: &Group, work: impl Fn(u64) ->
             _ = work(term) => return,
             _ = leadership.wait_for(|now| !now.is_leader || now.term != term) => {}
         }
+    }
+}
+
+/// Waits until the state meets `condition`. Never returns if the node stops before that.
+pub(crate) async fn wait_for_state(group: &Group, condition: impl Fn(&RegionState) -> bool) {
+    let is_met = group.applied().wait_for(|_| condition(&group.state())).await.is_ok();
+    if !is_met {
+        std::future::pending::<()>().await;
     }
 }
 

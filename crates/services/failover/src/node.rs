@@ -9,6 +9,7 @@ use meridian_api_types::admin::WitnessStatus;
 use meridian_consensus::Group;
 use meridian_model::{ErrorCode, Region, ServiceError};
 use meridian_replication::{AskError, Replicator};
+use meridian_state::RegionState;
 use meridian_state::records::ownership::Term;
 use meridian_state::records::plans::{Decision, OwnPlan, SignedDecision, Terms};
 use parking_lot::{Mutex, MutexGuard};
@@ -19,7 +20,7 @@ use tokio::time::Instant;
 
 use crate::failure_detector::FailureDetector;
 use crate::health::{WitnessHealth, leader_obstacle};
-use crate::leader::{CALL_TIME, HEARTBEAT, while_leader};
+use crate::leader::{CALL_TIME, wait_for_state, while_leader};
 use crate::peer_status::{Contact, PeerStatus};
 use crate::protocol::{
     self, PeerCall, Question, WitnessQuestion, WitnessReport, invalid, unavailable,
@@ -52,6 +53,8 @@ pub struct Failover {
 /// What a standby has last heard from the witness of a plan.
 #[derive(Clone, Debug)]
 pub(crate) struct WitnessView {
+    /// The pairing that the standby has asked about.
+    pub(crate) pairing: u64,
     /// True if the witness could still replace the owner in this pairing.
     pub(crate) is_open: bool,
     /// The reason why it couldn't make or sign that decision.
@@ -99,9 +102,7 @@ impl Failover {
             self.failure_detector.begin(term);
             *self.peer_status.lock() = PeerStatus::new(0, Instant::now());
             self.witnesses().clear();
-            while !self.has_plans() {
-                tokio::time::sleep(HEARTBEAT).await;
-            }
+            wait_for_state(&self.group, has_plans).await;
             tokio::join!(
                 self.failure_detector.count_time(|| self.group.is_confirmed_leader()),
                 self.call_standby(),
@@ -112,11 +113,6 @@ impl Failover {
             );
         });
         tokio::join!(as_party, self.witness.run());
-    }
-
-    fn has_plans(&self) -> bool {
-        let state = self.group.state();
-        state.own_plan().is_some() || state.watches().next().is_some()
     }
 
     /// Answers the question of another Region; `None` if it is not about failover.
@@ -201,11 +197,6 @@ impl Failover {
         leader_obstacle(&self.group)
     }
 
-    /// Changes whenever the identity home moves.
-    pub(crate) fn home_term(&self) -> Option<Term> {
-        Some(self.group.state().home_view()?.record()?.rank.term.clone())
-    }
-
     pub(crate) fn is_linked(&self, region: &Region) -> bool {
         self.links.watch_outgoing(region).is_some_and(|link| link.borrow().connected)
     }
@@ -233,6 +224,15 @@ impl Failover {
     pub(crate) fn witnesses(&self) -> MutexGuard<'_, BTreeMap<Region, Contact<WitnessView>>> {
         self.witnesses.lock()
     }
+}
+
+/// Changes whenever the identity home moves.
+pub(crate) fn home_term(state: &RegionState) -> Option<Term> {
+    Some(state.home_view()?.record()?.rank.term.clone())
+}
+
+fn has_plans(state: &RegionState) -> bool {
+    state.own_plan().is_some() || state.watches().next().is_some()
 }
 
 fn unreadable_answer(party: &Region) -> ServiceError {

@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use meridian_model::{Clock, ServiceError};
+use meridian_state::RegionState;
+use meridian_state::records::ownership::Term;
 use meridian_state::records::plans::{OwnPlan, OwnerChange, Phase, Plan};
-use tokio::time::{Instant, sleep_until};
+use meridian_system::pace::poll_pause;
+use tokio::time::{Instant, timeout_at};
 
-use crate::failure_detector::TICK;
 use crate::health::StandbyHealth;
-use crate::leader::{CALL_TIME, HEARTBEAT, commit, note_delay};
-use crate::node::{Failover, WitnessAnswer};
+use crate::leader::{CALL_TIME, HEARTBEAT, commit, note_delay, wait_for_state};
+use crate::node::{Failover, WitnessAnswer, home_term};
 use crate::peer_status::OwnerCommand;
 use crate::protocol::{
     PeerCall, PlanRequest, Question, StandbyQuestion, StandbyReport, WitnessQuestion,
@@ -19,6 +21,21 @@ use crate::protocol::{
 /// No pairing is offered behind more messages, because changes would wait for all of them.
 const BACKLOG_MAX: usize = 2_000;
 const IDLE_PAUSE: Duration = Duration::from_millis(50);
+
+/// The parts of the state whose change calls for a heartbeat at once.
+#[derive(PartialEq, Eq)]
+struct Stage {
+    /// The serial number, the pairing and the phase.
+    plan: Option<(u64, u64, Phase)>,
+    home_term: Option<Term>,
+}
+
+impl Stage {
+    fn of(state: &RegionState) -> Self {
+        let plan = state.own_plan().map(|own| (own.plan.serial, own.pairing, own.phase));
+        Self { plan, home_term: plan.and_then(|_| home_term(state)) }
+    }
+}
 
 impl Failover {
     /// Returns the plan of this Region, if this node may send heartbeats for it.
@@ -35,14 +52,24 @@ impl Failover {
     pub(crate) async fn call_standby(&self) {
         let mut echo = None;
         let mut forgotten = None;
+        let mut last_blocker = None;
+        let mut blocked_since = Instant::now();
         loop {
             let started = Instant::now();
+            let stage = Stage::of(&self.group.state());
             let mut pause = self.idle_pause();
             if let Some(own) = self.working_plan() {
                 let token = self.send_heartbeat(&own, echo.unwrap_or_default()).await;
                 pause = pause_after(std::mem::replace(&mut echo, token), token);
-                if self.take_step(&own).await {
-                    pause = pause.min(TICK);
+                self.take_step(&own).await;
+                // Only an answer shows the progress of a pairing, so ask often while there is some.
+                let blocker = self.blocker();
+                if blocker != last_blocker {
+                    last_blocker = blocker;
+                    blocked_since = Instant::now();
+                }
+                if last_blocker.is_some() {
+                    pause = pause.min(poll_pause(blocked_since.elapsed(), HEARTBEAT));
                 }
             }
             let ended =
@@ -51,8 +78,14 @@ impl Failover {
             {
                 forgotten = self.ask_to_forget(&plan).await.then_some(plan.serial);
             }
-            sleep_until(started + pause).await;
+            self.rest(started + pause, &stage).await;
         }
+    }
+
+    /// Waits `until` the next heartbeat is due, or the state has left `stage`.
+    async fn rest(&self, until: Instant, stage: &Stage) {
+        let moved_on = wait_for_state(&self.group, |state| Stage::of(state) != *stage);
+        let _ = timeout_at(until, moved_on).await;
     }
 
     /// Returns the token of the answer.
@@ -60,7 +93,7 @@ impl Failover {
         let question =
             Question::Standby(StandbyQuestion::Heartbeat { serial: own.plan.serial, echo });
         let standby = &own.plan.terms.standby;
-        let asked_in = self.home_term();
+        let asked_in = home_term(&self.group.state());
         let acknowledged = self.group.state().acknowledged_by(standby);
         let (report, health): (Option<StandbyReport>, StandbyHealth) =
             self.ask_with_health(standby, &question, CALL_TIME).await.ok()?;
@@ -76,19 +109,17 @@ impl Failover {
         report.map(|report| report.token)
     }
 
-    /// Returns true if it has committed a step, whose result the next heartbeat shows.
-    async fn take_step(&self, own: &OwnPlan) -> bool {
+    /// Commits the next step, if there is one. The next heartbeat shows its result.
+    async fn take_step(&self, own: &OwnPlan) {
         let step = self.peer_status(own).paced_step(own, Instant::now());
         let result = match step {
             Some(OwnerCommand::Offer) => self.offer(own).await,
             Some(OwnerCommand::Return) => {
                 commit(&self.group, OwnerChange::Return(own.pairing)).await
             }
-            None => return false,
+            None => return,
         };
-        let is_taken = result.is_ok();
         note_delay(result);
-        is_taken
     }
 
     async fn offer(&self, own: &OwnPlan) -> Result<(), ServiceError> {
@@ -132,13 +163,14 @@ impl Failover {
         let mut echo = None;
         loop {
             let started = Instant::now();
+            let stage = Stage::of(&self.group.state());
             let mut pause = self.idle_pause();
             if let Some(own) = self.working_plan() {
                 let token = self.send_to_witness(&own, echo.unwrap_or_default()).await;
                 pause = pause_after(std::mem::replace(&mut echo, token), token);
             }
             tokio::select! {
-                () = sleep_until(started + pause) => {}
+                () = self.rest(started + pause, &stage) => {}
                 () = self.impatience.notified() => {}
             }
         }

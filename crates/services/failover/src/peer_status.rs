@@ -6,6 +6,7 @@ use meridian_api_types::admin::WitnessStatus;
 use meridian_model::Region;
 use meridian_state::records::ownership::Term;
 use meridian_state::records::plans::{OwnPlan, Phase, Terms, WatchPhase};
+use meridian_system::pace::paced;
 use tokio::time::Instant;
 
 use crate::failure_detector::TICK;
@@ -122,9 +123,10 @@ impl PeerStatus {
         let is_due = match own.phase {
             Phase::Paired => !is_joined || report.has_unsettled_roles,
             Phase::Replaced | Phase::Returning => true,
-            Phase::Alone => {
-                self.standby.unbroken_since.is_some_and(|since| now >= since + probation(own))
-            }
+            Phase::Alone => self
+                .standby
+                .unbroken_since
+                .is_some_and(|since| now >= since + paced(probation(own))),
             Phase::Disabled | Phase::Restored => false,
         };
         (is_due && may_join).then_some(OwnerCommand::Offer)

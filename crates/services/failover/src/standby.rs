@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use meridian_model::{Clock, ErrorCode, KeyId, Region, ServiceError};
 use meridian_replication::LinkProblem;
+use meridian_state::RegionState;
 use meridian_state::records::groups::{DataLoss, GroupChange};
 use meridian_state::records::plans::{
     Plan, PlanChange, PlanId, StandbyChange, Verdict, Watch, WatchPhase,
@@ -15,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::failure_detector::TICK;
 use crate::health::{StandbyHealth, identity_conflict};
-use crate::leader::{HEARTBEAT, check_sender, commit, note_delay};
+use crate::leader::{HEARTBEAT, check_sender, commit, note_delay, wait_for_state};
 use crate::node::{Failover, WitnessAnswer, WitnessView};
 use crate::peer_status::Contact;
 use crate::protocol::{
@@ -231,8 +232,10 @@ impl Failover {
         loop {
             let state = self.group.state();
             join_all(state.watches().map(|watch| self.watch_owner(watch))).await;
+            let known: Vec<u64> = pairings(&state).collect();
             drop(state);
-            sleep(TICK).await;
+            let paired = wait_for_state(&self.group, |now| pairings(now).ne(known.iter().copied()));
+            let _ = timeout(TICK, paired).await;
         }
     }
 
@@ -258,7 +261,10 @@ impl Failover {
         let is_urgent =
             wants_decision && self.view_of_witness(&terms.owner).is_some_and(may_decide);
         let silence = self.witnesses().get(&terms.owner).map(|it| it.silence(Instant::now()));
-        if !is_urgent && silence.is_some_and(|silence| silence < HEARTBEAT) {
+        // The owner isn't protected until the witness has confirmed the current pairing.
+        let is_current =
+            self.view_of_witness(&terms.owner).is_some_and(|view| view.pairing == watch.pairing);
+        if !is_urgent && is_current && silence.is_some_and(|silence| silence < HEARTBEAT) {
             return;
         }
         let call =
@@ -268,7 +274,8 @@ impl Failover {
         let now = Instant::now();
         let is_open = report.as_ref().map(|report| could_replace(report, watch.pairing));
         let obstacle = status.obstacle;
-        let view = is_open.map(|is_open| WitnessView { is_open, obstacle, acknowledged });
+        let pairing = watch.pairing;
+        let view = is_open.map(|is_open| WitnessView { pairing, is_open, obstacle, acknowledged });
         self.witnesses().entry(terms.owner.clone()).or_insert(Contact::new(now)).record(now, view);
         let signed =
             report.and_then(|it| it.decision).filter(|_| wants_decision && is_open == Some(true));
@@ -280,13 +287,8 @@ impl Failover {
     /// Promotes the keys of running takeovers, page by page.
     pub(crate) async fn take_over_keys(&self) {
         loop {
-            let is_running = |watch: &&Watch| matches!(watch.phase, WatchPhase::TakingOver(_));
-            let running =
-                self.group.state().watches().find(is_running).map(|it| it.plan.id().owner);
-            let Some(owner) = running else {
-                sleep(TICK).await;
-                continue;
-            };
+            wait_for_state(&self.group, |state| running_takeover(state).is_some()).await;
+            let Some(owner) = running_takeover(&self.group.state()) else { continue };
             // A link to the owner has no answers, but may not have noticed that yet.
             let mut links = self.links.status().into_iter().filter(|link| link.peer != owner);
             if links.all(|link| !link.outgoing.connected || link.outbox <= BACKLOG_MAX) {
@@ -310,6 +312,16 @@ impl Failover {
         }
         commit(&self.group, StandbyChange::TakeOverKey(key_id)).await
     }
+}
+
+fn pairings(state: &RegionState) -> impl Iterator<Item = u64> {
+    state.watches().map(|watch| watch.pairing)
+}
+
+/// Returns an owner whose keys this Region is taking over.
+fn running_takeover(state: &RegionState) -> Option<Region> {
+    let watch = state.watches().find(|watch| matches!(watch.phase, WatchPhase::TakingOver(_)))?;
+    Some(watch.plan.terms.owner.clone())
 }
 
 fn could_replace(report: &WitnessReport, pairing: u64) -> bool {

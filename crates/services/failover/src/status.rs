@@ -11,7 +11,7 @@ use meridian_state::records::signed_promotions::Role;
 use tokio::time::Instant;
 
 use crate::health::identity_conflict;
-use crate::node::Failover;
+use crate::node::{Failover, home_term};
 use crate::peer_status::enable_command;
 
 /// The roles that a takeover would leave to an operator.
@@ -118,7 +118,7 @@ impl Failover {
     fn uncovered_home(&self, own: &OwnPlan) -> Option<String> {
         let Terms { owner, standby, .. } = &own.plan.terms;
         let is_home = self.group.state().identities().is_home(owner);
-        let term = self.home_term();
+        let term = home_term(&self.group.state());
         let heard = self.peer_status(own);
         (is_home && (heard.asked_in != term || heard.standby_health.skips_identities))
             .then(|| format!("{standby} has not confirmed that it covers the identities"))

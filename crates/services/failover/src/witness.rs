@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::failure_detector::FailureDetector;
 use crate::health::WitnessHealth;
-use crate::leader::{CALL_TIME, HEARTBEAT, check_sender, commit, note_delay, while_leader};
+use crate::leader::{CALL_TIME, check_sender, commit, note_delay, wait_for_state, while_leader};
 use crate::protocol::{
     self, Answer, PeerCall, PlanRequest, Question, WitnessQuestion, WitnessReport, invalid,
 };
@@ -47,9 +47,7 @@ impl Witness {
     pub async fn run(&self) {
         let listen = |term| async move {
             self.failure_detector.begin(term);
-            while self.group.state().cases().next().is_none() {
-                tokio::time::sleep(HEARTBEAT).await;
-            }
+            wait_for_state(&self.group, |state| state.cases().next().is_some()).await;
             self.failure_detector.count_time(|| self.group.is_confirmed_leader()).await;
         };
         while_leader(&self.group, listen).await;
