@@ -7,7 +7,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use meridian_model::Region;
 use meridian_replication::NoGreeting;
-use tokio::time::timeout;
+use meridian_system::pace::poll_pause;
+use tokio::time::{Instant, timeout};
 
 use crate::node::Readiness;
 use crate::scheduler::Scheduler;
@@ -54,6 +55,7 @@ impl Scheduler {
         let Some(links) = self.node.replicator() else { return false };
         let last_applied = || self.node.state().cursor(region).last_applied;
         let mut applied = self.node.group().applied();
+        let started = Instant::now();
         loop {
             let greeting = links.greet(region, |_| true).await;
             if self.is_new_to(region) {
@@ -68,7 +70,9 @@ impl Scheduler {
                     }
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }
-                Err(NoGreeting::NotYet) => tokio::time::sleep(RETRY_INTERVAL).await,
+                Err(NoGreeting::NotYet) => {
+                    tokio::time::sleep(poll_pause(started.elapsed(), RETRY_INTERVAL)).await
+                }
                 Err(NoGreeting::Refused) => return false,
             }
         }

@@ -1,9 +1,12 @@
 //! Keeps the links in line with the Regions in the state, and finds out whether this node or its
 //! Region has been removed. Every node does that for itself.
 
+use meridian_system::pace::paced;
 use std::time::Duration;
 
+use futures::StreamExt as _;
 use futures::future::join_all;
+use futures::stream::FuturesUnordered;
 
 use crate::exclusion::shows_removal;
 use crate::node::OnStale;
@@ -23,7 +26,7 @@ impl Scheduler {
             let mut applied = self.node.group().applied();
             loop {
                 self.node.relink().await;
-                tokio::time::sleep(RELINK_PAUSE).await;
+                tokio::time::sleep(paced(RELINK_PAUSE)).await;
                 if applied.changed().await.is_err() {
                     return;
                 }
@@ -32,10 +35,32 @@ impl Scheduler {
         let checking = async {
             loop {
                 self.check_membership().await;
-                tokio::time::sleep(CHECK_INTERVAL).await;
+                let _ = tokio::time::timeout(paced(CHECK_INTERVAL), self.wait_for_sign()).await;
             }
         };
         tokio::join!(relinking, checking);
+    }
+
+    /// Waits for something that a removal or a return would cause: another leader, or a link that
+    /// ends or begins. Only a leader has links, so other nodes also need the regular check.
+    async fn wait_for_sign(&self) {
+        let mut leadership = self.node.group().leadership();
+        leadership.mark_unchanged();
+        let mut link_changes = FuturesUnordered::new();
+        if let Some(links) = self.node.replicator() {
+            for mut link in links.peers().iter().filter_map(|peer| links.watch_outgoing(peer)) {
+                let was_connected = link.borrow().connected;
+                link_changes.push(async move {
+                    // A link that is closed has ended too.
+                    let _ = link.wait_for(|now| now.connected != was_connected).await;
+                });
+            }
+        }
+        tokio::select! {
+            Ok(()) = leadership.changed() => {}
+            Some(()) = link_changes.next() => {}
+            else => std::future::pending().await,
+        }
     }
 
     pub(super) async fn check_membership(&self) {

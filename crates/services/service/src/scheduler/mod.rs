@@ -13,6 +13,7 @@ pub(crate) mod plans;
 
 use futures::future::BoxFuture;
 use meridian_monitoring::Plan;
+use meridian_system::pace::poll_pause;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ use meridian_state::rules::clock::IDLE_MAX;
 use meridian_state::tables::schedule::Due;
 use meridian_state::{Op, OutboxRow};
 use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep_until};
 
 use crate::admin::Admin;
 use crate::audit::not_recorded;
@@ -41,8 +43,8 @@ use crate::monitoring::gaps::run_trail_reports;
 use crate::node::NodeContext;
 use crate::scheduler::plans::record_plan_event;
 
-/// Interval between two checks for due work. A check reads only the first row of the schedule
-/// index.
+/// The longest interval between two checks for due work. A check reads only the first row of the
+/// schedule index.
 const INTERVAL: Duration = Duration::from_millis(200);
 
 /// Maximum number of rotations per round. The next round continues with the others.
@@ -113,19 +115,24 @@ impl Scheduler {
     }
 
     async fn run_due_work(&self) {
-        let mut interval = tokio::time::interval(INTERVAL);
-        interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut leadership = self.node.group().leadership();
+        let mut leader_changed_at = Instant::now();
+        let mut next_round = Instant::now();
         let mut applied = self.node.group().applied();
         let mut identities_seen = 0;
         loop {
             let round = async {
                 self.wait_for_work(applied.clone()).await;
-                interval.tick().await;
+                sleep_until(next_round).await;
             };
             tokio::select! {
                 () = round => {}
                 () = self.wakeup.notified() => {}
+                Ok(()) = leadership.changed() => leader_changed_at = Instant::now(),
             }
+            // The first steps of a leader wait for each other and for other Regions, so its first
+            // rounds follow closely.
+            next_round = Instant::now() + poll_pause(leader_changed_at.elapsed(), INTERVAL);
             let Ok(ring) = self.node.ring() else { continue };
             if applied.has_changed().unwrap_or(false) {
                 applied.mark_unchanged();

@@ -6,6 +6,8 @@ use meridian_audit::{AuditRecord, JsonText, Trail, TrailError, UserIdentity};
 use meridian_failover::Failover;
 use meridian_model::{Region, Timestamp};
 use meridian_state::records::plans::{Phase, PlanEvent, PlanStep, Terms, Verdict};
+use meridian_system::pace::{paced, poll_pause};
+use tokio::time::Instant;
 
 use crate::audit::{EVENT_SOURCE, operators_account, own_record};
 use crate::scheduler::Scheduler;
@@ -17,7 +19,7 @@ impl Scheduler {
     /// Takes part in automatic failover once the node is unsealed, until the future is dropped.
     pub(super) async fn run_failover(&self) {
         while self.node.ring().is_err() {
-            tokio::time::sleep(UNSEAL_PAUSE).await;
+            tokio::time::sleep(paced(UNSEAL_PAUSE)).await;
         }
         let Ok(failover) = self.node.failover() else { return };
         tokio::join!(failover.run(), self.keep_plan(failover));
@@ -26,11 +28,16 @@ impl Scheduler {
     /// Begins the plan of the configuration, and resumes an interrupted one, as soon as its standby
     /// and its witness can take part.
     async fn keep_plan(&self, failover: &Failover) {
-        loop {
-            if self.node.is_leader() && self.node.state().identities().regions().is_some() {
-                failover.keep_plan(self.node.configuration().first_plan.clone()).await;
+        let mut leadership = self.node.group().leadership();
+        while leadership.wait_for(|now| now.is_leader).await.is_ok() {
+            // The other parties usually start at about the same time, so retry often at first.
+            let elected = Instant::now();
+            while leadership.borrow().is_leader {
+                if self.node.is_leader() && self.node.state().identities().regions().is_some() {
+                    failover.keep_plan(self.node.configuration().first_plan.clone()).await;
+                }
+                tokio::time::sleep(poll_pause(elected.elapsed(), RETRY_PAUSE)).await;
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 }
