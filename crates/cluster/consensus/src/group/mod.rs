@@ -496,11 +496,7 @@ impl Group {
 
     /// Transfers leadership if this node leads, stops, and closes the storage cleanly.
     pub async fn shutdown(&self) {
-        if self.0.leadership.borrow().is_leader
-            && let Err(error) = self.transfer_leadership(None).await
-        {
-            tracing::debug!(%error, "leadership was not transferred");
-        }
+        self.transfer_before_stop().await;
         self.end(true).await;
     }
 

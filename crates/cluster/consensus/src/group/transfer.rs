@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use meridian_model::NodeId;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
@@ -63,6 +64,36 @@ impl Group {
         Err(TransferError::Timeout)
     }
 
+    /// Transfers leadership if this node leads. Gives up as soon as too few nodes run to elect a
+    /// successor, as when the whole Region is being stopped.
+    pub(super) async fn transfer_before_stop(&self) {
+        if !self.0.leadership.borrow().is_leader {
+            return;
+        }
+        let transferred = tokio::select! {
+            biased;
+            transferred = self.transfer_leadership(None) => transferred,
+            () = self.await_loss_of_majority() => Err(TransferError::NoSuccessor),
+        };
+        if let Err(error) = transferred {
+            tracing::debug!(%error, "leadership was not transferred");
+        }
+    }
+
+    async fn await_loss_of_majority(&self) {
+        let core = self.core();
+        loop {
+            let others = core.other_voters();
+            let peers: Vec<_> = others.iter().filter_map(|node| core.peer(*node).ok()).collect();
+            let pings = peers.iter().map(|peer| core.peers.responds(peer, core.timing.transfer));
+            let running = join_all(pings).await.into_iter().filter(|responds| *responds).count();
+            if (running + 1) * 2 <= others.len() + 1 {
+                return;
+            }
+            tokio::time::sleep(core.timing.heartbeat / 4).await;
+        }
+    }
+
     async fn await_successor(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         let timing = &self.0.core.timing;
         let began = Instant::now();
@@ -95,13 +126,9 @@ impl Group {
         let replication = metrics.replication.as_ref().filter(|_| metrics.state.is_leader());
         let matched = replication.ok_or(TransferError::NotLeader)?;
         let own = self.0.core.name.node.0;
-        let is_responsive = |voter: &u64| {
-            let last_response = metrics
-                .heartbeat
-                .as_ref()
-                .and_then(|heartbeat| heartbeat.get(voter).copied().flatten());
-            last_response.is_some_and(|at| at.elapsed() < silence_max)
-        };
+        let last_response = |voter: &u64| metrics.heartbeat.as_ref()?.get(voter).copied().flatten();
+        let is_responsive =
+            |voter: &u64| last_response(voter).is_some_and(|at| at.elapsed() < silence_max);
         if let Some(to) = to {
             if metrics.membership_config.membership().get_node(&to.0).is_none() {
                 return Err(TransferError::NotAMember(to));
@@ -117,7 +144,9 @@ impl Group {
             .filter(|voter| *voter != own && is_responsive(voter) && is_fit(voter));
         let mut candidates =
             voters.filter(|voter| to.is_none_or(|to| to.0 == *voter)).collect::<Vec<_>>();
-        candidates.sort_by_key(|voter| matched.get(voter).copied().flatten());
+        // Of two equal logs, the one with the later response is less likely to have just stopped.
+        candidates
+            .sort_by_key(|voter| (matched.get(voter).copied().flatten(), last_response(voter)));
         candidates.last().copied().map(NodeId).ok_or(TransferError::NoSuccessor)
     }
 

@@ -36,6 +36,18 @@ async fn a_leader_whose_connections_are_closed_is_replaced_before_the_timeout() 
     cluster.stop_all().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_last_node_to_stop_does_not_wait_for_a_successor() {
+    let long = WAIT_MAX * 2;
+    let timing = Timing { election_max: long, transfer: long, ..Timing::default() };
+    let mut cluster = Cluster::start_with(3, timing).await;
+    let leader = known_leader(&cluster).await;
+    for follower in others(&cluster, leader) {
+        cluster.stop(follower).await;
+    }
+    timeout(WAIT_MAX, cluster.stop(leader)).await.expect("the leader stops");
+}
+
 /// Creates key 1 before or after it is held up, and reports each step.
 struct Handler {
     group: Group,
