@@ -18,6 +18,7 @@ fn is_in_memory(process: &Process, needle: &[u8]) -> Option<bool> {
     let maps = std::fs::read_to_string(format!("/proc/{id}/maps")).ok()?;
     let memory = File::open(format!("/proc/{id}/mem")).ok()?;
     let mut buffer = vec![0; 1 << 20];
+    let zeros = buffer.clone();
     for range in maps.lines().filter(|line| line.contains(" rw")) {
         let (start, rest) = range.split_once('-').expect("start-end");
         let address = |text: &str| u64::from_str_radix(text, 16).expect("hex");
@@ -26,7 +27,11 @@ fn is_in_memory(process: &Process, needle: &[u8]) -> Option<bool> {
         while at < end {
             let len = usize::try_from(end - at).expect("fits").min(buffer.len());
             let Ok(len @ 1..) = memory.read_at(&mut buffer[..len], at) else { break };
-            if memchr::memmem::find(&buffer[..len], needle).is_some() {
+            // Most of the allocator's memory is untouched, and a comparison is much faster than a
+            // search in a debug build.
+            if buffer[..len] != zeros[..len]
+                && memchr::memmem::find(&buffer[..len], needle).is_some()
+            {
                 return Some(true);
             }
             // overlap, to find a needle that crosses the end of a piece

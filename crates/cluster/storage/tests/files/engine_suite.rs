@@ -19,7 +19,8 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Builder {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+// The suite sleeps for a second after each purge, which takes effect at once in this log.
+#[tokio::test(start_paused = true)]
 async fn log_and_state_machine_keep_the_engines_contract() {
     Suite::test_all(Builder).await.expect("the engine's suite passes");
 }

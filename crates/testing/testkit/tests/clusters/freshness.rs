@@ -85,7 +85,6 @@ async fn a_node_that_is_cut_off_refuses_within_max_staleness() {
         tokio::task::yield_now().await;
     };
     println!("refused {:?} after the key was disabled", served_last - disabled);
-    assert_refused(scene.use_on(&client).await, ErrorCode::DependencyTimeout);
     let mac = GenerateMacRequest {
         key_id: scene.key_id.clone(),
         message: SecretBlob::from(b"a message".to_vec()),
@@ -93,8 +92,10 @@ async fn a_node_that_is_cut_off_refuses_within_max_staleness() {
         grant_tokens: Vec::new(),
         dry_run: None,
     };
+    let (used, signed) = tokio::join!(scene.use_on(&client), client.call(mac));
+    assert_refused(used, ErrorCode::DependencyTimeout);
     // The API defines no timeout error for this operation.
-    assert_refused(client.call(mac).await, ErrorCode::KmsInternal);
+    assert_refused(signed, ErrorCode::KmsInternal);
     assert!(
         !scene.cluster.node(&scene.follower).services().node.readiness().is_ready(),
         "the node reports that it is not ready"
