@@ -75,7 +75,7 @@ impl Process {
                 command.env_remove(key);
             }
         }
-        command.args(arguments).envs(environment);
+        command.args(arguments).env("MERIDIAN_TEST_SPEED", "5").envs(environment);
         let started = Instant::now();
         let (child, stdout, stderr) =
             meridian_processes::Process::with_pipes(&mut command).expect("the binary starts");
