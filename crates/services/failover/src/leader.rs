@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use meridian_consensus::{Group, ProposeError};
-use meridian_model::{Clock, ErrorCode, Region, ServiceError};
-use meridian_state::records::plans::{PLAN_FORMAT, Plan};
-use meridian_state::{Command, Op};
+use meridian_model::{Clock, Region, ServiceError};
+use meridian_state::records::plans::Plan;
+use meridian_state::{Command, Op, RegionState};
 
 use crate::protocol::{invalid, unavailable};
 
@@ -25,6 +25,14 @@ pub(crate) async fn while_leader<F: Future>(group: &Group, work: impl Fn(u64) ->
     }
 }
 
+/// Waits until the state meets `condition`. Never returns if the node stops before that.
+pub(crate) async fn wait_for_state(group: &Group, condition: impl Fn(&RegionState) -> bool) {
+    let is_met = group.applied().wait_for(|_| condition(&group.state())).await.is_ok();
+    if !is_met {
+        std::future::pending::<()>().await;
+    }
+}
+
 /// Commits a command, and waits until this node has applied it.
 pub(crate) async fn commit(group: &Group, op: impl Into<Op>) -> Result<(), ServiceError> {
     match group.propose(&Command { at: group.clock().now(), op: op.into() }).await {
@@ -34,21 +42,8 @@ pub(crate) async fn commit(group: &Group, op: impl Into<Op>) -> Result<(), Servi
     }
 }
 
-/// Checks that all nodes read plans. Waits briefly, because a new group raises its format shortly
-/// after its start.
-pub(crate) async fn require_format(group: &Group) -> Result<(), ServiceError> {
-    let mut applied = group.applied();
-    let raised = applied.wait_for(|_| group.state().format() >= PLAN_FORMAT);
-    if tokio::time::timeout(CALL_TIME, raised).await.is_ok_and(|raised| raised.is_ok()) {
-        return Ok(());
-    }
-    let region = &group.name().region;
-    let message = format!("Some nodes in {region} run an earlier version. Upgrade them first.");
-    Err(ServiceError::new(ErrorCode::UnsupportedOperation, message))
-}
-
 /// Checks that `from` is the owner of a plan, and that `party` is this group.
-pub(crate) async fn check_sender(
+pub(crate) fn check_sender(
     group: &Group,
     from: &Region,
     plan: &Plan,
@@ -60,7 +55,7 @@ pub(crate) async fn check_sender(
             group.name().region
         )));
     }
-    require_format(group).await
+    Ok(())
 }
 
 /// Logs a step that is tried again later.

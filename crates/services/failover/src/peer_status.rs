@@ -6,6 +6,7 @@ use meridian_api_types::admin::WitnessStatus;
 use meridian_model::Region;
 use meridian_state::records::ownership::Term;
 use meridian_state::records::plans::{OwnPlan, Phase, Terms, WatchPhase};
+use meridian_system::pace::paced;
 use tokio::time::Instant;
 
 use crate::failure_detector::TICK;
@@ -69,8 +70,7 @@ pub(crate) struct PeerStatus {
     pub(crate) standby_health: StandbyHealth,
     /// The term of the identity home when the owner asked for that answer.
     pub(crate) asked_in: Option<Term>,
-    /// A witness of version 0.3.0 reports no health.
-    pub(crate) witness: Contact<Option<WitnessStatus>>,
+    pub(crate) witness: Contact<WitnessStatus>,
     /// The pairing in which a change has waited too long.
     pub(crate) wants_alone_in: Option<u64>,
     /// The last change whose client got no confirmation, until the standby has confirmed it.
@@ -123,9 +123,10 @@ impl PeerStatus {
         let is_due = match own.phase {
             Phase::Paired => !is_joined || report.has_unsettled_roles,
             Phase::Replaced | Phase::Returning => true,
-            Phase::Alone => {
-                self.standby.unbroken_since.is_some_and(|since| now >= since + probation(own))
-            }
+            Phase::Alone => self
+                .standby
+                .unbroken_since
+                .is_some_and(|since| now >= since + paced(probation(own))),
             Phase::Disabled | Phase::Restored => false,
         };
         (is_due && may_join).then_some(OwnerCommand::Offer)
@@ -161,19 +162,8 @@ impl PeerStatus {
         own.phase == Phase::Paired && lacks_standby && lacks_witness
     }
 
-    pub(crate) fn witness_status(&self, now: Instant) -> Option<&WitnessStatus> {
-        self.witness.report(now)?.as_ref()
-    }
-
-    /// Returns false if a party runs version 0.3.0. A standby passes on the health of a witness
-    /// that the owner doesn't reach, and its own always has the last applied message.
-    pub(crate) fn is_health_known(&self, now: Instant) -> bool {
-        self.standby_health.applied.is_some()
-            && self.witness.report(now).is_none_or(Option::is_some)
-    }
-
     fn witness_obstacle(&self, now: Instant) -> Option<&String> {
-        self.witness_status(now)?.obstacle.as_ref()
+        self.witness.report(now)?.obstacle.as_ref()
     }
 
     /// Returns a party that responds, but no longer has the plan.
@@ -335,7 +325,7 @@ mod tests {
     fn peer_status(now: Instant, report: Option<StandbyReport>) -> PeerStatus {
         let mut peer_status = PeerStatus::new(1, now);
         peer_status.standby.record(now, report);
-        peer_status.witness.record(now, Some(None));
+        peer_status.witness.record(now, Some(WitnessStatus::default()));
         peer_status
     }
 
@@ -390,7 +380,7 @@ mod tests {
         assert!(peer_status.is_cut_off(&paired, later));
         assert!(!peer_status.is_cut_off(&own(Phase::Alone, 2), later));
         assert!(peer_status.is_cut_off(&own(Phase::Replaced, 2), start));
-        peer_status.witness.record(later, Some(None));
+        peer_status.witness.record(later, Some(WitnessStatus::default()));
         assert!(!peer_status.is_cut_off(&paired, later));
         let mut strict = paired;
         strict.plan.terms.requires_standby = true;
@@ -445,7 +435,7 @@ mod tests {
         let mut peer_status = healthy();
         let later = now + SECOND * 4;
         let witness = WitnessStatus { obstacle: full(), ..WitnessStatus::default() };
-        peer_status.witness.record(later, Some(Some(witness)));
+        peer_status.witness.record(later, Some(witness));
         assert!(peer_status.is_cut_off(&paired, later), "nobody could allow a change");
     }
 

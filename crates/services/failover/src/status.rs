@@ -11,7 +11,7 @@ use meridian_state::records::signed_promotions::Role;
 use tokio::time::Instant;
 
 use crate::health::identity_conflict;
-use crate::node::Failover;
+use crate::node::{Failover, home_term};
 use crate::peer_status::enable_command;
 
 /// The roles that a takeover would leave to an operator.
@@ -118,7 +118,7 @@ impl Failover {
     fn uncovered_home(&self, own: &OwnPlan) -> Option<String> {
         let Terms { owner, standby, .. } = &own.plan.terms;
         let is_home = self.group.state().identities().is_home(owner);
-        let term = self.home_term();
+        let term = home_term(&self.group.state());
         let heard = self.peer_status(own);
         (is_home && (heard.asked_in != term || heard.standby_health.skips_identities))
             .then(|| format!("{standby} has not confirmed that it covers the identities"))
@@ -151,10 +151,10 @@ impl Failover {
             terms: own.plan.terms.clone(),
             state: state.to_owned(),
             reaches_witness: !peer_status.witness.is_useless(now),
-            witness: peer_status.witness_status(now).cloned(),
+            witness: peer_status.witness.report(now).cloned(),
             standby_would_refuse_changes: peer_status.standby_health.needs_owner,
             standby_has_expired_certificate: peer_status.standby_health.has_expired_certificate,
-            is_health_known: peer_status.is_health_known(now),
+            is_health_known: true,
             uncovered_keys,
         }
     }

@@ -79,9 +79,9 @@ pub struct NodeReport {
     pub is_short_of_disk: bool,
     /// True if its state differs from its leader's. It then serves no requests.
     pub has_diverged: bool,
-    /// The `cluster_id` in its configuration. Nodes before version 0.4.0 report none.
+    /// The `cluster_id` in its configuration.
     pub cluster_id: Option<Arc<str>>,
-    /// The partition in its configuration. Nodes before version 0.4.0 report none.
+    /// The partition in its configuration.
     pub partition: Option<Partition>,
     /// The newest checksum of its state.
     pub(crate) checksum: Option<StateChecksum>,
@@ -200,14 +200,7 @@ pub(crate) struct Reports {
 #[derive(Clone, Debug)]
 struct Contact {
     at: Instant,
-    /// `None` from nodes of the first version.
-    report: Option<NodeReport>,
-}
-
-impl Contact {
-    fn format(&self) -> Option<u8> {
-        self.report.as_ref().map(|report| report.format)
-    }
+    report: NodeReport,
 }
 
 impl Reports {
@@ -224,11 +217,11 @@ impl Reports {
     }
 
     /// Stores the report in a response of `node`.
-    pub(crate) fn on_response(&self, node: NodeId, report: Option<proto::NodeReport>) {
-        let contact = Contact { at: Instant::now(), report: report.map(NodeReport::from_wire) };
-        let format = contact.format();
+    pub(crate) fn on_response(&self, node: NodeId, report: proto::NodeReport) {
+        let contact = Contact { at: Instant::now(), report: NodeReport::from_wire(report) };
+        let format = contact.report.format;
         let former = self.others().insert(node, contact);
-        if former.and_then(|former| former.format()) != format {
+        if former.is_none_or(|former| former.report.format != format) {
             self.format_changed.notify_one();
         }
     }
@@ -250,12 +243,12 @@ impl Reports {
 
     /// Returns the newest report of `node`.
     pub(crate) fn report(&self, node: NodeId) -> Option<NodeReport> {
-        self.others().get(&node)?.report.clone()
+        Some(self.others().get(&node)?.report.clone())
     }
 
     /// Returns the checksum in the newest report of `node`.
     pub(crate) fn checksum(&self, node: NodeId) -> Option<StateChecksum> {
-        self.others().get(&node)?.report.as_ref()?.checksum
+        self.others().get(&node)?.report.checksum
     }
 
     fn others(&self) -> MutexGuard<'_, BTreeMap<NodeId, Contact>> {
