@@ -309,6 +309,8 @@ refusals! {
         "The Region {region} cannot be reached; nothing was changed. Try the request again.";
     region_of_other_partition(region, partition) UnsupportedOperation
         "The Region {region} is not in the partition {partition}.";
+    old_region(region) KmsInternal
+        "The Region {region} runs a version before 0.4.0; nothing was changed. Upgrade it first.";
     old_nodes() ServiceUnavailable
         "This Region accepts no changes until a majority of its nodes have been upgraded.";
     signed_request_too_long() RequestEntityTooLarge

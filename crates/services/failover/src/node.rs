@@ -180,6 +180,7 @@ impl Failover {
                 self.group.name()
             )),
             AskError::Unreachable { .. } => unavailable(format!("{party} isn't responding.")),
+            AskError::TooOld(_) => unavailable(format!("{error}.")),
             AskError::TooLong(_) => invalid("The failover plan is too large."),
         })
     }

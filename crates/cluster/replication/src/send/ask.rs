@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout};
 use crate::link::backoff::Backoff;
 use crate::link::context::{LeaderHint, LinkContext};
 use crate::link::dialer::{PeerNode, PeerNodes};
+use crate::link::status::LinkProblem;
 use crate::send::sender::HINTS_WITHOUT_PAUSE_MAX;
 use crate::wire::{self, ask_reply};
 
@@ -29,6 +30,9 @@ pub enum AskError {
         /// Time limit of the request.
         within: Duration,
     },
+    /// The other Region runs a version that this one has no link with.
+    #[error("{0} runs a version before 0.4.0; upgrade it first")]
+    TooOld(Region),
     /// The request is larger than 1 MiB.
     #[error("a request of {0} bytes is too long")]
     TooLong(usize),
@@ -45,6 +49,10 @@ pub(crate) async fn ask(
     let Some(link) = site.link(region) else { return Err(AskError::UnknownRegion(region.clone())) };
     if question.len() > wire::ASK_BYTES_MAX {
         return Err(AskError::TooLong(question.len()));
+    }
+    // That Region would agree to a change whose messages then couldn't reach it.
+    if link.status_watch.outgoing.borrow().problem == Some(LinkProblem::PeerTooOld) {
+        return Err(AskError::TooOld(region.clone()));
     }
     let deadline = Instant::now() + within;
     let asking = async {

@@ -3,7 +3,7 @@
 
 use meridian_replication::wire::link_frame::Body;
 use meridian_replication::wire::{Hello, LinkFrame, Reason, Refused, VERSION_MAX, VERSION_MIN};
-use meridian_replication::{LinkProblem, OutgoingStatus, VersionRange};
+use meridian_replication::{AskError, LinkProblem, OutgoingStatus, VersionRange};
 
 use crate::delivery::until_connected;
 use crate::forgery::RelayedCluster;
@@ -88,6 +88,8 @@ async fn messages_for_an_old_region_wait_for_its_upgrade() {
     east.reserve(key_id, WEST);
     assert!(!until_problem(east, LinkProblem::PeerTooOld).await.connected);
     assert!(west.log.state().key(key_id).is_none());
+    let answer = east.replicator().ask(&region(WEST), "may I?".into(), WAIT_MAX).await;
+    assert_eq!(answer, Err(AskError::TooOld(region(WEST))));
 
     middle.relay.tamper_answers(|_| ());
     west.until_enabled(key_id).await;

@@ -35,11 +35,10 @@ pub struct PlanStatus {
     pub state: String,
     /// True if the witness responds to this Region, and knows the plan.
     pub reaches_witness: bool,
-    /// What the witness reports about itself. `None` if it doesn't respond, or runs version 0.3.0.
+    /// What the witness reports about itself. `None` if it doesn't respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub witness: Option<WitnessStatus>,
-    /// False if a party runs version 0.3.0, which reports no health. `is_protected` then only
-    /// means that the parties respond.
+    /// Always true. The `status` command of 0.4.0 shows `unknown` without it.
     #[serde(default)]
     pub is_health_known: bool,
     /// True if the standby's own plan would make it refuse shared changes after a takeover.

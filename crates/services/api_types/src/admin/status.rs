@@ -16,21 +16,21 @@ use crate::admin::plans::FailoverStatus;
 pub struct RegionStatus {
     /// The Region.
     pub region: Region,
-    /// The name of its cluster. Nodes of version 0.2.0 do not report it.
+    /// The name of its cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
     /// The node that made this report.
     pub answered_by: u64,
     /// The leader; `None` if this node knows none that a majority follows.
     pub leader: Option<u64>,
-    /// The reason why there is no leader, and the remedy. Nodes of version 0.2.0 report none.
+    /// The reason why there is no leader, and the remedy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_leader: Option<String>,
     /// The term of the leader.
     pub term: u64,
     /// The Region in which identities are changed; `None` if this Region does not know it yet.
     pub identity_home: Option<Region>,
-    /// This Region's copy of the identities. Nodes of version 0.3.0 don't report it.
+    /// This Region's copy of the identities.
     #[serde(default, skip_serializing_if = "IdentityStatus::is_empty")]
     pub identities: IdentityStatus,
     /// The state of its multi-Region key sets.
@@ -67,7 +67,7 @@ pub struct RegionStatus {
     /// Approvals of irreversible actions.
     #[serde(default)]
     pub quorum: QuorumStatus,
-    /// Automatic failover. Nodes of version 0.2.0 do not report it.
+    /// Automatic failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover: Option<FailoverStatus>,
     /// Conditions under which one more failure could stop the Region or lose its data.
@@ -105,7 +105,7 @@ pub struct Member {
     /// True if the other nodes don't count it as a member: it was removed, or not added yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_excluded: bool,
-    /// The node's report about itself. Nodes of the first version send none.
+    /// The node's report about itself, if it has sent one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub report: Option<MemberReport>,
 }
@@ -309,7 +309,7 @@ pub struct KeySetStatus {
     pub pending_rotation: Option<PendingVersion>,
     /// Replication lag of the set, by Region. Only the leader knows it.
     pub lag: Vec<KeySetLag>,
-    /// The key's aliases, grants and policy in this Region. Version 0.3.0 doesn't report them.
+    /// The key's aliases, grants and policy in this Region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<crate::admin::KeyAccess>,
     /// What the keys of the set lack for a failover. The client adds it after asking every Region.

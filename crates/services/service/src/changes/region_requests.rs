@@ -84,6 +84,7 @@ impl NodeContext {
                     AskError::TooLong(_) => {
                         return ServiceError::signed_request_too_long();
                     }
+                    AskError::TooOld(_) => return ServiceError::old_region(region),
                     AskError::Unreachable { .. } => {}
                 }
                 tracing::warn!(
