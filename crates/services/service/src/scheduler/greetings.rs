@@ -30,13 +30,22 @@ impl Scheduler {
         self.node.relink().await;
         // The survey meets the nodes of this Region that were restored meanwhile.
         let checks = async { tokio::join!(self.node.group().survey(), self.check_membership()) };
-        let (missed, _) = tokio::join!(self.catch_up(), timeout(WAIT_MAX, checks));
+        let first_work = timeout(WAIT_MAX, self.await_first_work());
+        let (missed, ..) = tokio::join!(self.catch_up(), timeout(WAIT_MAX, checks), first_work);
         if has_earlier_data && !missed.is_empty() {
             // Regions fail independently, so the node can't insist on an answer.
             let regions = missed.iter().map(Region::as_str).collect::<Vec<_>>().join(", ");
             tracing::warn!(regions, "serving requests before catching up with other Regions");
         }
         self.node.set_greeted();
+    }
+
+    /// Waits until a new Region has done its first work, which ends with the tracking of usage.
+    /// Before that, it would refuse the access key of the first administrator.
+    async fn await_first_work(&self) {
+        let mut applied = self.node.group().applied();
+        // This fails only when the node stops.
+        let _ = applied.wait_for(|_| self.node.state().usage_tracked_since().is_some()).await;
     }
 
     /// Returns the Regions whose changes may still be missing afterwards.
