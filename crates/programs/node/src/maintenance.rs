@@ -4,11 +4,12 @@
 //! lock before it opens its data, and holds it until it responds to operators. So a command finds a
 //! node either running or waiting. The lock ends with its process, also if that is killed.
 
-use meridian_system::pace::paced;
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::Path;
 use std::time::Duration;
+
+use meridian_system::pace::paced;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Time for which a command waits for a node that starts, or for another command.

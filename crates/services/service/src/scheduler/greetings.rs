@@ -80,7 +80,7 @@ impl Scheduler {
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }
                 Err(NoGreeting::NotYet) => {
-                    tokio::time::sleep(poll_pause(started.elapsed(), RETRY_INTERVAL)).await
+                    tokio::time::sleep(poll_pause(started.elapsed(), RETRY_INTERVAL)).await;
                 }
                 Err(NoGreeting::Refused) => return false,
             }

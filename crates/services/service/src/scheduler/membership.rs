@@ -1,12 +1,12 @@
 //! Keeps the links in line with the Regions in the state, and finds out whether this node or its
 //! Region has been removed. Every node does that for itself.
 
-use meridian_system::pace::paced;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use meridian_system::pace::paced;
 
 use crate::exclusion::shows_removal;
 use crate::node::OnStale;

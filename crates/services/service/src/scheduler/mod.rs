@@ -13,7 +13,6 @@ pub(crate) mod plans;
 
 use futures::future::BoxFuture;
 use meridian_monitoring::Plan;
-use meridian_system::pace::poll_pause;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,6 +27,7 @@ use meridian_state::records::quorum::{Action, QuorumChange};
 use meridian_state::rules::clock::IDLE_MAX;
 use meridian_state::tables::schedule::Due;
 use meridian_state::{Op, OutboxRow};
+use meridian_system::pace::poll_pause;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
 
