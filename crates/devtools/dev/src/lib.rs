@@ -289,8 +289,10 @@ async fn cluster_config(
         clock,
         gate: Arc::new(LinksWithFaults { links, faults: Arc::clone(faults) }),
         timing: Timing::default(),
-        // A Region that is started again must be reached within one ReplicateKey request.
         link_timing: LinkTiming {
+            // The Regions elect their leaders within milliseconds of each other.
+            backoff_min: Duration::from_millis(10),
+            // A Region that is started again must be reached within one ReplicateKey request.
             backoff_max: Duration::from_millis(500),
             ..LinkTiming::default()
         },
