@@ -73,6 +73,7 @@ def test_all_nodes_keep_or_drop_an_uncommitted_tail(tmp_path, first, last):
         us.start(last)
         assert_whole(us, known)
         encrypted = change_keys_and_revoke(us, known)
+        us.await_identity_record()
         assert_identities_change(known, us)
         expected = (None, None) if 1 in first else ("NotFoundException", "NoSuchEntity")
         for node in us.nodes:

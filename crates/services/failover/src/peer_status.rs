@@ -362,9 +362,12 @@ mod tests {
         let start = Instant::now();
         let joined = Some(report(WatchPhase::Joined, 2));
         let mut peer_status = peer_status(start, joined);
+        // The probation lasts 30 seconds, however much this run shortens its pauses.
+        let mut alone = own(Phase::Alone, 2);
+        alone.plan.terms.after_seconds *= (1..).find(|n| paced(SECOND * *n) >= SECOND).unwrap();
         let mut step_at = |seconds| {
             peer_status.standby.record(start + SECOND * seconds, joined);
-            peer_status.next_step(&own(Phase::Alone, 2), start + SECOND * seconds)
+            peer_status.next_step(&alone, start + SECOND * seconds)
         };
         let mut with_gap = (1..20).chain(25..);
         assert_eq!(with_gap.find(|seconds| step_at(*seconds).is_some()), Some(55));

@@ -247,14 +247,14 @@ async fn a_region_that_lost_state_is_noticed_at_either_end() {
     let after_east = east.log.state();
     east.log.restore(before_east);
     east.set_leader(1, 2);
-    // Three: the new replica, its material, and the membership.
-    until_problem(LinkProblem::LostState { applied: 3, sent: 0 }).await;
+    let applied = after_east.cursor(&region(WEST)).last_sent;
+    until_problem(LinkProblem::LostState { applied, sent: 0 }).await;
 
     east.log.restore(Arc::clone(&after_east));
     west.log.restore(before_west);
     let (another, _) = east.create_key();
     east.reserve(another, WEST);
-    until_problem(LinkProblem::PeerLostState { applied: 0, oldest: 4 }).await;
+    until_problem(LinkProblem::PeerLostState { applied: 0, oldest: applied + 1 }).await;
     cluster.shutdown().await;
 }
 

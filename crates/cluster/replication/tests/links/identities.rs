@@ -169,6 +169,8 @@ async fn a_secret_waits_while_its_sender_is_sealed() {
 }
 
 async fn create_alice_while_sealed(cluster: &Cluster) -> SecretBytes {
+    // The first copy arrives as a whole, so the user would otherwise wait for her access key.
+    cluster.region(WEST).log.until("a record", |state| state.identity_record().is_some()).await;
     cluster.region(EAST).keeper.sealed.send_replace(true);
     let secret = create_alice(cluster);
     let user_alone = |state: &RegionState| state.identities().user(account(), &alice()).is_some();

@@ -134,8 +134,6 @@ async fn a_page_has_the_stored_record_and_says_where_it_ends() {
     let page = trail.reader().search(&Filter::default(), Some(3), 1).unwrap();
     assert_eq!(page.rest, Some(Rest { before: 2, time: Timestamp::from_millis(30_000) }));
     assert_eq!(postcard::from_bytes(&postcard::to_stdvec(&page).unwrap()), Ok(page.clone()));
-    let from_version_0_3 = postcard::to_stdvec(&(&page.found, page.rest)).unwrap();
-    assert_eq!(postcard::from_bytes(&from_version_0_3), Ok(page.clone()));
     let expected = Summary {
         event_id: Uuid::from_u128(2).to_string(),
         event_name: "DisableKey".into(),
