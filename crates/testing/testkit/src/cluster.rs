@@ -80,8 +80,7 @@ impl ClusterBuilder {
         self
     }
 
-    /// Starts the cluster, and waits until every node is ready and uses the newest storage format.
-    /// A new Region begins with the oldest format, in which some answers differ.
+    /// Starts the cluster, and waits until every node is ready.
     ///
     /// # Panics
     /// If it cannot be started, or is not ready in time.
