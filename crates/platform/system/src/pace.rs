@@ -1,4 +1,4 @@
-//! The pauses between rounds of background work, and between two looks at something that is awaited.
+//! The pauses between rounds of background work, and between polls.
 //!
 //! Tests shorten these pauses by the factor in `MERIDIAN_TEST_SPEED`. Optimized builds ignore it.
 //!

@@ -204,8 +204,8 @@ pub(crate) fn vote_request_out(request: &VoteRequest<TypeConfig>) -> proto::Vote
 
 /// Converts a request to a node that has `own_vote`.
 ///
-/// The engine honours a transfer only if it comes from the leader that this node follows, to protect
-/// reads under a lease. There are no such reads here, so the message doesn't name that leader.
+/// The engine honours a transfer only if it comes from the leader that this node follows, to
+/// protect lease reads. There are none here, so the message doesn't name that leader.
 pub(crate) fn vote_request_in(
     request: &proto::VoteRequest,
     own_vote: Vote,

@@ -55,7 +55,7 @@ fn a_leader_whose_disk_hangs_gives_way_to_an_intact_majority() {
     world.finish(&ALL).unwrap();
 }
 
-/// The leader hears only two of its four followers, and one of those answers nothing but heartbeats.
+/// The leader hears only two of its four followers, and one of those answers only heartbeats.
 #[test]
 fn a_leader_that_needs_a_follower_whose_disk_hangs_gives_way_to_an_intact_majority() {
     let all = [1, 2, 3, 4, 5];
