@@ -6,6 +6,7 @@ import hashlib
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator
@@ -107,11 +108,7 @@ def with_checksum(content: bytes) -> bytes:
         (lambda good: with_checksum(good.replace(b'"keys":1', b'"keys":2')), "modified"),
         (lambda good: with_checksum(flipped(good, -40)), "not written by a node"),
         (lambda good: good[:8] + b"\x02" + good[9:], "newer version"),
-        (
-            # The version loses a byte, so that the header keeps its length.
-            lambda good: good.replace(b'"rowFormat":', b'"rowFormat":9').replace(b'"0.', b'"0', 1),
-            "newer version",
-        ),
+        (lambda good: re.sub(rb'"rowFormat":\d\d', b'"rowFormat":99', good), "newer version"),
         (lambda good: good.replace(b"us-east-1", b"us-east-2"), "a backup of us-east-2"),
     ],
 )
