@@ -167,7 +167,9 @@ impl Cluster {
     fn write_addresses(&self, place: Place, all: &[Place]) -> Result<()> {
         let path = self.configuration(place);
         let made = std::fs::read_to_string(&path)
-            .with_context(|| format!("reading {}", path.display()))?;
+            .with_context(|| format!("reading {}", path.display()))?
+            // Some scenarios form the Region more than once, each time with its administrator.
+            .replace("delete_secret_file = true\n", "");
         let reachable = all.iter().fold(made, |text, other| {
             text.replace(
                 &format!("\"{other}:1\""),
