@@ -8,9 +8,10 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/meridian/build
-# Clippy remembers its settings by their absolute path, so it would miss a change in another clone.
-mapfile -t settings < <(git ls-files Cargo.lock Cargo.toml .cargo '*clippy.toml')
-inputs=$(rustc -vV | cat - "${settings[@]}" | sha256sum)
+# Cargo notices changes of dependencies, profiles and lint levels. But Clippy remembers its settings
+# by their absolute path, so it would miss a change in another clone.
+mapfile -t settings < <(git ls-files .cargo '*clippy.toml')
+inputs=$({ rustc -vV && grep ^rust-version Cargo.toml && cat "${settings[@]}"; } | sha256sum)
 kept=$cache/${inputs:0:16}
 host=$(rustc --print host-tuple)
 # Code that uses these variables contains the path of its clone, so each clone must compile it.
@@ -26,11 +27,27 @@ restore() {
             touch --no-create --no-dereference "$file"
         fi
     done
-    cp -a "$kept/target" target || rm -r target
+    if cp -a "$kept/target" target; then
+        find target -path '*/.fingerprint/*' -type f -exec touch -a --date=@0 {} +
+    else
+        rm -r target
+    fi
     sync --file-system . # otherwise the first tests share the disk with this copy
 }
 
+# Removes the restored units that this clone hasn't used, such as those of replaced dependencies.
+# Cargo reads the fingerprint of each unit that it uses, which changes the file's access time. On a
+# file system without access times this removes too much, which only slows down the next build.
+remove_unused() {
+    local unit
+    for unit in target/{.,hsm-agent}/{.,"$host"}/debug/.fingerprint/*; do
+        [[ -d $unit && -z $(find "$unit" -type f -newerat @0 -print -quit) ]] || continue
+        rm -rf "$unit" "${unit%/.fingerprint/*}"/{deps,build,examples}/*-"${unit##*-}"*
+    done
+}
+
 save() {
+    remove_unused
     rm -rf "$cache"
     mkdir -p "$cache"
     local copy
