@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-from console_browser import MARKUP, Browser, View, browser, dev_console, every_view
+from console_browser import MARKUP, Browser, Chromium, DevConsole, View, dev_console, every_view
 from operated_regions import allow, allow_account, policy
 
 pytestmark = pytest.mark.browser
@@ -23,8 +23,8 @@ def decide(page: Browser, **fields: str) -> str:
 
 
 @every_view
-def test_decisions(tmp_path: pathlib.Path, view: View) -> None:
-    with dev_console(tmp_path) as dev, browser(dev.url, tmp_path, view) as page:
+def test_decisions(chromium: Chromium, tmp_path: pathlib.Path, view: View) -> None:
+    with dev_console(tmp_path) as dev, chromium.tab(dev.url, tmp_path, view) as page:
         kms = dev.client()
         for_web = {"StringEquals": {"kms:EncryptionContext:app": MARKUP}}
         never = allow("kms:DisableKey", Sid="KeepEnabled", Effect="Deny")
@@ -68,8 +68,8 @@ def test_decisions(tmp_path: pathlib.Path, view: View) -> None:
 
 
 @every_view
-def test_findings_and_identities(tmp_path: pathlib.Path, view: View) -> None:
-    with dev_console(tmp_path) as dev, browser(dev.url, tmp_path, view) as page:
+def test_findings_and_identities(chromium: Chromium, tmp_path: pathlib.Path, view: View) -> None:
+    with dev_console(tmp_path) as dev, chromium.tab(dev.url, tmp_path, view) as page:
         kms, iam = dev.client(), dev.client("iam")
         page.open("access?tab=findings")
         assert "None found" in page.card(PUBLIC)
@@ -146,11 +146,10 @@ def test_findings_and_identities(tmp_path: pathlib.Path, view: View) -> None:
         assert "You need iam:GetAccountAuthorizationDetails" in page.card(BROAD)
 
 
-def test_the_check_names_its_permission_before_it_is_used(tmp_path: pathlib.Path) -> None:
-    with dev_console(tmp_path) as dev, browser(dev.url, tmp_path) as page:
-        of_roles = allow("iam:SimulatePrincipalPolicy", "arn:aws:iam::*:role/*")
-        for name, statements in [("ann", [of_roles]), ("bob", [])]:
-            page.act_as(dev.user(name, *statements))
-            page.open("access")
-            assert page.control("Check access", "button").is_enabled() == bool(statements)
-        assert "You need iam:SimulatePrincipalPolicy." in page.card("Request")
+def test_the_check_names_its_permission_before_it_is_used(dev: DevConsole, page: Browser) -> None:
+    of_roles = allow("iam:SimulatePrincipalPolicy", "arn:aws:iam::*:role/*")
+    for name, statements in [("ann", [of_roles]), ("bob", [])]:
+        page.act_as(dev.user(name, *statements))
+        page.open("access")
+        assert page.control("Check access", "button").is_enabled() == bool(statements)
+    assert "You need iam:SimulatePrincipalPolicy." in page.card("Request")

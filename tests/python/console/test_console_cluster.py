@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from console_browser import EU, MARKUP, US, VIEWS, Browser, View, browser, dev_console, every_view
+from console_browser import EU, MARKUP, US, VIEWS, Browser, Chromium, View, dev_console, every_view
 from operated_regions import new_key
 from own_deployment import REGION, deployed, meridian
 from own_regions import linked
@@ -25,20 +25,22 @@ def run_line(page: Browser, index: int = 0) -> str:
 
 
 @contextlib.contextmanager
-def operator_console(folder: pathlib.Path, view: View, *options: str) -> Iterator[Browser]:
+def operator_console(
+    chromium: Chromium, folder: pathlib.Path, view: View, *options: str
+) -> Iterator[Browser]:
     with announced(folder, "console", *options) as ready:
         url, path = ready["url"].split("/console/")
-        with browser(url, folder, view) as page:
+        with chromium.tab(url, folder, view) as page:
             page.open(path, may_be_silent=True)
             page.await_text("Nodes in contact")
             yield page
 
 
 @every_view
-def test_leadership_is_transferred(tmp_path: pathlib.Path, view: View) -> None:
+def test_leadership_is_transferred(chromium: Chromium, tmp_path: pathlib.Path, view: View) -> None:
     with (
         dev_console(tmp_path, TWO_REGIONS, nodes=3) as dev,
-        browser(dev.url, tmp_path, view) as page,
+        chromium.tab(dev.url, tmp_path, view) as page,
     ):
 
         def leader() -> int:
@@ -64,8 +66,10 @@ def test_leadership_is_transferred(tmp_path: pathlib.Path, view: View) -> None:
 
 
 @every_view
-def test_a_cut_link_has_pending_and_then_lost_changes(tmp_path: pathlib.Path, view: View) -> None:
-    with dev_console(tmp_path, TWO_REGIONS) as dev, browser(dev.url, tmp_path, view) as page:
+def test_a_cut_link_has_pending_and_then_lost_changes(
+    chromium: Chromium, tmp_path: pathlib.Path, view: View
+) -> None:
+    with dev_console(tmp_path, TWO_REGIONS) as dev, chromium.tab(dev.url, tmp_path, view) as page:
         kms, endpoint = dev.client(), f"--endpoint={dev.url}"
         key_id = new_key(kms, MultiRegion=True).split("/")[1]
         kms.replicate_key(KeyId=key_id, ReplicaRegion=EU)
@@ -107,11 +111,13 @@ def test_a_cut_link_has_pending_and_then_lost_changes(tmp_path: pathlib.Path, vi
 
 
 @every_view
-def test_an_operator_approves_and_withdraws(tmp_path: pathlib.Path, view: View) -> None:
+def test_an_operator_approves_and_withdraws(
+    chromium: Chromium, tmp_path: pathlib.Path, view: View
+) -> None:
     with deployed(tmp_path) as own:
         options = [own.socket(), f"--operator={own.files}/admin"]
         own.backup("first")
-        with operator_console(tmp_path, view, *options) as page:
+        with operator_console(chromium, tmp_path, view, *options) as page:
             assert not page.card("Requests per second")
             page.inspect("operator-overview")
             page.open("regions")
@@ -136,11 +142,13 @@ def test_an_operator_approves_and_withdraws(tmp_path: pathlib.Path, view: View) 
             assert own.status()["quorum"]["requests"]["count"] == 0
 
 
-def test_an_operator_signs_a_promotion_and_a_fail_back(tmp_path: pathlib.Path) -> None:
+def test_an_operator_signs_a_promotion_and_a_fail_back(
+    chromium: Chromium, tmp_path: pathlib.Path
+) -> None:
     with linked(tmp_path, admin="require_approvals = true") as (us, eu):
         key_id = us.share_key(eu)
         us.kill(1)
-        with operator_console(tmp_path, VIEWS[0], eu.socket()) as page:
+        with operator_console(chromium, tmp_path, VIEWS[0], eu.socket()) as page:
             page.open(f"recovery?action=promote&_from={EU}", may_be_silent=True)
             page.choose("Region that takes over", US)
             page.submit(may_be_silent=True)
@@ -154,7 +162,7 @@ def test_an_operator_signs_a_promotion_and_a_fail_back(tmp_path: pathlib.Path) -
             assert "sign" in page.text(".problem, [data-notice]")
             assert eu.primary(key_id) == US
 
-        with operator_console(
+        with operator_console(chromium, 
             tmp_path, VIEWS[0], eu.socket(), f"--operator={eu.files}/admin"
         ) as page:
             page.open("recovery?action=promote", may_be_silent=True)
@@ -173,10 +181,12 @@ def test_an_operator_signs_a_promotion_and_a_fail_back(tmp_path: pathlib.Path) -
 
 
 @every_view
-def test_an_operator_sees_a_region_without_a_leader(tmp_path: pathlib.Path, view: View) -> None:
+def test_an_operator_sees_a_region_without_a_leader(
+    chromium: Chromium, tmp_path: pathlib.Path, view: View
+) -> None:
     with deployed(tmp_path, nodes=3) as own:
         own.kill(2, 3)
-        with operator_console(tmp_path, view, own.socket()) as page:
+        with operator_console(chromium, tmp_path, view, own.socket()) as page:
             page.await_text(f"{REGION} has no leader.")
             page.inspect("operator-no-leader")
             page.open("regions")
@@ -184,7 +194,9 @@ def test_an_operator_sees_a_region_without_a_leader(tmp_path: pathlib.Path, view
 
 
 @every_view
-def test_an_operator_sees_a_sealed_node(tmp_path: pathlib.Path, view: View) -> None:
+def test_an_operator_sees_a_sealed_node(
+    chromium: Chromium, tmp_path: pathlib.Path, view: View
+) -> None:
     passphrase = tmp_path / "passphrase"
     passphrase.write_text("a passphrase for this test")
     with deployed(tmp_path) as own:
@@ -193,6 +205,6 @@ def test_an_operator_sees_a_sealed_node(tmp_path: pathlib.Path, view: View) -> N
         meridian(*slots, "--passphrase-file", passphrase, "remove", "file")
         own.command("node", "seal")
         own.await_output("it is sealed")
-        with operator_console(tmp_path, view, own.socket()) as page:
+        with operator_console(chromium, tmp_path, view, own.socket()) as page:
             page.await_text("meridian node unseal")
             page.inspect("operator-sealed")

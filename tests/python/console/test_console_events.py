@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from console_browser import MARKUP, US, browser, dev_console, every_view, run_shown
+from console_browser import MARKUP, US, dev_console, every_view, run_shown
 from operated_regions import allow
 from webhooks import Webhook
 
@@ -17,11 +17,11 @@ def use_menu(page, menu, item):
 
 
 @every_view
-def test_life_of_a_topic(tmp_path, view):
+def test_life_of_a_topic(chromium, tmp_path, view):
     with (
         Webhook(503) as hook,
         dev_console(tmp_path) as dev,
-        browser(dev.url, tmp_path, view) as page,
+        chromium.tab(dev.url, tmp_path, view) as page,
     ):
         sns = dev.client("sns")
         page.open("events/topics")
@@ -78,8 +78,8 @@ def test_life_of_a_topic(tmp_path, view):
 
 
 @every_view
-def test_life_of_a_rule(tmp_path, view):
-    with Webhook() as hook, dev_console(tmp_path) as dev, browser(dev.url, tmp_path, view) as page:
+def test_life_of_a_rule(dev, page):
+    with Webhook() as hook:
         kms, sns, events = map(dev.client, ["kms", "sns", "events"])
         topic = sns.create_topic(Name="ops")["TopicArn"]
         sns.subscribe(TopicArn=topic, Protocol="http", Endpoint=hook.url)

@@ -13,9 +13,9 @@ from console_browser import (
     US,
     WEST,
     Browser,
+    Chromium,
     DevConsole,
     View,
-    browser,
     dev_console,
     every_view,
 )
@@ -52,9 +52,9 @@ def start_examples(page: Browser) -> None:
 
 @every_view
 def test_a_region_is_stopped_replaced_and_gets_its_roles_back(
-    tmp_path: pathlib.Path, view: View
+    chromium: Chromium, tmp_path: pathlib.Path, view: View
 ) -> None:
-    with dev_console(tmp_path, THREE_REGIONS) as dev, browser(dev.url, tmp_path, view) as page:
+    with dev_console(tmp_path, THREE_REGIONS) as dev, chromium.tab(dev.url, tmp_path, view) as page:
         start_examples(page)
         page.follow(f"Region {US}:")
         page.submit(may_be_silent=True)
@@ -101,11 +101,11 @@ def test_a_region_is_stopped_replaced_and_gets_its_roles_back(
 
 @every_view
 def test_a_standby_takes_over_from_a_region_that_is_cut_off(
-    tmp_path: pathlib.Path, view: View
+    chromium: Chromium, tmp_path: pathlib.Path, view: View
 ) -> None:
     with (
         dev_console(tmp_path, THREE_REGIONS, "--failover", "--failover-after=5s") as dev,
-        browser(dev.url, tmp_path, view) as page,
+        chromium.tab(dev.url, tmp_path, view) as page,
     ):
         start_examples(page)
         page.open("recovery")
@@ -124,10 +124,10 @@ def test_a_standby_takes_over_from_a_region_that_is_cut_off(
 
 
 @every_view
-def test_nodes_and_links_fail(tmp_path: pathlib.Path, view: View) -> None:
+def test_nodes_and_links_fail(chromium: Chromium, tmp_path: pathlib.Path, view: View) -> None:
     with (
         dev_console(tmp_path, f"--regions={US},{EU}", nodes=3) as dev,
-        browser(dev.url, tmp_path, view) as page,
+        chromium.tab(dev.url, tmp_path, view) as page,
     ):
         page.open("faults")
         assert "No faults are active" in page.card("Active faults")

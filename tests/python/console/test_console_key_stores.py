@@ -6,7 +6,7 @@ import pathlib
 import pytest
 from botocore.client import BaseClient
 
-from console_browser import MARKUP, Browser, View, browser, dev_console, every_view, run_shown
+from console_browser import MARKUP, Browser, Chromium, View, dev_console, every_view, run_shown
 from key_store_support import Json, describe, fails, toml
 from operated_regions import allow
 from scripted_proxy import CREDENTIAL, NEXT_CREDENTIAL, Handler, ScriptedProxy
@@ -56,9 +56,9 @@ def refuse(handler: Handler, _: Json) -> None:
 
 
 @every_view
-def test_an_external_key_store(tmp_path: pathlib.Path, view: View) -> None:
+def test_an_external_key_store(chromium: Chromium, tmp_path: pathlib.Path, view: View) -> None:
     proxy, option = with_proxy(tmp_path)
-    with dev_console(tmp_path, option) as dev, browser(dev.url, tmp_path, view) as page:
+    with dev_console(tmp_path, option) as dev, chromium.tab(dev.url, tmp_path, view) as page:
         kms = dev.client()
         page.open("key-stores")
         assert "No key stores in us-east-1 yet." in page.text()
@@ -126,9 +126,11 @@ def test_an_external_key_store(tmp_path: pathlib.Path, view: View) -> None:
         assert "You need cloudwatch:ListMetrics" in page.card("Graphs")
 
 
-def test_creation_by_the_command_a_new_connectivity_and_deletion(tmp_path: pathlib.Path) -> None:
+def test_creation_by_the_command_a_new_connectivity_and_deletion(
+    chromium: Chromium, tmp_path: pathlib.Path
+) -> None:
     _, option = with_proxy(tmp_path)
-    with dev_console(tmp_path, option) as dev, browser(dev.url, tmp_path) as page:
+    with dev_console(tmp_path, option) as dev, chromium.tab(dev.url, tmp_path) as page:
         page.open("key-stores?action=create-external")
         page.fill("Name", MARKUP)
         page.fill("Proxy endpoint", "https://a.xks.test")
@@ -162,10 +164,10 @@ def test_creation_by_the_command_a_new_connectivity_and_deletion(tmp_path: pathl
 
 @needs_softhsm
 @every_view
-def test_an_hsm_key_store(tmp_path: pathlib.Path, view: View) -> None:
+def test_an_hsm_key_store(chromium: Chromium, tmp_path: pathlib.Path, view: View) -> None:
     hsms = SoftHsms(tmp_path / "hsm")
     option = backends(tmp_path, hsm_clusters=[hsms.section(account="000000000000")])
-    with dev_console(tmp_path, option) as dev, browser(dev.url, tmp_path, view) as page:
+    with dev_console(tmp_path, option) as dev, chromium.tab(dev.url, tmp_path, view) as page:
         kms = dev.client()
         page.open("key-stores")
         page.follow("Create HSM key store")

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from console_browser import browser, dev_console, run_commands
+from console_browser import run_commands
 
 pytestmark = pytest.mark.browser
 
@@ -12,15 +12,7 @@ CHANGED = "Someone else changed this"
 PATTERN = json.dumps({"source": ["aws.kms"]})
 
 
-@pytest.fixture(scope="module")
-def console(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("old-forms")
-    with dev_console(folder, "--regions=us-east-1") as dev, browser(dev.url, folder) as page:
-        yield dev, page
-
-
-def test_an_old_form_of_a_rule_asks_again(console):
-    dev, page = console
+def test_an_old_form_of_a_rule_asks_again(dev, page):
     events = dev.client("events")
     events.put_rule(Name="all", EventPattern=PATTERN)
     page.open("events/rules/all?action=edit")
@@ -41,8 +33,7 @@ def test_an_old_form_of_a_rule_asks_again(console):
     assert events.list_targets_by_rule(Rule="all")["Targets"]
 
 
-def test_an_old_form_does_not_bring_back_a_tag(console):
-    dev, page = console
+def test_an_old_form_does_not_bring_back_a_tag(dev, page):
     kms = dev.client()
     key = kms.create_key(Tags=[{"TagKey": "team", "TagValue": ""}])["KeyMetadata"]["KeyId"]
     page.open(f"keys/{key}/tags")
@@ -53,8 +44,7 @@ def test_an_old_form_does_not_bring_back_a_tag(console):
     assert kms.list_resource_tags(KeyId=key)["Tags"] == []
 
 
-def test_the_commands_keep_a_grant_whose_replacement_is_refused(console):
-    dev, page = console
+def test_the_commands_keep_a_grant_whose_replacement_is_refused(dev, page):
     kms, ann = dev.client(), dev.user("ann")
     key = kms.create_key()["KeyMetadata"]["KeyId"]
     kms.create_grant(KeyId=key, GranteePrincipal=ann, Operations=["Decrypt"])
@@ -63,12 +53,11 @@ def test_the_commands_keep_a_grant_whose_replacement_is_refused(console):
     page.fill("Grantee", f"{ann}-typo")
     page.await_text("ann-typo", "[data-command]")
     with pytest.raises(AssertionError, match="InvalidArnException"):
-        run_commands(page.folder, "set +e\n" + page.text("[data-command] pre"))
+        run_commands(page, "set +e\n" + page.text("[data-command] pre"))
     assert len(kms.list_grants(KeyId=key)["Grants"]) == 1
 
 
-def test_an_empty_state_does_not_enable_a_rule(console):
-    dev, page = console
+def test_an_empty_state_does_not_enable_a_rule(dev, page):
     events = dev.client("events")
     events.put_rule(Name="off", EventPattern=PATTERN, State="DISABLED")
     page.open("events/rules/off?action=edit")

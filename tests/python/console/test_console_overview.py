@@ -5,7 +5,7 @@ import urllib.request
 
 import pytest
 
-from console_browser import EU, MARKUP, US, View, browser, dev_console, every_view
+from console_browser import EU, MARKUP, US, Chromium, View, dev_console, every_view
 from operated_regions import allow, new_key
 from own_deployment import meridian
 
@@ -13,8 +13,10 @@ pytestmark = pytest.mark.browser
 
 
 @every_view
-def test_the_cluster_and_its_problems(tmp_path: pathlib.Path, view: View) -> None:
-    with dev_console(tmp_path, nodes=3) as dev, browser(dev.url, tmp_path, view) as page:
+def test_the_cluster_and_its_problems(
+    chromium: Chromium, tmp_path: pathlib.Path, view: View
+) -> None:
+    with dev_console(tmp_path, nodes=3) as dev, chromium.tab(dev.url, tmp_path, view) as page:
         page.open()
         assert "No keys yet." in page.text("main")
         page.follow("Start the examples")
@@ -43,10 +45,12 @@ def test_the_cluster_and_its_problems(tmp_path: pathlib.Path, view: View) -> Non
 
 
 @every_view
-def test_the_account_of_a_user_without_the_cluster(tmp_path: pathlib.Path, view: View) -> None:
+def test_the_account_of_a_user_without_the_cluster(
+    chromium: Chromium, tmp_path: pathlib.Path, view: View
+) -> None:
     with (
         dev_console(tmp_path, f"--regions={US}") as dev,
-        browser(dev.url, tmp_path, view) as page,
+        chromium.tab(dev.url, tmp_path, view) as page,
     ):
         page.open()
         assert "The Region is serving requests." in page.text("main")

@@ -5,7 +5,7 @@ import itertools
 import pytest
 from selenium.webdriver import ActionChains, Keys
 
-from console_browser import EU, MARKUP, US, VIEWS, browser, dev_console, every_view
+from console_browser import EU, MARKUP, US, VIEWS, dev_console, every_view
 from own_deployment import meridian
 
 pytestmark = pytest.mark.browser
@@ -68,8 +68,8 @@ def shared_key(dev):
 
 
 @every_view
-def test_every_page_is_complete(tmp_path, view):
-    with dev_console(tmp_path) as dev, browser(dev.url, tmp_path, view) as page:
+def test_every_page_is_complete(chromium, tmp_path, view):
+    with dev_console(tmp_path) as dev, chromium.tab(dev.url, tmp_path, view) as page:
         key_id = shared_key(dev)
         for path, title in (LISTS | {f"keys/{key_id}{tab}": "cards" for tab in TABS}).items():
             page.open(path)
@@ -78,8 +78,8 @@ def test_every_page_is_complete(tmp_path, view):
 
 
 @pytest.mark.parametrize("view", [it for it in VIEWS if it.by_keyboard], ids=str)
-def test_tab_reaches_and_shows_every_control(tmp_path, view):
-    with dev_console(tmp_path) as dev, browser(dev.url, tmp_path, view) as page:
+def test_tab_reaches_and_shows_every_control(chromium, tmp_path, view):
+    with dev_console(tmp_path) as dev, chromium.tab(dev.url, tmp_path, view) as page:
         key = f"keys/{shared_key(dev)}"
         dialogs = ["aliases?action=create", f"{key}/regions?action=replicate"]
         missed = {}
@@ -95,11 +95,11 @@ def test_tab_reaches_and_shows_every_control(tmp_path, view):
 
 
 @pytest.mark.parametrize("count", [6, 8])
-def test_the_map_of_many_regions(tmp_path, count):
+def test_the_map_of_many_regions(chromium, tmp_path, count):
     names = [US, EU, *(f"ap-southeast-{number}" for number in range(1, count - 1))]
     with (
         dev_console(tmp_path, f"--regions={','.join(names)}") as dev,
-        browser(dev.url, tmp_path) as page,
+        chromium.tab(dev.url, tmp_path) as page,
     ):
         page.open()
         page.await_text(f"All {count} Regions are serving requests.")
@@ -111,8 +111,8 @@ def test_the_map_of_many_regions(tmp_path, count):
             assert is_beside or one["bottom"] <= other["top"] or other["bottom"] <= one["top"]
 
 
-def test_every_page_says_that_its_region_is_stopped(tmp_path):
-    with dev_console(tmp_path) as dev, browser(dev.url, tmp_path) as page:
+def test_every_page_says_that_its_region_is_stopped(chromium, tmp_path):
+    with dev_console(tmp_path) as dev, chromium.tab(dev.url, tmp_path) as page:
         key_id = shared_key(dev)
         meridian("fault", "add", "stop", f"--target={US}", "--for=10m", f"--endpoint={dev.url}")
         for path in [*LISTS, f"keys/{key_id}"]:
@@ -120,14 +120,13 @@ def test_every_page_says_that_its_region_is_stopped(tmp_path):
             assert f"{US} isn't serving requests." in page.text("[data-obstacle]"), path
 
 
-def test_a_key_is_created_without_the_script(tmp_path):
-    with dev_console(tmp_path) as dev, browser(dev.url, tmp_path) as page:
-        page.open("keys/new")
-        page.driver.execute_cdp_cmd("Emulation.setScriptExecutionDisabled", {"value": True})
-        page.driver.refresh()
-        page.driver.find_element("css selector", "[name=description i]").send_keys("by hand")
-        for _ in range(2):
-            page.leave_by(page.driver.find_element("css selector", ".form button.main"))
-        [key] = dev.client().list_keys()["Keys"]
-        described = dev.client().describe_key(KeyId=key["KeyId"])
-        assert described["KeyMetadata"]["Description"] == "by hand"
+def test_a_key_is_created_without_the_script(dev, page):
+    page.open("keys/new")
+    page.driver.execute_cdp_cmd("Emulation.setScriptExecutionDisabled", {"value": True})
+    page.driver.refresh()
+    page.driver.find_element("css selector", "[name=description i]").send_keys("by hand")
+    for _ in range(2):
+        page.leave_by(page.driver.find_element("css selector", ".form button.main"))
+    [key] = dev.client().list_keys()["Keys"]
+    described = dev.client().describe_key(KeyId=key["KeyId"])
+    assert described["KeyMetadata"]["Description"] == "by hand"

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from botocore.exceptions import ClientError
 
-from console_browser import MARKUP, US, browser, dev_console, every_view, run_commands, run_shown
+from console_browser import MARKUP, US, dev_console, every_view, run_commands, run_shown
 from operated_regions import allow
 from own_regions import linked
 from processes import wait_until
@@ -27,8 +27,8 @@ def cells(page, code):
 
 
 @every_view
-def test_use_throttles_and_increases(tmp_path, view):
-    with dev_console(tmp_path) as dev, browser(dev.url, tmp_path, view) as page:
+def test_use_throttles_and_increases(chromium, tmp_path, view):
+    with dev_console(tmp_path) as dev, chromium.tab(dev.url, tmp_path, view) as page:
         kms, quotas = dev.client(), dev.client("service-quotas")
         for _ in range(4):
             kms.create_key()
@@ -80,8 +80,8 @@ def test_use_throttles_and_increases(tmp_path, view):
         assert cells(page, KEYS)[2:4] == ["20", "Not known"]
 
 
-def test_a_request_waits_for_the_command_of_an_operator(tmp_path):
-    with linked(tmp_path, [US]) as [us], browser(us.url(), tmp_path) as page:
+def test_a_request_waits_for_the_command_of_an_operator(chromium, tmp_path):
+    with linked(tmp_path, [US]) as [us], chromium.tab(us.url(), tmp_path) as page:
         us.await_format(13)
         page.open("quotas")
         page.fill("Access key ID", us.access_key[0])
@@ -94,6 +94,6 @@ def test_a_request_waits_for_the_command_of_an_operator(tmp_path):
         assert "Waiting" in page.card("Requested increases")
         page.inspect("quotas-waiting")
         command = page.text("[data-card='Requested increases'] pre")
-        run_commands(tmp_path, f"{command} {us.socket()}")
+        run_commands(page, f"{command} {us.socket()}")
         page.open("quotas")
         assert "Approved" in page.card("Requested increases")

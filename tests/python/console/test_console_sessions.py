@@ -9,7 +9,7 @@ import string
 
 import pytest
 
-from console_browser import browser, dev_console, every_view
+from console_browser import dev_console, every_view
 from console_requests import Visitor, call, exchange, new_key
 from gateway_process import gateway
 from operated_regions import allow, node_client, policy
@@ -341,7 +341,7 @@ def test_a_sealed_node_says_so_and_its_operator_sees_it(tmp_path):
 
 @pytest.mark.browser
 @every_view
-def test_sign_in_with_a_browser_over_tls(tmp_path, view):
+def test_sign_in_with_a_browser_over_tls(chromium, tmp_path, view):
     own = OwnDeployment(tmp_path, api="--api-name=127.0.9.{node}")
     context = ssl.create_default_context(cafile=own.files / "admin/api-ca.pem")
     url = own.url().replace("http", "https")
@@ -353,7 +353,8 @@ def test_sign_in_with_a_browser_over_tls(tmp_path, view):
                 return Visitor(url, context).sign_in(own.access_key).status == 303
 
         wait_until(has_sessions, "the node")
-        with browser(url, tmp_path, view, "--ignore-certificate-errors") as page:
+        with chromium.tab(url, tmp_path, view) as page:
+            page.driver.execute_cdp_cmd("Security.setIgnoreCertificateErrors", {"ignore": True})
             page.open("keys")
             page.fill("Access key ID", own.access_key[0])
             page.fill("Secret access key", "wrong")

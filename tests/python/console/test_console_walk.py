@@ -4,17 +4,17 @@ import pathlib
 
 import pytest
 
-from console_browser import EU, US, browser, dev_console
+from console_browser import EU, US, Chromium, dev_console
 
 pytestmark = pytest.mark.browser
 
 KEY = "alias/example-orders"
 
 
-def test_a_new_user_sees_a_failover(tmp_path: pathlib.Path) -> None:
+def test_a_new_user_sees_a_failover(chromium: Chromium, tmp_path: pathlib.Path) -> None:
     with (
         dev_console(tmp_path, f"--regions={US},{EU}") as dev,
-        browser(dev.url, tmp_path) as page,
+        chromium.tab(dev.url, tmp_path) as page,
     ):
         page.open()
         page.follow("Start the examples")

@@ -17,6 +17,7 @@ import shutil
 import subprocess
 import sys
 import typing
+import urllib.parse
 import warnings
 import zlib
 from collections.abc import Callable, Iterator
@@ -24,7 +25,7 @@ from collections.abc import Callable, Iterator
 import pytest
 from botocore.client import BaseClient
 from selenium import webdriver
-from selenium.common.exceptions import SessionNotCreatedException
+from selenium.common.exceptions import SessionNotCreatedException, WebDriverException
 from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.remote.webelement import WebElement
@@ -102,16 +103,22 @@ def every_view(test: Callable[..., None]) -> Callable[..., None]:
     return pytest.mark.parametrize("view", views, ids=str)(test)
 
 
+@dataclasses.dataclass(frozen=True)
 class DevConsole:
-    """A running `meridian dev`."""
+    """A running `meridian dev`. With `account`, only that account of a cluster that tests share."""
 
-    def __init__(self, ready: dict[str, typing.Any]) -> None:
-        self.url: str = ready["endpointUrl"]
-        self.socket = f"--socket={ready['dataDir']}/admin.sock"
+    url: str
+    data_dir: str
+    account: str | None = None
+
+    @property
+    def socket(self) -> str:
+        assert self.account is None, "operator commands would affect other tests"
+        return f"--socket={self.data_dir}/admin.sock"
 
     def client(self, service: str = "kms", region: str = US) -> BaseClient:
         """A client of the administrator, as whom the console opens."""
-        return client_at(self.url, service, "test", "test", region)
+        return client_at(self.url, service, self.account or "test", "test", region)
 
     def user(self, name: str, *statements: dict[str, typing.Any]) -> str:
         """Creates a user with these permissions, and returns its ARN."""
@@ -127,7 +134,7 @@ def dev_console(folder: pathlib.Path, *options: str, nodes: int = 1) -> Iterator
     """An empty cluster of the default Regions."""
     settings = ["--ephemeral", "--listen=127.0.0.1:0", f"--nodes-per-region={nodes}"]
     with announced(folder, "dev", *settings, *options) as ready:
-        yield DevConsole(ready)
+        yield DevConsole(ready["endpointUrl"], ready["dataDir"])
 
 
 class Browser:
@@ -141,6 +148,12 @@ class Browser:
         self.view = view
         self.folder = folder
         self.inspected: set[str] = set()
+        self.account: str | None = None
+
+    def enter_account(self, account: str) -> None:
+        """Makes the root user of an account the administrator of this tab."""
+        self.account = account
+        self.act_as(f"arn:aws:iam::{account}:root")
 
     def open(self, path: str = "", *, may_be_silent: bool = False) -> None:
         """Opens a path below /console/, again while a card got no answer in time."""
@@ -250,9 +263,20 @@ class Browser:
 
     def act_as(self, arn: str) -> None:
         """Switches to a user or role of a cluster for development."""
-        self.open("switch")
-        self.choose("User or role", arn)
-        self.submit()
+        if self.account is None:
+            self.open("switch")
+            self.choose("User or role", arn)
+            self.submit()
+            return
+        # That page lists only the default account, so this sets the cookie that it would set.
+        cookie = {
+            "url": self.url,
+            "path": "/console",
+            "name": f"meridian-{urllib.parse.urlsplit(self.url).port}-principal-0",
+            "value": base64.urlsafe_b64encode(arn.encode()).decode().rstrip("="),
+            "httpOnly": True,
+        }
+        self.driver.execute_cdp_cmd("Network.setCookie", cookie)
 
     def _activate(self, control: WebElement, key: str) -> None:
         if self.view.by_keyboard:
@@ -320,67 +344,90 @@ class Browser:
             pathlib.Path(folder, f"{name}.{self.view}.png").write_bytes(base64.b64decode(picture))
 
 
-def start_chromium(
-    settings: webdriver.ChromeOptions, driver_program: str, log: pathlib.Path
-) -> webdriver.Chrome:
-    """Starts the browser, with one retry: very rarely it exits before it has opened any page."""
+class Chromium:
+    """One browser for many tests. Each of them gets a new tab, without cookies."""
 
-    def start() -> webdriver.Chrome:
+    def __init__(self, folder: pathlib.Path) -> None:
+        """Skips the test if Chromium is missing."""
+        # The driver would end only Debian's script in /usr/bin, and leave the browser running.
+        places = f"/usr/lib/chromium:{os.environ['PATH']}"
+        program = shutil.which("chromium-headless-shell", path=places)
+        self.driver_program = shutil.which("chromedriver")
+        if program is None or self.driver_program is None:
+            pytest.skip("install the packages chromium-headless-shell and chromium-driver")
+        self.settings = webdriver.ChromeOptions()
+        self.settings.binary_location = program
+        for option in CHROMIUM_OPTIONS:
+            self.settings.add_argument(option)
+        self.settings.set_capability("goog:loggingPrefs", {"browser": "WARNING"})
+        self.log = folder / "chromium.log"
+        self.driver: webdriver.Chrome | None = None
+
+    @contextlib.contextmanager
+    def tab(self, url: str, folder: pathlib.Path, view: View = VIEWS[0]) -> Iterator[Browser]:
+        """Opens a tab for the console at `url`."""
+        driver = self.driver or self._start()
+        self.driver = driver
+        try:
+            first_tab = driver.current_window_handle
+            driver.switch_to.new_window("tab")
+            size = {"width": view.width, "height": 900, "deviceScaleFactor": 1, "mobile": False}
+            driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
+            scheme = {"name": "prefers-color-scheme", "value": view.scheme}
+            driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": [scheme]})
+            saving = {"behavior": "allow", "downloadPath": str(folder / "downloads")}
+            driver.execute_cdp_cmd("Browser.setDownloadBehavior", saving)
+        except WebDriverException:
+            self.stop()
+            raise
+        try:
+            yield Browser(driver, url, view, folder)
+        finally:
+            try:
+                driver.close()
+                driver.switch_to.window(first_tab)
+                driver.execute_cdp_cmd("Network.clearBrowserCookies", {})
+                driver.get_log("browser")  # discards it
+            except WebDriverException:
+                self.stop()  # the next test starts a working browser
+
+    def stop(self) -> None:
+        if self.driver:
+            self.driver.quit()
+        self.driver = None
+
+    def _start(self) -> webdriver.Chrome:
+        """Retries once: very rarely the browser exits before it has opened any page."""
+        try:
+            return self._start_once()
+        except SessionNotCreatedException:
+            printed = self.log.read_text(errors="replace")
+            warnings.warn(f"Chromium exited on startup:\n{printed}", stacklevel=2)
+            return self._start_once()
+
+    def _start_once(self) -> webdriver.Chrome:
         verbosity = ["--log-level=WARNING", "--enable-chrome-logs"]
-        with log.open("a") as output:
+        with self.log.open("a") as output:
             service = webdriver.ChromeService(
-                driver_program, service_args=verbosity, log_output=output
+                self.driver_program, service_args=verbosity, log_output=output
             )
-            return webdriver.Chrome(settings, service)
-
-    try:
-        return start()
-    except SessionNotCreatedException:
-        printed = log.read_text(errors="replace")
-        warnings.warn(f"Chromium exited on startup:\n{printed}", stacklevel=2)
-        return start()
+            return webdriver.Chrome(self.settings, service)
 
 
-@contextlib.contextmanager
-def browser(
-    url: str, folder: pathlib.Path, view: View = VIEWS[0], *options: str
-) -> Iterator[Browser]:
-    """Starts Chromium for the console at `url`. The test is skipped without it."""
-    # The driver would end only Debian's script in /usr/bin, and leave the browser running.
-    places = f"/usr/lib/chromium:{os.environ['PATH']}"
-    program = shutil.which("chromium-headless-shell", path=places)
-    driver_program = shutil.which("chromedriver")
-    if program is None or driver_program is None:
-        pytest.skip("install the packages chromium-headless-shell and chromium-driver")
-    settings = webdriver.ChromeOptions()
-    settings.binary_location = program
-    for option in [*CHROMIUM_OPTIONS, *options]:
-        settings.add_argument(option)
-    settings.set_capability("goog:loggingPrefs", {"browser": "WARNING"})
-    with start_chromium(settings, driver_program, folder / "chromium.log") as driver:
-        size = {"width": view.width, "height": 900, "deviceScaleFactor": 1, "mobile": False}
-        driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
-        scheme = {"name": "prefers-color-scheme", "value": view.scheme}
-        driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": [scheme]})
-        saving = {"behavior": "allow", "downloadPath": str(folder / "downloads")}
-        driver.execute_cdp_cmd("Browser.setDownloadBehavior", saving)
-        yield Browser(driver, url, view, folder)
-
-
-def run_commands(folder: pathlib.Path, commands: str, **variables: str) -> str:
+def run_commands(page: Browser, commands: str, **variables: str) -> str:
     """Runs commands in a shell as the administrator, and returns their output."""
     environment = {
         "PATH": f"{pathlib.Path(sys.executable).parent}:{os.environ['PATH']}",
-        "HOME": str(folder),
+        "HOME": str(page.folder),
         "MERIDIAN_BIN": os.environ["MERIDIAN_BIN"],
-        "AWS_ACCESS_KEY_ID": "test",
+        "AWS_ACCESS_KEY_ID": page.account or "test",
         "AWS_SECRET_ACCESS_KEY": "test",
         "AWS_EC2_METADATA_DISABLED": "true",
     }
     script = f'meridian() {{ "$MERIDIAN_BIN" "$@"; }}\n{commands}'
     done = subprocess.run(
         ["bash", "-euo", "pipefail", "-c", script],
-        cwd=folder,
+        cwd=page.folder,
         env=environment | variables,
         capture_output=True,
         text=True,
@@ -393,4 +440,4 @@ def run_commands(folder: pathlib.Path, commands: str, **variables: str) -> str:
 
 def run_shown(page: Browser, selector: str = ".commands pre", **variables: str) -> str:
     """Runs the commands that a page shows."""
-    return run_commands(page.folder, page.text(selector), **variables)
+    return run_commands(page, page.text(selector), **variables)
