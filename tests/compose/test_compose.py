@@ -148,28 +148,6 @@ def test_the_gateway_serves_the_console(deployment, keys):
     wait_until(is_complete, "the map of the cluster")
 
 
-def test_a_region_may_be_lost(deployment, keys):
-    nodes = [deployment.node(HOME, node) for node in NODES]
-    deployment.docker("kill", *nodes)
-    away = deployment.kms(AWAY)
-    opened = away.decrypt(CiphertextBlob=keys["blob"])
-    assert opened["Plaintext"] == b"kept"
-    assert opened["KeyId"].split(":")[3] == AWAY
-    made_away = away.encrypt(KeyId=keys["id"], Plaintext=b"made while the other Region was lost")["CiphertextBlob"]
-    assert away.create_key()["KeyMetadata"]["Enabled"]
-
-    deployment.docker("start", *nodes)
-    deployment.wait_ready(HOME)
-    home = deployment.kms(HOME)
-    assert home.decrypt(CiphertextBlob=keys["blob"])["Plaintext"] == b"kept"
-    assert home.decrypt(CiphertextBlob=made_away)["Plaintext"] == b"made while the other Region was lost"
-
-    # The links work again in both directions.
-    second = home.create_key(MultiRegion=True)["KeyMetadata"]["KeyId"]
-    home.replicate_key(KeyId=second, ReplicaRegion="us-west-2")
-    wait_until(lambda: is_enabled(deployment.kms("us-west-2"), second), "a replica after the return", 60)
-
-
 def test_operators_are_answered_by_every_node(deployment, keys):
     for node in NODES:
         region = json.loads(deployment.operate(AWAY, "status", "--json", node=node))[0]

@@ -2,13 +2,11 @@
 
 import json
 import shutil
-import sys
 
 import botocore.exceptions
 import pytest
 from meridian_kms import Cluster
 
-import chaos_runs
 from local_cluster import free_ports
 from own_deployment import eventually, meridian
 from own_regions import EU, US, WEST, error_of, initialized, started
@@ -175,15 +173,3 @@ def test_the_fixture_fails_over_and_its_witness_is_a_target_of_faults():
         wait_until(is_protected, "the pairing")
         cluster.stop_region(US)
         eventually(lambda: cluster.client("iam", EU).update_user(UserName="ann", NewPath="/moved/"))
-
-
-@pytest.mark.timed
-def test_the_scenario_of_a_lost_region_needs_no_promotion(tmp_path):
-    application = [sys.executable, chaos_runs.EXAMPLES / chaos_runs.EXAMPLE_APPLICATIONS[0]]
-    report = chaos_runs.run(tmp_path, "region-lost", "--failover", application=application)
-    assert report["violations"] == []
-    [takeover] = [it for it in report["steps"] if it["kind"] == "takeover"]
-    assert takeover["name"].endswith(f"takes over from {US}")
-    assert 10_000 <= takeover["to_ms"] - takeover["from_ms"] <= 20_000
-    assert "promote" not in meridian("chaos", "show", "region-lost", "--failover")
-    assert [it for it in report["rpo"] if it["lost"]] == []

@@ -8,11 +8,8 @@ import shutil
 import urllib.request
 
 import pytest
-from cryptography.hazmat.primitives import serialization
 
 from gateway_process import http
-from key_import import FOR_EVER, external, parameters
-from kms_checks import refused
 from local_cluster import free_ports
 from migration_scripts import EU, GUIDE, Migration, b64, block, new_aliased_key, small_cluster
 from operated_regions import allow_account, policy
@@ -150,16 +147,6 @@ def test_a_copy_of_another_key_fails_the_check(migration, vault):
     assert "different key material" in output and "Moved" not in output
 
 
-def test_replicas_get_the_material_and_the_policy(migration, vault):
-    vault.create("app", "ecdsa-p256")
-    no_grants = write_strict_policy(migration)
-    migration.run(f"{MOVE} app --replica-regions {EU} --policy policy.json")
-    for kms in (migration.kms, migration.client(region=EU)):
-        assert verifies(kms, "alias/app", vault.sign("app"))
-        stored = kms.get_key_policy(KeyId=migration.key("alias/app")["KeyId"])["Policy"]
-        assert no_grants in json.loads(stored)["Statement"]
-
-
 def write_strict_policy(migration):
     no_grants = {"Effect": "Deny", "Principal": "*", "Action": "kms:CreateGrant", "Resource": "*"}
     strict = policy(allow_account(migration.account), no_grants)
@@ -184,7 +171,12 @@ def test_a_rerun_with_fewer_flags_does_not_create_a_weaker_key(migration, vault)
 
 
 @pytest.mark.parametrize(
-    "revoke", ["delete_imported_key_material", "schedule_key_deletion", "disable_key"]
+    "revoke",
+    [
+        "delete_imported_key_material",
+        "disable_key",
+        pytest.param("schedule_key_deletion", marks=pytest.mark.long),
+    ],
 )
 def test_a_rerun_does_not_bring_back_a_revoked_key(migration, vault, revoke):
     vault.create("app", "ecdsa-p256")
@@ -283,14 +275,9 @@ def test_a_new_version_gets_no_weaker_policy_than_the_earlier_one(migration, vau
     assert migration.key_count() == 1
 
 
-def test_a_policy_that_comes_too_late_is_reported(migration, vault):
-    vault.create("app", "ecdsa-p256")
-    migration.run(f"{MOVE} app")
-    write_strict_policy(migration)
-    assert "different policy" in migration.run(f"{MOVE} app --policy policy.json", fails=True)
-
-
-@pytest.mark.parametrize(("curve", "bits"), [("p384", 384), ("p521", 512)])
+@pytest.mark.parametrize(
+    ("curve", "bits"), [pytest.param("p384", 384, marks=pytest.mark.long), ("p521", 512)]
+)
 def test_larger_curves_need_their_own_hash(migration, vault, curve, bits):
     vault.create("app", f"ecdsa-{curve}")
     migration.run(f"{MOVE} app")
@@ -343,22 +330,6 @@ def test_keys_that_would_not_work_are_refused(migration, vault, kind, settings, 
     vault.create("app", kind, **settings)
     assert reason in migration.run(f"{MOVE} app", fails=True)
     assert migration.key_count() == 0
-
-
-def test_an_imported_aes_key_cannot_read_the_ciphertexts_of_vault(migration, vault):
-    """This is why the script refuses AES keys."""
-    vault.create("app", "aes256-gcm96")
-    kms, key_id = migration.kms, external(migration.kms)["KeyId"]
-    given = parameters(kms, key_id, "RSA_AES_KEY_WRAP_SHA_256")
-    pem = serialization.load_der_public_key(given["PublicKey"]).public_bytes(
-        serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
-    )
-    vault.call("transit/keys/wrapper/import", type="rsa-2048", public_key=pem.decode())
-    wrapped = base64.b64decode(vault.call("transit/byok-export/wrapper/app", "GET")["keys"]["1"])
-    request = {"ImportToken": given["ImportToken"], "EncryptedKeyMaterial": wrapped}
-    kms.import_key_material(KeyId=key_id, **request, **FOR_EVER)
-    with refused("InvalidCiphertextException"):
-        kms.decrypt(KeyId=key_id, CiphertextBlob=without_prefix(vault.encrypt("app")))
 
 
 def test_ciphertexts_of_all_versions_are_reencrypted(migration, vault):

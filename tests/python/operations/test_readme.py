@@ -1,7 +1,10 @@
 """The uses in README.md that need no containers. tests/compose has the fourth."""
 
+import json
+
 import pytest
 
+from own_deployment import meridian
 from processes import START_SECONDS, STOP_SECONDS, wait_until
 from readme_uses import Shell, Use, used_ports
 
@@ -31,13 +34,27 @@ def test_encrypt_here_decrypt_there(tmp_path):
     assert dev.returncode == 0, log.read_text()
 
 
-@pytest.mark.parametrize(
-    "heading", [pytest.param("Test a failover", marks=pytest.mark.timed), "Measure replication"]
-)
-def test_a_use_with_its_own_cluster(heading, tmp_path):
-    check(Use.named(heading), Shell(tmp_path))
-    [report] = tmp_path.rglob("*.html")
-    assert "</svg>" in report.read_text()
+def check_with_report(heading, directory):
+    check(Use.named(heading), Shell(directory))
+    [page] = directory.rglob("*.html")
+    assert "</svg>" in page.read_text()
+    return page
+
+
+@pytest.mark.timed
+def test_a_failover_needs_no_promotion(tmp_path):
+    page = check_with_report("Test a failover", tmp_path)
+    report = json.loads(page.with_suffix(".json").read_text())
+    assert report["violations"] == []
+    [takeover] = [step for step in report["steps"] if step["kind"] == "takeover"]
+    assert takeover["name"].endswith("takes over from us-east-1")
+    assert 10_000 <= takeover["to_ms"] - takeover["from_ms"] <= 20_000
+    assert "promote" not in meridian("chaos", "show", "region-lost", "--failover")
+    assert [loss for loss in report["rpo"] if loss["lost"]] == []
+
+
+def test_replication_is_measured(tmp_path):
+    check_with_report("Measure replication", tmp_path)
 
 
 def test_only_numbers_and_spaces_may_differ():
