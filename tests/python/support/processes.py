@@ -36,8 +36,8 @@ def wait_until(condition, what, seconds=30.0):
 
 
 def polling_pause(cost: float, waited: float) -> float:
-    """A long wait polls an expensive condition less often, to leave CPU time for the servers."""
-    return max(0.05, min(10 * cost, waited / 5, 0.5))
+    """Notices a quick change quickly. A long wait polls less often, to leave CPU time for the servers."""
+    return max(0.005, min(waited / 5, max(0.05, 10 * cost), 0.5))
 
 
 def spawn(log: pathlib.Path, *command: object, **options: Any) -> Process:
