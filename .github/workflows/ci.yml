@@ -21,7 +21,7 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/prepare
-      - run: .ci/run
+      - run: .ci/run all
       - if: failure()
         uses: actions/upload-artifact@v6
         with:

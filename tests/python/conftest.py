@@ -5,15 +5,19 @@ cluster; so no test sees what another one left behind, and quotas are never met 
 """
 
 import itertools
+import os
 
 import pytest
 
+import groups
 from answered_codes import surprising_codes
 from aws_clients import client
 from local_cluster import REGIONS, LocalCluster
 from raw_wire import Wire
 
 _ACCOUNTS = itertools.count(200_000_000_001)
+# Unoptimized builds divide the pauses between rounds of background work by this factor.
+SPEED = 5
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -29,12 +33,20 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker(pytest.mark.xdist_group(item.path.stem))
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Sets the speed of the servers that the test and its fixtures start."""
+    is_real = item.get_closest_marker("real_timers") or item.get_closest_marker("timed")
+    os.environ["MERIDIAN_TEST_SPEED"] = str(1 if is_real else SPEED)
+
+
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory):
     """The cluster; at the end of the run it must have stopped cleanly and logged nothing alarming."""
     cluster = LocalCluster(tmp_path_factory.mktemp("cluster"), "--ephemeral")
     try:
-        cluster.start()
+        with groups.guard(is_on=False):
+            cluster.start()
     except (AssertionError, KeyError) as error:  # KeyError: MERIDIAN_BIN, which `cargo verify` gives, is not set
         pytest.exit(f"the cluster does not start: {error}", returncode=1)
     yield cluster

@@ -31,6 +31,7 @@ def opened(openssl, enclave):
     return lambda sealed: openssl.run("cms", "-decrypt", "-binary", "-inform", "DER", "-inkey", private, stdin=sealed)
 
 
+@pytest.mark.programs
 def test_decrypt(kms, key, enclave, opened):
     for plaintext in (b"x", bytes(16), bytes(4096)):
         blob = kms.encrypt(KeyId=key["Arn"], Plaintext=plaintext)["CiphertextBlob"]
@@ -39,12 +40,14 @@ def test_decrypt(kms, key, enclave, opened):
         assert (answer["KeyId"], opened(answer["CiphertextForRecipient"])) == (key["Arn"], plaintext)
 
 
+@pytest.mark.programs
 def test_data_keys(kms, key, enclave, opened):
     answer = kms.generate_data_key(KeyId=key["Arn"], KeySpec="AES_256", Recipient=enclave.recipient())
     assert "Plaintext" not in answer
     assert opened(answer["CiphertextForRecipient"]) == kms.decrypt(CiphertextBlob=answer["CiphertextBlob"])["Plaintext"]
 
 
+@pytest.mark.programs
 def test_data_key_pairs(kms, key, enclave, opened):
     answer = kms.generate_data_key_pair(KeyId=key["Arn"], KeyPairSpec="ECC_NIST_P256", Recipient=enclave.recipient())
     assert "PrivateKeyPlaintext" not in answer
@@ -55,6 +58,7 @@ def test_data_key_pairs(kms, key, enclave, opened):
     assert public.public_bytes(serialization.Encoding.DER, form) == answer["PublicKey"]
 
 
+@pytest.mark.programs
 def test_random_bytes(kms, enclave, opened):
     answer = kms.generate_random(NumberOfBytes=32, Recipient=enclave.recipient())
     assert "Plaintext" not in answer
@@ -73,6 +77,7 @@ def test_the_record_tells_what_was_measured(kms, cluster, enclave):
     assert json.loads(line)["record"]["additionalEventData"] == expected
 
 
+@pytest.mark.programs
 def test_shared_secrets(kms, enclave, opened):
     keys = [kms.create_key(KeySpec="ECC_NIST_P384", KeyUsage="KEY_AGREEMENT")["KeyMetadata"]["Arn"] for _ in range(2)]
     publics = [kms.get_public_key(KeyId=arn)["PublicKey"] for arn in keys]
@@ -83,6 +88,7 @@ def test_shared_secrets(kms, enclave, opened):
     assert opened(sealed["CiphertextForRecipient"]) == told["SharedSecret"]
 
 
+@pytest.mark.programs
 def test_longer_keys(kms, cluster, openssl):
     enclave = Enclave(cluster.authority, bits=3072)
     answer = kms.generate_random(NumberOfBytes=1024, Recipient=enclave.recipient())

@@ -316,6 +316,7 @@ def test_a_region_of_china(client_for, through, account):
     assert client_for(account).list_keys()["Keys"] == []  # another Region
 
 
+@pytest.mark.programs
 def test_a_service_makes_keys_only_in_accounts_that_it_acts_for(tmp_path):
     access_key, secret = "AKIASERVICEOFATEST01", "s" * 40
     with deployed(tmp_path, 1, start=False) as own:

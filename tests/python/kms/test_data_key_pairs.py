@@ -21,6 +21,7 @@ def test_the_list_is_that_of_the_client(kms):
 
 
 @pytest.mark.parametrize("spec", SPECS)
+@pytest.mark.programs
 def test_pairs(kms, key, tmp_path, spec):
     made = kms.generate_data_key_pair(KeyId=key["KeyId"], KeyPairSpec=spec, EncryptionContext=CONTEXT)
     assert (made["KeyId"], made["KeyPairSpec"]) == (key["Arn"], spec)

@@ -87,6 +87,7 @@ def in_tier(spec, wrapping_spec, algorithm):
 
 
 @pytest.mark.parametrize(("spec", "wrapping_spec", "algorithm"), [in_tier(*it) for it in OFFERED])
+@pytest.mark.programs
 def test_import(kms, tmp_path, spec, wrapping_spec, algorithm):
     key = external(kms, spec)
     material = new_material(spec)
@@ -243,6 +244,7 @@ NEW_P256 = "genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256"
     [("RSA_2048", "genrsa -primes 3 2048"), ("ECC_NIST_P256", f"{NEW_P256} -pkeyopt ec_param_enc:explicit")],
     ids=["three primes", "a curve without its name"],
 )
+@pytest.mark.programs
 def test_private_keys_that_the_service_does_not_take(kms, tmp_path, spec, command):
     key = external(kms, spec)
     with refused("IncorrectKeyMaterialException"):
@@ -250,6 +252,7 @@ def test_private_keys_that_the_service_does_not_take(kms, tmp_path, spec, comman
     assert metadata(kms, key["KeyId"]) == key
 
 
+@pytest.mark.programs
 def test_a_compressed_public_point_is_the_same_key(kms, tmp_path):
     key = external(kms, "ECC_NIST_P256")
     whole = by_openssl(tmp_path, NEW_P256)

@@ -76,6 +76,7 @@ def test_what_cryptography_encrypts_is_decrypted(rsa_kms, rsa_key):
             decrypt(rsa_kms, key, public.encrypt(b"x", other))
 
 
+@pytest.mark.programs
 def test_what_openssl_encrypts_is_decrypted(rsa_kms, rsa_key, tmp_path):
     openssl, key = OpenSsl(tmp_path), rsa_key("RSA_3072")
     public = openssl.public_pem(rsa_kms.get_public_key(KeyId=key)["PublicKey"])

@@ -35,6 +35,7 @@ def test_ecdh_beside_cryptography(kms, spec):
 
 
 @pytest.mark.parametrize(("spec", "curve"), [("ECC_NIST_P256", "prime256v1"), ("ECC_NIST_P384", "secp384r1"), ("ECC_NIST_P521", "secp521r1")])
+@pytest.mark.programs
 def test_ecdh_beside_openssl(kms, tmp_path, spec, curve):
     openssl = OpenSsl(tmp_path)
     key = agreement_key(kms, spec)

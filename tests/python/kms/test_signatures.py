@@ -116,6 +116,7 @@ def cryptography_scheme(algorithm):
 
 
 @pytest.mark.parametrize("algorithm", RSA_ALGORITHMS)
+@pytest.mark.programs
 def test_rsa_beside_openssl(signers, openssl, algorithm):
     signer = signers("RSA_2048")
     public = openssl.public_pem(signer.public_der())
@@ -128,6 +129,7 @@ def test_rsa_beside_openssl(signers, openssl, algorithm):
 
 
 @pytest.mark.parametrize("spec", ["ECC_NIST_P256", "ECC_NIST_P384", "ECC_NIST_P521", "ECC_SECG_P256K1"])
+@pytest.mark.programs
 def test_ecdsa_beside_both(signers, openssl, spec):
     signer = signers(spec)
     algorithm = SPECS[spec]["SIGN_VERIFY"][0]
@@ -149,6 +151,7 @@ def test_secp256k1_signs_with_the_lower_s_and_verifies_both(signers):
     signer.verify("ECDSA_SHA_256", utils.encode_dss_signature(r, SECP256K1_ORDER - s))
 
 
+@pytest.mark.programs
 def test_ed25519_beside_both(signers, openssl):
     signer = signers("ECC_NIST_EDWARDS25519")
     public = signer.public()

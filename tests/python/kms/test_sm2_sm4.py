@@ -102,6 +102,7 @@ def test_callers_and_default_policies_belong_to_the_partition(client_for, cn, ac
     assert client_for(account, REGION, "sts").get_caller_identity()["Arn"] == f"arn:aws-cn:iam::{account}:root"
 
 
+@pytest.mark.programs
 def test_signatures_beside_openssl(cn, openssl):
     arn = sm2_key(cn, "SIGN_VERIFY")["Arn"]
     public_der = cn.get_public_key(KeyId=arn)["PublicKey"]
@@ -124,6 +125,7 @@ def test_signatures_beside_openssl(cn, openssl):
         signed_by(cn, arn, bytes(31), "DIGEST")
 
 
+@pytest.mark.programs
 def test_pairs_are_sound_to_openssl(cn, openssl):
     key = cn.create_key()["KeyMetadata"]["Arn"]
     pair = cn.generate_data_key_pair(KeyId=key, KeyPairSpec="SM2")
@@ -136,6 +138,7 @@ def test_pairs_are_sound_to_openssl(cn, openssl):
     assert openssl.run("pkeyutl", "-decrypt", "-inkey", private, stdin=sealed) == MESSAGE
 
 
+@pytest.mark.programs
 def test_encryption_beside_openssl(cn, openssl):
     arn = sm2_key(cn, "ENCRYPT_DECRYPT")["Arn"]
     public = openssl.public_pem(cn.get_public_key(KeyId=arn)["PublicKey"])
@@ -210,6 +213,7 @@ def test_sets_do_not_cross_partitions(cn, kms):
         assert described["MultiRegionConfiguration"]["ReplicaKeys"] == []
 
 
+@pytest.mark.programs
 def test_imported_keys_are_of_sm4(cn, openssl):
     """Wrapped by openssl under an SM2 key, and under an RSA key."""
     arn = cn.create_key(Origin="EXTERNAL")["KeyMetadata"]["Arn"]

@@ -7,6 +7,8 @@ import pathlib
 import re
 import shutil
 
+import pytest
+
 from own_deployment import Json, OwnDeployment, deployed, eventually, meridian, run
 from own_regions import linked
 from processes import wait_until
@@ -66,6 +68,7 @@ def await_witnesses(own: OwnDeployment, socket: str, *options: str) -> Json:
     return wait_until(seen, "a witnessed head", 60)
 
 
+@pytest.mark.real_timers
 def test_the_other_nodes_expose_a_forged_trail(tmp_path: pathlib.Path) -> None:
     lacks = "is missing records that other nodes have witnessed"
     with deployed(tmp_path, nodes=3) as own:

@@ -114,6 +114,7 @@ def frozen(region, *nodes):
 
 
 @pytest.mark.parametrize("lost", [killed, pytest.param(frozen, marks=pytest.mark.slow)])
+@pytest.mark.real_timers
 def test_a_lost_region_is_taken_over_with_a_witness_process(tmp_path, lost):
     with planned(tmp_path, (US, EU)) as cluster:
         us, eu = cluster.regions
@@ -154,6 +155,7 @@ def test_elections_restarts_and_a_lost_witness_cause_no_takeover(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.real_timers
 def test_flapping_links_move_no_role_twice(tmp_path):
     with planned(tmp_path) as cluster:
         workload = Workload(cluster.regions)
@@ -308,6 +310,7 @@ def test_the_remedies_in_the_status_work(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.long
+@pytest.mark.real_timers
 def test_random_faults(tmp_path):
     seed = int(os.environ.get("MERIDIAN_FAILOVER_SEED") or time.time())
     print(f"MERIDIAN_FAILOVER_SEED={seed}")

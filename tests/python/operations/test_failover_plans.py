@@ -49,6 +49,7 @@ def test_plans_are_checked_reported_and_ended(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.real_timers
 def test_a_region_that_has_continued_alone_is_not_replaced(tmp_path):
     with planned(tmp_path, plans=False) as cluster:
         us, eu, _ = cluster.regions
@@ -115,6 +116,7 @@ def test_a_region_that_runs_without_its_keys_is_replaced(tmp_path, state):
 
 
 @pytest.mark.slow
+@pytest.mark.real_timers
 def test_a_witness_that_is_lost_after_a_takeover_is_replaced(tmp_path):
     with planned(tmp_path, (US, EU)) as cluster:
         us, eu = cluster.regions

@@ -68,6 +68,7 @@ def test_init_keeps_inline_lists_and_refuses_contradicting_ones(tmp_path: pathli
     assert not (own.files / "us-west-2").exists()
 
 
+@pytest.mark.real_timers
 def test_a_region_grows_to_five_nodes_and_shrinks_to_one(tmp_path: pathlib.Path) -> None:
     with deployed(tmp_path) as own:
         first = own.message()

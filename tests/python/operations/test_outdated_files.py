@@ -429,6 +429,7 @@ def await_refusal(kms, reason="removed from the cluster"):
     wait_until(is_refused, "the refusal")
 
 
+@pytest.mark.real_timers
 def test_a_reload_removes_an_access_key_and_names_what_it_did_not_apply(tmp_path):
     with linked(tmp_path) as (us, eu):
         us.configure(CREDENTIALS)

@@ -272,6 +272,7 @@ def test_a_region_that_has_never_met_the_removed_one_must_remove_it_too(tmp_path
         assert_finished([us, west], session)
 
 
+@pytest.mark.real_timers
 def test_a_removal_that_a_restore_has_undone_is_a_risk_elsewhere(tmp_path):
     with linked(tmp_path, (US, EU, WEST)) as (us, eu, west):
         session = new_session(eu)

@@ -133,6 +133,7 @@ def test_restores_on_all_nodes_make_one_region(tmp_path):
         us.assert_decrypts(message)
 
 
+@pytest.mark.real_timers
 def test_lost_nodes_that_return_after_a_recovery_stop(tmp_path):
     with linked(tmp_path, (US,), nodes=3) as [us]:
         message = us.message()

@@ -3,6 +3,7 @@
 import json
 import shutil
 
+import pytest
 from botocore.exceptions import ClientError, EndpointConnectionError
 
 from local_cluster import await_later_second
@@ -165,6 +166,7 @@ def refusal_of_encrypt(own, node, key):
     return wait_until(refusal, f"a response of node {node}")
 
 
+@pytest.mark.real_timers
 def test_a_node_that_gets_no_heartbeats_does_not_serve_the_other_history(tmp_path):
     with deployed(tmp_path, 3) as own:
         own.await_format(14)

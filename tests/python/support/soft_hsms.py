@@ -13,7 +13,7 @@ from processes import wait_until
 from tls_files import certificate
 
 INSTALLED_MODULE = "/usr/lib/softhsm/libsofthsm2.so"
-# `cargo verify` unpacks SoftHSM into target/ if the machine does not have it.
+# `cargo verify --extended` unpacks SoftHSM into target/ if the machine does not have it.
 MODULE = os.environ.get("SOFTHSM2_MODULE", INSTALLED_MODULE)
 CLUSTER = "cluster-softhsm2test"
 PASSWORD = "firstPassword7"

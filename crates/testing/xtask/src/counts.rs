@@ -1,8 +1,7 @@
 //! Numbers of passed, failed and skipped tests, from the summaries of the test runners.
 //!
-//! Only summary lines of the runner itself count. nextest repeats the output of failed tests, which
-//! often contains a summary of libtest. If a runner ends before its summary, its step fails, not
-//! this module.
+//! Only summary lines count. If a runner ends before its summary, its step fails, not this module.
+//! Tests that a step doesn't select aren't counted at all.
 
 use std::fmt;
 
@@ -11,7 +10,6 @@ use serde::{Deserialize, Serialize};
 /// The test runner that wrote the output.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Runner {
-    Nextest,
     Libtest,
     Pytest,
     /// Has no summary, but one line for each scenario that it skips.
@@ -31,9 +29,6 @@ impl Counts {
     pub(crate) fn of_line(runner: Runner, line: &str) -> Self {
         let line = line.trim();
         let summary = match runner {
-            Runner::Nextest => {
-                line.strip_prefix("Summary [").and_then(|rest| Some(rest.split_once("run:")?.1))
-            }
             Runner::Libtest => line.strip_prefix("test result:"),
             Runner::Chaos => line.starts_with("SKIPPED").then_some("1 skipped"),
             Runner::Pytest => {
@@ -57,8 +52,7 @@ impl Counts {
         }
     }
 
-    /// Parses a part of a summary such as `12 passed` or `3 passed (1 slow)`. Other texts count as
-    /// zero.
+    /// Parses a part of a summary such as `12 passed`. Other texts count as zero.
     fn of_part(part: &str) -> Self {
         let mut words = part.split_whitespace();
         let (Some(Ok(number)), Some(what)) = (words.next().map(str::parse), words.next()) else {
@@ -66,10 +60,8 @@ impl Counts {
         };
         match what {
             "passed" => Self { passed: number, ..Self::default() },
-            "failed" | "timed" | "exec" | "error" | "errors" => {
-                Self { failed: number, ..Self::default() }
-            }
-            "skipped" | "ignored" | "deselected" => Self { skipped: number, ..Self::default() },
+            "failed" | "error" | "errors" => Self { failed: number, ..Self::default() },
+            "skipped" | "ignored" => Self { skipped: number, ..Self::default() },
             _ => Self::default(),
         }
     }
@@ -96,18 +88,6 @@ mod tests {
                       out; finished in 0.10s";
         for (runner, line, expected) in [
             (
-                Runner::Nextest,
-                "     Summary [   0.005s] 12 tests run: 12 passed, 3 skipped",
-                counts(12, 0, 3),
-            ),
-            (
-                Runner::Nextest,
-                "     Summary [  61.1s] 9 tests run: 5 passed (1 slow), 2 failed, 1 timed out, \
-                 1 exec failed, 0 skipped",
-                counts(5, 4, 0),
-            ),
-            (Runner::Nextest, failed, counts(0, 0, 0)),
-            (
                 Runner::Libtest,
                 "test result: ok. 3 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out; \
                  finished in 0.10s",
@@ -121,7 +101,7 @@ mod tests {
                 counts(88, 3, 1),
             ),
             (Runner::Chaos, "SKIPPED: disk-full did not run", counts(0, 0, 1)),
-            (Runner::Pytest, "88 passed in 5.10s", counts(88, 0, 0)),
+            (Runner::Pytest, "88 passed, 9 deselected in 5.10s", counts(88, 0, 0)),
             (Runner::Pytest, "no tests ran in 0.01s", counts(0, 0, 0)),
             (Runner::Pytest, "2026-01-01 12 passed by the way", counts(0, 0, 0)),
         ] {

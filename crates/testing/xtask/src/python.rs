@@ -40,6 +40,13 @@ pub(crate) fn tool(name: &str) -> Result<Command> {
     Ok(command::command(environment.join("bin").join(name)))
 }
 
+/// Returns a command for ruff or mypy, which `cargo verify` doesn't need.
+pub(crate) fn linter(name: &str) -> Result<Command> {
+    let environment = workspace::target().join("linters");
+    install(&environment, &workspace::root().join(".config/python-linters.txt"))?;
+    Ok(command::command(environment.join("bin").join(name)))
+}
+
 /// Makes `folder` an environment with the packages of `requirements`. A package without a version
 /// is updated each time.
 pub(crate) fn install(folder: &Path, requirements: &Path) -> Result<()> {

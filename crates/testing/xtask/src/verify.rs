@@ -1,8 +1,8 @@
-//! `cargo verify`: the checks of the project, in four tiers. All steps run, even after a failure,
+//! `cargo verify`: the checks of the project, in three tiers. All steps run, even after a failure,
 //! so that one run shows all problems.
 //!
-//! `steps` lists the steps, `plan` chooses among them, `schedule` runs them side by side, and
-//! `report` sums them up. The other modules do the work of the steps.
+//! `steps` lists the steps, `plan` and `parts` choose among them, `schedule` runs them side by
+//! side, and `report` sums them up. The other modules do the work of the steps.
 //!
 //! A step is skipped if it needs something that the machine does not have, such as a Docker engine
 //! or access to the advisory database. The same holds for single tests. Failed and skipped ones are
@@ -19,8 +19,10 @@ mod documents;
 mod features;
 mod junit;
 mod outcome;
+mod parts;
 mod plan;
 mod report;
+mod rust_runner;
 mod rust_tests;
 mod schedule;
 mod steps;
@@ -37,15 +39,15 @@ use crate::workspace;
 
 /// The steps to run.
 #[derive(clap::Args)]
-#[allow(clippy::struct_excessive_bools)] // one for each flag
 pub(crate) struct Options {
-    /// Only format, layers, clippy, and the tests that start no processes.
-    #[arg(long, group = "tier")]
-    quick: bool,
-    /// Only what CI runs after `cargo verify`: containers, packages, the browser, client programs
-    /// and runbooks.
+    /// Only what CI runs after `cargo verify`: linters, simulations, and tests that need their own
+    /// deployment or another program.
     #[arg(long, group = "tier")]
     extended: bool,
+    /// Leaves out the slow steps of the other parts: a number, `all`, or `rotate` for the part that
+    /// the current commit selects.
+    #[arg(long, requires = "extended", conflicts_with = "only", value_parser = parts::Choice::parse)]
+    part: Option<parts::Choice>,
     /// Everything, including the slowest tests, more seeds and cases, optimized builds and old releases.
     #[arg(long, group = "tier")]
     long: bool,
@@ -63,7 +65,6 @@ pub(crate) struct Options {
 /// Runs the chosen steps. Returns whether none failed.
 pub(crate) fn run(options: &Options) -> Result<bool> {
     let tier = match options {
-        Options { quick: true, .. } => Tier::Quick,
         Options { extended: true, .. } => Tier::Extended,
         Options { long: true, .. } => Tier::Long,
         _ => Tier::Standard,
@@ -71,7 +72,12 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     if let Some(name) = &options.work {
         return schedule::work(plan::find(steps::ALL, name)?, tier).map(|()| true);
     }
-    let chosen = plan::choose(steps::ALL, tier, &options.only)?;
+    let mut chosen = plan::choose(steps::ALL, tier, &options.only)?;
+    let part = options.part.map(parts::Choice::part).transpose()?.flatten();
+    if let Some(part) = part {
+        println!("{part}");
+        chosen.retain(|step| part.includes(step.name));
+    }
     if options.list {
         for step in chosen {
             println!("{:17} {}", step.name, step.about);
@@ -82,7 +88,11 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     workspace::make_empty(&folder())?;
     let started = Instant::now();
     let report = report::Report(schedule::run(&chosen, tier));
-    println!("\n=== verify: {:.0} s in all ===\n{report}", started.elapsed().as_secs_f64());
+    println!("\n=== verify: {:.0} s in all ===", started.elapsed().as_secs_f64());
+    if let Some(part) = part {
+        println!("{part}");
+    }
+    println!("{report}");
     Ok(report.counts().failed == 0)
 }
 

@@ -3,12 +3,6 @@
 use super::Source::{Compiled, Conda, Debian};
 use super::{Source, Tool, is_on_machine};
 
-/// The test runner, which starts a process for each test.
-pub(crate) const NEXTEST: Tool = Tool {
-    programs: &["cargo-nextest"],
-    series: Some("0.9."),
-    sources: &[Conda(&["cargo-nextest=0.9.132"]), Compiled("0.9.151")],
-};
 /// Checks licences, bans, sources and advisories of all dependencies.
 pub(crate) const DENY: Tool = Tool {
     programs: &["cargo-deny"],

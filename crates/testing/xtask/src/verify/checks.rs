@@ -56,7 +56,7 @@ pub(super) fn tools() -> Ending {
 }
 
 pub(super) fn scripts() -> Result<Ending> {
-    if !command::succeeds(python::tool("ruff")?.args(["check", "--no-cache", "--quiet"]))? {
+    if !command::succeeds(python::linter("ruff")?.args(["check", "--no-cache", "--quiet"]))? {
         return Ok(Ending::Failed);
     }
     let shellcheck = match tools::SHELLCHECK.path() {

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
+use clap::ValueEnum;
 
 use super::binaries::Binaries;
 use super::outcome::{Ending, Findings};
@@ -28,53 +29,64 @@ const KUBERNETES: [&str; 4] = [
     "tests/packages/test_secrets_encryption.py",
 ];
 
-pub(super) fn python_clients(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    tools::provide(&[&tools::SOFTHSM, &tools::OPENSC, &tools::STRACE]);
-    run(marked("not browser and not slow and not timed and not released", tier)?, findings)
+/// The tests of `tests/python` that one step runs. `support/groups.py` there assigns each test to
+/// exactly one group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Group {
+    Shared,
+    Recovery,
+    Deployments,
+    Browser,
+    Slow,
+    Timed,
+    Released,
 }
 
-pub(super) fn browser(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    tools::provide(&[&tools::CHROMIUM, &tools::CHROMEDRIVER]);
-    let pytest = marked("browser", tier)?;
-    // Chromium cancels its requests whenever an address of the machine changes, and other steps
-    // start containers all the time.
-    let pytest = command::in_own_network(&pytest).unwrap_or_else(|| {
-        println!("no network namespace is available, so a starting container may fail a test");
-        pytest
-    });
-    run(pytest, findings)
-}
+impl Group {
+    pub(super) fn run(self, tier: Tier, findings: &mut Findings) -> Result<Ending> {
+        let mut pytest = python::pytest("tests/python")?;
+        pytest.arg(format!("--group={}", self.name()));
+        if tier != Tier::Long {
+            pytest.args(["-m", "not long"]);
+        }
+        match self {
+            Self::Shared => {}
+            Self::Recovery | Self::Deployments => {
+                tools::provide(&[&tools::SOFTHSM, &tools::OPENSC, &tools::STRACE]);
+                pytest.arg("--numprocesses=3"); // they often wait
+            }
+            Self::Browser => {
+                tools::provide(&[&tools::CHROMIUM, &tools::CHROMEDRIVER]);
+                tools::provide(&[&tools::SOFTHSM, &tools::OPENSC]);
+                // Chromium cancels its requests whenever an address of the machine changes, and
+                // other steps start containers all the time.
+                match command::in_own_network(&pytest) {
+                    Some(isolated) => pytest = isolated,
+                    None => println!("without a network namespace, a container may fail a test"),
+                }
+            }
+            Self::Slow => {
+                tools::provide(&[&tools::MINIO, &tools::SOFTHSM, &tools::OPENSC, &tools::VAULT]);
+                tools::provide(&[&tools::HAPROXY, &tools::NGINX, &tools::CADDY]);
+                pytest.arg("--numprocesses=4"); // they mostly wait
+            }
+            Self::Timed => {
+                tools::provide(&[&tools::SEAWEEDFS]);
+                pytest.arg("--numprocesses=1"); // two clusters would delay each other
+            }
+            Self::Released => {
+                let Some(binary) = released::built(released::LAST)? else {
+                    return Ok(Ending::Skipped("this clone lacks the last release".to_owned()));
+                };
+                pytest.env(released::VARIABLE, binary).arg("--numprocesses=1");
+            }
+        }
+        run(pytest, findings)
+    }
 
-pub(super) fn slow_clients(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    tools::provide(&[&tools::MINIO, &tools::SOFTHSM, &tools::VAULT]);
-    tools::provide(&[&tools::HAPROXY, &tools::NGINX, &tools::CADDY]);
-    let mut pytest = marked("slow", tier)?;
-    pytest.arg("--numprocesses=3"); // they mostly wait
-    run(pytest, findings)
-}
-
-pub(super) fn timed(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    tools::provide(&[&tools::SEAWEEDFS]);
-    let mut pytest = marked("timed", tier)?;
-    pytest.arg("--numprocesses=1"); // two clusters would delay each other
-    run(pytest, findings)
-}
-
-pub(super) fn upgrade_under_plan(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    let Some(binary) = released::built(released::V0_3)? else {
-        return Ok(Ending::Skipped("this clone lacks the commit of 0.3.0".to_owned()));
-    };
-    let mut pytest = marked("released", tier)?;
-    pytest.env(released::VARIABLE, binary).arg("--numprocesses=1");
-    run(pytest, findings)
-}
-
-/// Returns pytest for the tests of `tests/python` with these markers, which `pytest.ini` explains.
-fn marked(markers: &str, tier: Tier) -> Result<Command> {
-    let mut pytest = python::pytest("tests/python")?;
-    let limit = if tier == Tier::Long { "" } else { " and not long" };
-    pytest.args(["-m", &format!("{markers}{limit}")]);
-    Ok(pytest)
+    fn name(self) -> String {
+        self.to_possible_value().expect("no group is hidden").get_name().to_owned()
+    }
 }
 
 pub(super) fn programs(selection: clients::Selection, findings: &mut Findings) -> Result<Ending> {
@@ -153,7 +165,7 @@ pub(super) fn oldest_kubernetes(findings: &mut Findings) -> Result<Ending> {
     run_as_it_is(pytest, findings)
 }
 
-/// Packages the binary of the step `build`, and returns the folder.
+/// Packages the binary of the build step, and returns the folder.
 fn build_tested_packages() -> Result<PathBuf> {
     // Not target/packages, because the binary of the tests must not be taken for a release.
     let output = workspace::target().join("tested-packages");
@@ -207,7 +219,7 @@ fn test_packages(folder: &Path, findings: &mut Findings) -> Result<Ending> {
     run_as_it_is(pytest, findings)
 }
 
-/// Runs pytest with the binaries of the step `build`.
+/// Runs pytest with the binaries of the build step.
 fn run(mut pytest: Command, findings: &mut Findings) -> Result<Ending> {
     Binaries::load()?.pass_to(&mut pytest)?;
     run_as_it_is(pytest, findings)
@@ -218,4 +230,16 @@ fn run_as_it_is(mut pytest: Command, findings: &mut Findings) -> Result<Ending> 
     let ending = findings.run(Runner::Pytest, pytest.arg("--junit-xml").arg(&report))?;
     findings.read_report(&report)?;
     Ok(ending)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pytest_has_the_same_groups() {
+        let names: Vec<_> = Group::value_variants().iter().map(|group| group.name()).collect();
+        let plugin = workspace::read(format!("{}/groups.py", python::SUPPORT)).unwrap();
+        assert!(plugin.contains(&format!("\nGROUPS = {names:?}\n")), "{names:?}");
+    }
 }

@@ -1,23 +1,27 @@
-//! Checks that `cargo dev` and the tests build their dependencies with the same features.
+//! Checks that `cargo dev` and both build steps build their dependencies with the same features.
 //! Otherwise Cargo would compile most of the workspace twice.
 
 use std::collections::BTreeSet;
+use std::ffi::OsStr;
 
 use anyhow::Result;
 
+use super::binaries;
 use crate::{command, image};
 
-/// Returns one sentence for each dependency of `cargo dev` that the tests build differently.
+/// Returns one sentence for each dependency that the step `build-all` would compile again.
 pub(super) fn differences() -> Result<Vec<String>> {
-    let of_dev = resolved(&["--package=meridian", "--edges=normal,build"])?;
-    let of_tests = resolved(&["--workspace", "--edges=normal,build,dev"])?;
+    let tests = ["--workspace", "--edges=normal,build,dev"].map(str::to_owned);
+    let of_all_tests = resolved(&tests)?;
+    let mut built_before = resolved(&["--package=meridian", "--edges=normal,build"])?;
+    built_before.extend(resolved(&[tests.to_vec(), binaries::exclusions()].concat())?);
     let advice = "add their features to crates/testing/test_features/Cargo.toml";
     let sentence = |line| format!("the tests have other features than {line}; {advice}");
-    Ok(of_dev.difference(&of_tests).map(sentence).collect())
+    Ok(built_before.difference(&of_all_tests).map(sentence).collect())
 }
 
 /// Returns one line for each build of a package, with its version and features.
-fn resolved(selection: &[&str]) -> Result<BTreeSet<String>> {
+fn resolved(selection: &[impl AsRef<OsStr>]) -> Result<BTreeSet<String>> {
     let mut tree = command::cargo();
     tree.args(["tree", "--locked", "--prefix=none", "--format={p} [{f}]", image::TEST_FEATURES]);
     let lines = command::output_of(tree.args(selection))?;

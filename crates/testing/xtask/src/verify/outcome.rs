@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 
-use super::junit::{self, Case};
+use super::junit;
 use crate::command;
 use crate::counts::{Counts, Runner};
 
@@ -92,50 +92,16 @@ impl Findings {
         Ok(Ending::of(succeeded))
     }
 
-    /// Adds the times and failures of the tests in a JUnit report, and returns the tests.
-    pub(super) fn read_report(&mut self, file: &Path) -> Result<Vec<Case>> {
+    /// Adds the times and failures of the tests in a JUnit report.
+    pub(super) fn read_report(&mut self, file: &Path) -> Result<()> {
         let text = std::fs::read_to_string(file)
             .with_context(|| format!("the runner has not written {}", file.display()))?;
-        let cases = junit::cases(&text);
-        for case in &cases {
-            self.times.push((case.name.clone(), case.seconds));
-            if let Some(message) = &case.failure {
+        for case in junit::cases(&text) {
+            if let Some(message) = case.failure {
                 self.failures.push(format!("FAILED: {}: {message}", case.name));
             }
+            self.times.push((case.name, case.seconds));
         }
-        Ok(cases)
-    }
-
-    /// Corrects the counts of nextest. It counts the tests of other steps as skipped, and a test
-    /// that prints `SKIPPED` and returns as passed.
-    pub(super) fn count_skipped(&mut self, cases: &[Case]) {
-        self.counts.skipped = 0;
-        for case in cases {
-            if let Some(message) = &case.skip_message {
-                self.counts.passed = self.counts.passed.saturating_sub(1);
-                self.counts.skipped += 1;
-                self.skipped.push(format!("{message} ({})", case.name));
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_test_that_could_not_run_has_not_passed() {
-        let case = |message: Option<&str>| Case {
-            name: "disk".to_owned(),
-            seconds: 0.1,
-            skip_message: message.map(str::to_owned),
-            failure: None,
-        };
-        let counts = Counts { passed: 2, failed: 0, skipped: 900 };
-        let mut findings = Findings { counts, ..Findings::default() };
-        findings.count_skipped(&[case(None), case(Some("SKIPPED: no root"))]);
-        assert_eq!(findings.counts, Counts { passed: 1, failed: 0, skipped: 1 });
-        assert_eq!(findings.skipped, ["SKIPPED: no root (disk)"]);
+        Ok(())
     }
 }

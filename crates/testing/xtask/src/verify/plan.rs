@@ -3,15 +3,15 @@
 use anyhow::{Context, Result};
 
 use super::outcome::{Ending, Findings};
+use super::{client_tests, rust_tests};
 
 /// The extent of a run, and the kind of a step.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tier {
-    /// Starts no processes.
-    Quick,
-    /// Needs no Docker, browser, root or large download.
+    /// Needs only Rust, a C compiler and Python.
     Standard,
-    /// Needs one of those, or waits for long faults. CI runs it after the standard tier.
+    /// Linters, simulations, and tests that need their own deployment or another program. CI runs
+    /// it after the standard tier.
     Extended,
     /// More seeds, cases and client programs, optimized builds, and old releases.
     Long,
@@ -20,16 +20,12 @@ pub(super) enum Tier {
 impl Tier {
     /// Returns whether a run of this tier has the steps of `other`.
     fn includes(self, other: Self) -> bool {
-        match self {
-            Self::Quick | Self::Standard | Self::Long => other <= self,
-            Self::Extended => other == self,
-        }
+        self == Self::Long || self == other
     }
 
     /// Returns the flag of `cargo verify` for this tier.
     pub(super) const fn flag(self) -> Option<&'static str> {
         match self {
-            Self::Quick => Some("--quick"),
             Self::Standard => None,
             Self::Extended => Some("--extended"),
             Self::Long => Some("--long"),
@@ -63,7 +59,24 @@ pub(super) struct Step {
     pub(super) about: &'static str,
     /// Advice after a failure.
     pub(super) advice: &'static str,
-    pub(super) run: fn(Tier, &mut Findings) -> Result<Ending>,
+    pub(super) work: Work,
+}
+
+/// What a step does.
+pub(super) enum Work {
+    Rust(rust_tests::Group),
+    Python(client_tests::Group),
+    Other(fn(&mut Findings) -> Result<Ending>),
+}
+
+impl Work {
+    pub(super) fn run(&self, tier: Tier, findings: &mut Findings) -> Result<Ending> {
+        match self {
+            Self::Rust(group) => group.run(tier, findings),
+            Self::Python(group) => group.run(tier, findings),
+            Self::Other(run) => run(findings),
+        }
+    }
 }
 
 /// Returns the step with this name.
@@ -85,6 +98,8 @@ pub(super) fn choose<'a>(all: &'a [Step], tier: Tier, only: &[String]) -> Result
 
 #[cfg(test)]
 mod tests {
+    use clap::ValueEnum;
+
     use super::*;
     use crate::verify::steps::ALL;
 
@@ -94,19 +109,33 @@ mod tests {
     }
 
     #[test]
-    fn the_two_runs_of_ci_share_only_the_build() {
-        let [quick, standard, extended, long] =
-            [Tier::Quick, Tier::Standard, Tier::Extended, Tier::Long].map(|tier| names(tier, &[]));
-        assert!(quick.iter().all(|name| standard.contains(name)));
-        assert!(extended.contains(&"compose") && extended.contains(&"runbook"));
-        let shared: Vec<_> = standard.iter().filter(|name| extended.contains(name)).collect();
-        assert_eq!(shared, [&"build"]);
+    fn each_step_is_in_one_run_of_ci_or_only_in_a_long_run() {
+        let [standard, extended, long] =
+            [Tier::Standard, Tier::Extended, Tier::Long].map(|tier| names(tier, &[]));
+        assert_eq!(standard, ["toolchain", "python", "build", "tests", "clients"]);
+        assert!(standard.iter().all(|name| !extended.contains(name)));
         assert_eq!(long.len(), ALL.len());
     }
 
     #[test]
+    fn each_group_of_tests_has_a_step() {
+        for &group in rust_tests::Group::value_variants() {
+            let step = ALL.iter().find(|step| matches!(step.work, Work::Rust(own) if own == group));
+            let is_long =
+                [rust_tests::Group::Upgrade, rust_tests::Group::LargestSearches].contains(&group);
+            assert_eq!(step.map(|step| step.tier == Tier::Long), Some(is_long), "{group:?}");
+        }
+        for &group in client_tests::Group::value_variants() {
+            let step =
+                ALL.iter().find(|step| matches!(step.work, Work::Python(own) if own == group));
+            let is_long = group == client_tests::Group::Released;
+            assert_eq!(step.map(|step| step.tier == Tier::Long), Some(is_long), "{group:?}");
+        }
+    }
+
+    #[test]
     fn a_named_step_of_any_tier_brings_what_it_needs() {
-        assert_eq!(names(Tier::Quick, &["runbook"]), ["build", "runbook"]);
+        assert_eq!(names(Tier::Standard, &["runbook"]), ["build-all", "runbook"]);
         assert_eq!(names(Tier::Long, &["format", "format"]), ["format"]);
         assert!(choose(ALL, Tier::Standard, &["fromat".to_owned()]).is_err());
     }

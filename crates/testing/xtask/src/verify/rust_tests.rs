@@ -1,105 +1,126 @@
 //! The steps that run tests written in Rust.
 //!
-//! Always true: each test is in a step, because `tests` has all that no other filter selects.
+//! Always true: each test is in exactly one [`Group`], because one function assigns them.
 
-use std::num::NonZero;
-use std::process::Command;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::ffi::OsString;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Result;
 
-use super::binaries::{self, Binaries};
+use super::binaries::{Binaries, EXTENDED_PACKAGES};
 use super::outcome::{Ending, Findings};
 use super::plan::Tier;
+use super::rust_runner::{self, Load, Run, Test};
 use crate::chaos::released;
 use crate::counts::Runner;
-use crate::{command, image, simulate, tools, workspace};
+use crate::{command, image, simulate, tools};
 
-// Filters of nextest.
-const PROCESSES: &str = "(package(=meridian) + package(=meridian-chaos)) & kind(test)";
-const UPGRADE: &str = "test(=a_region_of_two_versions)";
-const SIMULATION: &str = "package(=meridian-simulation)";
-const RAFT_SIMULATION: &str = "binary_id(=meridian-consensus::group_simulation)";
-const SEARCHES: &str = "package(=meridian-protocol-model)";
-const LARGEST_SEARCHES: &str =
-    "(package(=meridian-protocol-model) + package(=meridian-simulation)) & test(/largest::/)";
-
-// Profiles in .config/nextest.toml.
-const WITH_DEADLINES: &str = "default";
-const BACKGROUND: &str = "background";
-
+const TEST_TIME_MAX: Duration = Duration::from_mins(4);
+const COMPUTATION_TIME_MAX: Duration = Duration::from_mins(30);
+const SEEDS: &str = "MERIDIAN_SIMULATION_SEEDS";
+/// Unoptimized builds divide the pauses between rounds of background work by this factor.
+const SPEED: &str = "MERIDIAN_TEST_SPEED";
+const SPEED_FACTOR: &str = "5";
 const NEW_SEEDS: u64 = 20_000;
 const LONG_CHAOS_FAULTS: &str = "--faults=6";
 
-pub(super) fn in_process(findings: &mut Findings) -> Result<Ending> {
-    tools::provide(&[&tools::STRACE]);
-    // One more than there are processors, because many tests wait.
-    let threads = std::thread::available_parallelism().map_or(1, NonZero::get) + 1;
-    let mut nextest = binaries::nextest()?;
-    nextest.arg(format!("--test-threads={threads}"));
-    let filter = format!("not (({PROCESSES}) + {SIMULATION} + {RAFT_SIMULATION} + {SEARCHES})");
-    run(nextest, WITH_DEADLINES, &filter, findings)
+/// The Rust tests of one step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Group {
+    /// Need nothing but their own process.
+    InProcess,
+    /// Start the binary or another program, or use the AWS SDK.
+    Processes,
+    Chaos,
+    Upgrade,
+    Simulation,
+    RaftSimulation,
+    Searches,
+    LargestSearches,
 }
 
-pub(super) fn processes(findings: &mut Findings) -> Result<Ending> {
-    tools::provide(&[&tools::FAKETIME, &tools::SOFTHSM]);
-    run(binaries::nextest()?, WITH_DEADLINES, &format!("({PROCESSES}) - {UPGRADE}"), findings)
+impl Group {
+    fn of(package: &str, program: Option<&str>, test: &str) -> Self {
+        match (package, program) {
+            ("meridian-simulation" | "meridian-protocol-model", _)
+                if test.contains("largest::") =>
+            {
+                Self::LargestSearches
+            }
+            ("meridian-simulation", _) => Self::Simulation,
+            ("meridian-protocol-model", _) => Self::Searches,
+            ("meridian-consensus", Some("group_simulation")) => Self::RaftSimulation,
+            ("meridian-chaos", Some(_)) if test == "a_region_of_two_versions" => Self::Upgrade,
+            ("meridian-chaos", Some(_)) => Self::Chaos,
+            ("meridian", Some(_)) => Self::Processes,
+            // These need strace.
+            ("meridian-storage", Some("faults")) if test.starts_with("durability::") => {
+                Self::Processes
+            }
+            _ if EXTENDED_PACKAGES.contains(&package) => Self::Processes,
+            _ => Self::InProcess,
+        }
+    }
+
+    pub(super) fn run(self, tier: Tier, findings: &mut Findings) -> Result<Ending> {
+        let mut variables: Vec<(&str, OsString)> = Vec::new();
+        match self {
+            Self::InProcess => variables.push((SPEED, SPEED_FACTOR.into())),
+            Self::Processes => {
+                tools::provide(&[&tools::STRACE]);
+                variables.push((SPEED, SPEED_FACTOR.into()));
+            }
+            // Scenarios take a fixed time, so they keep the real timers.
+            Self::Chaos => tools::provide(&[&tools::FAKETIME, &tools::SOFTHSM]),
+            Self::Searches | Self::LargestSearches => {}
+            Self::Upgrade => {
+                let binary = released::built(released::LAST)?;
+                variables.extend(binary.map(|path| (released::VARIABLE, path.into())));
+            }
+            Self::Simulation | Self::RaftSimulation if tier == Tier::Long => {
+                variables.push((SEEDS, "2000".into()));
+            }
+            Self::Simulation => variables.push((SEEDS, "300".into())),
+            Self::RaftSimulation => variables.push((SEEDS, "200".into())),
+        }
+
+        let binaries = Binaries::load()?;
+        let mut tests = rust_runner::list(&binaries.tests)?;
+        tests.retain(|Test { program, name }| {
+            Self::of(&program.package, program.name.as_deref(), name) == self
+        });
+        let run = Run {
+            binaries: &binaries,
+            variables: &variables,
+            time_limit: TEST_TIME_MAX,
+            tests_with_nodes_max: 3,
+            load_of,
+        };
+        match self {
+            Self::InProcess | Self::Processes | Self::Upgrade => run.all(&tests, findings),
+            // Each scenario keeps its clients and nodes busy.
+            Self::Chaos => Run { tests_with_nodes_max: 2, ..run }.all(&tests, findings),
+            // Each of these tests uses all cores.
+            Self::Simulation | Self::RaftSimulation | Self::Searches | Self::LargestSearches => {
+                Run { time_limit: COMPUTATION_TIME_MAX, load_of: |_| Load::Alone, ..run }
+                    .all(&tests, findings)
+            }
+        }
+    }
 }
 
-pub(super) fn simulation(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    let seeds = match tier {
-        Tier::Quick => "200",
-        Tier::Standard | Tier::Extended => "300",
-        Tier::Long => "2000",
-    };
-    run_seeds(&format!("{SIMULATION} - ({LARGEST_SEARCHES})"), seeds, findings)
-}
-
-/// A seed of this simulation takes much longer, so CI runs fewer of them.
-pub(super) fn raft_simulation(tier: Tier, findings: &mut Findings) -> Result<Ending> {
-    let seeds = match tier {
-        Tier::Quick | Tier::Standard | Tier::Extended => "200",
-        Tier::Long => "2000",
-    };
-    run_seeds(RAFT_SIMULATION, seeds, findings)
-}
-
-fn run_seeds(filter: &str, seeds: &str, findings: &mut Findings) -> Result<Ending> {
-    let mut nextest = binaries::nextest()?;
-    nextest.env("MERIDIAN_SIMULATION_SEEDS", seeds);
-    run(nextest, BACKGROUND, filter, findings)
-}
-
-pub(super) fn searches(findings: &mut Findings) -> Result<Ending> {
-    run(binaries::nextest()?, BACKGROUND, &format!("{SEARCHES} - ({LARGEST_SEARCHES})"), findings)
-}
-
-pub(super) fn largest_searches(findings: &mut Findings) -> Result<Ending> {
-    run(binaries::nextest()?, BACKGROUND, LARGEST_SEARCHES, findings)
-}
-
-pub(super) fn upgrade(commit: &str, findings: &mut Findings) -> Result<Ending> {
-    let mut nextest = binaries::nextest()?;
-    nextest.env_remove(released::VARIABLE);
-    nextest.envs(released::built(commit)?.map(|binary| (released::VARIABLE, binary)));
-    run(nextest, WITH_DEADLINES, UPGRADE, findings)
-}
-
-fn run(
-    mut nextest: Command,
-    profile: &str,
-    filter: &str,
-    findings: &mut Findings,
-) -> Result<Ending> {
-    // nextest ignores CARGO_TARGET_DIR for its reports.
-    let report = workspace::root().join("target/nextest").join(profile).join("junit.xml");
-    let _ = std::fs::remove_file(&report); // exists only after an earlier run
-    nextest.args(["--profile", profile, "--filterset", filter, "--no-fail-fast"]);
-    nextest.args(["--status-level=slow", "--final-status-level=fail"]);
-    let ending = findings.run(Runner::Nextest, &mut nextest)?;
-    let cases = findings.read_report(&report)?;
-    findings.count_skipped(&cases);
-    Ok(ending)
+fn load_of(Test { program, name }: &Test<'_>) -> Load {
+    match (program.package.as_str(), program.name.as_deref()) {
+        // Twelve nodes have three seconds to meet after a restart.
+        _ if name == "dev::a_cluster_is_ready_soon_and_its_data_survive_restarts" => Load::Alone,
+        _ if name.starts_with("real_groups::") => Load::Nodes,
+        ("meridian-testkit", Some("clusters"))
+        | ("meridian-consensus", Some("groups"))
+        | ("meridian" | "meridian-chaos" | "meridian-fixture" | "meridian-sdk-tests", Some(_)) => {
+            Load::Nodes
+        }
+        _ => Load::Light,
+    }
 }
 
 pub(super) fn doctests(findings: &mut Findings) -> Result<Ending> {
@@ -127,4 +148,20 @@ pub(super) fn long_chaos(findings: &mut Findings) -> Result<Ending> {
     binaries.pass_to(chaos.args([LONG_CHAOS_FAULTS, &seed]))?;
     chaos.envs(released::built(released::LAST)?.map(|binary| (released::VARIABLE, binary)));
     findings.run(Runner::Chaos, &mut chaos)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The step `build` doesn't compile them, so their tests would never run.
+    #[test]
+    fn no_extended_package_is_in_the_standard_tier() {
+        for package in EXTENDED_PACKAGES {
+            for program in [None, Some("new")] {
+                assert_ne!(Group::of(package, program, "new"), Group::InProcess, "{package}");
+            }
+        }
+        assert_eq!(Group::of("meridian-new", None, "new"), Group::InProcess);
+    }
 }

@@ -83,7 +83,7 @@ pub(super) fn work(step: &Step, tier: Tier) -> Result<()> {
     }
     let started = Instant::now();
     let mut findings = Findings::default();
-    let ending = (step.run)(tier, &mut findings).unwrap_or_else(|error| {
+    let ending = step.work.run(tier, &mut findings).unwrap_or_else(|error| {
         println!("error: {error:#}");
         Ending::Failed
     });

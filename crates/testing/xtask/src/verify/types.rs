@@ -17,8 +17,10 @@ const UNTYPED: &str = "def untyped(value): return value";
 
 pub(super) fn check() -> Result<Ending> {
     let mypy = || {
-        let mut mypy = python::tool("mypy")?;
+        let mut mypy = python::linter("mypy")?;
         mypy.args(["--config-file=mypy.ini", "--cache-dir"]).arg(workspace::target().join("mypy"));
+        // The checked files import packages from the environment of the tests.
+        mypy.arg("--python-executable").arg(python::tool("python")?.get_program());
         anyhow::Ok(mypy)
     };
     let refusal = mypy()?.args(["--command", UNTYPED]).output()?.stdout;
