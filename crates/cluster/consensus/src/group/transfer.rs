@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use meridian_model::NodeId;
+use meridian_storage::raft_types::{LeaderId, Vote};
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::Instant;
 
 use super::Group;
+use super::elections::{adopt_vote, newest_vote};
 
 /// A reason why leadership was not transferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,6 +44,7 @@ impl Group {
             return Ok(self.name().node);
         }
         let successor = self.await_successor(to).await?;
+        let own_vote = newest_vote(&self.0.engine).await.map_err(|_| TransferError::NotLeader)?;
         let timing = &self.0.core.timing;
         let until = Instant::now() + timing.transfer;
         let mut leadership = self.leadership();
@@ -61,7 +64,21 @@ impl Group {
                 return Ok(successor);
             }
         }
+        self.abandon_transfer(own_vote, successor).await;
         Err(TransferError::Timeout)
+    }
+
+    /// Steps down, unless another node has been elected since `own_vote`.
+    ///
+    /// The engine cannot cancel a transfer, and accepts no proposal until the term ends. If no
+    /// other node can become a candidate, only a new election of this node ends it.
+    async fn abandon_transfer(&self, own_vote: Vote, successor: NodeId) {
+        let engine = &self.0.engine;
+        if newest_vote(engine).await.is_ok_and(|vote| vote == own_vote) {
+            let next = LeaderId { term: own_vote.leader_id.term + 1, node_id: successor.0 };
+            // This fails only if the engine has stopped.
+            let _ = adopt_vote(engine, next).await;
+        }
     }
 
     /// Transfers leadership if this node leads. Gives up as soon as too few nodes run to elect a

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use meridian_consensus::{Effects, ForwardError, ForwardHandler, Group, ProposeError, Timing};
+use meridian_consensus::{
+    Effects, ForwardError, ForwardHandler, Group, ProposeError, Timing, TransferError,
+};
 use meridian_model::{NodeId, NodeName};
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
@@ -46,6 +48,26 @@ async fn the_last_node_to_stop_does_not_wait_for_a_successor() {
         cluster.stop(follower).await;
     }
     timeout(WAIT_MAX, cluster.stop(leader)).await.expect("the leader stops");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_successor_is_lost_accepts_changes_again() {
+    // The lost node still counts as responsive, so it is chosen.
+    let usual = Timing::default();
+    let timing = Timing { election_max: WAIT_MAX * 2, transfer: usual.election_min, ..usual };
+    let mut cluster = Cluster::start_with(3, timing).await;
+    let leader = known_leader(&cluster).await;
+    let [successor, sealed] = others(&cluster, leader)[..] else { panic!("two followers") };
+    cluster.group(sealed).change_facts(|facts| facts.is_sealed = true);
+    cluster.kill(successor).await;
+    // Its response to this entry tells the leader that the other follower is sealed.
+    cluster.propose(&[leader], &create_key(1)).await;
+
+    let transferred = cluster.group(leader).transfer_leadership(None).await;
+
+    assert_eq!(transferred, Err(TransferError::Timeout));
+    cluster.propose(&[leader], &create_key(2)).await;
+    cluster.kill_all().await;
 }
 
 /// Creates key 1 before or after it is held up, and reports each step.
