@@ -66,6 +66,8 @@ impl PeerListener {
         let accepting = tokio::spawn(accept(self.listener, self.tls, sender, stop.clone()));
         let server = Server::builder()
             .max_concurrent_streams(STREAMS_MAX)
+            // After a pause, this node reads all the requests that timed out meanwhile at once.
+            .http2_max_pending_accept_reset_streams(Some(STREAMS_MAX as usize))
             .http2_keepalive_interval(Some(Duration::from_secs(10)))
             .http2_keepalive_timeout(Some(Duration::from_secs(10)))
             .add_routes(routes);
