@@ -82,7 +82,6 @@ def test_use_throttles_and_increases(chromium, tmp_path, view):
 
 def test_a_request_waits_for_the_command_of_an_operator(chromium, tmp_path):
     with linked(tmp_path, [US]) as [us], chromium.tab(us.url(), tmp_path) as page:
-        us.await_format(13)
         page.open("quotas")
         page.fill("Access key ID", us.access_key[0])
         page.fill("Secret access key", us.access_key[1])

@@ -161,7 +161,6 @@ def shipping(tmp_path_factory):
             own.configure(f"[audit]\nfile_bytes_max = 65536\ncompress = {compress}", node)
             own.configure(settings.replace("s3.credentials", "s3"), node)
         own.start(1, 2)
-        own.await_format(15)
         ledger = make_calls(own)
         ship_open_files(own, bucket)
         yield own, bucket.objects.copy(), ledger

@@ -31,7 +31,7 @@ from operated_regions import (
 )
 from own_deployment import REGION, Json, OwnDeployment, deployed, eventually, meridian
 from processes import wait_until
-from quota_commands import await_format, change_quota
+from quota_commands import change_quota
 from raw_wire import Wire
 from scripted_proxy import CREDENTIAL, ScriptedProxy
 from tls_files import certificate
@@ -53,8 +53,6 @@ def dev(tmp_path_factory: pytest.TempPathFactory) -> Iterator[VirtualRegions]:
     (folder / "stores.toml").write_text(f"key_stores = {toml(stores)}")
     regions = f"{REGION},{SECOND_REGION}"
     with virtual_regions(folder, "--key-stores=stores.toml", regions=regions) as dev:
-        for region in (REGION, SECOND_REGION):
-            await_format(*dev.place(region))
         yield dev
     proxy.shutdown()
 
@@ -409,7 +407,6 @@ def own(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OwnDeployment]:
         for node in NODES:
             own.configure("[quotas]\nenforce_rates = true", node)
         own.start(*NODES)
-        await_format(own.socket())
         yield own
 
 

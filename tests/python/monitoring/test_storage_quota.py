@@ -13,7 +13,7 @@ from kms_checks import refused
 from monitored_accounts import Account
 from operated_regions import VirtualRegions, allow, allow_account, new_key, policy, virtual_regions
 from own_deployment import REGION, eventually
-from quota_commands import await_format, change_quota
+from quota_commands import change_quota
 from simple_alarms import put_alarm
 
 EXCEEDED = "LimitExceededException"
@@ -23,7 +23,6 @@ SetQuota = Callable[..., None]
 @pytest.fixture(scope="module")
 def dev(tmp_path_factory: pytest.TempPathFactory) -> Iterator[VirtualRegions]:
     with virtual_regions(tmp_path_factory.mktemp("storage"), regions=REGION) as dev:
-        await_format(*dev.place())
         yield dev
 
 

@@ -23,7 +23,7 @@ def own(tmp_path: pathlib.Path) -> Iterator[OwnDeployment]:
 
 def start(own: OwnDeployment) -> None:
     own.spawn()
-    own.await_format(12)
+    own.await_conversion()
 
 
 def serial(

@@ -95,7 +95,6 @@ def test_a_node_that_was_down_follows_a_leader_that_it_does_not_know(
     tmp_path: pathlib.Path,
 ) -> None:
     with deployed(tmp_path, 3) as own:
-        own.await_format(12)
         configuration = own.file("meridian.toml", 3).read_text()
         own.command("member", "transfer-leader", "--to=1")
         own.kill(3)

@@ -488,7 +488,6 @@ def test_a_plan_changes_only_with_a_command_and_a_quorum(tmp_path):
 @pytest.mark.parametrize("disk", ["own", "empty"])
 def test_a_node_does_not_run_in_another_partition(tmp_path, disk):
     with deployed(tmp_path, 3) as own:
-        own.await_format(15)
         own.message()
         (own.kill if disk == "own" else own.lose)(3)
         edit_configuration(own, r"\[node\]", '[node]\npartition = "aws-us-gov"', node=3)
@@ -501,7 +500,6 @@ def test_a_removed_node_is_not_ok_even_if_it_may_serve_stale_data(tmp_path):
     with deployed(tmp_path, 3, start=False) as own:
         own.settings["MERIDIAN_CONSISTENCY__ON_STALE"] = "serve"
         own.start(1, 2, 3)
-        own.await_format(15)
         own.message(node=3)
         # After a crash in its first moments, the node might not know the access key.
         stop(own.processes.pop(3), tmp_path / "nodes.log")

@@ -257,7 +257,6 @@ def test_the_status_names_the_reason_why_there_is_no_leader(tmp_path):
 
 def test_the_status_says_how_emptied_nodes_begin_a_new_region(tmp_path):
     with deployed(tmp_path, 3) as own:
-        own.await_format(15)
         own.kill(2)
         own.lose(1, 3)
         own.spawn(2)
@@ -270,7 +269,7 @@ def test_the_status_says_how_emptied_nodes_begin_a_new_region(tmp_path):
         own.await_output("lowest-numbered node starts; restart that node")
         own.kill(1)
         own.spawn(1)
-        own.await_format(15)  # only a leader raises it
+        own.await_conversion()
 
 
 class NormalizingBucket(http.server.BaseHTTPRequestHandler):

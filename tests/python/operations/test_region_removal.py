@@ -318,7 +318,7 @@ def test_a_removal_during_an_upgrade(tmp_path, monkeypatch, upgraded_first):
     def upgrade(region):
         region.kill(1)
         region.start(1)
-        region.await_format(15)
+        region.await_conversion()
 
     current = binary()
     monkeypatch.setenv("MERIDIAN_BIN", os.environ["MERIDIAN_CHAOS_RELEASED"])
@@ -332,7 +332,6 @@ def test_a_removal_during_an_upgrade(tmp_path, monkeypatch, upgraded_first):
         wait_until(lambda: not west.accepts(session), "the renewal")
         assert us.accepts(new_session(west))
         assert not us.accepts(session)
-        assert pending_in(first) == [second.region]
 
         upgrade(second)
         for region in (west, us):

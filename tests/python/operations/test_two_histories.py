@@ -44,7 +44,6 @@ def tells_operators_of_its_divergence(own, node, key_arn):
 
 def test_a_recovery_lists_the_earlier_changes_of_the_other_history(tmp_path):
     with deployed(tmp_path, 3) as own:
-        own.await_format(14)
         shared = [own.message(node)["KeyId"] for node in (1, 2, 3)]
         own.kill(1, 2, 3)
         shutil.copytree(own.file("data", 1), tmp_path / "image")
@@ -91,7 +90,6 @@ def test_a_recovery_lists_the_earlier_changes_of_the_other_history(tmp_path):
 
 def test_a_recovery_lists_what_the_former_nodes_acknowledged_after_the_last_one(tmp_path):
     with deployed(tmp_path, 3) as own:
-        own.await_format(14)
         key = own.message(2)["KeyId"]
         eventually(lambda: own.kms(1).describe_key(KeyId=key))
         own.kill(1, 2, 3)
@@ -113,7 +111,6 @@ def test_a_recovery_lists_what_the_former_nodes_acknowledged_after_the_last_one(
 
 def test_elections_are_no_second_history(tmp_path):
     with deployed(tmp_path, 3) as own:
-        own.await_format(14)
         kept = []
         for _ in range(2):
             kept += [own.message(node)["KeyId"] for node in (1, 2, 3)]
@@ -169,7 +166,6 @@ def refusal_of_encrypt(own, node, key):
 @pytest.mark.real_timers
 def test_a_node_that_gets_no_heartbeats_does_not_serve_the_other_history(tmp_path):
     with deployed(tmp_path, 3) as own:
-        own.await_format(14)
         key = own.message()["KeyId"]
         for node in (2, 3):
             eventually(lambda node=node: own.kms(node).describe_key(KeyId=key))
@@ -196,7 +192,6 @@ def test_a_node_that_gets_no_heartbeats_does_not_serve_the_other_history(tmp_pat
 
 def test_the_data_of_an_earlier_installation_is_neither_served_nor_lost(tmp_path):
     with deployed(tmp_path, 3) as own:
-        own.await_format(14)
         earlier = own.message(3)
         own.kill(3)
         own.lose(1, 2)
@@ -204,7 +199,6 @@ def test_the_data_of_an_earlier_installation_is_neither_served_nor_lost(tmp_path
         for node in (1, 2, 3):
             shutil.copy(own.files / "ca/admin.secret", own.file("admin.secret", node))
         own.start(1, 2, 3)
-        own.await_format(14)
         own.lose(3)
         (tmp_path / "earlier").rename(own.file("data", 3))
 
@@ -233,7 +227,6 @@ def test_the_data_of_an_earlier_installation_is_neither_served_nor_lost(tmp_path
 
 def test_the_status_names_a_recovery_that_only_the_followers_have_met(tmp_path):
     with deployed(tmp_path, 3) as own:
-        own.await_format(14)
         message = own.message()
         own.kill(1, 2, 3)
         shutil.copytree(own.file("", 1), own.file("", 9))

@@ -19,6 +19,7 @@ import aws_clients
 from local_cluster import free_ports, is_ready_at
 from processes import await_start, binary, kill, spawn, wait_until
 
+CONVERTED_FORMAT = 16
 REGION = "us-east-1"
 Json = dict[str, Any]
 
@@ -131,12 +132,14 @@ class OwnDeployment:
     def await_output(self, text: str, node: int = 1) -> None:
         wait_until(lambda: text in run("status", self.socket(node)).stdout, text)
 
-    def await_format(self, number: int) -> None:
-        def is_used() -> bool:
-            done = run("status", "--json", self.socket())
-            return done.returncode == 0 and json.loads(done.stdout)[0]["format"] >= number
+    def await_conversion(self) -> None:
+        """Waits until a leader has converted the state, which is the first thing that it does."""
 
-        wait_until(is_used, f"format {number}")
+        def is_converted() -> bool:
+            done = run("status", "--json", self.socket())
+            return done.returncode == 0 and json.loads(done.stdout)[0]["format"] >= CONVERTED_FORMAT
+
+        wait_until(is_converted, "the conversion")
 
     def kill(self, *nodes: int) -> None:
         kill(*[self.processes.pop(node) for node in nodes])

@@ -17,7 +17,6 @@ from own_deployment import Json, OwnDeployment, eventually, meridian, run
 from processes import wait_until
 
 US, EU, WEST = "us-east-1", "eu-west-1", "us-west-2"
-OWNERSHIP_FORMAT = 15
 
 
 class OwnRegion(OwnDeployment):
@@ -148,10 +147,9 @@ def started(regions: list[OwnRegion]) -> Iterator[list[OwnRegion]]:
         for region in regions:
             for node in region.nodes:
                 region.await_ready(node)
-            region.await_format(12)
         for region in regions:
             region.await_links()
-        if len(regions) > 1 and regions[0].status()["format"] >= OWNERSHIP_FORMAT:
+        if len(regions) > 1:
             for region in regions:
                 region.await_identity_record()
         yield regions

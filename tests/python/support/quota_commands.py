@@ -2,14 +2,7 @@
 
 from local_cluster import catch_up
 from operated_regions import VirtualRegions
-from own_deployment import REGION, meridian, run
-from processes import wait_until
-
-
-def await_format(*place: str) -> None:
-    """New nodes store quotas only when they have told each other which formats they read."""
-    command = ["quota", "reset", "KeysPerAccount", "--account", "0" * 12, *place]
-    wait_until(lambda: run(*command).returncode == 0, "a change of a quota")
+from own_deployment import REGION, meridian
 
 
 def change_quota(
