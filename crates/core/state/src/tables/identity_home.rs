@@ -49,8 +49,8 @@ pub enum HomeBlocker {
     /// The identities are from an old release, and that Region may follow another home.
     #[error(
         "This Region was upgraded, and is waiting for {0} to confirm the identity home. Upgrade \
-         and start {0}. Until then, you can only delete users and roles, and delete or deactivate \
-         access keys."
+         and start {0}. Until then, you can only delete or deactivate access keys, and delete \
+         users and roles that have no policies."
     )]
     AwaitsAgreement(Region),
 }
