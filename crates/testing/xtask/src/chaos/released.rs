@@ -6,12 +6,6 @@ use anyhow::Result;
 
 use crate::{cache, command, image};
 
-/// The commit of version 0.1.0.
-pub(crate) const V0_1: &str = "01280ce";
-/// The commit of version 0.2.0.
-pub(crate) const V0_2: &str = "db998e3";
-/// The commit of version 0.3.0.
-pub(crate) const V0_3: &str = "c74481c";
 /// The commit of the last released version, 0.4.0. Only its nodes run beside those of this version.
 pub(crate) const LAST: &str = "c261a46a";
 
