@@ -200,7 +200,6 @@ fn a_region_of_a_local_cluster_is_lost_and_comes_back() {
 }
 
 #[test]
-#[allow(clippy::too_many_lines)] // one scenario, step by step
 fn a_replica_is_promoted_and_the_lost_primary_is_fenced_when_it_comes_back() {
     let temp = tempfile::tempdir().expect("a temporary folder");
     let folder = temp.path().join("data");

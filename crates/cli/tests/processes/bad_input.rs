@@ -284,7 +284,6 @@ fn targets(client: &Client) {
 }
 
 /// Sends requests with invalid signatures.
-#[allow(clippy::too_many_lines)] // a list of requests
 fn signatures(client: &Client, dev: &Dev) {
     let body = b"{}";
     let send = |parts: &http::request::Parts| client.send(parts, body).expect("an answer");

@@ -190,7 +190,6 @@ pub fn repeat(
     Ok(is_changed)
 }
 
-#[allow(clippy::too_many_lines)] // one arm for each command
 fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
     quorum::check(draft, op)?;
     recovery::check(draft, op)?;

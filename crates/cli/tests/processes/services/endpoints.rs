@@ -4,7 +4,6 @@ use super::*;
 
 /// AWS KMS Developer Guide, "Connect to AWS KMS through a VPC endpoint".
 #[test]
-#[allow(clippy::too_many_lines)] // one scenario, step by step
 fn private_endpoints_bound_what_passes_and_are_seen_by_policies_and_records() {
     let temp = tempfile::tempdir().expect("a temporary folder");
     let scene = Scene::init(temp.path());

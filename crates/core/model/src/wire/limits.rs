@@ -323,7 +323,6 @@ mod tests {
 
     /// Every pattern with texts that match and texts that do not.
     #[test]
-    #[allow(clippy::too_many_lines)] // a table
     fn patterns_decide_as_their_regular_expressions_do() {
         let table: &[(Text, &[&str], &[&str])] = &[
             (ALIAS_NAME, &["alias/a", "a:b/_-9"], &["", "alias/a b", "alias/ä", "a.b"]),

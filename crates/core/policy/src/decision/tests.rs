@@ -19,7 +19,6 @@ use crate::principal::{Party, PrincipalArn};
 use crate::statement::{Effect, Mismatch};
 
 #[test]
-#[allow(clippy::too_many_lines)] // a table
 fn within_the_account() {
     let named = || DecisionInput::default().key("Allow user/alice kms:Encrypt");
     for (what, scene, caller, expected) in [
@@ -110,7 +109,6 @@ fn within_the_account() {
 
 /// AWS IAM User Guide, "Policy evaluation for requests within a single account".
 #[test]
-#[allow(clippy::too_many_lines)] // a table
 fn boundaries_and_session_policies() {
     let named = DecisionInput::default().key("Allow user/alice,assumed-role/r/s kms:*");
     let role = DecisionInput::default().key("Allow role/r kms:*");

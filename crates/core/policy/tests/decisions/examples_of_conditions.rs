@@ -90,7 +90,6 @@ fn check(rows: &[(&str, &str, &[&str], &[&str])]) {
 }
 
 #[test]
-#[allow(clippy::too_many_lines)] // a table
 fn encryption_contexts() {
     const APP: &str =
         "kms:EncryptionContext:AppName=ExampleApp;kms:EncryptionContextKeys[]=AppName";

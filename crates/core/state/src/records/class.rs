@@ -31,7 +31,6 @@ pub(crate) enum OpClass {
 impl Op {
     /// Returns the class of this command. The match has no catch-all, so that the author of a new
     /// command must choose one.
-    #[allow(clippy::too_many_lines)] // one table
     pub(crate) fn class(&self) -> OpClass {
         use OpClass::{
             Identities, IdentitiesWithApproval, ImportedMaterial, Local, NeedsApproval,

@@ -70,7 +70,6 @@ fn commands() -> Vec<Command> {
 
 /// Commands that version 2 introduced for rotation and for changes of the primary. After those of
 /// version 1, they leave a row in every table of rotation and all messages about it in the outbox.
-#[allow(clippy::too_many_lines)] // one command after the other
 fn rotation_commands() -> Vec<Command> {
     let key_id = KeyId::multi_region([0x11; 16]);
     let account = "111122223333".parse().expect("12 digits");

@@ -19,7 +19,6 @@ const ROWS: &str = include_str!("../golden/identity-rows-v3.hex");
 
 /// All changes, in an order in which none is refused. They leave a row in every table and every
 /// kind of message in the outbox.
-#[allow(clippy::too_many_lines)] // one change after the other
 fn changes() -> Vec<IdentityChange> {
     let alice = || entity(EntityKind::User, "alice");
     let account = account();

@@ -14,7 +14,6 @@ const KEY: &str = "1234abcd-12ab-34cd-56ef-1234567890ab";
 const ARN: &str = "arn:aws:kms:us-west-2:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab";
 
 /// Operation, recorded members, and members that are sent but not recorded.
-#[allow(clippy::too_many_lines)] // a table
 fn rows() -> Vec<(&'static str, Value, Value)> {
     let context = json!({"aws:ebs:id": "vol-1", "a\"b": "c"});
     let usual = json!({"GrantTokens": [SECRET]});

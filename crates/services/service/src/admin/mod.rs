@@ -230,7 +230,6 @@ impl Admin {
         Ok(Executed { response, log_index })
     }
 
-    #[allow(clippy::too_many_lines)] // one table
     async fn execute_request(
         &self,
         operator: &Operator,

@@ -149,7 +149,6 @@ impl Planner<'_> {
         }
     }
 
-    #[allow(clippy::too_many_lines)] // one arm for each action
     fn plan_policies(&self, request: IamRequest) -> Result<Plan, ServiceError> {
         match request {
             IamRequest::PutPolicy { entity, name: named, document } => {

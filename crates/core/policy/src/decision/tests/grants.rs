@@ -73,7 +73,6 @@ fn grants_let_create_grants_within_their_limits() {
 
 /// AWS KMS Developer Guide, "Retiring and revoking grants".
 #[test]
-#[allow(clippy::too_many_lines)] // a table
 fn who_may_retire() {
     let retire = |scene: &DecisionInput, caller: &str, terms: &GrantTerms, issuer: &str| {
         let grant = GrantToRetire { terms, issuing_account: issuer.parse().expect("12 digits") };

@@ -118,7 +118,6 @@ fn changed_identity(change: &Change) -> Option<IdentityRowId> {
     }
 }
 
-#[allow(clippy::too_many_lines)] // one arm for each change
 fn change_rows(draft: &mut Draft<'_>, change: &IdentityChange) -> Outcome {
     match change {
         IdentityChange::SetRegions { .. } => Ok(CommandResult::Nothing), // done by `apply`

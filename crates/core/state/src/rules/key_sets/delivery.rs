@@ -68,7 +68,6 @@ pub(crate) fn apply_message(
 }
 
 /// Applies a message without material or secret.
-#[allow(clippy::too_many_lines)] // one arm for each message
 fn receive(draft: &mut Draft<'_>, from: &Region, message: &Message) {
     match message {
         Message::SignedPromotion(promotion) => {

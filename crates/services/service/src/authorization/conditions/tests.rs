@@ -112,7 +112,6 @@ fn check_parameters(cases: &[(&str, &str, &str, &str)]) {
 }
 
 #[test]
-#[allow(clippy::too_many_lines)] // a table
 fn parameters_and_their_defaults() {
     check_parameters(&[
         (
