@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::{FallocateFlags, fallocate};
@@ -62,8 +63,13 @@ impl SmallDisk {
 
     /// Remounts the file system read-only.
     pub(crate) fn make_read_only(&self) {
-        let status = Command::new("mount").args(["-o", "remount,ro"]).arg(self.path()).status();
-        assert!(status.expect("mount worked before").success());
+        let mut mount = Command::new("mount");
+        mount.args(["-o", "remount,ro"]).arg(self.path());
+        // The file system is busy until the threads of a closed storage have released their files.
+        let until = Instant::now() + Duration::from_secs(20);
+        while !mount.status().expect("mount worked before").success() {
+            assert!(Instant::now() < until, "a file is still open for writing");
+        }
     }
 }
 
