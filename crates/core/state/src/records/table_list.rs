@@ -112,7 +112,7 @@ macro_rules! region_tables {
 
             /// The storage format; 4 without this row. Its version keeps an old program from
             /// opening converted data.
-            28 Format(u8), version |format| if *format < 16 { 5 } else { *format },
+            28 Format(u8), version |format| if *format < 16 { 5 } else { ROW_FORMAT.min(*format) },
                 in format: Option<u8>;
 
             /// End of the time in which nothing is deleted and no imported material expires.
