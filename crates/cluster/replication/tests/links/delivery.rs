@@ -236,8 +236,16 @@ async fn a_region_that_lost_state_is_noticed_at_either_end() {
     let (key_id, _) = east.create_key();
     east.reserve(key_id, WEST);
     west.until_enabled(key_id).await;
-    west.until_delivered(EAST).await; // its response makes the first Region announce the membership
-    east.until_delivered(WEST).await;
+    // Each Region answers the other's messages, so wait for a round without a new one.
+    let last_sent = || east.log.state().cursor(&region(WEST)).last_sent;
+    let applied = loop {
+        let sent_before = last_sent();
+        east.until_delivered(WEST).await;
+        west.until_delivered(EAST).await;
+        if last_sent() == sent_before {
+            break sent_before;
+        }
+    };
     let until_problem = |wanted: LinkProblem| async move {
         let mut status = east.replicator().watch_outgoing(&region(WEST)).expect("linked");
         let waiting = status.wait_for(|status| status.problem.as_ref() == Some(&wanted));
@@ -247,7 +255,6 @@ async fn a_region_that_lost_state_is_noticed_at_either_end() {
     let after_east = east.log.state();
     east.log.restore(before_east);
     east.set_leader(1, 2);
-    let applied = after_east.cursor(&region(WEST)).last_sent;
     until_problem(LinkProblem::LostState { applied, sent: 0 }).await;
 
     east.log.restore(Arc::clone(&after_east));

@@ -109,14 +109,19 @@ async fn a_user_of_the_home_is_created_and_deleted_everywhere() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_region_that_was_cut_off_receives_both_changes_afterwards() {
     let cluster = start().await;
-    cluster.gate.cut_both_ways(EAST, EUROPE);
+    // From both Regions, because each of them passes revocations on.
+    let cut_off_europe = || {
+        cluster.gate.cut_both_ways(EAST, EUROPE);
+        cluster.gate.cut_both_ways(WEST, EUROPE);
+    };
+    cut_off_europe();
     let secret = create_alice(&cluster);
     cluster.region(WEST).log.until("alice and her access key", knows_key).await;
     assert!(!knows_key(&cluster.region(EUROPE).log.state()));
     cluster.gate.heal();
     let state = cluster.region(EUROPE).log.until("alice and her access key", knows_key).await;
     assert_eq!(cluster.region(EUROPE).keeper.access_key(&state, KEY).expose(), secret.expose());
-    cluster.gate.cut_both_ways(EAST, EUROPE);
+    cut_off_europe();
     delete_alice(&cluster);
     cluster.region(WEST).log.until("alice is deleted", |state| !knows_key(state)).await;
     assert!(knows_key(&cluster.region(EUROPE).log.state()), "no message has arrived");
