@@ -176,6 +176,7 @@ def test_an_empty_body_is_an_empty_request(wire):
         assert wire.call(operation, b"") == wire.call(operation, {}) or operation in ("ListKeys", "CreateKey"), operation
 
 
+@pytest.mark.usefixtures("cluster")  # puts it into the same run as the cases
 def test_as_many_cases_as_the_model_has(request):
     """Runs last in this file: an empty or shrunken model must not pass."""
     selected = [item for item in request.session.items if item.fspath == request.node.fspath]
