@@ -364,7 +364,7 @@ mod tests {
         let mut peer_status = peer_status(start, joined);
         // The probation lasts 30 seconds, however much this run shortens its pauses.
         let mut alone = own(Phase::Alone, 2);
-        alone.plan.terms.after_seconds *= (1..).find(|n| paced(SECOND * *n) >= SECOND).unwrap();
+        alone.plan.terms.after_seconds *= (1..=100).find(|n| paced(SECOND * *n) >= SECOND).unwrap();
         let mut step_at = |seconds| {
             peer_status.standby.record(start + SECOND * seconds, joined);
             peer_status.next_step(&alone, start + SECOND * seconds)

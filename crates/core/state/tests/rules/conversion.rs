@@ -102,7 +102,9 @@ fn a_former_home_accepts_no_change_before_it_has_heard_of_its_successor() {
     let mut world = old_cluster(13);
     world.at(SOUTH).run(Op::MoveIdentityHome { to: region(SOUTH) }).unwrap();
     world.at(SOUTH).done(create_user("heir"));
-    ALL.iter().for_each(|at| convert(&mut world, at));
+    for at in ALL {
+        convert(&mut world, at);
+    }
     exchange(&mut world, US, EU);
     world.at(US).refused(create_user("zombie"));
     world.settle();
@@ -136,7 +138,9 @@ fn queued_revocations_hold_even_in_a_region_that_is_promoted_before_they_arrive(
         for revocation in [deactivate(), delete_key()] {
             let mut world = old_cluster(format);
             world.at(US).done(revocation);
-            ALL.iter().for_each(|at| convert(&mut world, at));
+            for at in ALL {
+                convert(&mut world, at);
+            }
             world.at(EU).run(Op::MoveIdentityHome { to: region(EU) }).unwrap();
             world.settle();
             world.assert_alike();
@@ -155,7 +159,9 @@ fn a_queued_activation_is_not_undone_by_the_deactivation_before_it() {
         id: access_key_id(1),
         status: AccessKeyStatus::Active,
     });
-    ALL.iter().for_each(|at| convert(&mut world, at));
+    for at in ALL {
+        convert(&mut world, at);
+    }
     world.settle();
     assert!(ALL.iter().all(|at| accepts_access_key(world.state(at))));
 }
@@ -170,7 +176,9 @@ fn a_queued_request_for_a_replica_is_carried_out() {
         world.replicate(US, EU).unwrap();
         world.convert(US);
         world.on_demand(US).expect("key changes wait for no other Region");
-        world::REGIONS.iter().for_each(|at| world.convert(at));
+        for at in world::REGIONS {
+            world.convert(at);
+        }
         world.settle();
         world.assert_converged();
         assert_eq!((world.key(EU).state, world.currents()), (KeyState::Enabled, vec![3, 3]));
