@@ -1,11 +1,12 @@
 //! Delivery of committed messages: every Region applies each message once and in order, even after
 //! failures.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meridian_model::Region;
 use meridian_replication::{LinkProblem, TransportKeyLimits};
+use meridian_state::RegionState;
+use meridian_state::records::groups::DataLoss;
 
 use crate::regions::{Cluster, Plan, RegionOfNodes, WAIT_MAX, region};
 use crate::relay::Relay;
@@ -226,42 +227,61 @@ async fn a_sealed_region_takes_nothing_until_it_is_unsealed() {
     cluster.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_region_that_lost_state_is_noticed_at_either_end() {
-    let cluster = Plan::of(&[(EAST, 1), (WEST, 1)]).start().await;
-    let east = cluster.region(EAST);
-    let west = cluster.region(WEST);
-    let before_east = east.log.state();
-    let before_west = west.log.state();
+/// Replicates a key, and returns the number of the last message once both links are idle.
+async fn replicate_a_key(east: &RegionOfNodes, west: &RegionOfNodes) -> u64 {
     let (key_id, _) = east.create_key();
     east.reserve(key_id, WEST);
     west.until_enabled(key_id).await;
     // Each Region answers the other's messages, so wait for a round without a new one.
     let last_sent = || east.log.state().cursor(&region(WEST)).last_sent;
-    let applied = loop {
+    loop {
         let sent_before = last_sent();
         east.until_delivered(WEST).await;
         west.until_delivered(EAST).await;
         if last_sent() == sent_before {
-            break sent_before;
+            return sent_before;
         }
-    };
-    let until_problem = |wanted: LinkProblem| async move {
-        let mut status = east.replicator().watch_outgoing(&region(WEST)).expect("linked");
-        let waiting = status.wait_for(|status| status.problem.as_ref() == Some(&wanted));
-        tokio::time::timeout(WAIT_MAX, waiting).await.expect("in time").expect("the link exists");
-    };
+    }
+}
 
-    let after_east = east.log.state();
-    east.log.restore(before_east);
+async fn until_one_of(east: &RegionOfNodes, problems: &[LinkProblem]) {
+    let mut status = east.replicator().watch_outgoing(&region(WEST)).expect("linked");
+    let waiting =
+        status.wait_for(|status| status.problem.as_ref().is_some_and(|it| problems.contains(it)));
+    tokio::time::timeout(WAIT_MAX, waiting).await.expect("in time").expect("the link exists");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sender_that_lost_state_notices_it() {
+    let cluster = Plan::of(&[(EAST, 1), (WEST, 1)]).start().await;
+    let east = cluster.region(EAST);
+    let before = east.log.state();
+    let applied = replicate_a_key(east, cluster.region(WEST)).await;
+
+    east.log.restore(before);
     east.set_leader(1, 2);
-    until_problem(LinkProblem::LostState { applied, sent: 0 }).await;
 
-    east.log.restore(Arc::clone(&after_east));
-    west.log.restore(before_west);
+    // The second problem replaces the first as soon as the loss is noted in the state.
+    until_one_of(east, &[LinkProblem::LostState { applied, sent: 0 }, LinkProblem::RolledBack])
+        .await;
+    let is_noted = |state: &RegionState| state.data_loss(&region(WEST)) == Some(DataLoss::Forked);
+    east.log.until("a note of the loss", is_noted).await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sender_notices_that_the_receiver_lost_state() {
+    let cluster = Plan::of(&[(EAST, 1), (WEST, 1)]).start().await;
+    let east = cluster.region(EAST);
+    let west = cluster.region(WEST);
+    let before = west.log.state();
+    let sent = replicate_a_key(east, west).await;
+
+    west.log.restore(before);
     let (another, _) = east.create_key();
     east.reserve(another, WEST);
-    until_problem(LinkProblem::PeerLostState { applied: 0, oldest: applied + 1 }).await;
+
+    until_one_of(east, &[LinkProblem::PeerLostState { applied: 0, oldest: sent + 1 }]).await;
     cluster.shutdown().await;
 }
 
