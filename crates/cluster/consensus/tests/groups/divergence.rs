@@ -80,13 +80,16 @@ async fn a_leader_whose_state_differs_stops_serving_and_another_node_leads() {
     assert_eq!(group.read_barrier(Instant::now()).await, Err(Unavailable::Diverged));
     assert_eq!(group.freshness(), None);
 
-    let successor = cluster.group(new_leader);
-    successor.propose(&create_key(1)).await.unwrap().outcome.unwrap();
+    // That leader may still be handing over, from the time when it took itself for diverged.
+    let healthy: Vec<_> = cluster.ids().into_iter().filter(|node| *node != strange).collect();
+    cluster.propose(&healthy, &create_key(1)).await;
+    let last_leader = cluster.leader_among(&healthy).await;
+    let successor = cluster.group(last_leader);
     successor.read_barrier(deadline()).await.unwrap();
 
     // The diverged node cannot stand in for a healthy one.
-    let healthy = cluster.ids().into_iter().find(|node| ![strange, new_leader].contains(node));
-    let removal = successor.remove_member(healthy.unwrap()).await;
+    let follower = healthy.into_iter().find(|node| *node != last_leader).unwrap();
+    let removal = successor.remove_member(follower).await;
     assert!(matches!(removal, Err(MembershipError::Refused(_))), "{removal:?}");
     cluster.stop_all().await;
 }
