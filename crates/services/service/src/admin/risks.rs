@@ -28,6 +28,8 @@ pub(super) struct Situation<'a> {
     pub(super) node: NodeId,
     pub(super) now: Timestamp,
     pub(super) has_leader: bool,
+    /// False while the state is from an old release.
+    pub(super) is_converted: bool,
     pub(super) members: &'a [MemberStatus],
     pub(super) is_changing_voters: bool,
     /// The members in the configuration of `node`.
@@ -373,7 +375,12 @@ fn outdated_members(situation: &Situation<'_>) -> Option<String> {
 fn mixed_versions(situation: &Situation<'_>) -> Option<String> {
     let reports = situation.members.iter().filter_map(|member| member.report.as_ref());
     let versions: BTreeSet<_> = reports.map(|it| (&it.facts.version, it.format)).collect();
-    (versions.len() > 1).then(|| "the nodes run different versions".to_owned())
+    let risk = if situation.is_converted {
+        "the nodes run different versions"
+    } else {
+        "an upgraded leader refuses all changes until most nodes are upgraded; upgrade the others"
+    };
+    (versions.len() > 1).then(|| risk.to_owned())
 }
 
 fn old_backup(situation: &Situation<'_>) -> Option<String> {

@@ -120,6 +120,7 @@ impl Admin {
             now: self.node.now(),
             has_leader: leader(group).is_some(),
             members: &group.members,
+            is_converted: state.is_converted(),
             is_changing_voters: group.is_changing_voters,
             configured: self.node.group().configured_members(),
             backup_age: state.last_backup().map(|backup| self.node.now().since(backup.at)),

@@ -25,6 +25,7 @@ fn situation(members: &[MemberStatus]) -> Situation<'_> {
         node: NodeId(1),
         now: Timestamp::from_millis(1_000),
         has_leader: true,
+        is_converted: true,
         members,
         is_changing_voters: false,
         configured: members.iter().map(|member| member.node).collect(),
@@ -137,6 +138,16 @@ fn nobody_is_told_to_reset_a_node_whose_data_may_be_the_only_copy() {
     let situation = Situation { found, ..situation(&members) };
     assert_eq!(kinds(&situation), [Kind::ForeignNodes, Kind::DivergedNodes, Kind::NoSpareNode]);
     assert!(situation.risks().iter().all(|risk| !risk.contains("reset")));
+}
+
+#[test]
+fn an_upgrade_that_blocks_changes_says_so() {
+    let mut members = [1, 2, 3].map(member);
+    facts(&mut members[0]).version = "newer".into();
+    let rolling = situation(&members);
+    assert!(!mixed_versions(&rolling).unwrap().contains("refuses all changes"));
+    let unconverted = Situation { is_converted: false, ..rolling };
+    assert!(mixed_versions(&unconverted).unwrap().contains("refuses all changes"));
 }
 
 #[test]
