@@ -181,3 +181,33 @@ def test_queued_revocations_and_a_replica_request_are_delivered(tmp_path):
         for region in (us, eu, west):
             region.await_identity_record()
         assert_identities_change(known, us, eu, west)
+
+
+@pytest.mark.parametrize("newer", [US, EU])
+def test_a_restored_home_and_a_copy_without_records_keep_the_newer_identities(tmp_path, newer):
+    name = "0.4.0-queued"
+    known = known_of(name)
+    with killed_afterwards(unpacked(tmp_path, name, [US, EU, WEST])) as (us, eu, west):
+        us.start(1)
+        await_newest_format(us)
+        backup = us.backup("backup")
+        if newer == EU:
+            eu.start(1)
+            change_keys_and_revoke(us, known)
+            wait_until(lambda: accepted(eu, known) == {"kept"}, "the revocations")
+            eu.kill(1)
+        us.lose(1)
+        us.restore(backup)
+        for region in (us, eu, west):
+            region.spawn()
+        for region in (us, eu, west):
+            region.await_conversion()
+
+        output = us.command("region", "admit", "--yes")
+
+        assert ("taking over the identity home" in output) == (newer == EU)
+        expected = {"kept"} if newer == EU else {"kept", "spare"}
+        for region in (us, eu, west):
+            region.await_identity_record()
+            assert region.status()["identityHome"] == newer
+            wait_until(lambda region=region: accepted(region, known) == expected, "one copy")

@@ -75,7 +75,10 @@ def unpacked(
 ) -> list[OwnRegion]:
     """Puts stored data into a new deployment, because certificates expire."""
     known, regions = known_of(name), initialized(folder, names, nodes, "")
-    subprocess.run(["tar", "-xf", GOLDEN / name / "nodes.tar.xz", "-C", regions[0].files], check=True)
+    unpack = ["tar", "-xf", GOLDEN / name / "nodes.tar.xz", "-C", regions[0].files]
+    if not (GOLDEN / name / "backup").exists():
+        unpack.append("--exclude=ca/recovery.key")  # new backups need the new deployment's key
+    subprocess.run(unpack, check=True)
     cluster_id = f'cluster_id = "{known["clusterId"]}"'
     for file in regions[0].files.glob("*/node-*/meridian.toml"):
         file.write_text(re.sub('cluster_id = ".+"', cluster_id, file.read_text()))

@@ -42,7 +42,9 @@ impl Arguments {
         let Some((restored, ticket)) = self.restored.clone().zip(self.ticket.clone()) else {
             return self.admit_everywhere(console).await;
         };
-        self.place.call(calls::AdmitRegion { restored: restored.clone(), ticket }).await?;
+        let admission =
+            calls::AdmitRegion { restored: restored.clone(), ticket, home_until_ms: None };
+        self.place.call(admission).await?;
         Output::new(
             &json!({"admitted": restored}),
             format!("{restored} has been admitted, and will receive this Region's shared data.\n"),
@@ -82,7 +84,12 @@ impl Arguments {
         text.extend(cluster.compare_identities(None).as_ref().map(super::identities::describe));
         text += &describe_keys(&keys);
         let is_unranked = plan.iter().any(|step| step.identities);
-        text.extend(is_unranked.then_some(UNRANKED_WARNING));
+        // A Region that still runs 0.4.0 doesn't say how recent its copy is.
+        let is_undated = |region: &Region| {
+            cluster.statuses.get(region).is_none_or(|it| it.identities.unranked_as_of_ms.is_none())
+        };
+        let is_guess = plan.iter().any(|step| step.identities && is_undated(&step.region));
+        text.extend(is_guess.then_some(UNRANKED_WARNING));
         let successor = cluster.facts().successor_of_identity_home();
         text.extend(
             successor.map(|region| format!("{region} will be promoted to identity home.\n")),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use meridian_api_types::admin::RegionStatus;
 use meridian_api_types::admin::calls::{AdmitRegion, GetStatus};
-use meridian_model::Region;
+use meridian_model::{Region, Timestamp};
 use meridian_state::operator::admission::Step;
 use meridian_state::operator::key_records::KeyComparison;
 use serde::Serialize;
@@ -56,7 +56,7 @@ pub fn plan_admissions(
     let facts = cluster.facts();
     let mut plan = Vec::new();
     let mut moved_homes = BTreeSet::new();
-    for step @ Step { region, restored } in facts.steps() {
+    for step @ Step { region, restored, .. } in facts.steps() {
         let is_selected = only.is_none_or(|only| only == restored);
         let ticket =
             cluster.statuses.get(restored).and_then(|status| status.recovery.ticket.clone());
@@ -146,13 +146,15 @@ async fn execute(
     let is_admitted = status.links.iter().any(|link| {
         link.peer == step.restored && link.admitted_ticket.as_ref() == Some(&step.ticket)
     });
-    let planned = Step { region: &step.region, restored: &step.restored };
+    let planned = cluster.facts().step(&step.region, &step.restored);
+    let home_until_ms = planned.newer_home_until(&status).map(Timestamp::as_millis);
     if !is_admitted && planned.needs_promotion(&status) {
         let promotion = Promotion { region: step.region.clone(), keys: None, identities: true };
         promote(client, &promotion, signer, |_: PromotionEvent| {}).await?;
         step.identities = true;
         cluster.await_delivery(&step.region, DELIVERY_TIME).await?;
     }
-    let admission = AdmitRegion { restored: step.restored.clone(), ticket: step.ticket.clone() };
+    let admission =
+        AdmitRegion { restored: step.restored.clone(), ticket: step.ticket.clone(), home_until_ms };
     Ok(client.call(Some(&step.region), admission).await?)
 }

@@ -1,15 +1,19 @@
 //! Which Regions admit a restored Region, in which order, and what has to be promoted.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_model::Region;
+use meridian_model::{Region, Timestamp};
 
 use crate::records::ownership::Record;
+use crate::tables::identity_home::is_newer;
 
 /// What an admission needs to know about a Region.
 pub trait RegionFacts {
     /// Returns whether the Region has ever been restored.
     fn was_restored(&self) -> bool;
+    /// Returns the time until which its restored data is complete.
+    fn restored_until(&self) -> Option<Timestamp>;
     /// Returns the Regions whose shared data it has been waiting for since then.
     fn awaited(&self) -> BTreeSet<&Region>;
     /// Returns the Regions that refuse its link until an operator admits it.
@@ -20,6 +24,8 @@ pub trait RegionFacts {
     fn identity_home(&self) -> Option<&Region>;
     /// Returns the record of its identities.
     fn identity_record(&self) -> Option<&Record>;
+    /// Returns how recent its identities are, if they are a copy without a record.
+    fn unranked_as_of(&self) -> Option<Timestamp>;
     /// Returns whether it has ever received the cluster's identities.
     fn has_identities(&self) -> bool;
     /// Returns whether it accepts changes to identities now.
@@ -44,17 +50,27 @@ pub struct Step<'a> {
     pub region: &'a Region,
     /// The restored Region.
     pub restored: &'a Region,
+    /// If that Region is the identity home in its own data: until when the data is complete.
+    pub home_until: Option<Timestamp>,
 }
 
 impl Step<'_> {
-    /// Returns whether the admitting Region must first promote its identities. Copies without a
-    /// record can't be compared, so the one in a Region that wasn't restored is taken to be newer.
+    /// Returns whether the admitting Region must first promote its identities. A copy without a
+    /// record has no rank, so only a promotion lets it win against an older backup of the home.
     #[must_use]
     pub fn needs_promotion(self, admitting: &impl RegionFacts) -> bool {
         admitting.identity_home() == Some(self.restored)
             && admitting.identity_record().is_none()
             && admitting.has_identities()
             && !admitting.awaited().contains(self.restored)
+            && self.newer_home_until(admitting).is_none()
+    }
+
+    /// Returns the time that shows the admitting Region that the restored home is newer than its
+    /// own copy without a record.
+    #[must_use]
+    pub fn newer_home_until(self, admitting: &impl RegionFacts) -> Option<Timestamp> {
+        self.home_until.filter(|_| is_newer(self.home_until, admitting.unranked_as_of()))
     }
 }
 
@@ -70,10 +86,21 @@ impl<'a, R: RegionFacts> Survey<'a, R> {
             };
             let mut admitting = facts.awaited();
             admitting.extend(facts.refused_by().into_iter().filter(|peer| !is_waiting(peer)));
-            steps.extend(admitting.into_iter().map(|region| Step { region, restored }));
+            steps.extend(admitting.into_iter().map(|region| self.step(region, restored)));
         }
-        steps.sort_by_key(|step| (!self.is_admitted(step.region), step.region != self.entry));
+        steps.sort_by_key(|step| {
+            // Of several copies without a record, the first one is promoted.
+            let as_of = self.regions.get(step.region).and_then(R::unranked_as_of);
+            (!self.is_admitted(step.region), Reverse(as_of), step.region != self.entry)
+        });
         steps
+    }
+
+    /// Returns the step in which `region` admits `restored`.
+    #[must_use]
+    pub fn step(&self, region: &'a Region, restored: &'a Region) -> Step<'a> {
+        let home = self.regions.get(restored).filter(|it| it.identity_home() == Some(restored));
+        Step { region, restored, home_until: home.and_then(R::restored_until) }
     }
 
     /// Returns whether `region` has answered, and has the shared data of all others.

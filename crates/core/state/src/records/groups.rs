@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use meridian_model::{Partition, Region, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::records::ownership::OWNERSHIP_FORMAT;
+use crate::records::ownership::{CONVERTED_FORMAT, OWNERSHIP_FORMAT};
 use crate::records::recovery::{Incarnation, SAFEGUARD_FORMAT};
 
 /// The storage format from which the data of a group names its deployment and its leaders.
@@ -225,6 +225,9 @@ pub enum GroupChange {
     NoteDataLoss(Region, DataLoss),
     /// Drops a note of [`DataLoss::Behind`], because messages flow in both directions again.
     ForgetDataLoss(Region),
+    /// Like [`Self::Admit`], for an identity home whose data is complete until this time. If the
+    /// copy here has no record and is older, this Region need not promote it first.
+    AdmitHome(PeerGroup, Introduction, Timestamp),
 }
 
 impl GroupChange {
@@ -244,6 +247,7 @@ impl GroupChange {
             | Self::LearnRegions(_)
             | Self::NoteDataLoss(..)
             | Self::ForgetDataLoss(_) => OWNERSHIP_FORMAT,
+            Self::AdmitHome(..) => CONVERTED_FORMAT,
         }
     }
 }

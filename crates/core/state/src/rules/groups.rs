@@ -20,6 +20,7 @@ use crate::rules::identities::legacy::home;
 use crate::rules::identities::receiving;
 use crate::rules::key_sets::{resync, survey};
 use crate::rules::recovery;
+use crate::tables::identity_home::is_newer;
 
 pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
     let state = draft.state;
@@ -29,7 +30,8 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
                 store(draft, peer);
             }
         }
-        GroupChange::Admit(peer, theirs) => admit(draft, peer, theirs)?,
+        GroupChange::Admit(peer, theirs) => admit(draft, peer, theirs, None)?,
+        GroupChange::AdmitHome(peer, theirs, until) => admit(draft, peer, theirs, Some(*until))?,
         GroupChange::Follow(peer, theirs) => follow(draft, peer, theirs),
         GroupChange::Supersede(group) => {
             if state.successor(Some(*group)) == Some(*group) {
@@ -139,6 +141,7 @@ fn admit(
     draft: &mut Draft<'_>,
     peer: &PeerGroup,
     theirs: &Introduction,
+    complete_until: Option<Timestamp>,
 ) -> Result<(), ServiceError> {
     let region = &peer.region;
     match draft.state.standing_of(region, theirs) {
@@ -150,12 +153,11 @@ fn admit(
             return Err(ServiceError::new(ErrorCode::Validation, message));
         }
         Standing::NotAdmitted => {
-            recovery::accept(
-                draft,
-                region,
-                theirs.numbering,
-                home::overruling(draft.state, region),
-            )?;
+            let has_newer_identities = draft.state.identities().is_home(region)
+                && is_newer(complete_until, draft.state.unranked_identities_as_of());
+            let overruling =
+                home::overruling(draft.state, region).filter(|_| !has_newer_identities);
+            recovery::accept(draft, region, theirs.numbering, overruling, has_newer_identities)?;
             store(draft, peer);
         }
     }

@@ -208,7 +208,7 @@ pub(crate) fn admit(draft: &mut Draft<'_>, region: &Region, incarnation: Incarna
         return Err(later_restore(region));
     }
     if known < incarnation {
-        accept(draft, region, incarnation, None)?;
+        accept(draft, region, incarnation, None, false)?;
     }
     Ok(CommandResult::Nothing)
 }
@@ -233,6 +233,7 @@ pub(super) fn accept(
     region: &Region,
     numbering: Incarnation,
     first: Option<Message>,
+    has_newer_identities: bool,
 ) -> Result<(), ServiceError> {
     require_other_region(draft, region)?;
     let state = draft.state;
@@ -247,7 +248,8 @@ pub(super) fn accept(
         ));
     }
     // If this Region was restored too, its identities are no better.
-    if state.identities().is_home(region) && state.outdates_identities_of(region) {
+    let is_outdated = !has_newer_identities && state.outdates_identities_of(region);
+    if state.identities().is_home(region) && is_outdated {
         return invalid(format!(
             "The identity home is {region}, whose data is outdated. First run `meridian region \
              promote --region {} --identities`.",

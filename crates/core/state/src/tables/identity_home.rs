@@ -55,6 +55,13 @@ pub enum HomeBlocker {
     AwaitsAgreement(Region),
 }
 
+/// Returns whether a restored home that is complete until `restored_until` has every change of a
+/// copy [without a record](RegionState::unranked_identities_as_of). If either time is unknown, the
+/// backup counts as older.
+pub(crate) fn is_newer(restored_until: Option<Timestamp>, copy_as_of: Option<Timestamp>) -> bool {
+    restored_until.zip(copy_as_of).is_some_and(|(restored, copy)| restored > copy)
+}
+
 impl RegionState {
     /// Returns the record of the identities. There is none until another Region has confirmed the
     /// home, unless this is the only Region.
@@ -67,6 +74,15 @@ impl RegionState {
     /// may then have copies of their own, which no rank compares with this one.
     pub(crate) const fn has_unranked_identities(&self) -> bool {
         self.tables.unranked_identities.is_some()
+    }
+
+    /// Returns how recent a copy from an old release is, by the clock of its home. The home's
+    /// messages are applied in order, so the copy has no change that is later than the last one.
+    #[must_use]
+    pub fn unranked_identities_as_of(&self) -> Option<Timestamp> {
+        let home = &self.identities().regions()?.home;
+        let is_unranked_copy = self.has_unranked_identities() && home != self.region();
+        is_unranked_copy.then(|| self.cursor(home).last_applied_committed_at)
     }
 
     /// Returns whether the identities can't be sent, because rows travel only with their record.

@@ -156,6 +156,13 @@ fn commands_of_version_11_are_read_and_written() {
 }
 
 #[test]
+fn the_admission_of_version_16_is_read_and_written() {
+    let (restored, theirs) = peer(7);
+    let command = Command { at: AT, op: GroupChange::AdmitHome(restored, theirs, AT).into() };
+    assert_commands(&[command], include_str!("../golden/admission-commands-v16.hex"));
+}
+
+#[test]
 fn rows_of_version_11_are_read_and_written() {
     let key_id = KeyId::multi_region([1; 16]);
     let commands: Vec<_> =

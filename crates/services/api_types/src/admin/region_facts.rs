@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use meridian_model::Region;
+use meridian_model::{Region, Timestamp};
 use meridian_state::operator::admission::RegionFacts;
 use meridian_state::records::ownership::Record;
 
@@ -11,6 +11,10 @@ use crate::admin::RegionStatus;
 impl RegionFacts for RegionStatus {
     fn was_restored(&self) -> bool {
         self.recovery.ticket.is_some()
+    }
+
+    fn restored_until(&self) -> Option<Timestamp> {
+        self.recovery.restored_until_ms.map(Timestamp::from_millis)
     }
 
     fn awaited(&self) -> BTreeSet<&Region> {
@@ -31,6 +35,10 @@ impl RegionFacts for RegionStatus {
 
     fn identity_record(&self) -> Option<&Record> {
         self.identities.record.as_ref()
+    }
+
+    fn unranked_as_of(&self) -> Option<Timestamp> {
+        self.identities.unranked_as_of_ms.map(Timestamp::from_millis)
     }
 
     fn has_identities(&self) -> bool {

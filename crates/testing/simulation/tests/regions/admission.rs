@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_model::Region;
+use meridian_model::{Region, Timestamp};
 use meridian_state::RegionState;
 use meridian_state::operator::admission::{RegionFacts, Step, Survey};
 use meridian_state::records::groups::{GroupChange, Standing};
@@ -19,6 +19,10 @@ struct Status {
 impl RegionFacts for Status {
     fn was_restored(&self) -> bool {
         self.state.last_restore().is_some()
+    }
+
+    fn restored_until(&self) -> Option<Timestamp> {
+        self.state.last_restore().map(|restore| restore.complete_until)
     }
 
     fn awaited(&self) -> BTreeSet<&Region> {
@@ -39,6 +43,10 @@ impl RegionFacts for Status {
 
     fn identity_record(&self) -> Option<&Record> {
         self.state.identity_record()
+    }
+
+    fn unranked_as_of(&self) -> Option<Timestamp> {
+        self.state.unranked_identities_as_of()
     }
 
     fn has_identities(&self) -> bool {
@@ -121,7 +129,7 @@ impl World {
             if self.groups[at].outdates_sets_of(step.restored) {
                 self.promote_keys(at, &self.replicas_of(at, restored), &[]);
             }
-            self.admit(at, restored);
+            self.admit_with(at, restored, step.newer_home_until(&self.status(at)));
         }
     }
 
@@ -131,6 +139,10 @@ impl World {
 
     /// Admits a Region in one other Region, as `--ticket` does.
     pub(crate) fn admit(&mut self, at: usize, restored: usize) {
+        self.admit_with(at, restored, None);
+    }
+
+    fn admit_with(&mut self, at: usize, restored: usize, home_until: Option<Timestamp>) {
         if !self.is_waiting(at, restored) {
             return;
         }
@@ -138,9 +150,11 @@ impl World {
         self.connect(at, restored);
         let (signed, theirs) = self.introduce(restored, at);
         let what = format!("admits {}", signed.region);
-        if self.serves(restored)
-            && self.request(at, &what, GroupChange::Admit(signed, theirs).into())
-        {
+        let change = match home_until {
+            Some(until) => GroupChange::AdmitHome(signed, theirs, until),
+            None => GroupChange::Admit(signed, theirs),
+        };
+        if self.serves(restored) && self.request(at, &what, change.into()) {
             self.reached.insert("a Region is admitted");
         }
     }

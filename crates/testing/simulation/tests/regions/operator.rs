@@ -117,7 +117,7 @@ impl World {
         let at = saved.at;
         let plan = |world: &Self, node| RestorePlan {
             now: world.time(at),
-            complete_until: world.time(at),
+            complete_until: saved.state.clock(),
             peers: world.all().filter(|peer| *peer != at).map(|peer| world.region(peer)).collect(),
             deletions_held_until: world.time(at).plus(GRACE),
             domain_keys: Vec::new(),
