@@ -80,7 +80,7 @@ def test_a_witness_with_a_full_disk(tmp_path):
         wait_until(lambda: witness_row(us).endswith(" ok"), "the row of the witness")
         with filled(cluster.witness.folder / "data"):
             await_obstacle(us, "can't decide: its disk is full")
-            assert "disk full" in witness_row(us)
+            wait_until(lambda: "disk full" in witness_row(us), "the witness's next report")
         lose_when_protected(cluster, key_id)
 
 
