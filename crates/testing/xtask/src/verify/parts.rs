@@ -11,8 +11,8 @@ use crate::command;
 /// The steps of each part. The parts should take about the same time.
 const PARTS: [&[&str]; 3] = [
     &["deployments", "compose", "runbook", "compose-uses"],
-    &["console", "packages", "programs", "timed"],
-    &["chaos", "operations"],
+    &["packages", "programs", "timed"],
+    &["chaos", "console", "operations"],
 ];
 
 /// An index into [`PARTS`].
