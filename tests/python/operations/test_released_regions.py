@@ -183,8 +183,10 @@ def test_queued_revocations_and_a_replica_request_are_delivered(tmp_path):
         assert_identities_change(known, us, eu, west)
 
 
-@pytest.mark.parametrize("newer", [US, EU])
-def test_a_restored_home_and_a_copy_without_records_keep_the_newer_identities(tmp_path, newer):
+@pytest.mark.parametrize(("newer", "restores"), [(US, 1), (EU, 1), (US, 2), (EU, 2)])
+def test_a_restored_home_and_a_copy_without_records_keep_the_newer_identities(
+    tmp_path, newer, restores
+):
     name = "0.4.0-queued"
     known = known_of(name)
     with killed_afterwards(unpacked(tmp_path, name, [US, EU, WEST])) as (us, eu, west):
@@ -198,6 +200,12 @@ def test_a_restored_home_and_a_copy_without_records_keep_the_newer_identities(tm
             eu.kill(1)
         us.lose(1)
         us.restore(backup)
+        if restores == 2:
+            # This backup is the latest by the clock, but its data is no newer.
+            us.start(1)
+            backup = us.backup("second-backup")
+            us.lose(1)
+            us.restore(backup)
         for region in (us, eu, west):
             region.spawn()
         for region in (us, eu, west):
@@ -211,3 +219,19 @@ def test_a_restored_home_and_a_copy_without_records_keep_the_newer_identities(tm
             region.await_identity_record()
             assert region.status()["identityHome"] == newer
             wait_until(lambda region=region: accepted(region, known) == expected, "one copy")
+
+
+def test_a_recovered_home_delivers_queued_revocations_while_a_region_is_missing(tmp_path):
+    name = "0.4.0-queued"
+    known = known_of(name)
+    with killed_afterwards(unpacked(tmp_path, name, [US, EU, WEST])) as (us, eu, _):
+        meridian("node", "recover", us.config(), "--yes")
+        for region in (us, eu):
+            region.spawn()
+        for region in (us, eu):
+            region.await_conversion()
+        assert accepted(eu, known) == set(known["users"])
+
+        us.command("region", "admit", "--yes", fails=WEST)
+
+        wait_until(lambda: accepted(eu, known) == {"kept", "spare"}, "the revocations")

@@ -150,6 +150,16 @@ pub fn convert(state: &mut RegionState, now: Timestamp) {
     apply(state, &Command { at: now, op: Op::RaiseFormat(COMMAND_FORMAT) });
 }
 
+/// Notes how far the links had got in a backup, or in a surviving node. Call it before [`repeat`]
+/// and any other change, whose messages no Region has got.
+pub fn prepare_restore(state: &mut RegionState) {
+    let mut draft = Draft::new(state, state.clock());
+    conversion::prepare_restore(&mut draft);
+    for change in draft.changes {
+        state.commit(change);
+    }
+}
+
 /// Turns the state of a backup, or of a surviving node, into the first state of a new Raft group.
 pub fn restore(state: &mut RegionState, plan: RestorePlan) {
     let mut draft = Draft::new(state, plan.now);

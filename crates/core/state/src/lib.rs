@@ -24,7 +24,9 @@ pub mod records;
 pub mod rules;
 pub mod tables;
 
-pub use apply::{Applied, apply, apply_blank, convert, record_removal, repeat, restore};
+pub use apply::{
+    Applied, apply, apply_blank, convert, prepare_restore, record_removal, repeat, restore,
+};
 pub use draft::{CommandResult, Outcome};
 pub use records::command::{Command, DecodeError, Op};
 pub use records::epoch::Epoch;

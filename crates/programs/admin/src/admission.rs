@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use meridian_api_types::admin::RegionStatus;
 use meridian_api_types::admin::calls::{AdmitRegion, GetStatus};
-use meridian_model::{Region, Timestamp};
+use meridian_model::Region;
 use meridian_state::operator::admission::Step;
 use meridian_state::operator::key_records::KeyComparison;
 use serde::Serialize;
@@ -147,7 +147,7 @@ async fn execute(
         link.peer == step.restored && link.admitted_ticket.as_ref() == Some(&step.ticket)
     });
     let planned = cluster.facts().step(&step.region, &step.restored);
-    let home_until_ms = planned.newer_home_until(&status).map(Timestamp::as_millis);
+    let home_sent = planned.newer_home_sent(&status);
     if !is_admitted && planned.needs_promotion(&status) {
         let promotion = Promotion { region: step.region.clone(), keys: None, identities: true };
         promote(client, &promotion, signer, |_: PromotionEvent| {}).await?;
@@ -155,6 +155,6 @@ async fn execute(
         cluster.await_delivery(&step.region, DELIVERY_TIME).await?;
     }
     let admission =
-        AdmitRegion { restored: step.restored.clone(), ticket: step.ticket.clone(), home_until_ms };
+        AdmitRegion { restored: step.restored.clone(), ticket: step.ticket.clone(), home_sent };
     Ok(client.call(Some(&step.region), admission).await?)
 }

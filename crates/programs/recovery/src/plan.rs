@@ -252,6 +252,7 @@ impl Plan {
             action,
         } = source;
         nodes.extend(config.iter().flat_map(|config| &config.members).map(|member| member.id));
+        meridian_state::prepare_restore(&mut state);
         let losses = Losses::find_and_repeat(trails, nodes, &mut state, complete_until, log_index)?;
         let (backup, other_backups) = backup.unzip();
         let pending = state.keys().filter(|key| key.deletion.is_some());

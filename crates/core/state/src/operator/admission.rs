@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_model::{Region, Timestamp};
 
+use crate::records::links::DroppedMessages;
 use crate::records::ownership::Record;
-use crate::tables::identity_home::is_newer;
 
 /// What an admission needs to know about a Region.
 pub trait RegionFacts {
     /// Returns whether the Region has ever been restored.
     fn was_restored(&self) -> bool;
-    /// Returns the time until which its restored data is complete.
-    fn restored_until(&self) -> Option<Timestamp>;
+    /// Returns the end of the link to `region` in its restored data, if that has no record.
+    fn sent_before_restore(&self, region: &Region) -> Option<&DroppedMessages>;
     /// Returns the Regions whose shared data it has been waiting for since then.
     fn awaited(&self) -> BTreeSet<&Region>;
     /// Returns the Regions that refuse its link until an operator admits it.
@@ -24,7 +24,9 @@ pub trait RegionFacts {
     fn identity_home(&self) -> Option<&Region>;
     /// Returns the record of its identities.
     fn identity_record(&self) -> Option<&Record>;
-    /// Returns how recent its identities are, if they are a copy without a record.
+    /// Returns the home's last message in its identities, if they are a copy without a record.
+    fn unranked_sequence(&self) -> Option<u64>;
+    /// Returns the time of that message.
     fn unranked_as_of(&self) -> Option<Timestamp>;
     /// Returns whether it has ever received the cluster's identities.
     fn has_identities(&self) -> bool;
@@ -50,8 +52,8 @@ pub struct Step<'a> {
     pub region: &'a Region,
     /// The restored Region.
     pub restored: &'a Region,
-    /// If that Region is the identity home in its own data: until when the data is complete.
-    pub home_until: Option<Timestamp>,
+    /// If that Region is the identity home in its own data: the end of its link to `region`.
+    pub home_sent: Option<&'a DroppedMessages>,
 }
 
 impl Step<'_> {
@@ -63,14 +65,18 @@ impl Step<'_> {
             && admitting.identity_record().is_none()
             && admitting.has_identities()
             && !admitting.awaited().contains(self.restored)
-            && self.newer_home_until(admitting).is_none()
+            && self.newer_home_sent(admitting).is_none()
     }
 
-    /// Returns the time that shows the admitting Region that the restored home is newer than its
-    /// own copy without a record.
+    /// Returns the last message in the admitting Region's copy without a record, if the restored
+    /// data had already sent it. That data then has every change of the copy.
+    ///
+    /// The backup's age can't show this: a clock may be set back, and old data backed up again.
     #[must_use]
-    pub fn newer_home_until(self, admitting: &impl RegionFacts) -> Option<Timestamp> {
-        self.home_until.filter(|_| is_newer(self.home_until, admitting.unranked_as_of()))
+    pub fn newer_home_sent(self, admitting: &impl RegionFacts) -> Option<u64> {
+        let applied = admitting.unranked_sequence()?;
+        let was_sent = self.home_sent?.follow_or_include(applied, admitting.unranked_as_of());
+        was_sent.then_some(applied)
     }
 }
 
@@ -100,7 +106,7 @@ impl<'a, R: RegionFacts> Survey<'a, R> {
     #[must_use]
     pub fn step(&self, region: &'a Region, restored: &'a Region) -> Step<'a> {
         let home = self.regions.get(restored).filter(|it| it.identity_home() == Some(restored));
-        Step { region, restored, home_until: home.and_then(R::restored_until) }
+        Step { region, restored, home_sent: home.and_then(|it| it.sent_before_restore(region)) }
     }
 
     /// Returns whether `region` has answered, and has the shared data of all others.

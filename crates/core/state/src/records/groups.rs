@@ -225,9 +225,9 @@ pub enum GroupChange {
     NoteDataLoss(Region, DataLoss),
     /// Drops a note of [`DataLoss::Behind`], because messages flow in both directions again.
     ForgetDataLoss(Region),
-    /// Like [`Self::Admit`], for an identity home whose data is complete until this time. If the
-    /// copy here has no record and is older, this Region need not promote it first.
-    AdmitHome(PeerGroup, Introduction, Timestamp),
+    /// Like [`Self::Admit`], for an identity home whose data includes its messages to this Region
+    /// up to this number. If no later one has arrived, the copy here need not be promoted first.
+    AdmitHome(PeerGroup, Introduction, u64),
 }
 
 impl GroupChange {

@@ -50,6 +50,18 @@ pub struct DroppedMessages {
     pub commit_times: Vec<Timestamp>,
 }
 
+impl DroppedMessages {
+    /// Returns whether message number `sequence` belongs to the history that ends with these. Only
+    /// its commit time tells it from a message with the same number in another history.
+    #[must_use]
+    pub fn follow_or_include(&self, sequence: u64, time: Option<Timestamp>) -> bool {
+        let was_acknowledged = sequence < self.first;
+        let mut sent = (self.first..).zip(&self.commit_times);
+        was_acknowledged
+            || sent.any(|(number, own)| number == sequence && time.is_none_or(|it| it == *own))
+    }
+}
+
 /// Positions of the link with another Region, in both directions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkCursor {

@@ -337,6 +337,11 @@ macro_rules! region_tables {
                 in link_gaps: OrdMap<Region, (Region, Timestamp)>;
             /// Present from the conversion of identities without a record until their first one.
             97 UnrankedIdentities(()), version |()| 16, in unranked_identities: Option<()>;
+            /// The end of a link in the data from which this identity home was restored.
+            /// Present until the identities have a record.
+            98 SentBeforeRestore(Arc<DroppedMessages>), version |_| 16,
+                id (to: Region) = |row| row.to.clone(),
+                in sent_before_restore: OrdMap<Region, Arc<DroppedMessages>>;
         }
     };
 }

@@ -54,9 +54,28 @@ pub(crate) fn convert_identities(draft: &mut Draft<'_>) {
 
     // A receiver ignores these messages once it has a record, for example after a promotion. No
     // copy undoes a revocation.
+    revocations::revoke(draft, queued_revocations(state));
+}
+
+/// Saves what identities without a record need from the links, before a restore resets those.
+pub(crate) fn prepare_restore(draft: &mut Draft<'_>) {
+    let state = draft.state;
+    if state.identity_record().is_some() || !state.identities().is_home(state.region()) {
+        return;
+    }
+    // The rows travel only once all Regions agree on the home, and revocations must not wait.
+    revocations::repeat(draft, None, queued_revocations(state));
+
+    // After a restore, a link's numbers jump ahead although the data is no newer. So the row from an
+    // earlier restore stays until that Region has admitted this one.
+    for region in state.other_regions().filter(|region| !state.awaits(region)) {
+        draft.put(Row::SentBeforeRestore(state.unacknowledged(region)));
+    }
+}
+
+fn queued_revocations(state: &RegionState) -> Vec<AccessKeyId> {
     let queued = state.other_regions().flat_map(|region| state.outbox_for(region));
-    let revoked: Vec<AccessKeyId> = queued.filter_map(|row| revocation_in(state, row)).collect();
-    revocations::revoke(draft, revoked);
+    queued.filter_map(|row| revocation_in(state, row)).collect()
 }
 
 /// Returns the name of the revocation that has the effect of a message of the old rules.

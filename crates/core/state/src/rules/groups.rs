@@ -20,7 +20,6 @@ use crate::rules::identities::legacy::home;
 use crate::rules::identities::receiving;
 use crate::rules::key_sets::{resync, survey};
 use crate::rules::recovery;
-use crate::tables::identity_home::is_newer;
 
 pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
     let state = draft.state;
@@ -31,7 +30,7 @@ pub(crate) fn apply(draft: &mut Draft<'_>, change: &GroupChange) -> Outcome {
             }
         }
         GroupChange::Admit(peer, theirs) => admit(draft, peer, theirs, None)?,
-        GroupChange::AdmitHome(peer, theirs, until) => admit(draft, peer, theirs, Some(*until))?,
+        GroupChange::AdmitHome(peer, theirs, sent) => admit(draft, peer, theirs, Some(*sent))?,
         GroupChange::Follow(peer, theirs) => follow(draft, peer, theirs),
         GroupChange::Supersede(group) => {
             if state.successor(Some(*group)) == Some(*group) {
@@ -141,7 +140,7 @@ fn admit(
     draft: &mut Draft<'_>,
     peer: &PeerGroup,
     theirs: &Introduction,
-    complete_until: Option<Timestamp>,
+    home_sent: Option<u64>,
 ) -> Result<(), ServiceError> {
     let region = &peer.region;
     match draft.state.standing_of(region, theirs) {
@@ -153,8 +152,9 @@ fn admit(
             return Err(ServiceError::new(ErrorCode::Validation, message));
         }
         Standing::NotAdmitted => {
-            let has_newer_identities = draft.state.identities().is_home(region)
-                && is_newer(complete_until, draft.state.unranked_identities_as_of());
+            // Another message may have arrived since the operator's command compared the copies.
+            let is_unchanged = home_sent.is_some() && home_sent == draft.state.unranked_sequence();
+            let has_newer_identities = draft.state.identities().is_home(region) && is_unchanged;
             let overruling =
                 home::overruling(draft.state, region).filter(|_| !has_newer_identities);
             recovery::accept(draft, region, theirs.numbering, overruling, has_newer_identities)?;

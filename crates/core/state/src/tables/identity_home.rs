@@ -8,6 +8,7 @@ use crate::records::identities::{ClusterRegions, ForcedHome};
 use crate::records::identity_transfers::{
     HomeView, JournalEntry, PeerReport, Report, StagedRow, Transfer,
 };
+use crate::records::links::{DroppedMessages, LinkCursor};
 use crate::records::ownership::{Groups, OWNERSHIP_FORMAT, Owner, Record, promotion_generation};
 use crate::records::rows::IdentityRowId;
 use crate::records::signed_promotions::Role;
@@ -55,13 +56,6 @@ pub enum HomeBlocker {
     AwaitsAgreement(Region),
 }
 
-/// Returns whether a restored home that is complete until `restored_until` has every change of a
-/// copy [without a record](RegionState::unranked_identities_as_of). If either time is unknown, the
-/// backup counts as older.
-pub(crate) fn is_newer(restored_until: Option<Timestamp>, copy_as_of: Option<Timestamp>) -> bool {
-    restored_until.zip(copy_as_of).is_some_and(|(restored, copy)| restored > copy)
-}
-
 impl RegionState {
     /// Returns the record of the identities. There is none until another Region has confirmed the
     /// home, unless this is the only Region.
@@ -76,13 +70,29 @@ impl RegionState {
         self.tables.unranked_identities.is_some()
     }
 
-    /// Returns how recent a copy from an old release is, by the clock of its home. The home's
-    /// messages are applied in order, so the copy has no change that is later than the last one.
-    #[must_use]
-    pub fn unranked_identities_as_of(&self) -> Option<Timestamp> {
+    /// Returns the link from the home to a copy from an old release. The home's messages are
+    /// applied in order, so the copy has no change that is later than the last one.
+    fn link_to_unranked_copy(&self) -> Option<LinkCursor> {
         let home = &self.identities().regions()?.home;
         let is_unranked_copy = self.has_unranked_identities() && home != self.region();
-        is_unranked_copy.then(|| self.cursor(home).last_applied_committed_at)
+        is_unranked_copy.then(|| self.cursor(home))
+    }
+
+    /// Returns the number of the home's last message in a copy from an old release.
+    #[must_use]
+    pub fn unranked_sequence(&self) -> Option<u64> {
+        self.link_to_unranked_copy().map(|link| link.last_applied)
+    }
+
+    /// Returns the time of that message.
+    #[must_use]
+    pub fn unranked_identities_as_of(&self) -> Option<Timestamp> {
+        self.link_to_unranked_copy().map(|link| link.last_applied_committed_at)
+    }
+
+    /// Returns the end of each link in the data from which this home was restored.
+    pub fn sent_before_restore(&self) -> impl Iterator<Item = &DroppedMessages> {
+        self.tables.sent_before_restore.values().map(Arc::as_ref)
     }
 
     /// Returns whether the identities can't be sent, because rows travel only with their record.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use meridian_model::{Region, Timestamp};
 
-use crate::records::links::{OutboxRow, SENDABLE_MAX};
+use crate::records::links::{DroppedMessages, OutboxRow, SENDABLE_MAX};
 use crate::tables::region_state::RegionState;
 
 impl RegionState {
@@ -41,15 +41,22 @@ impl RegionState {
     /// this state. Regions on version 0.3.0 don't report the commit time.
     #[must_use]
     pub fn may_have_sent(&self, to: &Region, sequence: u64, time: Option<Timestamp>) -> bool {
-        let matches = |own: Timestamp| time.is_none_or(|theirs| theirs == own);
         if let Some(waiting) = self.tables.outbox.get(&(to.clone(), sequence)) {
-            return matches(waiting.committed_at);
+            return time.is_none_or(|theirs| theirs == waiting.committed_at);
         }
         let dropped = self.tables.dropped_messages.get(to);
-        let Some(dropped) = dropped.filter(|dropped| sequence >= dropped.first) else {
-            return true; // it was acknowledged
-        };
-        let mut sent = (dropped.first..).zip(&dropped.commit_times);
-        sent.any(|(number, own)| number == sequence && matches(*own))
+        // If none were dropped, it was acknowledged.
+        dropped.is_none_or(|dropped| dropped.follow_or_include(sequence, time))
+    }
+
+    /// Returns the messages that `to` may have got, although it hasn't acknowledged them.
+    pub(crate) fn unacknowledged(&self, to: &Region) -> Arc<DroppedMessages> {
+        if let Some(dropped) = self.tables.dropped_messages.get(to) {
+            return Arc::clone(dropped);
+        }
+        let oldest = self.outbox_for(to).next().map(|row| row.sequence);
+        let first = oldest.unwrap_or(self.cursor(to).last_sent + 1);
+        let commit_times = self.sendable_after(to, 0).map(|row| row.committed_at).collect();
+        Arc::new(DroppedMessages { to: to.clone(), first, commit_times })
     }
 }

@@ -3,6 +3,8 @@
 use meridian_model::{EntityKind, ErrorCode, KeyState, Timestamp};
 use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_state::records::identities::AccessKeyStatus;
+use meridian_state::records::links::DroppedMessages;
+use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::rows::Row;
 use meridian_state::tables::identity_home::HomeBlocker;
 use meridian_state::{Command, IdentityChange, Op, RegionState};
@@ -149,6 +151,47 @@ fn queued_revocations_hold_even_in_a_region_that_is_promoted_before_they_arrive(
     }
 }
 
+/// Restores `backup` of the home at the time `now`.
+fn restored(mut backup: RegionState, now: Timestamp) -> RegionState {
+    meridian_state::prepare_restore(&mut backup);
+    let raise = Command { at: now, op: Op::RaiseFormat(OWNERSHIP_FORMAT) };
+    meridian_state::apply(&mut backup, &raise);
+    meridian_state::restore(&mut backup, crate::recovery::plan(US, now));
+    meridian_state::convert(&mut backup, now);
+    backup
+}
+
+fn includes_copy(home: &RegionState, copy: &RegionState) -> bool {
+    let sent = home.sent_before_restore().find(|sent| sent.to == *copy.region()).unwrap();
+    sent.follow_or_include(copy.unranked_sequence().unwrap(), copy.unranked_identities_as_of())
+}
+
+#[test]
+fn only_data_that_had_sent_the_last_message_of_a_copy_includes_it() {
+    let much_later = Timestamp::from_millis(4_000_000_000_000);
+    for format in OLD_FORMATS {
+        let mut world = old_cluster(format);
+        let older = world.state(US).clone();
+        world.at(US).done(deactivate());
+        let newer = world.state(US).clone();
+        world.deliver(US, EU);
+        convert(&mut world, EU);
+
+        // A former leader has given the same number to a change that was never committed.
+        let mut forked = older.clone();
+        let other_change = Command { at: much_later, op: Op::Identity(create_user("bob").into()) };
+        meridian_state::apply(&mut forked, &other_change);
+        assert_eq!(forked.cursor(&region(EU)).last_sent, newer.cursor(&region(EU)).last_sent);
+
+        for (data, expected) in [(older, false), (newer, true), (forked, false)] {
+            let once = restored(data, much_later);
+            assert_eq!(includes_copy(&once, world.state(EU)), expected, "format {format}");
+            let twice = restored(once, much_later);
+            assert_eq!(includes_copy(&twice, world.state(EU)), expected, "format {format}");
+        }
+    }
+}
+
 #[test]
 fn a_queued_activation_is_not_undone_by_the_deactivation_before_it() {
     let mut world = old_cluster(10);
@@ -221,9 +264,11 @@ fn a_new_region_that_began_alone_does_not_replace_old_identities() {
 /// Both begin with the version 16, so an old program refuses them instead of misreading them.
 #[test]
 fn commands_and_rows_of_version_16_are_read_and_written() {
-    let command = Command { at: Timestamp::from_millis(1), op: Op::RaiseFormat(16) };
+    let command_time = Timestamp::from_millis(1);
+    let command = Command { at: command_time, op: Op::RaiseFormat(16) };
     assert_commands(&[command], include_str!("../golden/conversion-commands-v16.hex"));
-    let rows = [Row::Format(16), Row::UnrankedIdentities(())];
+    let sent = DroppedMessages { to: region(EU), first: 7, commit_times: vec![command_time] };
+    let rows = [Row::Format(16), Row::UnrankedIdentities(()), Row::SentBeforeRestore(sent.into())];
     let rows = rows.iter().map(|row| (row.id().encode(), row.encode()));
     let state = RegionState::from_rows(region(US), meridian_model::Partition::Aws, rows).unwrap();
     assert_rows(&state, include_str!("../golden/conversion-rows-v16.hex"));

@@ -158,7 +158,7 @@ fn commands_of_version_11_are_read_and_written() {
 #[test]
 fn the_admission_of_version_16_is_read_and_written() {
     let (restored, theirs) = peer(7);
-    let command = Command { at: AT, op: GroupChange::AdmitHome(restored, theirs, AT).into() };
+    let command = Command { at: AT, op: GroupChange::AdmitHome(restored, theirs, 9).into() };
     assert_commands(&[command], include_str!("../golden/admission-commands-v16.hex"));
 }
 

@@ -101,9 +101,9 @@ pub enum Administration {
         restored: Region,
         /// The ticket that the restore has printed.
         ticket: String,
-        /// See [`crate::admin::calls::AdmitRegion::home_until_ms`].
+        /// See [`crate::admin::calls::AdmitRegion::home_sent`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        home_until_ms: Option<u64>,
+        home_sent: Option<u64>,
     },
     /// Stores an operator's approval of an irreversible action.
     ApproveAction(SignedAction),

@@ -223,12 +223,12 @@ pub struct AdmitRegion {
     pub restored: Region,
     /// The ticket that the restore has printed.
     pub ticket: String,
-    /// Until when the restored identity home is complete. It is given only if that makes the home
-    /// newer than the admitting Region's copy, which has no record.
-    pub home_until_ms: Option<u64>,
+    /// The last message that the admitting Region has from the identity home. It is given only if
+    /// that Region's copy has no record, and the restored data had already sent the message.
+    pub home_sent: Option<u64>,
 }
-admin_call!(AdmitRegion => (), |AdmitRegion { restored, ticket, home_until_ms }| {
-    Request::Region(Administration::AdmitRegion { restored, ticket, home_until_ms })
+admin_call!(AdmitRegion => (), |AdmitRegion { restored, ticket, home_sent }| {
+    Request::Region(Administration::AdmitRegion { restored, ticket, home_sent })
 });
 
 /// Stores an operator's approval of an irreversible action.

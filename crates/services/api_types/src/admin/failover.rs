@@ -124,7 +124,10 @@ pub struct IdentityHome {
 pub struct IdentityStatus {
     /// Its owner and rank; `None` until the cluster has switched to ownership records.
     pub record: Option<Record>,
-    /// How recent a copy without a record is, by the clock of the home.
+    /// The number of the home's last message in a copy without a record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unranked_sequence: Option<u64>,
+    /// The time of that message, by the clock of the home.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unranked_as_of_ms: Option<u64>,
     /// True if the Region has never received the identities.

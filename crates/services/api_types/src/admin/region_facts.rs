@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use meridian_model::{Region, Timestamp};
 use meridian_state::operator::admission::RegionFacts;
+use meridian_state::records::links::DroppedMessages;
 use meridian_state::records::ownership::Record;
 
 use crate::admin::RegionStatus;
@@ -13,8 +14,8 @@ impl RegionFacts for RegionStatus {
         self.recovery.ticket.is_some()
     }
 
-    fn restored_until(&self) -> Option<Timestamp> {
-        self.recovery.restored_until_ms.map(Timestamp::from_millis)
+    fn sent_before_restore(&self, region: &Region) -> Option<&DroppedMessages> {
+        self.recovery.sent_before_restore.iter().find(|sent| sent.to == *region)
     }
 
     fn awaited(&self) -> BTreeSet<&Region> {
@@ -35,6 +36,10 @@ impl RegionFacts for RegionStatus {
 
     fn identity_record(&self) -> Option<&Record> {
         self.identities.record.as_ref()
+    }
+
+    fn unranked_sequence(&self) -> Option<u64> {
+        self.identities.unranked_sequence
     }
 
     fn unranked_as_of(&self) -> Option<Timestamp> {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_model::Region;
+use meridian_state::records::links::DroppedMessages;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::failover::{IdentityStatus, KeySetProgress, LostIdentity, LostKeyChange};
@@ -341,6 +342,9 @@ pub struct RecoveryStatus {
     pub last_backup_by: Option<u64>,
     /// Changes between this time and the restore may be missing.
     pub restored_until_ms: Option<u64>,
+    /// The end of each link in the restored data of an identity home without a record.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sent_before_restore: Vec<DroppedMessages>,
     /// The ticket of the restore.
     pub ticket: Option<String>,
     /// The Regions that have not sent their state since the restore.

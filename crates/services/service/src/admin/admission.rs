@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use meridian_api_types::admin::Response;
-use meridian_model::{Region, ServiceError, Timestamp};
+use meridian_model::{Region, ServiceError};
 use meridian_replication::{Greeting, Introduced, Replicator};
 use meridian_state::records::groups::{GroupChange, Standing};
 use meridian_state::records::recovery::Incarnation;
@@ -28,7 +28,7 @@ impl Admin {
         &self,
         region: &Region,
         ticket: &str,
-        home_until_ms: Option<u64>,
+        home_sent: Option<u64>,
     ) -> Result<Response, Rejected> {
         let incarnation = Incarnation::from_ticket(ticket, region).ok_or_else(|| {
             invalid(format!(
@@ -56,9 +56,9 @@ impl Admin {
             self.require_former_group_gone(region)?;
         }
         // Beside nodes of 0.4.0, which can't read the newer command, every copy has a record.
-        let is_unranked = self.node.state().unranked_identities_as_of().is_some();
-        let change = match home_until_ms.filter(|_| is_unranked).map(Timestamp::from_millis) {
-            Some(until) => GroupChange::AdmitHome(theirs.peer, theirs.facts, until),
+        let is_unranked = self.node.state().unranked_sequence().is_some();
+        let change = match home_sent.filter(|_| is_unranked) {
+            Some(sent) => GroupChange::AdmitHome(theirs.peer, theirs.facts, sent),
             None => GroupChange::Admit(theirs.peer, theirs.facts),
         };
         let response = self.commit_for_operator(change.into()).await?;

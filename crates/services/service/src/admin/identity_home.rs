@@ -129,6 +129,7 @@ fn require_unused_signature(
 pub(super) fn identity_status(state: &RegionState) -> IdentityStatus {
     IdentityStatus {
         record: state.identity_record().cloned(),
+        unranked_sequence: state.unranked_sequence(),
         unranked_as_of_ms: state.unranked_identities_as_of().map(Timestamp::as_millis),
         is_missing: !state.has_received_identities(),
         accepts_changes: state.owns_identities(),

@@ -249,8 +249,8 @@ impl Admin {
             Administration::AddNode { node, address } => self.add_node(*node, address).await,
             Administration::RemoveNode { node } => self.remove_node(*node).await,
             Administration::RecordBackup { at_ms, node } => self.record_backup(*at_ms, *node).await,
-            Administration::AdmitRegion { restored, ticket, home_until_ms } => {
-                self.admit_region(restored, ticket, *home_until_ms).await
+            Administration::AdmitRegion { restored, ticket, home_sent } => {
+                self.admit_region(restored, ticket, *home_sent).await
             }
             Administration::ApproveAction(signed) => self.approve_action(signed).await,
             Administration::SetQuorum(size) => {

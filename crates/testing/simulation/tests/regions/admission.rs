@@ -6,6 +6,7 @@ use meridian_model::{Region, Timestamp};
 use meridian_state::RegionState;
 use meridian_state::operator::admission::{RegionFacts, Step, Survey};
 use meridian_state::records::groups::{GroupChange, Standing};
+use meridian_state::records::links::DroppedMessages;
 use meridian_state::records::ownership::Record;
 
 use crate::world::World;
@@ -21,8 +22,8 @@ impl RegionFacts for Status {
         self.state.last_restore().is_some()
     }
 
-    fn restored_until(&self) -> Option<Timestamp> {
-        self.state.last_restore().map(|restore| restore.complete_until)
+    fn sent_before_restore(&self, region: &Region) -> Option<&DroppedMessages> {
+        self.state.sent_before_restore().find(|sent| sent.to == *region)
     }
 
     fn awaited(&self) -> BTreeSet<&Region> {
@@ -43,6 +44,10 @@ impl RegionFacts for Status {
 
     fn identity_record(&self) -> Option<&Record> {
         self.state.identity_record()
+    }
+
+    fn unranked_sequence(&self) -> Option<u64> {
+        self.state.unranked_sequence()
     }
 
     fn unranked_as_of(&self) -> Option<Timestamp> {
@@ -129,7 +134,7 @@ impl World {
             if self.groups[at].outdates_sets_of(step.restored) {
                 self.promote_keys(at, &self.replicas_of(at, restored), &[]);
             }
-            self.admit_with(at, restored, step.newer_home_until(&self.status(at)));
+            self.admit_with(at, restored, step.newer_home_sent(&self.status(at)));
         }
     }
 
@@ -142,7 +147,7 @@ impl World {
         self.admit_with(at, restored, None);
     }
 
-    fn admit_with(&mut self, at: usize, restored: usize, home_until: Option<Timestamp>) {
+    fn admit_with(&mut self, at: usize, restored: usize, home_sent: Option<u64>) {
         if !self.is_waiting(at, restored) {
             return;
         }
@@ -150,8 +155,8 @@ impl World {
         self.connect(at, restored);
         let (signed, theirs) = self.introduce(restored, at);
         let what = format!("admits {}", signed.region);
-        let change = match home_until {
-            Some(until) => GroupChange::AdmitHome(signed, theirs, until),
+        let change = match home_sent {
+            Some(sent) => GroupChange::AdmitHome(signed, theirs, sent),
             None => GroupChange::Admit(signed, theirs),
         };
         if self.serves(restored) && self.request(at, &what, change.into()) {

@@ -129,6 +129,9 @@ impl World {
         // the same time on its clock, but several nodes can be.
         let restored = |node| {
             let mut state = saved.state.clone();
+            if self.formats[at] > OWNERSHIP_FORMAT {
+                meridian_state::prepare_restore(&mut state);
+            }
             let format = self.formats[at].min(OWNERSHIP_FORMAT);
             try_command(&mut state, &Command { at: self.time(at), op: Op::RaiseFormat(format) });
             meridian_state::restore(&mut state, plan(self, node));

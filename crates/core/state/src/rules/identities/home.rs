@@ -209,6 +209,9 @@ pub(super) fn store(draft: &mut Draft<'_>, record: &Record) {
     if state.has_unranked_identities() {
         draft.changes.push(Change::Delete(RowId::UnrankedIdentities));
     }
+    for sent in state.sent_before_restore() {
+        draft.changes.push(Change::Delete(RowId::SentBeforeRestore(sent.to.clone())));
+    }
     let home = &record.owner().region;
     if let Some(known) = state.identities().regions().filter(|known| known.home != *home) {
         let row = ClusterRegions { home: home.clone(), regions: known.regions.clone() };
