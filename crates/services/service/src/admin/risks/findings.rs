@@ -166,7 +166,7 @@ impl Findings {
                 return Some(format!(
                     "identities cannot be changed until {region} has confirmed the identity home; \
                      upgrade and start {region}. If it is lost, run `meridian region promote \
-                     --region REGION --identities` here"
+                     --region REGION --identities` here, with this Region's name"
                 ));
             }
             // These have risks of their own.
