@@ -215,7 +215,12 @@ impl RegionState {
     pub(crate) fn has_other_founder(&self, offered: &Record) -> bool {
         let is_founded_here = match self.identity_record() {
             Some(own) => own.is_founding(),
-            None => self.has_unranked_identities() && self.forced_home().is_none(),
+            // An empty copy has no history that the offered one could replace.
+            None => {
+                self.has_unranked_identities()
+                    && self.forced_home().is_none()
+                    && self.identities().size() > 0
+            }
         };
         self.has_rules_of_format_16()
             && is_founded_here

@@ -261,6 +261,20 @@ fn a_new_region_that_began_alone_does_not_replace_old_identities() {
     assert_eq!(world.state(US).home_dispute(), Some(&region(EU)));
 }
 
+#[test]
+fn an_old_region_without_identities_is_no_rival_of_the_home() {
+    let mut world = World::strangers();
+    world.at(US).done(regions(US, &[US]));
+    world.at(US).done(create_user("alice"));
+    world.at(US).done(regions(US, &[US, EU]));
+    *world.at(EU) = Place::in_format(EU, 13);
+    world.at(EU).done(regions(EU, &[US, EU]));
+    convert(&mut world, EU);
+    world.settle();
+    assert!(has_user(world.state(EU), "alice"));
+    assert_eq!(world.state(EU).home_dispute(), None);
+}
+
 /// Both begin with the version 16, so an old program refuses them instead of misreading them.
 #[test]
 fn commands_and_rows_of_version_16_are_read_and_written() {
