@@ -2,6 +2,7 @@
 
 use meridian_model::{EntityKind, ErrorCode, KeyState, Timestamp};
 use meridian_state::records::command::COMMAND_FORMAT;
+use meridian_state::records::groups::GroupChange;
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::links::DroppedMessages;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
@@ -151,12 +152,13 @@ fn queued_revocations_hold_even_in_a_region_that_is_promoted_before_they_arrive(
     }
 }
 
-/// Restores `backup` of the home at the time `now`.
+/// Restores `backup` at the time `now`.
 fn restored(mut backup: RegionState, now: Timestamp) -> RegionState {
     meridian_state::prepare_restore(&mut backup);
     let raise = Command { at: now, op: Op::RaiseFormat(OWNERSHIP_FORMAT) };
     meridian_state::apply(&mut backup, &raise);
-    meridian_state::restore(&mut backup, crate::recovery::plan(US, now));
+    let plan = crate::recovery::plan(backup.region().as_str(), now);
+    meridian_state::restore(&mut backup, plan);
     meridian_state::convert(&mut backup, now);
     backup
 }
@@ -188,6 +190,57 @@ fn only_data_that_had_sent_the_last_message_of_a_copy_includes_it() {
             assert_eq!(includes_copy(&once, world.state(EU)), expected, "format {format}");
             let twice = restored(once, much_later);
             assert_eq!(includes_copy(&twice, world.state(EU)), expected, "format {format}");
+        }
+    }
+}
+
+/// Returns a cluster in which the deletion of a policy hasn't reached EU, and SOUTH stays silent.
+fn cluster_with_queued_deletion(format: u8) -> World {
+    let mut world = old_cluster(format);
+    world.at(US).done(create_policy("doomed"));
+    world.settle();
+    world.at(US).done(IdentityChange::DeletePolicy { account: account(), policy: name("doomed") });
+    world.at(US).done(create_user("bob"));
+    convert(&mut world, EU);
+    world
+}
+
+/// `at` admits the restored Region, whose data includes the copy in `at` if it is the home.
+fn admit(world: &mut World, at: &str, restored: &str) {
+    let theirs = world.state(restored).introduction_for(&region(at)).unwrap();
+    let (mut peer, _) = crate::safeguards::peer(0);
+    (peer.region, peer.signed.group) = (region(restored), theirs.group);
+    let change = match world.state(at).unranked_sequence() {
+        Some(sent) => GroupChange::AdmitHome(peer, theirs, sent),
+        None => GroupChange::Admit(peer, theirs),
+    };
+    world.at(at).run(change.into()).unwrap();
+}
+
+#[test]
+fn changes_whose_messages_were_dropped_do_not_wait_for_a_third_region() {
+    let trim = |world: &mut World| {
+        convert(world, US);
+        world.at(US).run(Op::TrimOutbox { to: region(EU), through: u64::MAX }).unwrap();
+    };
+    let restore_home = |world: &mut World| {
+        world.at(US).state = restored(world.state(US).clone(), world.at(US).now());
+        admit(world, EU, US);
+    };
+    let restore_copy = |world: &mut World| {
+        convert(world, US);
+        world.at(EU).state = restored(world.state(EU).clone(), world.at(EU).now());
+        admit(world, US, EU);
+        let first = world.state(US).outbox_for(&region(EU)).next().unwrap().sequence;
+        assert!(first > world.state(EU).cursor(&region(US)).last_applied + 1);
+    };
+    for format in OLD_FORMATS {
+        for (case, drop_messages) in [trim, restore_home, restore_copy].into_iter().enumerate() {
+            let mut world = cluster_with_queued_deletion(format);
+            drop_messages(&mut world);
+            exchange(&mut world, US, EU);
+            assert!(world.state(US).identity_record().is_none());
+            assert!(world.known(EU) == world.known(US), "format {format}, case {case}");
         }
     }
 }

@@ -102,7 +102,7 @@ fn group(incarnation: u32) -> GroupId {
     GroupId { incarnation: Incarnation(incarnation), founder: 2, began_at: AT }
 }
 
-fn peer(incarnation: u32) -> (PeerGroup, Introduction) {
+pub(crate) fn peer(incarnation: u32) -> (PeerGroup, Introduction) {
     let group = group(incarnation);
     let signed = SignedGroup { group, signature: vec![1], certificate: vec![2] };
     let theirs =

@@ -167,8 +167,12 @@ fn announce(draft: &mut Draft<'_>, to: &Region, scope: Scope) -> ResyncProgress 
         draft.send_home(to, forced); // otherwise `to` rejects the new home
     }
     sending::inform(draft, to);
-    let is_home = draft.state.identities().is_home(draft.state.region());
-    let sends_identities = is_home && !draft.state.keeps_identities_back();
+    let state = draft.state;
+    let is_home = state.identities().is_home(state.region());
+    // The receiver may have an old copy, and lack changes whose messages were dropped. It would
+    // honour a deleted policy for as long as any Region holds up the first record.
+    let may_send = state.has_unranked_identities() || !state.keeps_identities_back();
+    let sends_identities = is_home && may_send;
     let identities = sends_identities.then_some(IdentityPart::FIRST);
     ResyncProgress { to: to.clone(), page: 0, identities, keys }
 }

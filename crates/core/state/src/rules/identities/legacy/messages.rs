@@ -63,10 +63,13 @@ pub(crate) fn send_part(
 
 /// Returns whether a copy with a record may be about to replace the rows here, which are then not
 /// sent. This is never the case before storage format 15.
+///
+/// Since format 16, a third Region's silence is no reason. A Region that has admitted a restored
+/// home either has an older copy than the home's, or has been promoted and ignores these rows.
 fn is_record_expected(state: &RegionState, to: &Region) -> bool {
     let awaits_third = state.other_regions().any(|region| region != to && state.awaits(region));
     state.reported_records().next().is_some()
-        || (awaits_third && state.format() >= OWNERSHIP_FORMAT)
+        || (awaits_third && state.format() == OWNERSHIP_FORMAT)
 }
 
 fn send_ids(draft: &mut Draft<'_>, to: &Region, after: Option<IdentityRowId>) -> IdentityPart {
