@@ -272,11 +272,14 @@ fn floor_of_all(own_id: NodeId, own: &Description, answers: &Answers) -> Option<
         worst_loss.is_none() || worst_loss.max(own.loss) == Some(CatchUpReason::Copied);
     let is_one_group = all.values().all(|node| !node.group.contradicts(&newest.group));
     let entry = newest.last?;
+    // Applying an entry takes a leader. Only intact members can elect one without this node.
+    let committed = all.values().filter_map(|node| node.committed).max();
+    let committed = committed.filter(|_| worst_loss.is_none()).map_or(0, |id| id.index);
     (is_covered && is_one_group).then(|| Floor {
         group: newest.group.clone(),
         vote: all.values().filter_map(|node| node.vote).max(),
         entry,
-        committed: 0,
+        committed,
         generations,
     })
 }
@@ -319,7 +322,7 @@ mod tests {
     use super::*;
 
     /// Parses what the nodes 1, 2 and so on say. A number is the term of the vote and last entry.
-    fn floor(nodes: &[&str]) -> Option<u64> {
+    fn floor_from(nodes: &[&str]) -> Option<Floor> {
         let size = nodes.iter().filter(|node| **node != "removed").count() as u64;
         let members: BTreeMap<_, _> =
             (1..=size).map(|node| (NodeId(node), String::new())).collect();
@@ -349,7 +352,17 @@ mod tests {
         };
         let mut answers: Answers = (1..).map(NodeId).zip(nodes.iter().map(describe)).collect();
         let own = answers.remove(&NodeId(1)).unwrap().unwrap();
-        floor_of_all(NodeId(1), &own, &answers).map(|floor| floor.vote.unwrap().term)
+        floor_of_all(NodeId(1), &own, &answers)
+    }
+
+    fn floor(nodes: &[&str]) -> Option<u64> {
+        floor_from(nodes).map(|floor| floor.vote.unwrap().term)
+    }
+
+    #[test]
+    fn a_node_applies_what_intact_members_have_committed_before_it_has_caught_up() {
+        assert_eq!(floor_from(&["empty", "1", "2"]).unwrap().committed, 9);
+        assert_eq!(floor_from(&["1 copy", "2 copy", "1"]).unwrap().committed, 0);
     }
 
     #[test]
