@@ -72,6 +72,7 @@ def reports(request, tmp_path_factory):
         pool.shutdown(cancel_futures=True)
 
 
+@pytest.mark.timed
 @pytest.mark.parametrize("version", ["broken", "fixed"])
 @pytest.mark.parametrize("name", CASES)
 def test_the_verdict_and_the_rto_are_right(reports, name, version):
