@@ -2,10 +2,12 @@
 
 import pathlib
 import shutil
+import signal
 import tomllib
 
 import pytest
 
+import aws_clients
 from own_deployment import OwnDeployment, deployed, join, meridian, run
 from own_regions import EU
 
@@ -117,6 +119,20 @@ def test_a_node_that_was_down_follows_a_leader_that_it_does_not_know(
         own.start(3)
         own.command("member", "add", 3, f"--address={own.address(33)}")
         assert own.address(33) in own.command("status")
+
+
+def test_a_node_that_lags_accepts_a_new_access_key(tmp_path: pathlib.Path) -> None:
+    with deployed(tmp_path, 3) as own:
+        own.command("member", "transfer-leader", "--to=1")
+        iam, lagging = own.node_client("iam"), own.processes[3]
+        for name in ("one", "two", "three"):
+            iam.create_user(UserName=name)
+            lagging.send_signal(signal.SIGSTOP)
+            key = aws_clients.session_key(iam.create_access_key(UserName=name)["AccessKey"])
+            sts = aws_clients.client(own.url(3), own.region, key, "sts", attempts=5)
+            # The node wakes up with the change and the request before it.
+            sts.meta.events.register("before-send", lambda **_: lagging.send_signal(signal.SIGCONT))
+            assert sts.get_caller_identity()["Arn"].endswith(f"/{name}")
 
 
 def test_a_recovered_region_ignores_its_former_majority(tmp_path: pathlib.Path) -> None:

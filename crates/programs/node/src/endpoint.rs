@@ -171,6 +171,15 @@ impl Endpoint for RegionEndpoint {
         &self.region
     }
 
+    /// Of several nodes in one process, the newest has every acknowledged change already.
+    fn await_access_keys(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let [(_, only)] = self.nodes().as_slice() {
+                only.node.catch_up_before_refusal().await;
+            }
+        })
+    }
+
     fn call(
         &self,
         context: CallContext,

@@ -16,7 +16,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use meridian_audit::ids;
 use meridian_aws_protocol::documents::Protocol;
 use meridian_aws_protocol::sigv4::{
-    Accepted, Service, SignatureError, TARGET, iam_signing_regions, is_presigned,
+    Accepted, Service, SignatureError, TARGET, claimed_scope, iam_signing_regions, is_presigned,
     requested_operation,
 };
 use meridian_identity::delegation::QUESTION;
@@ -430,9 +430,24 @@ impl<'a> IncomingCall<'a> {
         let read = body::read(body, limits, room).await;
         let body =
             read.map_err(|error| AuthenticationError::Body(error.to_service_error(limits)))?;
-        let verified = verifier.verify(self.parts, &body.bytes, clock.now(), accepted);
+        let verify = || verifier.verify(self.parts, &body.bytes, clock.now(), accepted);
+        let mut verified = verify();
+        // Clients don't retry this error, and another node may just have created the access key.
+        if matches!(verified, Err(SignatureError::UnrecognizedClient)) {
+            self.claimed_endpoint().await_access_keys().await;
+            verified = verify();
+        }
         // From here on, the body counts against its caller, and not against all clients.
         verified.map(|verified| (body.bytes, verified)).map_err(AuthenticationError::Signature)
+    }
+
+    /// Returns the endpoint whose access keys the verifier uses for this request.
+    fn claimed_endpoint(self) -> &'a dyn Endpoint {
+        let region = claimed_scope(self.parts)
+            .filter(|scope| scope.service != Some(Service::Iam))
+            .and_then(|scope| scope.region)
+            .filter(|region| self.api.regions.contains(region));
+        region.map_or_else(|| self.iam_endpoint(), |region| self.endpoint(&region)).1
     }
 
     pub(crate) fn is_signed(self) -> bool {

@@ -25,6 +25,10 @@ pub trait Endpoint: Send + Sync + 'static {
     /// If no node is running.
     fn claim(&self, caller: &Caller) -> Result<Claim, ServiceError>;
 
+    /// Waits until the verifier knows every access key whose creation has been acknowledged. Gives
+    /// up after a few seconds without a leader.
+    fn await_access_keys(&self) -> BoxFuture<'_, ()>;
+
     /// Handles one authenticated, well-formed request, and returns the body of the response.
     ///
     /// The future is dropped when the client disconnects. An implementation must still complete and

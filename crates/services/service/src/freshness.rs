@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use meridian_identity::Caller;
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::RegionState;
 
+use crate::credentials::check_current;
 use crate::node::{NodeContext, read_deadline};
 
 impl NodeContext {
@@ -28,6 +30,22 @@ impl NodeContext {
             self.catch_up_or(|| ServiceError::new(code, message)).await?;
         }
         Ok(self.state())
+    }
+
+    /// Waits for every acknowledged change, because one of them may undo a refusal. Returns false
+    /// if the leader doesn't respond.
+    pub async fn catch_up_before_refusal(&self) -> bool {
+        self.group().read_barrier(read_deadline()).await.is_ok()
+    }
+
+    /// Checks that a caller's credentials are valid. Another node may have verified them, and this
+    /// one may not have applied their creation yet.
+    pub(crate) async fn confirm_caller(&self, caller: &Caller) -> Result<(), ServiceError> {
+        if check_current(&self.state(), caller).is_ok() {
+            return Ok(());
+        }
+        self.catch_up_before_refusal().await;
+        check_current(&self.state(), caller)
     }
 
     /// Like [`Self::await_current_state`], with the caller's own refusal for a missing leader.

@@ -56,6 +56,10 @@ impl Endpoint for TestEndpoint {
         &self.region
     }
 
+    fn await_access_keys(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
     fn call(
         &self,
         context: CallContext,

@@ -29,7 +29,6 @@ pub use sign_in::{SignIn, SignInError};
 use crate::admin::{Admin, CONSOLE_OPERATOR};
 use crate::authenticator::Authenticator;
 use crate::authorization::access::IdentifierForms;
-use crate::credentials::check_current;
 use crate::iam::Iam;
 use crate::kms::Kms;
 use crate::monitoring::Monitoring;
@@ -108,7 +107,7 @@ impl ConsoleBackend {
         match call.operation.name {
             DescribeCaller::NAME => {
                 decode::<DescribeCaller>(call)?;
-                encode(&self.describe_caller(context)?)
+                encode(&self.describe_caller(context).await?)
             }
             DescribeCluster::NAME => {
                 decode::<DescribeCluster>(call)?;
@@ -127,9 +126,12 @@ impl ConsoleBackend {
         }
     }
 
-    fn describe_caller(&self, context: &CallContext) -> Result<CallerDescription, ServiceError> {
+    async fn describe_caller(
+        &self,
+        context: &CallContext,
+    ) -> Result<CallerDescription, ServiceError> {
         let caller = &context.caller;
-        check_current(&self.node.state(), caller)?;
+        self.node.confirm_caller(caller).await?;
         Ok(CallerDescription {
             arn: caller.arn.clone(),
             entity_arn: caller.entity_arn().to_owned(),

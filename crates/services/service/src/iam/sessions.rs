@@ -22,7 +22,6 @@ use meridian_state::records::identities::RoleRecord;
 use meridian_system::workload::await_share;
 
 use crate::audit_context::AuditContext;
-use crate::credentials::check_current;
 use crate::credentials::sessions::{SessionGrant, SessionHolder, TemporaryCredentials};
 use crate::iam::authority::Authority;
 use crate::iam::names::validation;
@@ -47,8 +46,8 @@ impl Iam {
     ) -> Result<ActionOutput, QueryError> {
         if call.request == StsRequest::GetCallerIdentity {
             // Services such as Vault authenticate their users with this call.
-            let state = self.node.state_for_use(ErrorCode::ServiceUnavailable).await?;
-            check_current(&state, &context.caller)?;
+            self.node.state_for_use(ErrorCode::ServiceUnavailable).await?;
+            self.node.confirm_caller(&context.caller).await?;
             return Ok(Some(caller_identity(&context.caller)));
         }
         self.node.await_current_state().await?;

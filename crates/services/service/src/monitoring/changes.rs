@@ -22,7 +22,6 @@ use crate::changes::room::require_room_for;
 use crate::key_ring::log_internal;
 use crate::monitoring::Monitoring;
 use crate::monitoring::tallies::{BEYOND_EVENT_LIMITS, PUBLISHED};
-use crate::node::read_deadline;
 
 /// Plans of one request. Each that fails has lost against another change of the same resource.
 const ATTEMPTS: usize = 32;
@@ -80,7 +79,7 @@ impl Monitoring {
         match self.run_operation(context, call).await? {
             // A leader that was replaced cannot know that nothing has to change.
             Reply::Change(plan, response) if plan.change == MonitoringChange::default() => {
-                let is_current = self.node.group().read_barrier(read_deadline()).await.is_ok();
+                let is_current = self.node.catch_up_before_refusal().await;
                 if is_current && self.node.is_leader() {
                     Ok(response)
                 } else {

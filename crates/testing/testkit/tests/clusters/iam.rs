@@ -3,11 +3,12 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use meridian_aws_protocol::query::{ActionOutput, Form, Members, QueryCode, QueryError, Value};
 use meridian_aws_protocol::sigv4::Service;
 use meridian_identity::{CallContext, Caller, CallerSource, ClaimedCredentials, CredentialStore};
-use meridian_model::shapes::{CreateKeyRequest, GenerateDataKeyRequest};
+use meridian_model::shapes::{CreateKeyRequest, GenerateDataKeyRequest, GenerateRandomRequest};
 use meridian_model::{AccountId, DataKeySpec, NodeName, Operation, Partition, Region, Response};
 use meridian_testkit::Cluster;
 use meridian_testkit::signing::{signed_call, signed_form};
@@ -140,6 +141,31 @@ async fn start() -> (Cluster, Region, Region) {
             .await;
     }
     (cluster, home, other)
+}
+
+/// A local cluster verifies signatures on its newest node, and any node then serves the request.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_lags_serves_the_owner_of_a_new_access_key() {
+    let (cluster, home, _) = start().await;
+    let leader = cluster.await_common_leader(&cluster.running(&home)).await;
+    let follower = cluster.running(&home).into_iter().find(|name| *name != leader).expect("three");
+    let lag = Duration::from_millis(50);
+    cluster.switchboard().delay(&home, &follower, lag, lag);
+    let new_caller = async || {
+        let create = [("Action", "CreateAccessKey")];
+        let created = ask(&cluster, &leader, &root("111122223333"), Service::Iam, &create).await;
+        let id = text(nested(&created.expect("created"), "AccessKey"), "AccessKeyId");
+        let claimed = ClaimedCredentials { access_key_id: &id, session_token: None, region: &home };
+        cluster.node(&leader).services().authenticator.lookup(claimed).expect("active").caller
+    };
+
+    let identify = [("Action", "GetCallerIdentity")];
+    ask(&cluster, &follower, &new_caller().await, Service::Sts, &identify).await.expect("known");
+
+    let random = GenerateRandomRequest { number_of_bytes: Some(8), ..Default::default() };
+    let kms = &cluster.node(&follower).services().kms;
+    kms.call(context_of(&new_caller().await), random.into()).await.expect("known");
+    cluster.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

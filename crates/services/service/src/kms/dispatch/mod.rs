@@ -27,7 +27,6 @@ use crate::kms::operations::work::Work;
 use crate::kms::operations::{
     cryptography, data_key_pairs, grants, key_stores, macs, recipients, shared_secrets, signatures,
 };
-use crate::node::read_deadline;
 
 /// The policy work up to which a cryptographic operation waits for nothing else in its account.
 const ORDINARY_STEPS_MAX: usize = 50_000;
@@ -180,7 +179,7 @@ impl Kms {
             return response;
         }
         // If the leader does not respond, the refusal stands: the state was fresh enough.
-        let is_current = self.node.group().read_barrier(read_deadline()).await.is_ok();
+        let is_current = self.node.catch_up_before_refusal().await;
         let newest = self.node.state();
         if is_current && !Arc::ptr_eq(&state, &newest) {
             return self.use_key_in(newest, context, request, recipient, audit_context).await.0;
@@ -317,6 +316,7 @@ fn may_be_outdated(refusal: &ServiceError) -> bool {
     matches!(
         refusal.code,
         ErrorCode::NotFound
+            | ErrorCode::UnrecognizedClient
             | ErrorCode::AccessDenied
             | ErrorCode::Disabled
             | ErrorCode::KmsInvalidState
