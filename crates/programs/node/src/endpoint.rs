@@ -172,10 +172,11 @@ impl Endpoint for RegionEndpoint {
     }
 
     /// Of several nodes in one process, the newest has every acknowledged change already.
-    fn await_access_keys(&self) -> BoxFuture<'_, ()> {
+    fn await_access_keys(&self) -> BoxFuture<'_, bool> {
         Box::pin(async move {
-            if let [(_, only)] = self.nodes().as_slice() {
-                only.node.catch_up_before_refusal().await;
+            match self.nodes().as_slice() {
+                [(_, only)] => only.node.catch_up_before_refusal().await,
+                _ => true,
             }
         })
     }

@@ -431,14 +431,25 @@ impl<'a> IncomingCall<'a> {
         let body =
             read.map_err(|error| AuthenticationError::Body(error.to_service_error(limits)))?;
         let verify = || verifier.verify(self.parts, &body.bytes, clock.now(), accepted);
-        let mut verified = verify();
-        // Clients don't retry this error, and another node may just have created the access key.
-        if matches!(verified, Err(SignatureError::UnrecognizedClient)) {
-            self.claimed_endpoint().await_access_keys().await;
-            verified = verify();
-        }
+        let verified = self.with_current_access_keys(verify).await;
         // From here on, the body counts against its caller, and not against all clients.
         verified.map(|verified| (body.bytes, verified)).map_err(AuthenticationError::Signature)
+    }
+
+    /// Verifies a signature. Another node may just have created its access key, and clients don't
+    /// retry the error for an unknown one, so only a node that has caught up returns that.
+    pub(crate) async fn with_current_access_keys<T>(
+        self,
+        verify: impl Fn() -> Result<T, SignatureError>,
+    ) -> Result<T, SignatureError> {
+        match verify() {
+            Err(SignatureError::UnrecognizedClient) => {}
+            decided => return decided,
+        }
+        if !self.claimed_endpoint().await_access_keys().await {
+            return Err(SignatureError::Unavailable);
+        }
+        verify()
     }
 
     /// Returns the endpoint whose access keys the verifier uses for this request.

@@ -61,7 +61,8 @@ async fn authenticate(
         ))
     })?;
     let now = clock.now();
-    let caller =
-        verifier.verify_for_other_service(call.parts(), &body.bytes, now, &service, &region)?;
+    let verify =
+        || verifier.verify_for_other_service(call.parts(), &body.bytes, now, &service, &region);
+    let caller = call.with_current_access_keys(verify).await?;
     Ok((caller, region))
 }

@@ -25,9 +25,9 @@ pub trait Endpoint: Send + Sync + 'static {
     /// If no node is running.
     fn claim(&self, caller: &Caller) -> Result<Claim, ServiceError>;
 
-    /// Waits until the verifier knows every access key whose creation has been acknowledged. Gives
-    /// up after a few seconds without a leader.
-    fn await_access_keys(&self) -> BoxFuture<'_, ()>;
+    /// Waits until the verifier knows every access key whose creation has been acknowledged.
+    /// Returns false after a few seconds without a leader.
+    fn await_access_keys(&self) -> BoxFuture<'_, bool>;
 
     /// Handles one authenticated, well-formed request, and returns the body of the response.
     ///

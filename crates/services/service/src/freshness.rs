@@ -44,7 +44,7 @@ impl NodeContext {
         if check_current(&self.state(), caller).is_ok() {
             return Ok(());
         }
-        self.catch_up_before_refusal().await;
+        self.await_current_state().await?;
         check_current(&self.state(), caller)
     }
 

@@ -124,6 +124,9 @@ async fn requests_without_a_valid_signature_are_refused() {
         .replace("Credential=test/", "Credential=toast/");
     unknown.headers_mut().insert("authorization", text.parse().unwrap());
     assert_eq!(server.send(&to_bytes(&unknown)).await.refusal().1, "UnrecognizedClientException");
+    // A node that can't catch up doesn't know whether the access key exists.
+    server.test_endpoints[0].ready.store(false, std::sync::atomic::Ordering::Relaxed);
+    assert_eq!(server.send(&to_bytes(&unknown)).await.status, 503);
     unknown.headers_mut().insert("authorization", "AWS4-HMAC-SHA256 nonsense".parse().unwrap());
     assert_eq!(server.send(&to_bytes(&unknown)).await.refusal().1, "IncompleteSignatureException");
     assert!(server.test_endpoints[0].refused.lock().is_empty());

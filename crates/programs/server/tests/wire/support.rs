@@ -56,8 +56,8 @@ impl Endpoint for TestEndpoint {
         &self.region
     }
 
-    fn await_access_keys(&self) -> BoxFuture<'_, ()> {
-        Box::pin(std::future::ready(()))
+    fn await_access_keys(&self) -> BoxFuture<'_, bool> {
+        Box::pin(std::future::ready(self.ready.load(std::sync::atomic::Ordering::Relaxed)))
     }
 
     fn call(
