@@ -206,10 +206,15 @@ def test_a_restored_home_and_a_copy_without_records_keep_the_newer_identities(
             backup = us.backup("second-backup")
             us.lose(1)
             us.restore(backup)
-        for region in (us, eu, west):
+        for region in (us, eu):
             region.spawn()
-        for region in (us, eu, west):
+        for region in (us, eu):
             region.await_conversion()
+        if newer == EU:
+            us.command("region", "admit", "--yes", fails=f"{WEST} may have newer identities")
+            assert eu.status()["identityHome"] == US
+        west.spawn()
+        west.await_conversion()
 
         output = us.command("region", "admit", "--yes")
 

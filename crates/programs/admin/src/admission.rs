@@ -63,18 +63,32 @@ pub fn plan_admissions(
         let Some(ticket) = ticket.filter(|_| is_selected) else { continue };
         let status = cluster.statuses.get(region);
         let needs_promotion = status.is_some_and(|status| step.needs_promotion(status));
+        let doubt = needs_promotion.then(|| doubt_about_promotion(cluster, step)).flatten();
         plan.push(Admission {
             region: region.clone(),
             restored: restored.clone(),
             ticket,
             keys: 0,
-            identities: needs_promotion && moved_homes.insert(restored),
+            identities: needs_promotion && doubt.is_none() && moved_homes.insert(restored),
             identity_comparison: cluster.compare_identities(None),
             key_comparison: Some(keys.clone()),
-            problem: cluster.unavailable.get(region).cloned(),
+            problem: cluster.unavailable.get(region).cloned().or(doubt),
         });
     }
     plan
+}
+
+/// Returns why the admission must not promote a copy without a record. Nothing would bring back the
+/// changes that this discards, and a Region without a record can't even list them.
+fn doubt_about_promotion(cluster: &ClusterSurvey, step: Step<'_>) -> Option<String> {
+    let silent = cluster.unavailable.keys().next();
+    let other = silent.or_else(|| cluster.facts().possibly_newer(step))?;
+    let region = step.region;
+    Some(format!(
+        "it would become the identity home, but {other} may have newer identities. All Regions \
+         must be running, linked and upgraded to compare them. If you can't wait, and accept \
+         losing those changes, run `meridian region promote --region {region} --identities`"
+    ))
 }
 
 /// Finishes an admission: waits until the identities have a home whose copy all Regions share, and

@@ -54,6 +54,8 @@ pub struct Step<'a> {
     pub restored: &'a Region,
     /// If that Region is the identity home in its own data: the end of its link to `region`.
     pub home_sent: Option<&'a DroppedMessages>,
+    /// True if it is that home, and has a record. Every copy without one is then older.
+    pub home_has_record: bool,
 }
 
 impl Step<'_> {
@@ -75,7 +77,8 @@ impl Step<'_> {
     #[must_use]
     pub fn newer_home_sent(self, admitting: &impl RegionFacts) -> Option<u64> {
         let applied = admitting.unranked_sequence()?;
-        let was_sent = self.home_sent?.follow_or_include(applied, admitting.unranked_as_of());
+        let was_sent = self.home_has_record
+            || self.home_sent?.follow_or_include(applied, admitting.unranked_as_of());
         was_sent.then_some(applied)
     }
 }
@@ -106,7 +109,30 @@ impl<'a, R: RegionFacts> Survey<'a, R> {
     #[must_use]
     pub fn step(&self, region: &'a Region, restored: &'a Region) -> Step<'a> {
         let home = self.regions.get(restored).filter(|it| it.identity_home() == Some(restored));
-        Step { region, restored, home_sent: home.and_then(|it| it.sent_before_restore(region)) }
+        Step {
+            region,
+            restored,
+            home_sent: home.and_then(|it| it.sent_before_restore(region)),
+            home_has_record: home.is_some_and(|it| it.identity_record().is_some()),
+        }
+    }
+
+    /// Returns a Region whose identities may be newer than the copy that `step` would promote. The
+    /// promotion would discard them, so it is an operator's decision.
+    #[must_use]
+    pub fn possibly_newer(&self, step: Step<'a>) -> Option<&'a Region> {
+        let is_possibly_newer = |(region, facts): &(&'a Region, &R)| {
+            let theirs = self.step(region, step.restored);
+            let is_comparable = theirs.home_sent.is_some() || theirs.home_has_record;
+            // A Region that runs 0.4.0 doesn't say how far its copy goes.
+            let is_uncompared =
+                theirs.needs_promotion(*facts) && facts.unranked_sequence().is_none();
+            facts.identity_record().is_some() || (is_comparable && is_uncompared)
+        };
+        let mut others = self.regions.iter().filter(|(region, _)| *region != step.restored);
+        let (region, _) = others.find(is_possibly_newer)?;
+        // If the admitting Region's own copy can't be compared, the backup may be the newer one.
+        Some(if region == step.region { step.restored } else { region })
     }
 
     /// Returns whether `region` has answered, and has the shared data of all others.

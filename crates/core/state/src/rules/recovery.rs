@@ -251,8 +251,9 @@ pub(super) fn accept(
     let is_outdated = !has_newer_identities && state.outdates_identities_of(region);
     if state.identities().is_home(region) && is_outdated {
         return invalid(format!(
-            "The identity home is {region}, whose data is outdated. First run `meridian region \
-             promote --region {} --identities`.",
+            "The identity home is {region}, and either Region may have the newer identities. Run \
+             `meridian region admit` without a ticket, which compares them. To keep those of this \
+             Region in any case, first run `meridian region promote --region {} --identities`.",
             state.region()
         ));
     }

@@ -74,8 +74,10 @@ impl RegionState {
     /// applied in order, so the copy has no change that is later than the last one.
     fn link_to_unranked_copy(&self) -> Option<LinkCursor> {
         let home = &self.identities().regions()?.home;
-        let is_unranked_copy = self.has_unranked_identities() && home != self.region();
-        is_unranked_copy.then(|| self.cursor(home))
+        // A new Region can get such a copy too, from a home that hasn't written its record yet.
+        let is_unranked = self.has_unranked_identities()
+            || (self.keeps_identities_back() && self.has_identities());
+        (is_unranked && home != self.region()).then(|| self.cursor(home))
     }
 
     /// Returns the number of the home's last message in a copy from an old release.

@@ -1,6 +1,7 @@
 //! Tests of the state machine: effects of commands in one and in several Regions, and the encodings
 //! of commands and rows.
 
+mod admissions;
 mod conversion;
 mod failover;
 mod forged_copies;

@@ -127,6 +127,7 @@ impl World {
             if !planned.regions.contains_key(step.region) || !self.is_waiting(at, restored) {
                 continue;
             }
+            // If the command leaves this promotion to the operator, the operator makes it.
             if step.needs_promotion(&self.status(at)) {
                 self.promote_home(at, &self.all().collect::<Vec<_>>());
             }
