@@ -11,7 +11,6 @@ use std::time::Duration;
 use meridian_consensus::{MemberStatus, NodeReport};
 use meridian_model::Region;
 use meridian_state::{Epoch, RegionState};
-use meridian_system::pace::paced;
 use tokio::time::Instant;
 
 use crate::admin::status::PendingCounts;
@@ -230,7 +229,7 @@ fn problems(
     silence: Duration,
 ) -> impl Iterator<Item = Problem> {
     let reports = |fact: fn(&NodeReport) -> bool| member.report.as_ref().is_some_and(fact);
-    let is_lost = silence >= paced(NODE_LOST_AFTER);
+    let is_lost = silence >= NODE_LOST_AFTER;
     let has_wrong_clock =
         member.clock_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() >= CLOCK_DIFFERENCE_MS_MAX);
     let found = [
