@@ -14,6 +14,7 @@ from meridian_kms import Cluster
 
 import chaos_runs
 from chaos_runs import EXAMPLE_APPLICATIONS, EXAMPLES, ONE_REGION, python, rto_ms
+from holding_relay import HoldingRelay
 from own_deployment import meridian
 from own_regions import EU, US, WEST
 from processes import wait_until
@@ -234,6 +235,25 @@ def test_a_stopped_run_leaves_no_fault_and_no_process(local, tmp_path, stop):
     process.wait()
     pids = (tmp_path / "pids").read_text().split()
     wait_until(lambda: all(map(has_ended, pids)) and not local.faults.active(), "the end of all")
+
+
+def test_a_fault_is_cleared_if_the_run_is_interrupted_before_it_knows_its_id(local, tmp_path):
+    scenario = '[[steps]]\nat = "0s"\nfault = { kind = "throttle", for = "10m" }'
+    script = """if True:
+        import boto3, os, signal
+        open("pid", "w").write(str(os.getpid()))
+        boto3.client("kms").list_keys()
+        signal.pause()
+    """
+    with HoldingRelay(local.endpoint_url, b"POST /faults ") as relay:
+        flag = f"--endpoint={relay.url}"
+        process = chaos_runs.start(tmp_path, scenario, flag, application=python(script))
+        wait_until(local.faults.active, "the fault", 60)
+        process.send_signal(signal.SIGINT)
+        wait_until(lambda: has_ended((tmp_path / "pid").read_text()), "the interruption")
+        relay.release.set()
+        assert chaos_runs.finish(tmp_path, process)["violations"] == ["the run was interrupted"]
+    assert local.faults.active() == []
 
 
 @pytest.mark.parametrize(

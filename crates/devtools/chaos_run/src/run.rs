@@ -245,12 +245,16 @@ impl Run<'_> {
         access.gateway.traffic().await?;
         log.begin();
         let course = async {
-            let steps = async {
+            let all_steps = async {
                 if command.is_empty() || await_application(log).await {
                     steps.run(&self.scenario).await;
                 }
             };
-            end.run_until_cancelled(steps).await;
+            tokio::select! {
+                biased;
+                () = steps.may_stop(&end) => {}
+                () = all_steps => {}
+            }
             end.cancel();
             log.now()
         };

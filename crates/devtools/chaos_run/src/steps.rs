@@ -14,6 +14,7 @@ use meridian_system::plural::counted;
 use meridian_system::time_text::millis;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio_util::sync::CancellationToken;
 
 use crate::probes::Log;
 use crate::programs::{Group, Output, failure};
@@ -37,11 +38,21 @@ pub(crate) struct Steps<'a> {
     begun: RefCell<Vec<(StepRun, Option<String>)>>,
     /// Held until a step has taken effect, so that the next one cannot overtake it.
     turn: Mutex<()>,
+    /// Held until the gateway has answered a request that changes the cluster.
+    request: Mutex<()>,
 }
 
 impl<'a> Steps<'a> {
     pub(crate) fn new(gateway: &'a FaultClient, log: &'a Log<'a>, group: Group, seed: u64) -> Self {
-        Self { gateway, log, group, seed, begun: RefCell::default(), turn: Mutex::default() }
+        let (turn, request) = Default::default();
+        Self { gateway, log, group, seed, begun: RefCell::default(), turn, request }
+    }
+
+    /// Returns when the steps can be abandoned after `end`. A request that is abandoned still takes
+    /// effect, and without its answer nothing could undo it.
+    pub(crate) async fn may_stop(&self, end: &CancellationToken) {
+        end.cancelled().await;
+        drop(self.request.lock().await);
     }
 
     /// Returns when the duration has passed, and all steps have ended.
@@ -123,7 +134,7 @@ impl<'a> Steps<'a> {
     ) -> Result<String, String> {
         let seed = fault.seed.or(Some(self.seed.wrapping_add(number as u64)));
         let fault = Fault { seed, ..fault.clone() };
-        let added = with_retries(async || self.gateway.add(&fault).await).await?;
+        let added = self.with_retries(async || self.gateway.add(&fault).await).await?;
         let name = added.fault.to_string();
         self.log.show(&format!("{name}, for {}", fault.duration));
         let remaining = Duration::from_millis(added.remaining_ms);
@@ -142,7 +153,7 @@ impl<'a> Steps<'a> {
             attempts.set(attempts.get() + 1);
             self.gateway.fail_over(failover).await
         };
-        let mut result = with_retries(attempt).await?;
+        let mut result = self.with_retries(attempt).await?;
         if attempts.get() > 1 {
             result.push_str(", not counting earlier attempts"); // each can have moved some keys
         }
@@ -221,16 +232,22 @@ impl<'a> Steps<'a> {
         }
         runs
     }
-}
 
-async fn with_retries<T>(request: impl AsyncFn() -> Result<T, FaultError>) -> Result<T, String> {
-    let deadline = Instant::now() + RETRY_WINDOW;
-    loop {
-        match request().await {
-            Err(FaultError::NotNow(_)) if Instant::now() < deadline => {
-                sleep(Duration::from_millis(250)).await;
+    async fn with_retries<T>(
+        &self,
+        request: impl AsyncFn() -> Result<T, FaultError>,
+    ) -> Result<T, String> {
+        let deadline = Instant::now() + RETRY_WINDOW;
+        loop {
+            let under_way = self.request.lock().await;
+            let answer = request().await;
+            drop(under_way);
+            match answer {
+                Err(FaultError::NotNow(_)) if Instant::now() < deadline => {
+                    sleep(Duration::from_millis(250)).await;
+                }
+                result => return result.map_err(|error| with_causes(&error)),
             }
-            result => return result.map_err(|error| with_causes(&error)),
         }
     }
 }
