@@ -290,7 +290,7 @@ async fn checked_key_ring(
     Ok(Some(Arc::new(ring)))
 }
 
-/// Stops the threads for keys, after the key that is being generated.
+/// Stops the threads for keys, after the work that they have begun for requests.
 pub async fn stop_key_workers(key_workers: Arc<KeyWorkers>) {
     if let Err(error) = tokio::task::spawn_blocking(move || key_workers.stop()).await {
         tracing::warn!(%error, "the key worker threads could not be stopped cleanly");

@@ -19,13 +19,12 @@ mod thread_pool;
 
 use std::num::NonZero;
 use std::sync::Arc;
-use std::thread::{JoinHandle, available_parallelism};
+use std::thread::available_parallelism;
 use std::time::Duration;
 use std::{fmt, io};
 
-use meridian_crypto::{KeyMaterial, process};
+use meridian_crypto::{KeyMaterial, MaterialError, process};
 use meridian_model::{AccountId, KeySpec, Partition, ServiceError};
-use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -66,7 +65,6 @@ pub struct KeyWorkers {
     private_operations: ThreadPool,
     keys: Arc<ThreadPool>,
     rsa_key_pool: Arc<RsaKeyPool>,
-    refill_thread: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl fmt::Debug for KeyWorkers {
@@ -81,14 +79,23 @@ impl KeyWorkers {
     /// # Errors
     /// If the operating system cannot start a thread.
     pub fn start(config: KeyWorkersConfig) -> io::Result<Self> {
+        Self::start_refilling_with(config, KeyMaterial::generate)
+    }
+
+    fn start_refilling_with(
+        config: KeyWorkersConfig,
+        make: impl Fn(KeySpec) -> Result<KeyMaterial, MaterialError> + Send + 'static,
+    ) -> io::Result<Self> {
         let processors = available_parallelism().map_or(1, NonZero::get);
         let stock = Arc::new(RsaKeyPool::new(config.rsa_keys_ahead, config.filling));
         let filled = Arc::clone(&stock);
         let fill = move || {
             process::lower_thread_priority();
-            filled.refill(KeyMaterial::generate);
+            filled.refill(make);
         };
-        let refill_thread = std::thread::Builder::new().name("rsa-ahead".to_owned()).spawn(fill)?;
+        // Nothing joins this thread: on a busy machine it can need minutes for one key. It ends
+        // after that key, which the closed pool wipes, or with the process.
+        std::thread::Builder::new().name("rsa-ahead".to_owned()).spawn(fill)?;
         Ok(Self {
             private_operations: ThreadPool::start(
                 "private-ops",
@@ -97,7 +104,6 @@ impl KeyWorkers {
             )?,
             keys: Arc::new(ThreadPool::start("rsa-keys", processors.div_ceil(2), KEYS_QUEUED)?),
             rsa_key_pool: stock,
-            refill_thread: Mutex::new(Some(refill_thread)),
         })
     }
 
@@ -176,16 +182,12 @@ impl KeyWorkers {
         self.rsa_key_pool.len(spec)
     }
 
-    /// Waits for running work, refuses new work, wipes the pool and joins the threads. Blocks for
-    /// up to some seconds if an RSA key is being generated.
+    /// Refuses new work, wipes the pool and waits for the running work of requests. Blocks for up
+    /// to some seconds if a request's RSA key is being generated.
     pub fn stop(&self) {
         self.rsa_key_pool.close();
         self.private_operations.stop();
         self.keys.stop();
-        let thread = self.refill_thread.lock().take();
-        if let Some(thread) = thread {
-            let _ = thread.join(); // a panic was already reported, and only made new keys slower
-        }
     }
 }
 
@@ -202,6 +204,7 @@ fn throttled(_: QueueFull) -> ServiceError {
 #[cfg(test)]
 mod tests {
     use meridian_model::ErrorCode;
+    use parking_lot::Mutex;
 
     use super::*;
 
@@ -253,6 +256,24 @@ mod tests {
             key_workers.run(account(), || 1).await.expect_err("stopped").code,
             ErrorCode::Throttling
         );
+    }
+
+    #[test]
+    fn stopping_does_not_wait_for_a_key_for_the_pool() {
+        let (begun, has_begun) = std::sync::mpsc::channel();
+        let (release, released) = std::sync::mpsc::channel();
+        let starved = move |_| {
+            begun.send(()).expect("the test waits");
+            let _ = released.recv_timeout(Duration::from_secs(30));
+            KeyMaterial::generate(KeySpec::Hmac256) // quick even at the lowest priority
+        };
+        let config = KeyWorkersConfig { rsa_keys_ahead: 1, filling: Prefill::FromStart };
+        let key_workers = KeyWorkers::start_refilling_with(config, starved).expect("threads");
+        has_begun.recv().expect("a key is missing");
+        key_workers.stop();
+        release.send(()).expect("the thread is still at work");
+        assert!(has_begun.recv().is_err(), "it ends instead of beginning another key");
+        assert_eq!(key_workers.ready_keys(KeySpec::Hmac256), 0);
     }
 
     #[tokio::test]
