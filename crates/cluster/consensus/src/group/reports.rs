@@ -41,6 +41,10 @@ pub struct NodeFacts {
     pub backup_failure: Option<String>,
     /// The fingerprint of the public recovery key in its file.
     pub recovery_key: Option<String>,
+    /// The files that it needs for a restart, and that are gone.
+    pub missing_files: Vec<String>,
+    /// True if its configuration says that the deployment is only for tests.
+    pub is_test_deployment: bool,
 }
 
 impl NodeFacts {
@@ -145,6 +149,8 @@ impl NodeReport {
             backup_interval_seconds: self.facts.backup_interval.map(|interval| interval.as_secs()),
             backup_failure: self.facts.backup_failure.clone(),
             recovery_key: self.facts.recovery_key.clone(),
+            missing_files: self.facts.missing_files.clone(),
+            is_test_deployment: self.facts.is_test_deployment,
         }
     }
 
@@ -165,6 +171,8 @@ impl NodeReport {
                 backup_interval: report.backup_interval_seconds.map(Duration::from_secs),
                 backup_failure: report.backup_failure,
                 recovery_key: report.recovery_key,
+                missing_files: report.missing_files,
+                is_test_deployment: report.is_test_deployment,
             },
             format: u8::try_from(report.format).unwrap_or(u8::MAX),
             catching_up: Some(report.catching_up).filter(|reason| !reason.is_empty()),

@@ -2,12 +2,14 @@
 //!
 //! Each [`Kind`] is a sentence in the status, and a series of the metric `risk`.
 
+mod disks;
 mod findings;
+mod root_key;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use meridian_consensus::{MemberStatus, NodeFacts, SlotFacts};
+use meridian_consensus::{MemberStatus, NodeFacts};
 use meridian_model::{NodeId, Region, Timestamp};
 
 pub(super) use self::findings::Findings;
@@ -52,6 +54,8 @@ pub(super) enum Kind {
     DivergedNodes,
     MixedClusterIds,
     AuditGap,
+    AuditSpace,
+    MissingFiles,
     MissingChanges,
     TwoPrimaries,
     NoPrimary,
@@ -85,7 +89,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 39] = [
+    pub(super) const ALL: [Self; 41] = [
         Self::Superseded,
         Self::RemovedRegion,
         Self::UnfinishedRemoval,
@@ -95,6 +99,8 @@ impl Kind {
         Self::DivergedNodes,
         Self::MixedClusterIds,
         Self::AuditGap,
+        Self::AuditSpace,
+        Self::MissingFiles,
         Self::MissingChanges,
         Self::TwoPrimaries,
         Self::NoPrimary,
@@ -139,6 +145,8 @@ impl Kind {
             Self::DivergedNodes => "diverged_nodes",
             Self::MixedClusterIds => "mixed_cluster_ids",
             Self::AuditGap => "audit_gap",
+            Self::AuditSpace => "audit_space",
+            Self::MissingFiles => "missing_files",
             Self::MissingChanges => "missing_changes",
             Self::TwoPrimaries => "two_primaries",
             Self::NoPrimary => "no_primary",
@@ -183,7 +191,11 @@ impl Kind {
             Self::ForeignNodes => situation.found.foreign_nodes(),
             Self::DivergedNodes => diverged_nodes(situation),
             Self::MixedClusterIds => mixed_cluster_ids(situation),
-            Self::AuditGap => audit_gap(situation).or_else(|| situation.found.witness_audit_gap()),
+            Self::AuditGap => {
+                disks::audit_gap(situation).or_else(|| situation.found.witness_audit_gap())
+            }
+            Self::AuditSpace => disks::audit_space(situation),
+            Self::MissingFiles => disks::missing_files(situation),
             Self::MissingChanges => situation.found.missing_changes(),
             Self::TwoPrimaries => situation.found.two_primaries(),
             Self::NoPrimary => situation.found.no_primary(),
@@ -210,7 +222,7 @@ impl Kind {
                      node unseal`. If a node has exited, check its log for a wrong root key"
                 )
             }),
-            Self::UnwritableNodes => unwritable_nodes(situation),
+            Self::UnwritableNodes => disks::unwritable_nodes(situation),
             Self::ExpiredCertificates => expired_certificates(situation),
             Self::UnfinishedMemberChange => unfinished_member_change(situation),
             Self::OutdatedMembers => outdated_members(situation),
@@ -221,17 +233,10 @@ impl Kind {
             Self::OldBackup => old_backup(situation),
             Self::FailingBackups => failing_backups(situation),
             Self::NotAdmitted => not_admitted(situation),
-            Self::UnreadableRootKey => situation.slots_with(|it| it.count == 0).map(|nodes| {
-                format!("the root key file on {nodes} cannot be read, so a restart would fail")
-            }),
-            Self::OneSlot => situation.slots_with(|it| it.independent == 1).map(|nodes| {
-                format!(
-                    "the root key on {nodes} has only one slot that can be opened after all nodes \
-                     have stopped; add another with `meridian deployment slot add`"
-                )
-            }),
-            Self::DependentSlots => dependent_slots(situation),
-            Self::ClearRootKey => clear_root_key(situation),
+            Self::UnreadableRootKey => root_key::unreadable(situation),
+            Self::OneSlot => root_key::one_slot(situation),
+            Self::DependentSlots => root_key::dependent_slots(situation),
+            Self::ClearRootKey => root_key::in_plaintext(situation),
         }
     }
 }
@@ -254,10 +259,6 @@ impl Situation<'_> {
     fn nodes_with(&self, applies: impl Fn(&NodeFacts) -> bool) -> Option<String> {
         node_list(self.facts().filter(|(_, facts)| applies(facts)).map(|(node, _)| node))
     }
-
-    fn slots_with(&self, applies: impl Fn(SlotFacts) -> bool) -> Option<String> {
-        self.nodes_with(|facts| facts.slots.is_some_and(&applies))
-    }
 }
 
 fn diverged_nodes(situation: &Situation<'_>) -> Option<String> {
@@ -279,15 +280,6 @@ fn mixed_cluster_ids(situation: &Situation<'_>) -> Option<String> {
          data directories; correct the setting, and restart the nodes that you changed"
             .to_owned()
     })
-}
-
-fn audit_gap(situation: &Situation<'_>) -> Option<String> {
-    let nodes = situation.nodes_with(|facts| facts.audit_gap.is_some())?;
-    Some(format!(
-        "audit files on {nodes} were deleted, moved or damaged. Run `meridian audit verify \
-         --audit-trail DIRECTORY` there to see which records are missing, remove the cause (such \
-         as logrotate), put any renamed files back, and run `meridian region acknowledge`"
-    ))
 }
 
 fn no_spare_node(situation: &Situation<'_>) -> Option<String> {
@@ -319,18 +311,6 @@ fn works(member: &MemberStatus) -> bool {
     member.is_voter
         && responds(member)
         && member.report.as_ref().is_none_or(|it| it.catching_up.is_none() && !it.has_diverged)
-}
-
-fn unwritable_nodes(situation: &Situation<'_>) -> Option<String> {
-    let is_unwritable = |member: &&MemberStatus| {
-        let report = member.report.as_ref();
-        report.is_some_and(|report| {
-            report.is_short_of_disk || report.facts.has_failing_disk || report.facts.cannot_record
-        })
-    };
-    let nodes =
-        node_list(situation.members.iter().filter(is_unwritable).map(|member| member.node))?;
-    Some(format!("{nodes} can't write data or audit records; check the disks and the log there"))
 }
 
 fn expired_certificates(situation: &Situation<'_>) -> Option<String> {
@@ -421,23 +401,6 @@ fn not_admitted(situation: &Situation<'_>) -> Option<String> {
             regions.join(", ")
         )
     })
-}
-
-fn dependent_slots(situation: &Situation<'_>) -> Option<String> {
-    let nodes = situation.slots_with(|slots| slots.count > 0 && slots.independent == 0)?;
-    Some(format!(
-        "every root key slot on {nodes} may depend on this cluster, so you would lose all keys if \
-         all nodes stopped; add a passphrase or shares with `meridian deployment slot add`"
-    ))
-}
-
-fn clear_root_key(situation: &Situation<'_>) -> Option<String> {
-    let protected = situation.slots_with(|slots| slots.count > 0 && !slots.is_clear)?;
-    let clear = situation.slots_with(|slots| slots.is_clear)?;
-    Some(format!(
-        "the root key is protected on {protected}, but stored in plaintext on {clear}; copy the \
-         current root.key to all nodes"
-    ))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Each risk, as a change of a Region that has none.
 
-use meridian_consensus::{NodeReport, OtherGroup};
+use meridian_consensus::{NodeReport, OtherGroup, SlotFacts};
 
 use super::*;
 
