@@ -112,6 +112,8 @@ impl<'a> NewGroup<'a> {
         let event = if plan.preview.backup.is_some() { "RestoreRegion" } else { "RecoverRegion" };
         let mut approved =
             approved.with("repeatedChanges", plan.preview.losses.repeated.len().into());
+        meridian_audit::note_loss_if_empty(&own_trail(config).directory)
+            .map_err(|error| RecoveryError::Audit(error.into()))?;
         approved.record(own_trail(config), event).await?;
         let log_index = plan.log_index;
         let removed = plan.removed.clone();

@@ -11,6 +11,7 @@
 
 mod anchor;
 mod blocks;
+mod budget;
 mod chain;
 pub mod changes;
 mod compression;
@@ -22,6 +23,7 @@ pub mod ids;
 mod index;
 pub mod json;
 mod limits;
+mod losses;
 mod maintenance;
 mod own_records;
 mod parameters;
@@ -32,6 +34,7 @@ pub mod search;
 mod source;
 mod space;
 mod stored;
+mod throttle;
 mod trail;
 pub mod verify;
 pub mod witness;
@@ -43,6 +46,7 @@ pub use elements::response_elements;
 pub use gaps::GapReport;
 pub use json::JsonText;
 pub use limits::truncate_text_at;
+pub use losses::note_loss_if_empty;
 pub use parameters::{MATERIAL_TAG, request_parameters};
 pub use record::{
     AuditRecord, EventType, IdentityType, RecordedError, Resource, SessionContext, SessionIssuer,

@@ -1,49 +1,58 @@
-//! Maintenance of the files of a trail in the background: indexes them, and compresses and deletes
-//! closed files as configured.
+//! Maintenance of the files of a trail in the background.
 //!
-//! Always true: the current file, to which records are written, is never changed here. An original
-//! is removed only after its compressed file is complete and synced to the disk. Files are deleted,
-//! oldest first, only after a retention record about them is synced (see [`crate::retention`]). So
-//! a crash at any point leaves a valid trail without duplicates.
+//! Each round lists the files, keeps the trail within its [`Budget`] and its retention settings,
+//! and then indexes and compresses for a while. The open file is never changed here.
 
-use std::fs::File;
+mod deletion;
+mod notice;
+mod packing;
+mod survey;
+
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::chain::Head;
-use crate::compression::{UNFINISHED, compress};
-use crate::files::{
-    Companion, Extent, GZIP, first_sequence, is_compressed, list_files, parse_file_name,
-    sync_directory,
-};
-use crate::index::Indexer;
-use crate::retention::retention_record;
-use crate::source::Source;
+pub(crate) use self::deletion::Deleter;
+use self::notice::Notice;
+use self::packing::{Packer, Priority};
+use self::survey::{TrailFile, closed, survey};
+use crate::budget::{Budget, DAY, Plan, Stored, count_beyond, count_droppable};
+use crate::retention::Reason;
 use crate::space::Space;
 use crate::trail::{Shared, TrailConfig, TrailError};
-use crate::verify::FileReader;
-use crate::writer::WriteQueue;
+
+/// Keeps the part of the trail that searches must scan short.
+const INDEX_INTERVAL: Duration = Duration::from_secs(1);
+/// After packing for this long, a round ends so that the budget is checked again.
+const PACKING_TIME: Duration = Duration::from_secs(1);
+/// A file that waits for compression counts as if it shrank by this factor. That is more than real
+/// files do, so no record is dropped for which compression would have made room.
+const HOPED_SHRINKAGE: u64 = 16;
+/// How much records shrink, until the first file is compressed.
+const USUAL_SHRINKAGE: f64 = 8.0;
+/// A file from further in the future was written when the clock was wrong.
+const CLOCK_TOLERANCE: Duration = Duration::from_hours(1);
 
 /// Indexes, compresses and deletes the files of one trail.
 pub(crate) struct Maintenance {
     config: TrailConfig,
     shared: Arc<Shared>,
-    /// The files that may contain unsynced lines.
-    unsynced_files: Arc<Mutex<Vec<Arc<File>>>>,
-    desk: Weak<WriteQueue>,
-    indexer: Indexer,
-    /// The end of the deleted files, from the newest retention record of this process.
-    recorded_through: Option<Head>,
-    /// The time since which there have been files that are too old.
-    expired_since: Option<Instant>,
+    packer: Packer,
+    deleter: Deleter,
+    budget: Budget,
+    notice: Notice,
+    /// The factor by which the last compressed file shrank.
+    shrinkage: f64,
+    /// The files that couldn't be compressed. Each interval, they get another try.
+    incompressible: BTreeSet<u64>,
     has_failed: bool,
 }
 
-/// An error that stops the maintenance until its next run.
+/// An error that leaves some of the maintenance to a later round.
 #[derive(Debug, thiserror::Error)]
 enum MaintenanceError {
     #[error("cannot use {}", path.display())]
@@ -54,273 +63,255 @@ enum MaintenanceError {
     NoHeader { path: PathBuf },
 }
 
+/// Whether a round has left work for the next one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Progress {
+    Finished,
+    Unfinished,
+}
+
 impl Maintenance {
+    /// The maintenance ends when the sender of `stopped` is dropped.
     pub(crate) fn new(
         config: TrailConfig,
         shared: Arc<Shared>,
-        unsynced_files: Arc<Mutex<Vec<Arc<File>>>>,
-        desk: Weak<WriteQueue>,
+        deleter: Deleter,
+        stopped: Receiver<()>,
     ) -> Self {
         Self {
-            indexer: Indexer::new(config.directory.clone(), Arc::clone(&shared)),
+            packer: Packer::new(config.directory.clone(), Arc::clone(&shared), stopped),
+            deleter,
+            budget: Budget::new(config.retention_bytes_max),
+            notice: Notice::new(&config.directory, config.notice_min),
+            shrinkage: if config.compress { USUAL_SHRINKAGE } else { 1.0 },
+            incompressible: BTreeSet::new(),
+            has_failed: false,
             config,
             shared,
-            unsynced_files,
-            desk,
-            recorded_through: None,
-            expired_since: None,
-            has_failed: false,
         }
     }
 
-    /// Runs the maintenance at an interval, until the sender of `stopped` is dropped.
-    pub(crate) fn run(mut self, stopped: &Receiver<()>) {
-        // Without a process ID, Linux changes the priority of the calling thread. If that fails,
-        // the thread keeps its normal priority.
-        let _ = rustix::process::setpriority_process(None, LOWEST_PRIORITY);
-        let cleaned = self.remove_leftover_files();
-        self.report_failure(cleaned);
+    /// Runs rounds until the trail is closed.
+    pub(crate) fn run(mut self) {
+        let cleaned = self.deleter.remove_leftover_files();
+        self.report_failure(cleaned.err());
         loop {
-            let result = self.maintain(stopped);
-            if is_closing(stopped) {
-                return; // the error of an interrupted compression is not a failure
+            let current = self.shared.end().file;
+            // Tried once in each series of rounds, so that a bad file can't keep this thread busy.
+            let mut tried = BTreeSet::new();
+            let mut failure = None;
+            while self.round(&mut tried, &mut failure) == Progress::Unfinished {
+                if self.packer.is_closing() {
+                    return;
+                }
             }
-            self.report_failure(result.and(self.measure_trail_size()));
-            if !self.index_until_next_run(stopped) {
+            self.report_failure(failure);
+            if !self.index_until_next_round(current) {
                 return;
             }
         }
     }
 
-    /// Indexes new records until the next run is due. Returns false if the trail is closed.
-    fn index_until_next_run(&self, stopped: &Receiver<()>) -> bool {
+    /// Indexes new records until the interval is over, or the file `current` is closed. Returns
+    /// false if the trail is closed.
+    fn index_until_next_round(&self, current: u64) -> bool {
         let began = Instant::now();
+        let mut indexed = None;
         loop {
             let left = self.config.maintenance_interval.saturating_sub(began.elapsed());
-            if stopped.recv_timeout(left.min(INDEX_INTERVAL)) != Err(RecvTimeoutError::Timeout) {
+            if !self.packer.pause(left.min(INDEX_INTERVAL)) {
                 return false;
             }
-            if left <= INDEX_INTERVAL {
+            let end = self.shared.end();
+            if left <= INDEX_INTERVAL || end.file != current || self.shared.throttle.is_on() {
                 return true;
             }
-            self.index_new_records(stopped);
+            if indexed.replace(end.head) != Some(end.head) {
+                let growth_max = self.shared.file_bytes_max.load(Ordering::Relaxed);
+                // The next round reports a failure that lasts.
+                let _ = self.packer.index_new_records(Priority::Idle { growth_max });
+            }
         }
     }
 
-    /// Lets the index keep up between other work. The next run reports a failure that lasts.
-    fn index_new_records(&self, stopped: &Receiver<()>) {
-        let _ = self.indexer.follow(&|| check_open(stopped));
-    }
-
-    fn maintain(&mut self, stopped: &Receiver<()>) -> Result<(), MaintenanceError> {
-        let files = self.files()?;
-        let followed = self.indexer.follow(&|| check_open(stopped));
-        let reduced = self.compress_and_delete(&files, stopped);
-        if let Some(newest) = files.last().filter(|_| !is_closing(stopped)) {
-            self.shared.compression_tried_below.store(number(newest), Ordering::Release);
-        }
-        let repaired = self.repair_indexes(stopped);
-        reduced.and(followed.map_err(at(&self.config.directory))).and(repaired)
-    }
-
-    fn compress_and_delete(
+    /// Keeps the first error in `failure`, and goes on with the work that doesn't depend on it.
+    fn round(
         &mut self,
-        files: &[PathBuf],
-        stopped: &Receiver<()>,
-    ) -> Result<(), MaintenanceError> {
-        let deletable = self.count_deletable(files);
-        let expired = self.count_expired(files).min(deletable);
-        let kept = self.delete_oldest(files, expired)?;
-        let (beyond_size, compressed) = self.compress_newest(kept, deletable - expired, stopped);
-        self.delete_oldest(kept, beyond_size)?;
-        compressed
-    }
-
-    /// Builds the missing and damaged indexes of closed files, newest first. Returns the first
-    /// error.
-    fn repair_indexes(&self, stopped: &Receiver<()>) -> Result<(), MaintenanceError> {
-        let files = self.files()?;
-        let mut repaired = Ok(());
-        for (position, path) in closed_files(&files).iter().enumerate().rev() {
-            let extent = extent_at(&files, position);
-            if !is_closing(stopped) && !self.indexer.is_indexed(extent) {
-                self.index_new_records(stopped);
-                let result = self.indexer.repair(extent, &|| check_open(stopped));
-                repaired = repaired.and(result.map_err(at(path)));
+        tried: &mut BTreeSet<u64>,
+        failure: &mut Option<MaintenanceError>,
+    ) -> Progress {
+        let mut note = |error| *failure = failure.take().or(Some(error));
+        let directory = self.config.directory.clone();
+        let space = Space::of(&directory).ok().flatten();
+        let entry_bytes = space.map_or(0, Space::bytes_per_inode);
+        let current = self.shared.end().file;
+        let files = match survey(&directory, current, entry_bytes) {
+            Ok(files) => files,
+            Err(error) => {
+                note(at(&directory)(error));
+                return Progress::Finished;
             }
-        }
-        repaired
-    }
-
-    /// Returns the number of the oldest closed files that need not be kept for shipping.
-    fn count_deletable(&self, files: &[PathBuf]) -> usize {
-        let is_deletable = |path: &&PathBuf| {
-            !self.config.keeps_unshipped
-                || Companion::Shipped.exists(&self.config.directory, number(path))
         };
-        closed_files(files).iter().take_while(is_deletable).count()
-    }
-
-    /// The closed files of the trail and the current one, oldest first.
-    fn files(&self) -> Result<Vec<PathBuf>, MaintenanceError> {
-        let newest = self.shared.end().file;
-        let mut files = list_files(&self.config.directory).map_err(at(&self.config.directory))?;
-        files.retain(|path| first_sequence(path).is_some_and(|first| first <= newest));
-        Ok(files)
-    }
-
-    /// Returns the number of the oldest closed files that are older than `retention_age`. Returns 0
-    /// until such files have existed for `retention_delay`: a clock that is wrong for a short time
-    /// must not delete the trail.
-    fn count_expired(&mut self, files: &[PathBuf]) -> usize {
-        let now = SystemTime::now();
-        let Some(oldest) = self.config.retention_age.and_then(|age| now.checked_sub(age)) else {
-            return 0;
-        };
-        let modified = |path: &PathBuf| path.metadata().and_then(|it| it.modified()).ok();
-        // A file from a time when the clock was ahead is older than the next one all the same.
-        let times = closed_files(files).iter().map_while(modified);
-        let times: Vec<SystemTime> = times.take_while(|at| *at < oldest || *at > now).collect();
-        let count = times.iter().rposition(|at| *at < oldest).map_or(0, |last| last + 1);
-        if count == 0 {
-            self.expired_since = None;
-            return 0;
-        }
-        let since = *self.expired_since.get_or_insert_with(Instant::now);
-        if since.elapsed() < self.config.retention_delay { 0 } else { count }
-    }
-
-    /// Compresses closed files if configured, newest first, until the files so far exceed
-    /// `retention_bytes_max`. Returns the number of the oldest files that are beyond this limit,
-    /// at most `deletable`, and the first error.
-    fn compress_newest(
-        &self,
-        files: &[PathBuf],
-        deletable: usize,
-        stopped: &Receiver<()>,
-    ) -> (usize, Result<(), MaintenanceError>) {
-        let mut compressed = Ok(());
-        let mut total = files.last().map_or(0, |newest| length(newest));
-        for (index, path) in closed_files(files).iter().enumerate().rev() {
-            let mut bytes = length(path);
-            if self.config.compress
-                && compressed.is_ok()
-                && !is_compressed(path)
-                && self.has_space_for(bytes)
-            {
-                match self.compress(extent_at(files, index), stopped) {
-                    Ok(fewer) => bytes = fewer,
-                    Err(source) => {
-                        compressed = Err(MaintenanceError::Io { path: path.clone(), source });
-                    }
-                }
-            }
-            total += bytes + length(&Companion::Index.path(&self.config.directory, number(path)));
-            let is_beyond = self.config.retention_bytes_max.is_some_and(|limit| total > limit);
-            if is_beyond && index < deletable {
-                return (index + 1, compressed);
-            }
-        }
-        (0, compressed)
-    }
-
-    /// Compresses one file and returns its new length. That can take minutes on a busy machine, so
-    /// new records are indexed meanwhile.
-    fn compress(&self, extent: Extent, stopped: &Receiver<()>) -> io::Result<u64> {
-        let proceed = || {
-            self.index_new_records(stopped);
-            check_open(stopped)
-        };
-        let mut source = Source::closed(&self.config.directory, extent)?;
-        let index = self.indexer.index_of(&mut source, &proceed)?;
-        compress(&self.config.directory, source, index, &proceed)
-    }
-
-    /// Returns whether the disk does not become full even if a file of `bytes` bytes does not
-    /// shrink when it is compressed.
-    fn has_space_for(&self, bytes: u64) -> bool {
-        Space::of(&self.config.directory)
-            .is_ok_and(|space| space.is_none_or(|space| space.free > bytes))
-    }
-
-    /// Deletes the `count` oldest of `files`, and returns the remaining ones.
-    fn delete_oldest<'f>(
-        &mut self,
-        files: &'f [PathBuf],
-        count: usize,
-    ) -> Result<&'f [PathBuf], MaintenanceError> {
-        let (deleted, kept) = files.split_at(count);
-        let (false, Some(oldest_kept)) = (deleted.is_empty(), kept.first()) else {
-            return Ok(kept);
-        };
-        let header = FileReader::open(oldest_kept)
-            .and_then(|mut reader| reader.read_header())
-            .map_err(at(oldest_kept))?
-            .ok_or_else(|| MaintenanceError::NoHeader { path: oldest_kept.clone() })?;
-        let through = header.previous;
-        if self.recorded_through != Some(through) {
-            let text = retention_record(&self.config.region, through, count);
-            self.write_durably(text.as_str().as_bytes())
-                .map_err(MaintenanceError::RetentionRecord)?;
-            self.recorded_through = Some(through);
-        }
-        // The number in the name is used, because the header may be damaged.
-        let first_kept = first_sequence(oldest_kept).unwrap_or_default();
-        self.shared.catalog.expire_before(first_kept);
-        self.remove_files(|first, _| first < first_kept)?;
-        tracing::info!(files = count, %through, "old audit files were deleted");
-        Ok(kept)
-    }
-
-    fn write_durably(&self, record: &[u8]) -> Result<(), TrailError> {
-        self.desk.upgrade().ok_or(TrailError::Closed)?.write_blocking(record)?;
-        let files = self.unsynced_files.lock().expect("no holder of this lock panics").clone();
-        self.shared.sync(&files)
-    }
-
-    /// Removes the files that a crash has left: those that are not complete, and compressed files
-    /// whose original still exists.
-    fn remove_leftover_files(&self) -> Result<(), MaintenanceError> {
-        let originals = list_files(&self.config.directory).map_err(at(&self.config.directory))?;
-        let is_original = |first| {
-            originals.iter().any(|path| !is_compressed(path) && first_sequence(path) == Some(first))
-        };
-        self.remove_files(|first, rest| {
-            rest.ends_with(UNFINISHED)
-                || rest == Companion::UnfinishedIndex.suffix()
-                || rest.ends_with(GZIP) && is_original(first)
-        })
-    }
-
-    /// Removes the files for which `is_chosen` returns true, oldest first. Its arguments are the
-    /// number in the name of the file and the rest of the name.
-    fn remove_files(&self, is_chosen: impl Fn(u64, &str) -> bool) -> Result<(), MaintenanceError> {
-        let directory = &self.config.directory;
-        let mut chosen = list_derived(directory).map_err(at(directory))?;
-        chosen.retain(|path| {
-            parse_file_name(path).is_some_and(|(first, rest)| is_chosen(first, rest))
-        });
-        for path in &chosen {
-            std::fs::remove_file(path).map_err(at(path))?;
-        }
-        if chosen.is_empty() { Ok(()) } else { sync_directory(directory).map_err(at(directory)) }
-    }
-
-    fn measure_trail_size(&self) -> Result<(), MaintenanceError> {
-        let directory = &self.config.directory;
-        let bytes = list_derived(directory)
-            .map_err(at(directory))?
-            .iter()
-            .map(|path| length(path))
-            .sum::<u64>();
+        self.incompressible
+            .retain(|first| files.first().is_some_and(|it| it.extent.first <= *first));
+        let bytes: u64 = files.iter().map(|file| file.bytes + file.companion_bytes).sum();
         self.shared.counts.trail_bytes.set(i64::try_from(bytes).unwrap_or(i64::MAX));
-        Ok(())
+
+        let stored: Vec<Stored> = files.iter().map(|file| self.stored(file)).collect();
+        let disk =
+            space.filter(|_| self.config.fits_disk).map(|it| it.disk(self.config.free_bytes_min));
+        let plan = disk.map(|disk| self.budget.plan(&stored, disk));
+        if let Some(plan) = &plan {
+            self.follow_plan(plan, &files);
+        }
+
+        let (count, reason) = self.count_unwanted(&files, &stored, plan.as_ref());
+        match self.deleter.delete_oldest(&files, count, reason) {
+            Ok(()) if count > 0 => return Progress::Unfinished,
+            Ok(()) => {}
+            Err(error) => note(error),
+        }
+        let priority = priority(closed_sizes(&stored), plan.as_ref());
+        self.pack(&files, priority, tried, &mut note)
+    }
+
+    fn awaits_compression(&self, file: &TrailFile) -> bool {
+        self.config.compress && !file.is_compressed()
+    }
+
+    /// Returns the length that a file and its companions will have in the end.
+    fn final_length(&self, file: &TrailFile) -> u64 {
+        let will_shrink =
+            self.awaits_compression(file) && !self.incompressible.contains(&file.extent.first);
+        file.companion_bytes + if will_shrink { file.bytes / HOPED_SHRINKAGE } else { file.bytes }
+    }
+
+    fn stored(&self, file: &TrailFile) -> Stored {
+        let age = match SystemTime::now().duration_since(file.modified) {
+            Ok(age) => age,
+            Err(ahead) if ahead.duration() < CLOCK_TOLERANCE => Duration::ZERO,
+            // It must not block the dropping of later files until that time has come.
+            Err(_) => DAY,
+        };
+        Stored {
+            bytes: file.bytes + file.companion_bytes + file.overhead,
+            final_bytes: self.final_length(file) + file.overhead,
+            age,
+        }
+    }
+
+    /// Passes the budget's verdict on to the writer, the throttle and the status.
+    #[expect(clippy::cast_precision_loss, reason = "a rate needn't be exact")]
+    fn follow_plan(&mut self, plan: &Plan, files: &[TrailFile]) {
+        self.shared.file_bytes_max.store(plan.file_bytes, Ordering::Relaxed);
+        let rate = |stored: u64| stored as f64 * self.shrinkage / DAY.as_secs_f64();
+        self.shared.throttle.set_rate(plan.bytes_per_day.map(rate), Instant::now());
+
+        let oldest = closed(files).first();
+        if oldest.is_some() {
+            self.notice.update(plan);
+        }
+        // Once the dropping has begun, it needs no more attention if the bucket has the records.
+        let is_routine = oldest.is_some_and(|file| file.is_shipped && file.extent.first > 1);
+        let announced = if self.notice.is_up() && !is_routine { plan.limit } else { 0 };
+        if self.shared.announced_limit.swap(announced, Ordering::Relaxed) == 0 && announced > 0 {
+            tracing::warn!(
+                limit_bytes = plan.limit,
+                "the audit trail is reaching its share of the disk; its oldest records will be \
+                 dropped"
+            );
+        }
+    }
+
+    /// Returns the number of the oldest files to delete.
+    fn count_unwanted(
+        &mut self,
+        files: &[TrailFile],
+        stored: &[Stored],
+        plan: Option<&Plan>,
+    ) -> (usize, Reason) {
+        let lengths = files.iter().map(|file| self.final_length(file));
+        let too_large = self.config.retention_bytes_max.map_or(0, |max| count_beyond(lengths, max));
+        let too_old = self.deleter.count_expired(files);
+        let is_released = |file: &&TrailFile| file.is_shipped || !self.config.keeps_unshipped;
+        let by_settings =
+            too_large.max(too_old).min(closed(files).iter().take_while(is_released).count());
+        if by_settings > 0 {
+            return (by_settings, Reason::Settings);
+        }
+        // Files are shipped oldest first, so the shipped ones go first.
+        let allowed_size = plan.and_then(|plan| self.notice.allowed_size(plan));
+        (allowed_size.map_or(0, |size| count_droppable(stored, size)), Reason::Space)
+    }
+
+    /// Indexes and compresses for a while. Compression begins with the oldest file, because the
+    /// shipping waits for that one.
+    fn pack(
+        &mut self,
+        files: &[TrailFile],
+        priority: Priority,
+        tried: &mut BTreeSet<u64>,
+        note: &mut impl FnMut(MaintenanceError),
+    ) -> Progress {
+        match self.packer.index_new_records(priority) {
+            Ok(Some(())) => {}
+            Ok(None) => return Progress::Unfinished,
+            Err(error) => note(at(&self.config.directory)(error)),
+        }
+        let began = Instant::now();
+        let mut progress = Progress::Finished;
+        for file in closed(files) {
+            if self.awaits_compression(file) && !tried.contains(&file.extent.first) {
+                if began.elapsed() >= PACKING_TIME || !self.compress(file, priority, note) {
+                    return Progress::Unfinished;
+                }
+                tried.insert(file.extent.first);
+                progress = Progress::Unfinished; // the sizes have changed
+            }
+            self.packer.release_before(file.extent.last + 1);
+        }
+        if progress == Progress::Unfinished {
+            return progress;
+        }
+        for file in closed(files).iter().rev().filter(|file| !self.packer.is_indexed(file)) {
+            match self.packer.repair_index(file, priority) {
+                Ok(Some(())) if self.packer.is_indexed(file) && began.elapsed() >= PACKING_TIME => {
+                    return Progress::Unfinished;
+                }
+                Ok(Some(())) => {}
+                Ok(None) => return Progress::Unfinished,
+                Err(error) => note(at(&file.path)(error)),
+            }
+        }
+        Progress::Finished
+    }
+
+    /// Returns false if the compression was interrupted.
+    #[expect(clippy::cast_precision_loss, reason = "a factor needn't be exact")]
+    fn compress(
+        &mut self,
+        file: &TrailFile,
+        priority: Priority,
+        note: &mut impl FnMut(MaintenanceError),
+    ) -> bool {
+        match self.packer.compress(file, priority) {
+            Ok(Some(bytes)) => {
+                self.incompressible.remove(&file.extent.first);
+                self.shrinkage = file.bytes as f64 / (bytes + file.companion_bytes) as f64;
+            }
+            Ok(None) => return false,
+            Err(error) => {
+                self.incompressible.insert(file.extent.first);
+                note(at(&file.path)(error));
+            }
+        }
+        true
     }
 
     /// Counts a failure, and logs the first one of a series.
-    fn report_failure(&mut self, result: Result<(), MaintenanceError>) {
-        let had_failed = std::mem::replace(&mut self.has_failed, result.is_err());
-        if let Err(error) = result {
+    fn report_failure(&mut self, failure: Option<MaintenanceError>) {
+        let had_failed = std::mem::replace(&mut self.has_failed, failure.is_some());
+        if let Some(error) = failure {
             self.shared.counts.maintenance_failures.inc();
             if !had_failed {
                 let error = &error as &dyn std::error::Error;
@@ -333,50 +324,21 @@ impl Maintenance {
     }
 }
 
-/// All of `files` except the newest one, to which records are written.
-fn closed_files(files: &[PathBuf]) -> &[PathBuf] {
-    files.split_last().map_or(&[], |(_, closed)| closed)
+fn closed_sizes(stored: &[Stored]) -> &[Stored] {
+    &stored[..stored.len().saturating_sub(1)]
 }
 
-/// The files of the trail and those derived from them, oldest first.
-fn list_derived(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let entries = std::fs::read_dir(directory)?.map(|entry| entry.map(|entry| entry.path()));
-    let mut files = entries.collect::<io::Result<Vec<PathBuf>>>()?;
-    files.retain(|path| parse_file_name(path).is_some());
-    files.sort();
-    Ok(files)
-}
-
-/// The sequence numbers of the closed file at `position` in `files`.
-fn extent_at(files: &[PathBuf], position: usize) -> Extent {
-    Extent { first: number(&files[position]), last: number(&files[position + 1]) - 1 }
-}
-
-fn number(path: &Path) -> u64 {
-    first_sequence(path).expect("only files of the trail are listed")
-}
-
-/// Fails if the trail is being closed.
-fn check_open(stopped: &Receiver<()>) -> io::Result<()> {
-    if is_closing(stopped) { Err(io::Error::other("the trail is being closed")) } else { Ok(()) }
-}
-
-/// Returns whether the sender of `stopped` was dropped.
-fn is_closing(stopped: &Receiver<()>) -> bool {
-    stopped.try_recv() == Err(TryRecvError::Disconnected)
-}
-
-/// The length of a file; 0 if it does not exist.
-fn length(path: &Path) -> u64 {
-    path.metadata().map_or(0, |metadata| metadata.len())
+/// Compression uses idle time, unless the uncompressed files take too much of the disk.
+fn priority(closed: &[Stored], plan: Option<&Plan>) -> Priority {
+    let backlog: u64 = closed.iter().map(|file| file.bytes - file.final_bytes).sum();
+    match plan {
+        Some(plan) if backlog >= plan.backlog_max => Priority::Urgent,
+        Some(plan) => Priority::Idle { growth_max: plan.backlog_max / 2 },
+        None => Priority::Idle { growth_max: u64::MAX },
+    }
 }
 
 fn at(path: &Path) -> impl FnOnce(io::Error) -> MaintenanceError {
     let path = path.to_owned();
     move |source| MaintenanceError::Io { path, source }
 }
-
-/// Keeps the part of the trail that searches must scan short.
-const INDEX_INTERVAL: Duration = Duration::from_secs(1);
-/// setpriority(2): nice values end at 19.
-const LOWEST_PRIORITY: i32 = 19;

@@ -12,19 +12,39 @@ use crate::chain::Head;
 use crate::json::JsonText;
 use crate::own_records;
 
+/// Why files were deleted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Reason {
+    /// The operator has chosen an age or a size.
+    #[default]
+    Settings,
+    /// The trail has reached its share of the disk. Nobody asked for that, so it is a gap.
+    Space,
+}
+
 /// Creates the retention record for the deletion of the files up to `through`.
-pub(crate) fn retention_record(region: &Region, through: Head, files: usize) -> JsonText {
+pub(crate) fn retention_record(
+    region: &Region,
+    through: Head,
+    files: usize,
+    reason: Reason,
+) -> JsonText {
     let details = JsonText::object(|object| {
         object
             .unescaped(THROUGH, through)
             .number("files", i64::try_from(files).unwrap_or(i64::MAX));
+        if reason == Reason::Space {
+            object.unescaped("reason", SPACE);
+        }
     });
     own_records::create(region, EVENT_NAME, &details)
 }
 
-/// The end of the deleted files, if `record` is a retention record.
-pub(crate) fn deleted_through(record: &[u8]) -> Option<Head> {
-    own_records::parse(record, EVENT_NAME)?["serviceEventDetails"][THROUGH].as_str()?.parse().ok()
+/// The end of the deleted files and the reason, if `record` is a retention record.
+pub(crate) fn deletion(record: &[u8]) -> Option<(Head, Reason)> {
+    let details = &own_records::parse(record, EVENT_NAME)?["serviceEventDetails"];
+    let reason = if details["reason"] == SPACE { Reason::Space } else { Reason::Settings };
+    Some((details[THROUGH].as_str()?.parse().ok()?, reason))
 }
 
 /// Returns whether a trail may begin after `start` if its newest retention record covers the files
@@ -35,6 +55,7 @@ pub(crate) fn allows_start(through: Option<Head>, start: Head) -> bool {
 
 pub(crate) const EVENT_NAME: &str = "DeleteAuditFiles";
 const THROUGH: &str = "deletedThrough";
+const SPACE: &str = "diskSpace";
 
 #[cfg(test)]
 mod tests {
@@ -44,13 +65,13 @@ mod tests {
     fn a_retention_record_is_recognized_and_cannot_be_forged() {
         let head = Head::genesis("us-east-1/1").next(b"{}");
         let region = "us-east-1".parse().unwrap();
-        let text = retention_record(&region, head, 3);
-        assert_eq!(deleted_through(text.as_str().as_bytes()), Some(head));
+        let text = retention_record(&region, head, 3, Reason::Space);
+        assert_eq!(deletion(text.as_str().as_bytes()), Some((head, Reason::Space)));
         let nested = format!(
             "{{\"eventName\":\"Encrypt\",\"requestParameters\":{{\"encryptionContext\":{}}}}}",
             text.as_str()
         );
-        assert_eq!(deleted_through(nested.as_bytes()), None);
+        assert_eq!(deletion(nested.as_bytes()), None);
     }
 
     #[test]

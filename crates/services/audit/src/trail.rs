@@ -9,8 +9,9 @@
 //! Always true: if a record cannot be written, its request fails, and the result of the request
 //! must not be sent. The queue is bounded in bytes; when it is full, requests wait.
 //!
-//! When the disk is nearly full, records of clients are refused until there is space again. A
-//! thread of low priority indexes the records, and compresses and deletes closed files.
+//! A background thread indexes the records, compresses closed files, and keeps the trail within its
+//! share of the disk. If the disk is nearly full anyway, records of clients are refused until there
+//! is space again.
 //!
 //! If another program removes or changes the current file, the trail records the gap in a new file.
 //! It checks twice per second, and before it records a change.
@@ -26,7 +27,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 pub use errors::{OpenError, TrailError};
-use meridian_model::Region;
+use meridian_model::{AccountId, Region};
 use prometheus_client::registry::Registry;
 pub(crate) use shared::{End, Shared};
 use tokio::sync::{Semaphore, oneshot};
@@ -34,9 +35,13 @@ use tokio::sync::{Semaphore, oneshot};
 use self::shared::lock;
 use crate::anchor::Anchor;
 use crate::chain::Head;
-use crate::record::AuditRecord;
+use crate::files::list_files;
+use crate::losses::Beginning;
+use crate::record::{AuditRecord, UserIdentity};
 use crate::recovery::{self, Recovery};
 use crate::search::TrailReader;
+use crate::throttle::Source;
+use crate::witness::Report;
 use crate::writer::{self, QueuedRecord, WriteQueue, Writer};
 
 /// The configuration of a trail.
@@ -74,6 +79,11 @@ pub struct TrailConfig {
     pub retention_bytes_max: Option<u64>,
     /// True if retention deletes only files that [`TrailReader::mark_shipped`] has marked.
     pub keeps_unshipped: bool,
+    /// True if the trail keeps to a share of its disk. It then drops its oldest files after a
+    /// notice, shipped or not, and throttles callers rather than drop a record of the last day.
+    pub fits_disk: bool,
+    /// The shortest notice, for when the disk is about to be full.
+    pub notice_min: Duration,
     /// The time between two runs of the maintenance of closed files.
     pub maintenance_interval: Duration,
 }
@@ -97,6 +107,8 @@ impl TrailConfig {
             retention_delay: Duration::from_hours(1),
             retention_bytes_max: None,
             keeps_unshipped: false,
+            fits_disk: false,
+            notice_min: Duration::from_secs(30),
             maintenance_interval: Duration::from_secs(10),
         }
     }
@@ -111,6 +123,7 @@ pub struct Trail {
     arrival_rate: ArrivalRate,
     shared: Arc<Shared>,
     recovery: Recovery,
+    beginning: Beginning,
     reader: TrailReader,
     log_position: OnceLock<PositionSource>,
 }
@@ -139,7 +152,10 @@ impl Trail {
         recovery::create_directory(&config.directory)?;
         let lock = lock(&config)?;
         let anchor = Anchor::load(&config);
+        let is_new = list_files(&config.directory).is_ok_and(|files| files.is_empty());
         let opened = recovery::open_anchored(&config, &anchor)?;
+        let last = opened.recovery.head.sequence;
+        let beginning = Beginning::now((!is_new || last > 0).then_some(last));
         log_recovery(&opened.recovery);
         let shared = Arc::new(Shared::new(opened.recovery.head, anchor));
         shared.check_space(&config);
@@ -163,6 +179,7 @@ impl Trail {
             arrival_rate: ArrivalRate::begin(),
             shared,
             recovery: opened.recovery,
+            beginning,
             reader,
             log_position: OnceLock::new(),
         })
@@ -236,6 +253,31 @@ impl Trail {
         Ok(())
     }
 
+    /// Returns whether any caller may be throttled. If not, [`Self::admits`] is always true.
+    #[must_use]
+    pub fn is_throttling(&self) -> bool {
+        self.shared.throttle.is_on()
+    }
+
+    /// Returns whether a caller in `account` is within its share of the trail. Must be called before
+    /// a request changes anything, with the `read_only` of its record. A refusal isn't recorded.
+    #[must_use]
+    pub fn admits(&self, identity: &UserIdentity<'_>, account: AccountId, read_only: bool) -> bool {
+        self.shared.throttle.admits(Source::of(identity, account, read_only), Instant::now())
+    }
+
+    /// Returns an account that [`Self::admits`] has refused lately.
+    #[must_use]
+    pub fn throttled_account(&self) -> Option<AccountId> {
+        self.shared.throttle.refused_account(Instant::now())
+    }
+
+    /// Returns the trail's size limit in bytes, if operators must be told that it is close.
+    #[must_use]
+    pub fn announced_limit(&self) -> Option<u64> {
+        Some(self.shared.announced_limit.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
+    }
+
     /// The current end of the chain. If it is stored elsewhere, [`crate::verify()`] can check later
     /// that the trail still contains it.
     #[must_use]
@@ -243,10 +285,15 @@ impl Trail {
         self.shared.end().head
     }
 
-    /// The newest position that is synced to the disk, and that even a power failure can't undo.
+    /// Returns the report for the witnesses. It names the newest position that is synced to the
+    /// disk, and that even a power failure can't undo.
     #[must_use]
-    pub fn synced_head(&self) -> Option<Head> {
-        self.shared.anchor.synced()
+    pub fn report(&self) -> Option<Report> {
+        self.shared.anchor.synced().map(|head| Report { head, run: self.beginning.run })
+    }
+
+    pub(crate) const fn beginning(&self) -> Beginning {
+        self.beginning
     }
 
     /// Returns the number of the first record after the newest gap, unless the gap is acknowledged.
@@ -348,6 +395,11 @@ impl Trail {
         let mut text = Vec::with_capacity(RECORD_BYTES_TYPICAL);
         let source = self.log_position.get().filter(|_| !record.read_only);
         record.write(&mut text, source.and_then(|source| source()).as_deref());
+        if self.is_throttling() && record.request_id.is_some() {
+            let source = Source::of(record.identity, record.recipient_account, record.read_only);
+            let bytes = u32::try_from(text.len()).unwrap_or(u32::MAX);
+            self.shared.throttle.charge(source, bytes, Instant::now());
+        }
         Ok(text)
     }
 

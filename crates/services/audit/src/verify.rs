@@ -298,7 +298,8 @@ impl VerifyState {
         self.is_noted_head_found |= self.noted == Some(total.head);
         read_records(&mut reader, total, |line| {
             self.is_noted_head_found |= self.noted == Some(line.head);
-            self.deleted_through = retention::deleted_through(line.record).or(self.deleted_through);
+            let through = retention::deletion(line.record).map(|(through, _)| through);
+            self.deleted_through = through.or(self.deleted_through);
             visit(line);
         })?;
         if total.unfinished_bytes > 0 && !is_newest {

@@ -313,7 +313,9 @@ impl Writer {
         }
         self.truncate_remains()?;
         let holds_records = self.head.sequence > self.current.start;
-        let is_due = self.must_rotate || self.current.bytes >= self.config.rotate_bytes;
+        let budgeted_bytes = self.shared.file_bytes_max.load(Ordering::Relaxed);
+        let is_full = self.current.bytes >= self.config.rotate_bytes.min(budgeted_bytes);
+        let is_due = self.must_rotate || is_full;
         if holds_records && is_due && !self.shared.unsynced.load(Ordering::Relaxed) {
             // Recovery reads only the newest file, so a power failure must not shorten this one.
             self.shared.sync(&[Arc::clone(&self.current.file)]).map_err(io::Error::other)?;

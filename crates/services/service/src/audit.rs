@@ -34,6 +34,7 @@ impl NodeContext {
         operation: Operation,
         error: &ServiceError,
     ) -> Result<(), ServiceError> {
+        self.admit_record(&context.caller, operation.is_read_only())?;
         self.record(context, operation, RecordDetails::default(), Err(error), &[]).await.map(drop)
     }
 
@@ -100,6 +101,22 @@ impl NodeContext {
     pub(crate) fn check_trail(&self) -> Result<(), ServiceError> {
         // the trail has logged the reason
         self.trail().check_space().map_err(|_| ServiceError::request_not_recorded())
+    }
+
+    /// Refuses a request before it has any effect if its caller has used up its share of the trail.
+    /// The refusal must not be recorded. `read_only` is that of the request's record.
+    pub(crate) fn admit_record(
+        &self,
+        caller: &Caller,
+        read_only: bool,
+    ) -> Result<(), ServiceError> {
+        let trail = self.trail();
+        if !trail.is_throttling() || trail.admits(&identity(caller), caller.account, read_only) {
+            return Ok(());
+        }
+        let message = "Rate exceeded. The audit trail has no room for more of your requests at this \
+                       rate. Reduce the frequency of your calls, or ask an operator for a larger disk.";
+        Err(ServiceError::new(ErrorCode::Throttling, message))
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_model::{NodeId, Partition, Timestamp};
+use meridian_model::{AccountId, NodeId, Partition, Timestamp};
 use meridian_storage::{CatchUpReason, StateChecksum};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::sync::Notify;
@@ -35,6 +35,10 @@ pub struct NodeFacts {
     pub slots: Option<SlotFacts>,
     /// The first record after a gap in its audit trail that no operator has acknowledged.
     pub audit_gap: Option<u64>,
+    /// The size at which it drops its oldest audit records, if its trail is close to that.
+    pub audit_limit_bytes: Option<u64>,
+    /// An account that it has lately throttled for writing too many audit records.
+    pub throttled_account: Option<AccountId>,
     /// The time between its scheduled backups, if it writes any.
     pub backup_interval: Option<Duration>,
     /// The reason why its last scheduled backup has failed.
@@ -146,6 +150,8 @@ impl NodeReport {
                 proto::SlotFacts { count, is_clear, independent }
             }),
             audit_gap: self.facts.audit_gap,
+            audit_limit_bytes: self.facts.audit_limit_bytes,
+            throttled_account: self.facts.throttled_account.map(|account| account.to_string()),
             backup_interval_seconds: self.facts.backup_interval.map(|interval| interval.as_secs()),
             backup_failure: self.facts.backup_failure.clone(),
             recovery_key: self.facts.recovery_key.clone(),
@@ -168,6 +174,10 @@ impl NodeReport {
                     SlotFacts { count, is_clear, independent }
                 }),
                 audit_gap: report.audit_gap,
+                audit_limit_bytes: report.audit_limit_bytes,
+                throttled_account: report
+                    .throttled_account
+                    .and_then(|account| account.parse().ok()),
                 backup_interval: report.backup_interval_seconds.map(Duration::from_secs),
                 backup_failure: report.backup_failure,
                 recovery_key: report.recovery_key,

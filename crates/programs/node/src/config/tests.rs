@@ -39,7 +39,12 @@ fn every_optional_setting_of_the_sample_has_the_default_that_it_names() {
     let silent = load(SAMPLE).expect("the sample is valid");
     let sections = |config: &NodeConfig| {
         // The defaults of these three depend on the node, its disk and another setting.
-        let audit = AuditSection { directory: None, free_bytes_min: None, ..config.audit.clone() };
+        let audit = AuditSection {
+            directory: None,
+            retention_bytes_max: None,
+            free_bytes_min: None,
+            ..config.audit.clone()
+        };
         let limits = LimitsSection { connections_per_address_max: None, ..config.limits.clone() };
         format!("{:?}{:?}{limits:?}{:?}{audit:?}", config.raft, config.consistency, config.log)
     };
@@ -80,8 +85,8 @@ fn the_audit_trail_may_lie_on_another_disk_and_be_limited() {
     let silent = load(SAMPLE).expect("valid").audit.trail(&name, Path::new("/data"));
     assert_eq!(silent.directory, Path::new("/data/audit"));
     assert_eq!(
-        (silent.retention_age, silent.retention_bytes_max, silent.compress),
-        (None, None, false)
+        (silent.retention_age, silent.retention_bytes_max, silent.compress, silent.fits_disk),
+        (None, None, true, true)
     );
 
     let impossible = section.replace("1000000000", "1000");

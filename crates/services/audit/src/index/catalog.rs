@@ -7,6 +7,7 @@ use std::sync::{Mutex, MutexGuard};
 use super::{Entry, Index, Times};
 use crate::blocks::Block;
 use crate::files::Extent;
+use crate::retention::Reason;
 use crate::source::Source;
 
 /// The index in memory.
@@ -22,6 +23,7 @@ struct Content {
     indexed: BTreeMap<Extent, Option<Times>>,
     /// Retention deletes the files before this one.
     first_kept: u64,
+    deletion_reason: Reason,
     /// An oldest file whose predecessors are missing, although retention hasn't deleted them.
     unexplained_start: Option<u64>,
     /// The first records of the blocks that a reader has found damaged, whatever their index says.
@@ -81,15 +83,23 @@ impl Catalog {
     }
 
     /// Notes that retention has deleted the files before `first`, or is about to.
-    pub(crate) fn expire_before(&self, first: u64) {
+    pub(crate) fn expire_before(&self, first: u64, reason: Reason) {
         let mut content = self.content();
-        content.first_kept = first.max(content.first_kept);
+        if first >= content.first_kept {
+            (content.first_kept, content.deletion_reason) = (first, reason);
+        }
+        content.damaged_blocks.retain(|block| *block >= first);
         content.indexed.retain(|extent, _| extent.first >= first);
     }
 
     /// Returns whether retention has deleted the file `first`, or is about to.
     pub(crate) fn is_expired(&self, first: u64) -> bool {
         first < self.content().first_kept
+    }
+
+    /// Returns why retention has last deleted files.
+    pub(crate) fn deletion_reason(&self) -> Reason {
+        self.content().deletion_reason
     }
 
     pub(crate) fn note_damage(&self, block: &Block) {

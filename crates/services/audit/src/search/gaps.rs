@@ -1,8 +1,9 @@
 //! The periods for which a trail has lost records.
 //!
 //! Damage normally makes a search fail. A gap is a loss that searches pass over: it is in or after
-//! a file that is marked as damaged, or before the oldest file and not the work of retention. The
-//! files themselves decide, so a gap closes when somebody puts the lost file back.
+//! a file that is marked as damaged, or before the oldest file and not the work of the retention
+//! settings. The files themselves decide, so a gap closes when somebody puts the lost file back.
+//! The records of a former disk are a gap too (see [`crate::losses`]).
 
 use std::fmt;
 
@@ -15,11 +16,13 @@ use super::filter::Query;
 use super::reader::{Files, at};
 use super::{Filter, SearchError, Term, TrailReader};
 use crate::blocks::Parsed;
+use crate::chain::Head;
 use crate::files::{Companion, Extent, file_name};
 use crate::gaps::Opening;
 use crate::index::{Entry, Times};
+use crate::losses;
 use crate::record::EVENT_SOURCE_INTERNAL;
-use crate::retention;
+use crate::retention::{self, Reason};
 use crate::source::Source;
 
 /// A period for which records are missing or damaged. Its bounds are whole seconds that lie outside
@@ -34,7 +37,7 @@ pub struct GapPeriod {
 
 impl GapPeriod {
     /// Returns the gap between two records with these times.
-    fn between(previous: Option<Timestamp>, next: Timestamp) -> Self {
+    pub(crate) fn between(previous: Option<Timestamp>, next: Timestamp) -> Self {
         let second = |time: Timestamp| time.as_millis() / 1_000;
         let time = |second: u64| Timestamp::from_millis(second * 1_000);
         // The clock may have been set back in between.
@@ -48,6 +51,12 @@ impl GapPeriod {
     #[must_use]
     pub fn union(self, other: Self) -> Self {
         Self { after: self.after.min(other.after), before: self.before.max(other.before) }
+    }
+
+    /// Returns whether the lost records may have been in the time range of `filter`.
+    #[must_use]
+    pub fn concerns(self, filter: &Filter) -> bool {
+        self.overlaps(Query::new(filter).times)
     }
 
     fn overlaps(self, times: Times) -> bool {
@@ -86,7 +95,7 @@ impl Condition {
 }
 
 impl TrailReader {
-    /// Returns the gaps that overlap `times`, oldest first.
+    /// Returns the gaps that overlap `times`.
     pub(super) fn gaps(
         &self,
         files: &mut Files,
@@ -94,6 +103,7 @@ impl TrailReader {
     ) -> Result<Vec<GapPeriod>, SearchError> {
         let all: Vec<Extent> = files.closed.iter().copied().chain([files.current.extent]).collect();
         let mut gaps = Vec::from_iter(self.lost_beginning(files, &all, times));
+        gaps.extend(losses::noted(&self.directory).map_err(at(&self.directory))?);
         for (position, file) in all.iter().enumerate() {
             let condition = self.condition_if_marked(*file, &mut files.current)?;
             let Some(damaged) = condition.filter(|file| file.is_damaged) else { continue };
@@ -108,7 +118,7 @@ impl TrailReader {
         Ok(gaps)
     }
 
-    /// Returns the gap before the oldest file, unless retention alone has deleted those records.
+    /// Returns the gap before the oldest file, unless the operator's settings alone have caused it.
     fn lost_beginning(&self, files: &mut Files, all: &[Extent], times: Times) -> Option<GapPeriod> {
         let oldest = all.first().filter(|oldest| oldest.first > 1)?;
         let gap = GapPeriod::between(None, self.first_time(all));
@@ -118,22 +128,27 @@ impl TrailReader {
         is_lost.then_some(gap)
     }
 
-    /// Returns whether retention has deleted the records before the number `first`. Finding that
-    /// out can take a search of the whole trail, so the answer is kept.
+    /// Returns whether the retention settings have deleted the records before the number `first`.
+    /// Finding that out can take a search of the whole trail, so the answer is kept.
     fn has_expired_before(&self, files: &mut Files, first: u64) -> bool {
         let catalog = &self.shared.catalog;
         if !catalog.is_expired(first - 1) && !catalog.is_unexplained_start(first) {
             match self.last_deleted_record(files) {
-                Ok(last) if last >= first - 1 => catalog.expire_before(first),
+                Ok(Some((last, reason))) if last.sequence >= first - 1 => {
+                    catalog.expire_before(first, reason)
+                }
                 Ok(_) => catalog.note_unexplained_start(first),
                 Err(_) => {} // the search reports this error when it gets that far
             }
         }
-        catalog.is_expired(first - 1)
+        catalog.is_expired(first - 1) && catalog.deletion_reason() == Reason::Settings
     }
 
-    /// Returns the number up to which retention has deleted records; 0 if it never has.
-    fn last_deleted_record(&self, files: &mut Files) -> Result<u64, SearchError> {
+    /// Returns the last record that retention has deleted, if any, and the reason.
+    fn last_deleted_record(
+        &self,
+        files: &mut Files,
+    ) -> Result<Option<(Head, Reason)>, SearchError> {
         let filter = Filter {
             terms: vec![
                 Term::EventName(retention::EVENT_NAME.to_owned()),
@@ -147,10 +162,10 @@ impl TrailReader {
         loop {
             let page = self.search_files(files, &query, before, 1)?;
             let newest = page.found.first().map(|found| found.record.as_bytes());
-            match (newest.and_then(retention::deleted_through), page.rest) {
-                (Some(through), _) => return Ok(through.sequence),
+            match (newest.and_then(retention::deletion), page.rest) {
+                (Some(deletion), _) => return Ok(Some(deletion)),
                 (None, Some(rest)) => before = Some(rest.before),
-                (None, None) => return Ok(0),
+                (None, None) => return Ok(None),
             }
         }
     }

@@ -16,6 +16,7 @@ use crate::files::append_options;
 use crate::index::Catalog;
 use crate::search::Cursors;
 use crate::space::Space;
+use crate::throttle::Throttle;
 
 /// The end of a trail after its last complete write.
 #[derive(Clone, Copy, Debug)]
@@ -50,6 +51,11 @@ pub(crate) struct Shared {
     pub(crate) compression_tried_below: AtomicU64,
     /// The number of writes and rotations. The syncing thread skips a sync if it has not changed.
     pub(crate) written: AtomicU64,
+    /// The size at which the budget wants the current file closed.
+    pub(crate) file_bytes_max: AtomicU64,
+    /// The size limit at which the oldest records will be dropped; 0 while that is far off.
+    pub(crate) announced_limit: AtomicU64,
+    pub(crate) throttle: Throttle,
     pub(crate) counts: Counts,
     pub(crate) catalog: Catalog,
     pub(crate) cursors: Cursors,
@@ -69,6 +75,9 @@ impl Shared {
             is_space_low: AtomicBool::new(false),
             compression_tried_below: AtomicU64::new(0),
             written: AtomicU64::new(0),
+            file_bytes_max: AtomicU64::new(u64::MAX),
+            announced_limit: AtomicU64::new(0),
+            throttle: Throttle::default(),
             counts: Counts::default(),
             catalog: Catalog::default(),
             cursors: Cursors::default(),

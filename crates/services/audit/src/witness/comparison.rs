@@ -72,8 +72,9 @@ impl<'a> Comparison<'a> {
             let sightings = statement.sightings.iter().flatten();
             sightings.map(|sighting| (statement.witness.as_str(), *sighting))
         });
+        // The head before the first record is the same for every trail, and confirms nothing.
         let is_wanted =
-            |seen: &Sighting| times.contains(&seen.at) && seen.report.head.sequence >= first;
+            |seen: &Sighting| times.contains(&seen.at) && seen.report.head.sequence >= first.max(1);
         let sightings: Vec<_> = all.filter(|(_, seen)| is_wanted(seen)).collect();
         let found = sightings.iter().map(|(_, seen)| (seen.report.head.sequence, None)).collect();
         Self { sightings, found }

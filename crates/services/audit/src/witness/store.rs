@@ -8,13 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
+use std::time::{Duration, SystemTime};
 
-use meridian_model::{NodeName, Timestamp};
+use meridian_model::{NodeId, NodeName, Region, Timestamp};
 use meridian_system::private_files::{private_folder, replace};
 
 use super::thinning::{SIGHTINGS_MAX, thin};
 use super::{Report, Sighting};
 use crate::files::append_options;
+use crate::search::GapPeriod;
 
 /// The sightings of one witness. Its methods block.
 #[derive(Debug)]
@@ -71,6 +73,9 @@ impl WitnessStore {
         files.insert(node.clone(), Summary { count, newest });
         if let Some(newest) = newest {
             if newest.report.head == report.head {
+                // For `other_nodes`: the node was still there.
+                let now = SystemTime::UNIX_EPOCH + Duration::from_millis(now.as_millis());
+                append_options().open(&path)?.set_modified(now)?;
                 return Ok(true);
             }
             if now.as_millis().abs_diff(newest.at.as_millis()) < PAUSE_MILLIS_MIN {
@@ -101,9 +106,51 @@ impl WitnessStore {
         read(&self.path(node))
     }
 
+    /// Returns the nodes of `region` that were seen but aren't among `members`, and the periods in
+    /// which they may have written records. A running node reports at least every `silence_max`.
+    ///
+    /// # Errors
+    /// If a file can't be read.
+    pub fn other_nodes(
+        &self,
+        region: &Region,
+        members: &[NodeId],
+        silence_max: Duration,
+    ) -> io::Result<Vec<(NodeId, GapPeriod)>> {
+        let entries = match std::fs::read_dir(&self.directory) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries?,
+        };
+        let mut others = Vec::new();
+        for entry in entries {
+            let path = entry?.path();
+            let Some(node) = node_of(&path, region).filter(|node| !members.contains(node)) else {
+                continue;
+            };
+            let last_seen = path.metadata()?.modified()?.duration_since(SystemTime::UNIX_EPOCH);
+            let gone_at = last_seen.unwrap_or_default() + silence_max + REPORT_DELAY_MAX;
+            let gone_at = Timestamp::from_millis(gone_at.as_secs().saturating_mul(1_000));
+            let seen_empty =
+                read(&path)?.into_iter().next().filter(|it| it.report.head.sequence == 0);
+            let began_at = seen_empty.map(|seen| {
+                Timestamp::from_millis(
+                    seen.at.as_millis().saturating_sub(REPORT_DELAY_MAX.as_secs() * 1_000),
+                )
+            });
+            others.push((node, GapPeriod::between(began_at, gone_at)));
+        }
+        Ok(others)
+    }
+
     fn path(&self, node: &NodeName) -> PathBuf {
         self.directory.join(format!("{}-{}.jsonl", node.region, node.node))
     }
+}
+
+/// The reverse of [`WitnessStore::path`], for the nodes of one Region.
+fn node_of(path: &Path, region: &Region) -> Option<NodeId> {
+    let (found, number) = path.file_name()?.to_str()?.strip_suffix(".jsonl")?.rsplit_once('-')?;
+    number.parse().ok().filter(|_| found == region.as_str()).map(NodeId)
 }
 
 /// Skips the incomplete lines that a crash or a full disk leaves behind.
@@ -126,13 +173,13 @@ fn lines(sightings: &[Sighting]) -> io::Result<Vec<u8>> {
     Ok(lines)
 }
 
+/// The longest time from a record to its sighting.
+const REPORT_DELAY_MAX: Duration = Duration::from_secs(10);
 /// Limits the writes that one node can cause.
 const PAUSE_MILLIS_MIN: u64 = 1_000;
 
 #[cfg(test)]
 mod tests {
-    use meridian_model::NodeId;
-
     use super::*;
     use crate::chain::Head;
 

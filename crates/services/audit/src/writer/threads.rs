@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{Message, WriteQueue, Writer};
-use crate::maintenance::Maintenance;
+use crate::maintenance::{Deleter, Maintenance};
 use crate::trail::{OpenError, Shared, TrailConfig, TrailError};
 
 /// Starts the threads of a trail. They end when it is closed or dropped, and hold `lock` until
@@ -39,12 +39,12 @@ pub(crate) fn start(writer: Writer, lock: File) -> Result<Arc<WriteQueue>, OpenE
         seen: 0,
         requested_rotation: None,
     };
-    let maintenance =
-        Maintenance::new(config.clone(), Arc::clone(&shared), files, Weak::clone(&weak));
+    let deleter = Deleter::new(config.clone(), Arc::clone(&shared), files, Weak::clone(&weak));
     let (stop_syncing, stopped) = std_mpsc::sync_channel(0);
     let syncing = spawn("audit-sync", &config, move || syncer.run(&stopped))?;
     let (stop_maintenance, stopped) = std_mpsc::sync_channel(0);
-    let maintaining = spawn("audit-files", &config, move || maintenance.run(&stopped))?;
+    let maintenance = Maintenance::new(config.clone(), Arc::clone(&shared), deleter, stopped);
+    let maintaining = spawn("audit-files", &config, move || maintenance.run())?;
     let work = move || {
         let closing = run(&weak, messages);
         drop((stop_syncing, stop_maintenance));

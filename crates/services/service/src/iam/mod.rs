@@ -129,6 +129,10 @@ impl Iam {
         self.node.ring()?; // a sealed node refuses every request
         self.node.require_in_service()?;
         self.node.check_trail()?;
+        self.node.admit_record(
+            &context.caller,
+            meridian_aws_protocol::query::is_read_only(form.action()),
+        )?;
         let call = QueryCall::read(service, form);
         if let Err(error) = &call
             && matches!(error.code, QueryCode::InvalidAction | QueryCode::UnsupportedOperation)

@@ -25,6 +25,8 @@ fn report_trail(group: &Group, trail: &Trail) {
     group.change_facts(|facts| {
         facts.cannot_record = cannot_record;
         facts.audit_gap = trail.unacknowledged_gap();
+        facts.audit_limit_bytes = trail.announced_limit();
+        facts.throttled_account = trail.throttled_account();
     });
 }
 

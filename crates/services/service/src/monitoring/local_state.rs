@@ -40,6 +40,8 @@ pub(super) struct LocalState {
     pub(super) witnessed: WitnessStore,
     /// True if the last of these heads could not be stored.
     pub(super) witnessing_fails: AtomicBool,
+    /// True once this node's own trail was compared with its witnesses. Locked while they're asked.
+    pub(super) is_disk_checked: tokio::sync::Mutex<bool>,
 }
 
 impl fmt::Debug for LocalState {
@@ -70,6 +72,7 @@ impl LocalState {
             filter_positions: FilterPositions::load(folder.join("filter-positions-1.json")),
             witnessed: WitnessStore::new(folder.join("audit-heads-1")),
             witnessing_fails: AtomicBool::new(false),
+            is_disk_checked: tokio::sync::Mutex::default(),
         }
     }
 }

@@ -10,6 +10,7 @@ mod filter_positions;
 mod filters;
 pub(crate) mod gaps;
 mod local_state;
+mod lost_trails;
 mod metrics;
 mod questions;
 mod rates;
@@ -125,6 +126,7 @@ impl Monitoring {
             service.node.ring()?; // a sealed node refuses every request
             service.node.require_in_service()?;
             service.node.check_trail()?;
+            service.node.admit_record(&context.caller, call.operation.work != Work::Change)?;
             let outcome = match check_direct(&context.caller, call.operation.name) {
                 Ok(()) if call.operation.work == Work::Change => {
                     execute(&executor, &context, &call).await

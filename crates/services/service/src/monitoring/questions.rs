@@ -47,6 +47,8 @@ pub(super) enum Question {
     Sightings(NodeName),
     /// The account's alarms have evaluated the node's values for these minutes. Needs no answer.
     Evaluated { account: AccountId, minutes: Range<u64> },
+    /// The answer is a `Vec<(NodeId, GapPeriod)>` with the witnessed nodes other than these.
+    FormerMembers(Vec<NodeId>),
 }
 
 /// Answers the questions of the other nodes.
@@ -119,6 +121,9 @@ impl Monitoring {
                 encoded(&self.witness(NodeName { region, node: from }, report).await)
             }
             Question::Sightings(trail) => encoded(&self.own_sightings(trail).await?),
+            Question::FormerMembers(members) => {
+                encoded(&self.witnessed_former_members(members).await?)
+            }
             Question::Charge { .. } | Question::Divide(_) if !self.node.is_leader() => None,
             Question::Charge { account, rate, limit } => {
                 encoded(&monitoring.limiter.admit_exactly(account, rate, limit, self.node.now()))

@@ -17,6 +17,8 @@ use crate::monitoring::questions::Question;
 
 /// Time for one page of one node.
 const SEARCH_TIME: Duration = Duration::from_secs(10);
+/// Every member knows the former ones, so a member that hangs needn't hold up each page for long.
+const FORMER_MEMBERS_TIME: Duration = Duration::from_secs(2);
 /// The most records in one page of one node.
 const RECORDS_MAX: usize = 1_000;
 /// The memory for the pages of all nodes.
@@ -81,17 +83,25 @@ impl Monitoring {
         };
         let limit = limit.clamp(1, RECORDS_MAX);
         let own = self.node.group().name().node;
-        let members = self.node.group().other_members().into_iter().chain([own]);
+        let mut members = self.node.group().other_members();
+        members.push(own);
         let has_more = |node: &NodeId| positions.is_none_or(|known| known.contains_key(&node.0));
-        let asked = members.filter(has_more).map(|node| {
+        let asked = members.iter().copied().filter(has_more).map(|node| {
             let before = positions.and_then(|positions| positions.get(&node.0)).copied();
             let principal = caller.map(|caller| caller.name_for_limits().to_owned());
             let question = Question::Search { filter: filter.clone(), before, limit, principal };
             let time = time_for_others.filter(|_| node != own).unwrap_or(SEARCH_TIME);
             async move { (node.0, self.ask::<Result<Page, String>>(node, question, time).await) }
         });
-        let (mut pages, mut missing) = (BTreeMap::new(), BTreeMap::new());
-        for (node, answer) in join_all(asked).await {
+        let former =
+            self.former_members(&members, filter, time_for_others.unwrap_or(FORMER_MEMBERS_TIME));
+        let (answers, former) = tokio::join!(join_all(asked), former);
+        // The trail of a former member is a gap from its beginning to its end.
+        let as_page = |gap| Page { gaps: vec![gap], ..Page::default() };
+        let mut pages: BTreeMap<_, _> =
+            former.into_iter().map(|(node, gap)| (node.0, as_page(gap))).collect();
+        let mut missing = BTreeMap::new();
+        for (node, answer) in answers {
             match answer.unwrap_or_else(|| Err("it isn't responding".to_owned())) {
                 Ok(page) => drop(pages.insert(node, page)),
                 Err(reason) if reason == Overload::Busy.to_string() => {
@@ -112,6 +122,7 @@ impl Monitoring {
         limit: usize,
         principal: Option<String>,
     ) -> Result<Page, String> {
+        self.check_own_disk_for_search().await?;
         let workload = self.node.workload();
         let claim = match filter.account.zip(principal) {
             Some((account, principal)) => workload.claim(account, Lane::Queries, &principal),

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use meridian_audit::Head;
 use meridian_audit::witness::{Report, Sighting, Statement};
-use meridian_audit::{Head, ids};
 use meridian_model::{Clock as _, NodeId, NodeName, Region};
 use meridian_replication::Replicator;
 use meridian_system::SystemClock;
@@ -24,8 +24,10 @@ use crate::monitoring::Monitoring;
 use crate::monitoring::questions::Question;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+/// Until a member has heard of the trail, nobody would miss it.
+const FIRST_REPORT_INTERVAL: Duration = Duration::from_millis(250);
 /// An unchanged head is sent again, because a witness may have lost its disk or its leadership.
-const REFRESH_INTERVAL: Duration = Duration::from_mins(1);
+pub(super) const REFRESH_INTERVAL: Duration = Duration::from_mins(1);
 /// Short enough for a leader to answer another Region in time although a member hangs.
 const MEMBER_TIME: Duration = Duration::from_millis(1_500);
 const REGION_TIME: Duration = Duration::from_secs(4);
@@ -42,7 +44,7 @@ enum RegionQuestion {
 }
 
 /// The sightings of each member of a Region; `None` if a member didn't answer.
-type MemberSightings = Vec<(NodeId, Option<Vec<Sighting>>)>;
+pub(super) type MemberSightings = Vec<(NodeId, Option<Vec<Sighting>>)>;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Witness {
@@ -53,18 +55,34 @@ enum Witness {
 impl Monitoring {
     /// Sends this node's head to its witnesses. Runs until the future is dropped.
     pub(crate) async fn run_head_reports(&self) {
-        let run = ids::unique_id().as_u64_pair().0;
+        tokio::join!(self.check_own_disk(), self.introduce_trail(), self.report_heads());
+    }
+
+    /// Reports to the members at short intervals, until one of them has stored a report.
+    async fn introduce_trail(&self) {
+        loop {
+            let members: Vec<_> =
+                self.node.group().other_members().into_iter().map(Witness::Member).collect();
+            if let Some(report) = self.node.trail().report() {
+                let sent = join_all(members.iter().map(|to| self.send_report(to, report))).await;
+                if sent.contains(&true) {
+                    return;
+                }
+            }
+            tokio::time::sleep(FIRST_REPORT_INTERVAL).await;
+        }
+    }
+
+    async fn report_heads(&self) {
         let mut delivered: BTreeMap<Witness, (Head, Instant)> = BTreeMap::new();
         let mut rounds = tokio::time::interval(paced(REPORT_INTERVAL));
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             rounds.tick().await;
-            let synced = self.node.trail().synced_head();
-            let Some(head) = synced.filter(|head| head.sequence > 0) else { continue };
+            let Some(report @ Report { head, .. }) = self.node.trail().report() else { continue };
             delivered.retain(|_, (sent, at)| *sent == head && at.elapsed() < REFRESH_INTERVAL);
             let mut witnesses = self.witnesses();
             witnesses.retain(|witness| !delivered.contains_key(witness));
-            let report = Report { head, run };
             let sent = join_all(witnesses.iter().map(|to| self.send_report(to, report))).await;
             for (witness, _) in witnesses.into_iter().zip(sent).filter(|(_, is_stored)| *is_stored)
             {
@@ -124,7 +142,7 @@ impl Monitoring {
         self.node.blocking(self, read).await.ok()?.inspect_err(log).ok()
     }
 
-    async fn member_sightings(&self, trail: &NodeName) -> MemberSightings {
+    pub(super) async fn member_sightings(&self, trail: &NodeName) -> MemberSightings {
         let own = self.node.group().name();
         let mut members = self.node.group().other_members();
         members.push(own.node);
@@ -169,7 +187,7 @@ impl Monitoring {
 }
 
 /// Names the witnesses here, so that a Region can't answer for the nodes of another.
-fn statements_of(region: &Region, answer: Option<MemberSightings>) -> Vec<Statement> {
+pub(super) fn statements_of(region: &Region, answer: Option<MemberSightings>) -> Vec<Statement> {
     let Some(members) = answer else {
         return vec![Statement { witness: region.to_string(), sightings: None }];
     };

@@ -16,8 +16,27 @@ pub(super) fn audit_gap(situation: &Situation<'_>) -> Option<String> {
     ))
 }
 
-pub(super) fn audit_space(_situation: &Situation<'_>) -> Option<String> {
-    None
+pub(super) fn audit_space(situation: &Situation<'_>) -> Option<String> {
+    let dropping = situation.nodes_with(|facts| facts.audit_limit_bytes.is_some()).map(|nodes| {
+        let limit = situation.facts().filter_map(|(_, facts)| facts.audit_limit_bytes).min();
+        format!(
+            "the audit trail on {nodes} is near or at its share of the disk ({} MiB), where its \
+             oldest records are dropped. To keep them, enlarge the disk or ship them with \
+             [audit.s3]; to let them go, set [audit] retention_days or a lower retention_bytes_max",
+            limit.unwrap_or_default() >> 20
+        )
+    });
+    let throttling = situation.facts().find_map(|(_, facts)| facts.throttled_account).map(|account| {
+        format!(
+            "account {account} is being throttled, because its requests would push the last day's \
+             records out of the audit trail; find the caller with `meridian audit search --account \
+             {account} --since 5m --summary`, or enlarge the disk"
+        )
+    });
+    throttling
+        .into_iter()
+        .chain(dropping)
+        .reduce(|first, second| format!("{first}. Also, {second}"))
 }
 
 pub(super) fn missing_files(situation: &Situation<'_>) -> Option<String> {

@@ -101,6 +101,7 @@ impl Kms {
         audit_context: &mut AuditContext,
     ) -> Result<Vec<u8>, ServiceError> {
         let operation = request.operation();
+        self.node.admit_record(&context.caller, operation.is_read_only())?;
         let parameters = meridian_audit::request_parameters(request);
         let of_store = |state: &RegionState| {
             key_stores::records::of_store(state, context.caller.account, request)
