@@ -10,10 +10,10 @@ import pytest
 
 
 @contextlib.contextmanager
-def small_disk(directory: pathlib.Path) -> Iterator[None]:
-    """Mounts 64 MiB at a new directory. Skips the test if that isn't allowed."""
+def small_disk(directory: pathlib.Path, mebibytes: int = 64) -> Iterator[None]:
+    """Mounts a disk at a new directory. Skips the test if that isn't allowed."""
     directory.mkdir(mode=0o700, parents=True)
-    mount = ["mount", "-t", "tmpfs", "-o", "size=64m,mode=700", "meridian-test", str(directory)]
+    mount = ["mount", "-t", "tmpfs", "-o", f"size={mebibytes}m,mode=700", "meridian-test", str(directory)]
     if subprocess.run(mount, capture_output=True, check=False).returncode != 0:
         pytest.skip("it needs to mount file systems")
     try:

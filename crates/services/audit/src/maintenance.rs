@@ -16,6 +16,8 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant, SystemTime};
 
+use meridian_system::pace::paced;
+
 pub(crate) use self::deletion::Deleter;
 use self::notice::Notice;
 use self::packing::{Packer, Priority};
@@ -29,6 +31,10 @@ use crate::trail::{Shared, TrailConfig, TrailError};
 const INDEX_INTERVAL: Duration = Duration::from_secs(1);
 /// After packing for this long, a round ends so that the budget is checked again.
 const PACKING_TIME: Duration = Duration::from_secs(1);
+/// Files are shipped only once they are compressed.
+const SHIPPING_DELAY_MAX: Duration = Duration::from_mins(1);
+/// Compressing this much takes a few milliseconds, which no request will miss.
+const TRIVIAL_BYTES: u64 = 1 << 20;
 /// A file that waits for compression counts as if it shrank by this factor. That is more than real
 /// files do, so no record is dropped for which compression would have made room.
 const HOPED_SHRINKAGE: u64 = 16;
@@ -116,21 +122,18 @@ impl Maintenance {
     /// false if the trail is closed.
     fn index_until_next_round(&self, current: u64) -> bool {
         let began = Instant::now();
-        let mut indexed = None;
+        let pause = paced(INDEX_INTERVAL);
         loop {
             let left = self.config.maintenance_interval.saturating_sub(began.elapsed());
-            if !self.packer.pause(left.min(INDEX_INTERVAL)) {
+            if !self.packer.pause(left.min(pause)) {
                 return false;
             }
-            let end = self.shared.end();
-            if left <= INDEX_INTERVAL || end.file != current || self.shared.throttle.is_on() {
+            if left <= pause || self.shared.end().file != current || self.shared.throttle.is_on() {
                 return true;
             }
-            if indexed.replace(end.head) != Some(end.head) {
-                let growth_max = self.shared.file_bytes_max.load(Ordering::Relaxed);
-                // The next round reports a failure that lasts.
-                let _ = self.packer.index_new_records(Priority::Idle { growth_max });
-            }
+            let growth_max = self.shared.file_bytes_max.load(Ordering::Relaxed);
+            // The next round reports a failure that lasts.
+            let _ = self.packer.index_new_records(Priority::Idle { growth_max, time_max: left });
         }
     }
 
@@ -171,7 +174,7 @@ impl Maintenance {
             Ok(()) => {}
             Err(error) => note(error),
         }
-        let priority = priority(closed_sizes(&stored), plan.as_ref());
+        let priority = priority(&stored, plan.as_ref(), self.config.keeps_unshipped);
         self.pack(&files, priority, tried, &mut note)
     }
 
@@ -324,17 +327,20 @@ impl Maintenance {
     }
 }
 
-fn closed_sizes(stored: &[Stored]) -> &[Stored] {
-    &stored[..stored.len().saturating_sub(1)]
-}
+/// Compression uses idle time, unless the disk or the shipping can't wait for that.
+fn priority(files: &[Stored], plan: Option<&Plan>, is_shipping: bool) -> Priority {
+    let closed = &files[..files.len().saturating_sub(1)];
+    let waiting = || closed.iter().filter(|file| file.bytes > file.final_bytes);
+    let backlog: u64 = waiting().map(|file| file.bytes - file.final_bytes).sum();
+    let backlog_max = plan.map_or(u64::MAX, |plan| plan.backlog_max);
+    let time_max = if is_shipping { SHIPPING_DELAY_MAX } else { Duration::MAX };
 
-/// Compression uses idle time, unless the uncompressed files take too much of the disk.
-fn priority(closed: &[Stored], plan: Option<&Plan>) -> Priority {
-    let backlog: u64 = closed.iter().map(|file| file.bytes - file.final_bytes).sum();
-    match plan {
-        Some(plan) if backlog >= plan.backlog_max => Priority::Urgent,
-        Some(plan) => Priority::Idle { growth_max: plan.backlog_max / 2 },
-        None => Priority::Idle { growth_max: u64::MAX },
+    let is_trivial = (1..=TRIVIAL_BYTES).contains(&backlog);
+    let is_overdue = waiting().any(|file| file.age >= time_max);
+    if is_trivial || is_overdue || backlog >= backlog_max {
+        Priority::Urgent
+    } else {
+        Priority::Idle { growth_max: backlog_max / 2, time_max }
     }
 }
 

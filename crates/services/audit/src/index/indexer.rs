@@ -29,6 +29,12 @@ impl Indexer {
         Self { directory, shared }
     }
 
+    /// Returns whether [`Self::follow`] has anything to do.
+    pub(crate) fn is_behind(&self) -> bool {
+        let (end, catalog) = (self.shared.end(), &self.shared.catalog);
+        catalog.followed_file() != end.file || end.bytes > catalog.followed_bytes() + BLOCK_BYTES
+    }
+
     /// Indexes the records that were written since the last call, except for an incomplete block.
     pub(crate) fn follow(&self, proceed: Proceed<'_>) -> io::Result<()> {
         let end = self.shared.end();

@@ -52,3 +52,38 @@ impl Notice {
         Some(if has_expired { plan.limit } else { plan.brink })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plan(final_bytes: u64) -> Plan {
+        Plan {
+            limit: 100,
+            brink: 150,
+            notice_from: 80,
+            final_bytes,
+            file_bytes: 1,
+            backlog_max: 1,
+            bytes_per_day: None,
+        }
+    }
+
+    #[test]
+    fn a_trail_is_trimmed_to_its_limit_only_after_a_day_of_notice() {
+        let directory = tempfile::tempdir().unwrap();
+        let allowed_after_start = |shown_min, bytes| {
+            let mut notice = Notice::new(directory.path(), shown_min);
+            notice.update(&plan(bytes));
+            notice.allowed_size(&plan(bytes))
+        };
+        assert_eq!(allowed_after_start(Duration::ZERO, 79), None);
+        assert_eq!(allowed_after_start(Duration::ZERO, 140), Some(150));
+        let file = File::open(directory.path().join(FILE)).unwrap();
+        file.set_modified(SystemTime::now() - DAY).unwrap();
+        assert_eq!(allowed_after_start(DAY, 140), None, "the clock may be wrong");
+        assert_eq!(allowed_after_start(Duration::ZERO, 140), Some(100));
+        assert_eq!(allowed_after_start(Duration::ZERO, 10), None);
+        assert_eq!(allowed_after_start(Duration::ZERO, 140), Some(150), "a new notice");
+    }
+}

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::survey::TrailFile;
 use crate::compression::compress;
@@ -24,9 +24,9 @@ const LOWEST_PRIORITY: i32 = 19;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Priority {
     /// It uses idle time only. Since it may get none, it gives up once the trail has grown by this
-    /// many bytes, so that the budget is checked again.
-    Idle { growth_max: u64 },
-    /// The disk would fill up otherwise.
+    /// many bytes or the time is up, so that the priority is decided again.
+    Idle { growth_max: u64, time_max: Duration },
+    /// It has the priority of a request.
     Urgent,
 }
 
@@ -56,6 +56,9 @@ impl Packer {
 
     /// Indexes the records that were written since the last call.
     pub(super) fn index_new_records(&self, priority: Priority) -> io::Result<Option<()>> {
+        if !self.indexer.is_behind() {
+            return Ok(Some(()));
+        }
         self.run(priority, |proceed| self.indexer.follow(proceed))
     }
 
@@ -97,11 +100,14 @@ impl Packer {
         work: impl FnOnce(Proceed<'_>) -> io::Result<T> + Send,
     ) -> io::Result<Option<T>> {
         let written = || self.shared.counts.bytes.get();
-        let stop_at = match priority {
-            Priority::Idle { growth_max } => written().saturating_add(growth_max),
-            Priority::Urgent => u64::MAX,
+        let (written_before, began) = (written(), Instant::now());
+        let is_interrupted = || match priority {
+            _ if self.is_closing() => true,
+            Priority::Idle { growth_max, time_max } => {
+                written() - written_before > growth_max || began.elapsed() > time_max
+            }
+            Priority::Urgent => false,
         };
-        let is_interrupted = || self.is_closing() || written() > stop_at;
         let proceed =
             || if is_interrupted() { Err(io::Error::other("interrupted")) } else { Ok(()) };
         let result = match priority {
