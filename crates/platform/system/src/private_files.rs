@@ -1,5 +1,7 @@
 //! Files with secrets: created with mode 0600, and replaced by renaming.
 
+pub mod ownership;
+
 use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown};
