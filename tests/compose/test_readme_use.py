@@ -24,9 +24,9 @@ def docker(*arguments):
 @pytest.fixture
 def shell(tmp_path):
     """A shell in a copy of the compose files. Leaves the developer's cluster and image alone."""
-    volumes = docker("volume", "ls", "--quiet", "--filter=label=com.docker.compose.project=deploy")
+    volumes = docker("volume", "ls", "--quiet", "--filter=label=com.docker.compose.project=meridian")
     if volumes or used_ports(PORTS):
-        pytest.skip("the compose project `deploy` exists, or its ports are in use")
+        pytest.skip("the compose project `meridian` exists, or its ports are in use")
     shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
     shutil.copy(ROOT / ".env", tmp_path)
     shell = Shell(tmp_path)
