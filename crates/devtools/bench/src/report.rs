@@ -9,6 +9,7 @@ use maud::{Markup, html};
 use meridian_model::Clock;
 use meridian_reports::render::{Cell, Page, Tone, card, table};
 use meridian_system::SystemClock;
+use meridian_system::private_files::ownership::{check_report_file, write_report};
 use meridian_system::time_text::iso_seconds;
 use serde::Serialize;
 
@@ -59,7 +60,7 @@ impl<'a, P: Serialize, R: Serialize> Document<'a, P, R> {
         )
     }
 
-    /// Writes an HTML page with this result to `file`, which is replaced if it exists.
+    /// Writes an HTML page with this result to `file`, which may contain an earlier page.
     pub(super) fn write_page(
         &self,
         file: &Path,
@@ -74,19 +75,22 @@ impl<'a, P: Serialize, R: Serialize> Document<'a, P, R> {
             verdict,
             content,
         };
-        std::fs::write(file, page.render()).with_context(|| format!("writing {}", file.display()))
+        Ok(write_report(file, &page.render(), REPORT_SIGNS)?)
     }
 
-    /// Returns the document as JSON, and writes it to `file`, which is replaced if it exists.
+    /// Returns the document as JSON, and writes it to `file`, which may contain an earlier report.
     pub(super) fn finish(&self, file: Option<&Path>) -> Result<Report> {
         let json = serde_json::to_string_pretty(self).context("writing the report as JSON")?;
         if let Some(file) = file {
-            std::fs::write(file, format!("{json}\n"))
-                .with_context(|| format!("writing the report to {}", file.display()))?;
+            write_report(file, &format!("{json}\n"), REPORT_SIGNS)?;
         }
         Ok(Report { json, failure: None })
     }
 }
+
+/// What the JSON document, the page and the chart of a benchmark contain.
+pub(super) const REPORT_SIGNS: &[&str] =
+    &["{\n  \"benchmark\": \"", " · Meridian</title>", ">Lag between Regions: "];
 
 /// A table with aligned columns: the first one to the left, all others to the right.
 pub(super) struct Table {
@@ -138,8 +142,8 @@ impl fmt::Display for Table {
     }
 }
 
-/// Checks before a long run that its reports have a place.
-pub(super) fn check_files(files: [Option<&Path>; 2]) -> Result<()> {
+/// Checks before a long run that its reports have a place, and replace only earlier reports.
+pub(super) fn check_files<const N: usize>(files: [Option<&Path>; N]) -> Result<()> {
     for file in files.into_iter().flatten() {
         let has_folder = file.parent().is_some_and(|it| it.as_os_str().is_empty() || it.is_dir());
         ensure!(
@@ -147,6 +151,7 @@ pub(super) fn check_files(files: [Option<&Path>; 2]) -> Result<()> {
             "can't write to {}: expected a file in an existing directory",
             file.display()
         );
+        check_report_file(file, REPORT_SIGNS)?;
     }
     Ok(())
 }

@@ -29,13 +29,14 @@ use maud::{Markup, html};
 use meridian_dev::simulated_links::LinkCounts;
 use meridian_faults::links::LinkConditions;
 use meridian_reports::render::Tone;
+use meridian_system::private_files::ownership::write_report;
 use serde::Serialize;
 use timeline::Timeline;
 
 use super::lags::{self, Lag, Results};
 use super::page;
 use super::replication::{self, ReplicationArguments};
-use super::report::{Document, NONE, Report, Show, millis};
+use super::report::{Document, NONE, REPORT_SIGNS, Report, Show, check_files, millis};
 use super::samples::{Summary, micros};
 
 /// Results for one delay.
@@ -84,6 +85,7 @@ struct SimulatedResults {
 /// Runs the benchmark, shows and writes the report, and draws the lag if `--plot` is given.
 pub(super) async fn run(arguments: &ReplicationArguments, show: Show<'_>) -> Result<Report> {
     let simulation = arguments.simulation();
+    check_files([simulation.plot()])?;
     let mut results = SimulatedResults { runs: Vec::new(), timeline: None };
     let heading = Document::new("replication", arguments, &results).heading();
     show(&format!("{heading}\nSimulated links, with --random-seed {}.\n", simulation.seed()));
@@ -187,7 +189,7 @@ async fn draw(
          changes per second"
     );
     let svg = plot::draw(&timeline, &title);
-    std::fs::write(path, svg).with_context(|| format!("writing {}", path.display()))?;
+    write_report(path, &svg, REPORT_SIGNS)?;
     Ok(timeline)
 }
 

@@ -14,6 +14,7 @@ use anyhow::{Context, Result};
 use meridian_faults::traffic::Work;
 use meridian_model::Clock;
 use meridian_system::plural::counted;
+use meridian_system::private_files::ownership::check_report_file;
 use meridian_system::time_text::millis;
 use meridian_system::{SystemClock, time_text};
 use serde::Serialize;
@@ -30,6 +31,13 @@ use crate::timeline::{Source, Timeline, longest_gap, total};
 /// The name of the page in the folder of a report.
 pub const PAGE_FILE: &str = "report.html";
 const FILES: [&str; 4] = [PAGE_FILE, "report.json", "junit.xml", "history.json"];
+/// What each of [`FILES`] contains, to tell it from a file of the user's with the same name.
+const SIGNS: [&str; 4] = [
+    " · Meridian</title>",
+    "\n  \"rto\": [",
+    " errors=\"0\" skipped=\"0\" time=\"",
+    "{\"requests\":",
+];
 
 const WORKS: [Work; 5] =
     [Work::Cryptography, Work::Reads, Work::Changes, Work::SharedChanges, Work::Iam];
@@ -314,8 +322,11 @@ impl Report {
     /// Creates the folder, and removes an earlier report, so that none outlives a failed run.
     ///
     /// # Errors
-    /// If files cannot be written there.
+    /// If files cannot be written there, or one of their names belongs to a file of the user's.
     pub fn prepare_folder(folder: &Path) -> Result<()> {
+        for (name, sign) in FILES.iter().zip(SIGNS) {
+            check_report_file(&folder.join(name), &[sign])?;
+        }
         let prepare = || {
             std::fs::create_dir_all(folder)?;
             FILES.iter().map(|name| folder.join(name)).try_for_each(|file| {
