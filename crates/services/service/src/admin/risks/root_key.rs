@@ -10,7 +10,8 @@ pub(super) fn unreadable(situation: &Situation<'_>) -> Option<String> {
 }
 
 pub(super) fn one_slot(situation: &Situation<'_>) -> Option<String> {
-    let nodes = nodes_with_slots(situation, |slots| slots.independent == 1)?;
+    // Another slot is no remedy for a root key in plaintext, which is a risk of its own.
+    let nodes = nodes_with_slots(situation, |slots| slots.independent == 1 && !slots.is_clear)?;
     Some(format!(
         "the root key on {nodes} has only one slot that can be opened after all nodes have \
          stopped; add another with `meridian deployment slot add`"
@@ -26,11 +27,11 @@ pub(super) fn dependent_slots(situation: &Situation<'_>) -> Option<String> {
 }
 
 pub(super) fn in_plaintext(situation: &Situation<'_>) -> Option<String> {
-    let protected = nodes_with_slots(situation, |slots| slots.count > 0 && !slots.is_clear)?;
-    let clear = nodes_with_slots(situation, |slots| slots.is_clear)?;
+    let nodes = nodes_with_slots(situation, |slots| slots.is_clear)?;
     Some(format!(
-        "the root key is protected on {protected}, but stored in plaintext on {clear}; copy the \
-         current root.key to all nodes"
+        "the root key on {nodes} is stored in plaintext, so a copy of a disk reveals all keys; run \
+         `meridian deployment seal --directory DIR --passphrase-file FILE`, and copy the files \
+         that it names to the nodes"
     ))
 }
 
