@@ -4,6 +4,8 @@
 #   AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test aws --region us-east-1 --endpoint-url http://127.0.0.1:7600 kms list-keys
 #   docker compose down -v   removes everything, also the keys
 #
+# The file .env next to this one names the project `meridian`; docker-compose 1.29 can't read a name from this file.
+#
 # `init` creates the files of the deployment (docs/operation/deployment.md). If it runs again, it changes
 # nothing. Each node can read only its own folder. The key of the CA is in a volume that no node mounts.
 #
@@ -71,6 +73,7 @@ services:
       - --address={region}-node-{node}:7700
       - --owner=65532:65532
       - --plain-http
+      - --danger-test-deployment
     # Root with two capabilities: it makes the user of the nodes the owner of their files, and replaces the files when
     # certificates are renewed (docs/operation/deployment.md).
     user: "0:0"

@@ -87,6 +87,7 @@ impl Cluster {
         let init = [
             "deployment",
             "init",
+            "--danger-test-deployment",
             "--plain-http",
             "--directory",
             &directory,

@@ -29,7 +29,7 @@ MOUNT = f"--volume={PACKAGES}:/packages:ro"
 INSTALL = "dpkg --install /packages/*.deb"
 CONFIGURE = f"""
     meridian deployment init --directory /root/d --regions {US},{EU} --nodes-per-region 1 \\
-        --address '{{region}}:7700'
+        --address '{{region}}:7700' --danger-test-deployment
     printf '127.0.0.1 {US}\\n127.0.0.2 {EU}\\n' >> /etc/hosts
     sed -i s/0.0.0.0:7700/127.0.0.1:7700/ /root/d/{US}/node-1/meridian.toml
     sed -i 's/0.0.0.0:7700/127.0.0.2:7700/; s/:7600/:7601/; s|/var/lib/meridian|data|' \\

@@ -58,7 +58,7 @@ class Host:
     def init(self, name: str) -> None:
         self.system.shell(f"""
             meridian deployment init --directory /region --regions us-east-1 --plain-http \\
-                --address '{name}:770{{node}}' --data-dir data
+                --address '{name}:770{{node}}' --data-dir data --danger-test-deployment
         """)
 
     def start_node(self, node: int, address: str = "127.0.0.1", before: str = "") -> None:

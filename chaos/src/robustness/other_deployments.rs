@@ -21,7 +21,14 @@ impl OtherDeployments {
     pub(super) async fn make(cluster: &mut Cluster) -> Result<Self> {
         let folder = PathBuf::from(cluster.path("others")?);
         let files = cluster.path("others/files")?;
-        let init = ["deployment", "init", "--plain-http", "--address", "{region}-{node}:1"];
+        let init = [
+            "deployment",
+            "init",
+            "--danger-test-deployment",
+            "--plain-http",
+            "--address",
+            "{region}-{node}:1",
+        ];
         cluster.run_command(
             &[&init[..], &["--regions", REGIONS[0], "--directory", &files]].concat(),
         )?;

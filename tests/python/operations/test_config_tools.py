@@ -67,7 +67,7 @@ def test_deployment_commands_quote_no_line(tmp_path: pathlib.Path) -> None:
     directory = f"--directory={tmp_path}"
     init = ["deployment", "init", directory, "--regions=us-east-1,eu-west-1", "--failover"]
     renew = ["deployment", "renew-certificates", directory]
-    meridian(*init)
+    meridian(*init, "--danger-test-deployment")
     for name, commands in (
         ("meridian-witness-1/node-1/witness.toml", [renew]),
         ("us-east-1/node-2/meridian.toml", [renew, init]),

@@ -146,6 +146,7 @@ def test_the_status_names_the_party_that_a_first_plan_waits_for(tmp_path):
 
 def test_a_witness_and_a_node_do_not_take_each_others_files(tmp_path):
     options = [f"--directory={tmp_path}", "--regions=us-east-1,eu-west-1", "--failover"]
+    options.append("--danger-test-deployment")
     assert "meridian witness --config" in meridian("deployment", "init", *options)
     node = f"--config={tmp_path}/us-east-1/node-1/meridian.toml"
     meridian("witness", node, fails="run it with `meridian node`")

@@ -1,6 +1,7 @@
 """Commands that write several files are killed at each write, and then retried."""
 
 import itertools
+import json
 import pathlib
 import re
 import shutil
@@ -78,7 +79,7 @@ def test_shares_that_open_a_root_key_are_never_deleted(tmp_path: pathlib.Path) -
 
     # These shares belong to another deployment, whose command was killed too.
     complete, other = written(), OwnDeployment(tmp_path / "other")
-    assert is_killed_at(2, *add_shamir(other))
+    assert is_killed_at(3, *add_shamir(other))
     meridian(*add_shamir(other)[:-1], f"--out={out}", fails="choose another --out")
     assert len(complete) == 3 and written() == complete
 
@@ -87,7 +88,7 @@ def test_init_can_be_retried(tmp_path: pathlib.Path) -> None:
     files = tmp_path / "deployment"
     files.mkdir()
     init = ["deployment", "init", f"--directory={files}", f"--regions={REGION}"]
-    init += ["--nodes-per-region=1", "--plain-http"]
+    init += ["--nodes-per-region=1", "--plain-http", "--danger-test-deployment"]
     for write in interruptions(files, *init):
         meridian(*init)
         empty = [file for file in files.rglob("*") if file.is_file() and not file.read_bytes()]
@@ -101,7 +102,7 @@ def test_new_operators_and_recovery_keys_can_be_retried(tmp_path: pathlib.Path) 
         (
             "operator",
             ["deployment", "add-operator", "ann", f"--directory={own.files}", "--out={}"],
-            ["ca.pem", "operator.key", "operator.pem"],
+            [".gitignore", "ca.pem", "operator.key", "operator.pem"],
         ),
         ("recovery", ["backup", "create-recovery-key", "{}/new.key"], ["new.key", "new.pub"]),
     ):
@@ -118,3 +119,19 @@ def test_new_operators_and_recovery_keys_can_be_retried(tmp_path: pathlib.Path) 
     (out / "new.pub").rename(out / ".new.pub.draft")
     meridian(*arguments)
     assert (out / "new.pub").read_bytes() == public
+
+
+def test_sealing_can_be_retried(tmp_path: pathlib.Path) -> None:
+    own = OwnDeployment(tmp_path, nodes=2)
+    (tmp_path / "passphrase").write_text("a passphrase that only operators know")
+    given = f"--passphrase-file={tmp_path}/passphrase"
+    command = ["deployment", "seal", f"--directory={own.files}", given]
+    plaintext = own.file("root.key").read_bytes()
+    (tmp_path / "passphrase").chmod(0o600)
+    sealed = set()
+    for write in interruptions(own.files, *command):
+        meridian(*command)
+        (copy,) = {file.read_bytes() for file in own.files.rglob("root.key*")}
+        assert plaintext not in copy and list(json.loads(copy)["slots"]) == ["passphrase"], write
+        sealed.add(json.loads(copy)["root_key"])
+    assert len(sealed) == 1, "every retry must seal the same root key"

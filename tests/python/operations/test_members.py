@@ -29,6 +29,7 @@ def listed(own: OwnDeployment, region: str, node: int) -> dict[str, list[int]]:
 
 def init_again(own: OwnDeployment, *regions: str, options: tuple[str, ...] = ()) -> str:
     shape = [f"--regions={','.join([own.region, *regions])}", "--nodes-per-region=2"]
+    shape.append("--address=node-{node}.{region}:7700")
     return meridian("deployment", "init", f"--directory={own.files}", *shape, *options)
 
 

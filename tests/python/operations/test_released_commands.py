@@ -78,7 +78,9 @@ def prepare_files(operator):
         f"--owner={os.getuid()}:{os.getgid()} --passphrase-file=passphrase --require-signed-promotions "
         "--api-name=kms.example.com"
     )
-    operator.run("deployment init --directory=plain --regions=us-east-1 --plain-http")
+    operator.run(
+        "deployment init --directory=plain --regions=us-east-1 --plain-http --danger-test-deployment"
+    )
     assert "require_approvals = true" in read("other/us-east-1/node-1/meridian.toml")
     before = read("plain/us-east-1/node-1/ca.pem")
     operator.run("deployment renew-certificates --directory=plain --replace-ca")

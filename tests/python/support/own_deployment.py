@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import functools
 import json
 import os
 import pathlib
@@ -45,6 +46,14 @@ def meridian(*arguments: object, fails: str | None = None) -> str:
     return done.stdout + done.stderr
 
 
+@functools.cache
+def without_seal(program: object) -> tuple[str, ...]:
+    """The arguments of `deployment init` for plaintext root keys. Version 0.4.0 needs none."""
+    flag = "--danger-test-deployment"
+    usage = subprocess.check_output([str(program), "deployment", "init", "--help"], text=True)
+    return (flag,) if flag in usage else ()
+
+
 def eventually(call: Callable[[], Json]) -> Json:
     """Repeats a request until it succeeds."""
 
@@ -70,6 +79,7 @@ class OwnDeployment:
             f"--nodes-per-region={nodes}",
             f"--address={self.address('{node}')}",
             "--data-dir=data",
+            *without_seal(binary()),
             api,
         ]
         meridian(*self.init)

@@ -13,8 +13,8 @@ from botocore.client import BaseClient
 
 import aws_clients
 from local_cluster import is_ready_at
-from own_deployment import Json, OwnDeployment, eventually, meridian, run
-from processes import wait_until
+from own_deployment import Json, OwnDeployment, eventually, meridian, run, without_seal
+from processes import binary, wait_until
 
 US, EU, WEST = "us-east-1", "eu-west-1", "us-west-2"
 
@@ -120,7 +120,7 @@ def initialized(
     files = folder / "deployment"
     shape = [f"--regions={','.join(names)}", f"--nodes-per-region={nodes}", "--data-dir=data"]
     places = ["--address={region}-{node}:7700", f"--directory={files}", "--plain-http"]
-    meridian("deployment", "init", *shape, *places, *options)
+    meridian("deployment", "init", *without_seal(binary()), *shape, *places, *options)
     regions = [OwnRegion(files, name, nodes) for name in names]
     for file in files.glob("*/node-*/meridian.toml"):
         text = file.read_text()

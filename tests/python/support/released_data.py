@@ -43,7 +43,8 @@ class TwoRegions:
         first = free_ports(4)
         self.ports = {US: first, EU: first + 2}
         shape = [f"--regions={US},{EU}", "--nodes-per-region=1", "--address={region}:7700"]
-        meridian("deployment", "init", f"--directory={folder}", *shape, "--plain-http")
+        options = ["--plain-http", "--danger-test-deployment"]
+        meridian("deployment", "init", f"--directory={folder}", *shape, *options)
         self.access_key = [
             (folder / "ca" / name).read_text().strip() for name in ("admin.id", "admin.secret")
         ]

@@ -105,7 +105,11 @@ const EXAMPLES: &[(&str, &str)] = &[
          --approval approval.json --audit-trail exports --out wrapped.json",
     ),
     ("backup create-recovery-key", "recovery.key"),
-    ("deployment init", "--directory deployment --regions us-east-1,eu-west-1"),
+    (
+        "deployment init",
+        "--directory deployment --regions us-east-1,eu-west-1 --passphrase-file passphrase",
+    ),
+    ("deployment seal", "--directory deployment --passphrase-file passphrase"),
     ("deployment renew-certificates", "--directory deployment"),
     ("deployment add-operator", "second --directory deployment --out second-operator"),
     ("deployment slot list", "--directory deployment --region us-east-1"),

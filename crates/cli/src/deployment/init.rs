@@ -2,17 +2,19 @@
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::{Path, PathBuf, absolute};
 
 use anyhow::Result;
 use clap::Args;
 use meridian_deployment::failover::{FailoverInit, WITNESS_FILE, parse_after};
-use meridian_deployment::{ClusterInit, Initialized, api_authority};
+use meridian_deployment::quoting::shell_word;
+use meridian_deployment::{ClusterInit, Initialized, SealChoice, Settings, api_authority};
 use meridian_model::{AccountId, NodeName, Region};
-use meridian_node::seal;
+use meridian_node::seal::read_new_passphrase;
 use meridian_state::records::plans::Terms;
 use serde::Serialize;
 
+use super::seal::next_steps;
 use crate::output::{Output, print_stderr};
 
 #[derive(Debug, Args)]
@@ -23,26 +25,30 @@ pub(crate) struct Arguments {
     /// Comma-separated list of Region names.
     #[arg(long, value_delimiter = ',', required = true)]
     regions: Vec<Region>,
-    /// Number of nodes in each Region.
-    #[arg(long, value_name = "N", default_value_t = 3)]
-    nodes_per_region: u64,
+    /// Number of nodes in each Region. A new deployment defaults to 3.
+    #[arg(long, value_name = "N")]
+    nodes_per_region: Option<u64>,
     /// Template for the address that nodes use to reach each other. {region} and {node} are filled
-    /// in for each node.
-    #[arg(long, default_value = "node-{node}.{region}:7700")]
-    address: String,
-    /// Data directory on each node.
-    #[arg(long, value_name = "DIR", default_value = "/var/lib/meridian")]
-    data_dir: PathBuf,
-    /// Account ID for the first administrator.
-    #[arg(long, default_value = "000000000000")]
-    account: AccountId,
+    /// in for each node. A new deployment defaults to `node-{node}.{region}:7700`.
+    #[arg(long)]
+    address: Option<String>,
+    /// Data directory on each node. A new deployment defaults to /var/lib/meridian.
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<String>,
+    /// Account ID for the first administrator. A new deployment defaults to 000000000000.
+    #[arg(long)]
+    account: Option<AccountId>,
     /// Numeric user and group IDs that should own the nodes' files, such as 65532:65532.
     #[arg(long, value_name = "UID:GID", value_parser = parse_owner)]
     owner: Option<(u32, u32)>,
-    /// Seal the root keys with the passphrase in this file. You will have to run `meridian node
-    /// unseal` every time a node starts.
+    /// Seal the root keys with the passphrase in this file, including any existing ones that are
+    /// in plaintext. A new deployment needs either this or --danger-test-deployment.
     #[arg(long, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
+    /// Store new root keys in plaintext, so that anyone with a copy of a node's disk can read all
+    /// its keys. Use this only for tests.
+    #[arg(long, conflicts_with = "passphrase_file")]
+    danger_test_deployment: bool,
     /// Require an operator's signature (`region promote --operator`) before a Region can take over
     /// another Region's keys or identities by force.
     #[arg(long)]
@@ -62,14 +68,16 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with = "api_names")]
     plain_http: bool,
     /// Enable automatic failover, with each Region using the next one in the list as its standby.
-    /// With only two Regions, a witness is added.
-    #[arg(long)]
-    failover: bool,
+    /// With only two Regions, a witness is added. Later runs keep this choice, until you pass
+    /// --failover=false.
+    #[arg(long, value_name = "BOOL")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    failover: Option<bool>,
     /// How long a Region must be unreachable before its standby takes over. At least 5s, rounded up
-    /// to whole seconds.
-    #[arg(long, value_name = "DURATION", default_value = "15s")]
+    /// to whole seconds. A new deployment defaults to 15s.
+    #[arg(long, value_name = "DURATION")]
     #[arg(value_parser = parse_after, requires = "failover")]
-    failover_after: u32,
+    failover_after: Option<u32>,
     /// Peer address of a witness node. Pass one or three addresses. By default, a two-Region
     /// cluster derives the address from --address, and in larger clusters the Regions act as
     /// witnesses for each other.
@@ -103,28 +111,68 @@ fn parse_owner(text: &str) -> Result<(u32, u32), String> {
     parsed.ok_or_else(|| "expected numeric IDs in the form UID:GID, such as 65532:65532".to_owned())
 }
 
+impl Arguments {
+    /// Returns the settings of earlier runs, overridden by the arguments that were given.
+    fn settings(&self, former: Settings) -> Result<Settings> {
+        let passphrase_file = self.passphrase_file.as_ref().map(absolute).transpose()?;
+        let was_test_deployment = former.danger_test_deployment && passphrase_file.is_none();
+        let wants_https = !self.api_names.is_empty() || !self.gateway_names.is_empty();
+        Ok(Settings {
+            nodes_per_region: self.nodes_per_region.unwrap_or(former.nodes_per_region),
+            address: self.address.clone().or(former.address),
+            data_dir: self.data_dir.clone().or(former.data_dir),
+            account: self.account.unwrap_or(former.account),
+            owner: self.owner.or(former.owner),
+            passphrase_file: passphrase_file.or(former.passphrase_file),
+            danger_test_deployment: self.danger_test_deployment || was_test_deployment,
+            require_signed_promotions: self.require_signed_promotions
+                || former.require_signed_promotions,
+            admin_listen: self.admin_listen.or(former.admin_listen),
+            plain_http: self.plain_http || (former.plain_http && !wants_https),
+            failover: self.failover(former.failover),
+        })
+    }
+
+    fn failover(&self, former: Option<FailoverInit>) -> Option<FailoverInit> {
+        let mut failover = match self.failover {
+            Some(true) => former.unwrap_or_default(),
+            Some(false) => return None,
+            // After the other Regions were removed, the last one has no standby.
+            None => former.filter(|_| self.regions.len() > 1)?,
+        };
+        failover.after_seconds = self.failover_after.unwrap_or(failover.after_seconds);
+        if !self.witness_addresses.is_empty() {
+            failover.witness_addresses.clone_from(&self.witness_addresses);
+        }
+        Some(failover)
+    }
+
+    fn seal(&self, settings: &Settings) -> Result<SealChoice> {
+        if let Some(file) = &self.passphrase_file {
+            return Ok(SealChoice::Passphrase(read_new_passphrase(file)?));
+        }
+        if self.danger_test_deployment {
+            return Ok(SealChoice::Plaintext);
+        }
+        // The file may be gone by now, or be a pipe such as /dev/stdin, on which a read would wait.
+        let recorded = settings.passphrase_file.as_deref().filter(|file| file.is_file());
+        Ok(SealChoice::AsBefore {
+            passphrase: recorded.and_then(|file| read_new_passphrase(file).ok()),
+            is_test_deployment: settings.danger_test_deployment,
+        })
+    }
+}
+
 pub(super) fn run(arguments: Arguments) -> Result<Output> {
     let directory = arguments.directory.clone();
-    let passphrase =
-        arguments.passphrase_file.as_deref().map(seal::read_new_passphrase).transpose()?;
+    let settings = arguments.settings(Settings::of(&directory)?)?;
     let cluster = ClusterInit {
+        seal: arguments.seal(&settings)?,
+        settings,
         directory: arguments.directory,
         regions: arguments.regions,
-        nodes_per_region: arguments.nodes_per_region,
-        address: arguments.address,
-        data_dir: arguments.data_dir,
-        account: arguments.account,
-        owner: arguments.owner,
-        passphrase,
-        require_approvals: arguments.require_signed_promotions,
-        admin_listen: arguments.admin_listen,
-        plain_http: arguments.plain_http,
         api_names: arguments.api_names,
         gateway_names: arguments.gateway_names,
-        failover: arguments.failover.then_some(FailoverInit {
-            after_seconds: arguments.failover_after,
-            witness_addresses: arguments.witness_addresses,
-        }),
     };
     let initialized = cluster.run()?;
     for file in &initialized.files_to_copy {
@@ -134,7 +182,14 @@ pub(super) fn run(arguments: Arguments) -> Result<Output> {
         ));
     }
     let files = Files::of(&directory)?;
-    let text = files.text() + &changes_text(&initialized);
+    let mut text = files.text();
+    if !initialized.sealed.is_empty() {
+        let _ = write!(text, "\n{}", next_steps(&directory, &initialized.sealed));
+    } else if matches!(cluster.seal, SealChoice::Passphrase(_)) {
+        text += "\nA passphrase seals the root keys, so run `meridian node unseal` after you start \
+                 a node. Keep the passphrase safe: without it, you lose all keys.\n";
+    }
+    text += &changes_text(&initialized);
     Output::new(&files, text + &failover_text(&initialized, &directory))
 }
 
@@ -160,7 +215,7 @@ fn failover_text(
     let mut text = String::new();
     for (NodeName { region, node }, address) in &failover.witness {
         let file = directory.join(format!("{region}/node-{node}/{WITNESS_FILE}"));
-        let command = format!("meridian witness --config {}", file.display());
+        let command = format!("meridian witness --config {}", shell_word(&file));
         let _ = write!(text, "\nRun the witness at {address}, outside the Regions:\n  {command}\n");
     }
     if !needs_enabling {
@@ -173,7 +228,7 @@ fn failover_text(
             text,
             "  meridian failover enable --region {owner} --standby {standby} --witness {witness} \
              --after {after_seconds}s --operator {}",
-            directory.join("admin").display()
+            shell_word(&directory.join("admin"))
         );
     }
     text
@@ -182,7 +237,7 @@ fn failover_text(
 impl Files {
     fn of(directory: &Path) -> Result<Self> {
         let path = |name: &str| directory.join(name).display().to_string();
-        let trusted = std::path::absolute(api_authority::trusted_file(directory))?;
+        let trusted = absolute(api_authority::trusted_file(directory))?;
         Ok(Self {
             directory: directory.display().to_string(),
             credentials: path("admin/credentials"),

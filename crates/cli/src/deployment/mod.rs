@@ -3,6 +3,7 @@
 
 mod init;
 mod renewal;
+mod seal;
 mod shares;
 mod slots;
 
@@ -20,7 +21,8 @@ pub(crate) enum Command {
     /// Create everything a new cluster needs.
     ///
     /// This generates the CA, certificates, root keys, an administrator's access key, and a
-    /// configuration file for each node.
+    /// configuration file for each node. The directory records the arguments, so when you run the
+    /// command again to add something, you only need --regions and whatever is new.
     Init(init::Arguments),
     /// Renew a deployment's certificates before they expire.
     RenewCertificates(renewal::Arguments),
@@ -35,6 +37,10 @@ pub(crate) enum Command {
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
     },
+    /// Seal the root keys that are stored in plaintext.
+    ///
+    /// In every Region, this replaces the `file` slot with a passphrase. Other slots are kept.
+    Seal(seal::Arguments),
     /// Manage the slots that unlock a Region's root key.
     ///
     /// Each slot is one way to unlock the root key, such as a passphrase or an HSM.
@@ -55,6 +61,7 @@ impl Command {
                 );
                 Output::new(&json!({"operator": name, "folder": folder}), text)
             }
+            Self::Seal(arguments) => seal::run(&arguments),
             Self::Slot(arguments) => slots::run(&arguments),
         }
     }

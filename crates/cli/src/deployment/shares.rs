@@ -12,8 +12,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use meridian_crypto::RootKey;
+use meridian_deployment::PENDING_ROOT_KEY;
 use meridian_seals::{SealFile, Share, Unlock};
-use meridian_system::private_files::{private_folder, replace, write_new};
+use meridian_system::private_files::ownership::list_as_generated;
+use meridian_system::private_files::{replace, write_new};
 
 use crate::unlock::read_share;
 
@@ -47,7 +49,7 @@ impl PendingSlot {
     /// `folder` has the original `root.key`, and `nodes` have its copies.
     pub(super) fn in_folder(folder: &Path, nodes: &[&Path]) -> Self {
         let root_keys = nodes.iter().chain([&folder]).map(|own| own.join("root.key")).collect();
-        Self { record: folder.join("root.key.pending"), root_keys }
+        Self { record: folder.join(PENDING_ROOT_KEY), root_keys }
     }
 
     /// Writes the shares for `file`, unless an interrupted run has written a complete set. Returns
@@ -73,7 +75,8 @@ impl PendingSlot {
                 existing.display()
             );
         }
-        private_folder(new.out)?;
+        let names: Vec<_> = (1..=new.shares.len()).map(share_name).collect();
+        list_as_generated(new.out, &names.iter().map(String::as_str).collect::<Vec<_>>())?;
         replace(&self.record, &file.content()?)?;
         for (share, path) in new.shares.iter().zip(new.files()) {
             write_new(&path, share.text().as_bytes())?;
@@ -115,7 +118,11 @@ fn can_finish(interrupted: &SealFile, wanted: &SealFile, new: &NewShares<'_>) ->
 }
 
 fn share_file(out: &Path, number: usize) -> PathBuf {
-    out.join(format!("share-{number}"))
+    out.join(share_name(number))
+}
+
+fn share_name(number: usize) -> String {
+    format!("share-{number}")
 }
 
 fn remove(file: &Path) -> Result<()> {

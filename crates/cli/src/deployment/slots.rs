@@ -223,8 +223,14 @@ pub(super) fn run(arguments: &Arguments) -> Result<Output> {
     }
     pending.forget()?;
     let from = directory.join(region.as_str()).join("node-<n>");
+    let plaintext = if file.is_clear() {
+        "The root key is still stored in plaintext, until you remove its `file` slot or run \
+         `meridian deployment seal`.\n"
+    } else {
+        ""
+    };
     let text = format!(
-        "{}Copy root.key, region.key and region.pem from {} to each node. No restart is \
+        "{}{plaintext}Copy root.key, region.key and region.pem from {} to each node. No restart is \
          needed.\n",
         list(&file),
         from.display()

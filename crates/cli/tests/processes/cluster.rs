@@ -129,7 +129,7 @@ impl Deployment {
             api_port: ports,
             peer_port: ports + 1,
         };
-        let ended = deployment.init_again(more);
+        let ended = deployment.init_again(&with_seal(more));
         assert_eq!(ended.code, Some(0), "{}", ended.stderr);
         deployment
     }
@@ -224,6 +224,12 @@ impl Deployment {
             client.get("/readyz").ok().filter(|answer| answer.status == 200)
         });
     }
+}
+
+/// Asks `deployment init` for plaintext root keys, unless the arguments have a passphrase.
+pub fn with_seal<'a>(arguments: &[&'a str]) -> Vec<&'a str> {
+    let is_sealed = arguments.contains(&"--passphrase-file");
+    arguments.iter().copied().chain((!is_sealed).then_some("--danger-test-deployment")).collect()
 }
 
 /// Returns the access key that `deployment init` has created in `folder`.

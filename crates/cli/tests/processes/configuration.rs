@@ -39,7 +39,7 @@ fn init_refuses_invalid_arguments() {
     let file = temp.path().join("file");
     fs::write(&file, "in the way").expect("writable");
     let check = |arguments: &[&str], parts: &[&str]| {
-        let mut all = vec!["deployment", "init"];
+        let mut all = vec!["deployment", "init", "--danger-test-deployment"];
         all.extend(arguments);
         Process::start("deployment init", &all).wait_end().assert_refused(parts);
     };

@@ -146,8 +146,7 @@ fn a_passphrase_opens_nodes_that_were_sealed_by_it() {
     let init = ["--passphrase-file", &right];
     let deployment = Deployment::init_with(temp.path(), &init);
     assert_eq!(deployment.init_again(&[]).code, Some(0), "existing files need no passphrase");
-    let open = Deployment::init(&temp.path().join("open"));
-    open.init_again(&init).assert_refused(&["root.key", "is not sealed by a passphrase"]);
+    deployment.init_again(&["--passphrase-file", &wrong]).assert_refused(&["doesn't open"]);
     let unseal = |node: u8, file: &str| {
         let socket = socket(&deployment.data(node));
         Process::start(

@@ -31,6 +31,7 @@ impl TwoRegions {
         let names = format!("{HOME},{LOST}");
         let address = format!("{{region}}:{}", regions.peer_port);
         let directory = text(&regions.folder);
+        let options = crate::cluster::with_seal(options);
         let init = [
             "deployment",
             "init",
@@ -43,7 +44,7 @@ impl TwoRegions {
             "1",
         ];
         output_of(
-            &[&init[..], &["--address", &address, "--data-dir", &directory], options].concat(),
+            &[&init[..], &["--address", &address, "--data-dir", &directory], &options].concat(),
         );
         for region in [HOME, LOST] {
             let made =

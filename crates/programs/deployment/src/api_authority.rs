@@ -8,11 +8,10 @@ use std::path::{Path, PathBuf};
 use meridian_model::NodeName;
 use meridian_pki::tls::{CertifiedPem, ClusterCa};
 use meridian_system::private_files::{private_folder, read_text, replace};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::ServerName;
 
 use crate::addresses::expand;
-use crate::certificates::load_or_make_pem;
+use crate::certificates::{is_issued_by, load_or_make_pem};
 use crate::error::{DeploymentError, Result};
 
 const COMMON_NAME: &str = "Meridian API authority";
@@ -94,8 +93,5 @@ pub fn hosts(node: &NodeName, address: &str, names: &[String]) -> Result<Vec<Ser
 /// that an operator has put there must not be replaced.
 #[must_use]
 pub fn has_certified(folder: &Path) -> bool {
-    let Ok(der) = CertificateDer::from_pem_file(folder.join("api.pem")) else { return false };
-    x509_parser::parse_x509_certificate(&der).is_ok_and(|(_, certificate)| {
-        certificate.issuer().iter_common_name().any(|name| name.as_str() == Ok(COMMON_NAME))
-    })
+    is_issued_by(&folder.join("api.pem"), COMMON_NAME)
 }

@@ -48,6 +48,15 @@ pub fn load_or_make_pem(
     Ok(CertifiedPem { cert_pem: read_text(&certificate)?, key_pem: read_text(&key)? })
 }
 
+/// Returns whether `file` is a certificate from an authority with this common name.
+#[must_use]
+pub fn is_issued_by(file: &Path, common_name: &str) -> bool {
+    let Ok(der) = CertificateDer::from_pem_file(file) else { return false };
+    x509_parser::parse_x509_certificate(&der).is_ok_and(|(_, certificate)| {
+        certificate.issuer().iter_common_name().any(|name| name.as_str() == Ok(common_name))
+    })
+}
+
 /// Issues the certificate of the node with the peer address `address`.
 pub(crate) fn issue_node(
     authority: &ClusterCa,

@@ -2,30 +2,33 @@
 //! and the configuration of each node.
 //!
 //! Another run adds the missing files. It changes existing configurations only to list a new Region
-//! or witness in them.
+//! or witness in them, and existing root keys only to seal those that are in plaintext.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use meridian_crypto::{SecretBytes, random};
-use meridian_model::{AccountId, NodeId, NodeName, Region};
+use meridian_crypto::random;
+use meridian_model::{NodeId, NodeName, Region};
 use meridian_pki::tls::ClusterCa;
-use meridian_system::private_files::{FileError, private_folder, read_text, replace};
+use meridian_system::private_files::{FileError, read_text, replace};
 
 use crate::addresses::{expand, is_host_and_port};
 use crate::api_authority::{self, ApiAuthority};
 use crate::certificates::{cluster_id, issue_node, load_or_make_ca, load_or_make_pem};
 use crate::error::{DeploymentError, Result};
-use crate::failover::{FailoverInit, FailoverLayout, WITNESS_FILE};
+use crate::failover::{FailoverLayout, WITNESS_FILE};
 use crate::folder::NodeFolder;
+use crate::generated::Generated;
 use crate::members::{CONFIGURATION, GroupList, Members};
 use crate::new_files::{create, read_or_create};
+use crate::quoting::toml_string;
 use crate::recovery_key::load_or_make_recovery_key;
 use crate::region_files::RegionFiles;
+use crate::sealing::{SealChoice, seal_root_keys};
+use crate::settings::{DEFAULT_ADDRESS, Settings};
 use crate::{existing, gateway_files};
 
 /// Arguments of `meridian deployment init`.
@@ -35,31 +38,14 @@ pub struct ClusterInit {
     pub directory: PathBuf,
     /// The Regions; the first one is the home Region of identities.
     pub regions: Vec<Region>,
-    /// Nodes in each Region.
-    pub nodes_per_region: u64,
-    /// Peer address of a node; `{region}` and `{node}` are replaced.
-    pub address: String,
-    /// Data folder on the nodes.
-    pub data_dir: PathBuf,
-    /// Account of the administrator's access key.
-    pub account: AccountId,
-    /// User and group that own the files of the nodes.
-    pub owner: Option<(u32, u32)>,
-    /// Passphrase that seals the root keys; without it, only the permissions of their files
-    /// protect them.
-    pub passphrase: Option<SecretBytes>,
-    /// True if forced changes need the signature of an operator.
-    pub require_approvals: bool,
-    /// The address on which new nodes listen for operators.
-    pub admin_listen: Option<SocketAddr>,
-    /// True if new nodes serve plain HTTP, to clients on their own machine.
-    pub plain_http: bool,
+    /// The choices for new nodes, which are recorded for later runs.
+    pub settings: Settings,
+    /// The protection of the root keys.
+    pub seal: SealChoice,
     /// More hosts for the API certificates; `{region}` and `{node}` are replaced.
     pub api_names: Vec<String>,
     /// The hosts of a gateway; without any, it gets no certificate.
     pub gateway_names: Vec<String>,
-    /// The choices for automatic failover.
-    pub failover: Option<FailoverInit>,
 }
 
 /// The result of [`ClusterInit::run`].
@@ -69,6 +55,8 @@ pub struct Initialized {
     pub files_to_copy: Vec<PathBuf>,
     /// The existing configurations in which a new Region or witness was listed.
     pub changed_configurations: BTreeSet<PathBuf>,
+    /// The existing Regions whose root keys were in plaintext, and are sealed now.
+    pub sealed: Vec<Region>,
     /// The plans and the witness.
     pub failover: FailoverLayout,
     /// True if an operator must begin the plans: they need a signature, or the configurations
@@ -104,21 +92,29 @@ impl ClusterInit {
         if self.regions.is_empty() {
             return Err(DeploymentError::NoRegion);
         }
-        if self.nodes_per_region == 0 {
+        if self.settings.nodes_per_region == 0 {
             return Err(DeploymentError::NoNodes);
         }
-        let failover = self.failover.as_ref().map(|init| init.layout(&self.regions, &self.address));
+        let failover = self.settings.failover.as_ref();
+        let failover = failover.map(|init| init.layout(&self.regions, self.address_pattern()));
         let failover = failover.transpose()?.unwrap_or_default();
         self.check_names(&failover)?;
         gateway_files::hosts(&self.gateway_names)?;
         existing::check(&self.directory, &self.regions)?;
         let layout = self.layout(failover)?;
+        self.check_settings_are_known(&layout)?;
+        self.check_folders(&layout)?;
+        let passphrase = self.seal.passphrase_for(&self.directory, &self.regions)?;
+        let sealed = match &self.seal {
+            SealChoice::Passphrase(given) => seal_root_keys(&self.directory, given)?,
+            SealChoice::Plaintext | SealChoice::AsBefore { .. } => Vec::new(),
+        };
+        self.settings.record(&self.directory)?;
+        Generated::ADMINISTRATOR.prepare(&self.directory.join("admin"))?;
         let authority_folder = self.directory.join("ca");
-        private_folder(&authority_folder)?;
         let authority = load_or_make_ca(&authority_folder)?;
         let admin = self.load_or_make_admin(&authority_folder)?;
         self.write_operator(&authority)?;
-        let passphrase = self.passphrase.as_ref();
         let load =
             |region| RegionFiles::load_or_make(&authority, &authority_folder, region, passphrase);
         let region_files = self.regions.iter().map(load).collect::<Result<Vec<_>>>()?;
@@ -130,31 +126,89 @@ impl ClusterInit {
             for (node, address) in self.nodes_with_files(region, &layout) {
                 let name = NodeName { region: region.clone(), node: NodeId(node) };
                 let node = NodeFolder { folder: self.folder_of(&name), name, address };
+                Generated::NODE.prepare(&node.folder)?;
                 if !node.folder.join(CONFIGURATION).exists() {
                     self.write_node(&authority, shared, &admin, &node, &layout)?;
                 }
                 self.complete_node(&authority, &node)?;
                 let text = read_text(&node.folder.join(CONFIGURATION))?;
-                needs_enabling |= self.failover.is_some() && !text.contains("\n[failover]");
+                needs_enabling |=
+                    self.settings.failover.is_some() && !text.contains("\n[failover]");
                 files_to_copy.extend(files_to_copy_into(&node.folder));
             }
         }
         let failover = layout.failover;
         for (name, address) in failover.witness.iter().cloned() {
             let node = NodeFolder { folder: self.folder_of(&name), name, address };
-            failover.write_witness(
-                &authority,
-                &node,
-                &self.cluster_id(&authority)?,
-                &self.data_dir,
-            )?;
+            let cluster_id = self.cluster_id(&authority)?;
+            failover.write_witness(&authority, &node, &cluster_id, self.data_dir())?;
             self.change_owner(&node.folder)?;
         }
         if !self.gateway_names.is_empty() {
             gateway_files::write(&self.directory, &self.gateway_names)?;
             self.change_owner(&gateway_files::folder(&self.directory))?;
         }
-        Ok(Initialized { files_to_copy, changed_configurations, failover, needs_enabling })
+        Ok(Initialized { files_to_copy, changed_configurations, sealed, failover, needs_enabling })
+    }
+
+    /// Checks that no new node would get a default in place of an unknown setting.
+    fn check_settings_are_known(&self, layout: &Layout) -> Result<()> {
+        let Settings { address, data_dir, failover, .. } = &self.settings;
+        let is_new = |name: &NodeName| {
+            let folder = self.folder_of(name);
+            !folder.join(CONFIGURATION).exists() && !folder.join(WITNESS_FILE).exists()
+        };
+        let takes_pattern = |name: &NodeName| match layout.members.get(&name.region) {
+            Some(members) => {
+                layout.new_regions.contains(&name.region) || !members.contains_key(&name.node.0)
+            }
+            None => failover.as_ref().is_some_and(|it| it.witness_addresses.is_empty()),
+        };
+        let new: Vec<_> = self.names_with_files(layout).into_iter().filter(is_new).collect();
+        if address.is_none() && new.iter().any(takes_pattern) {
+            return Err(DeploymentError::UnknownSetting("--address"));
+        }
+        if data_dir.is_none() && !new.is_empty() {
+            return Err(DeploymentError::UnknownSetting("--data-dir"));
+        }
+        Ok(())
+    }
+
+    /// Checks all folders for files of the user's that are in the way, before any is written to.
+    fn check_folders(&self, layout: &Layout) -> Result<()> {
+        let authority = self.directory.join("ca");
+        Generated::AUTHORITY.check(&authority)?;
+        Generated::ADMINISTRATOR.check(&self.directory.join("admin"))?;
+        for region in &self.regions {
+            Generated::REGION.check(&authority.join(region.as_str()))?;
+        }
+        for name in self.names_with_files(layout) {
+            Generated::NODE.check(&self.folder_of(&name))?;
+        }
+        if !self.gateway_names.is_empty() {
+            gateway_files::check(&self.directory, &self.gateway_names)?;
+        }
+        Ok(())
+    }
+
+    /// Returns all nodes that have files after this run, including those of the witness.
+    fn names_with_files(&self, layout: &Layout) -> Vec<NodeName> {
+        let mut names: Vec<_> = layout.failover.witness.iter().map(|(it, _)| it.clone()).collect();
+        for region in &self.regions {
+            let nodes = self.nodes_with_files(region, layout).into_keys();
+            names.extend(nodes.map(|node| NodeName { region: region.clone(), node: NodeId(node) }));
+        }
+        names
+    }
+
+    /// While the pattern is unknown, no node gets an address from it.
+    fn address_pattern(&self) -> &str {
+        self.settings.address.as_deref().unwrap_or(DEFAULT_ADDRESS)
+    }
+
+    /// While the folder is unknown, no configuration is written.
+    fn data_dir(&self) -> &str {
+        self.settings.data_dir.as_deref().unwrap_or_default()
     }
 
     /// Takes the nodes of existing Regions from their files, because members may have changed.
@@ -226,7 +280,7 @@ impl ClusterInit {
             if !is_host_and_port(&address) {
                 return Err(DeploymentError::InvalidAddress { node: name, address });
             }
-            if !self.plain_http {
+            if !self.settings.plain_http {
                 api_authority::hosts(&name, &address, &self.api_names)?;
             }
             if !addresses.insert(address.clone()) {
@@ -240,9 +294,7 @@ impl ClusterInit {
         let id = read_or_create(&authority_folder.join("admin.id"), new_access_key_id)?;
         let secret = read_or_create(&authority_folder.join("admin.secret"), new_secret)?;
         let admin = AdminKey { id, secret };
-        let folder = self.directory.join("admin");
-        private_folder(&folder)?;
-        let credentials = folder.join("credentials");
+        let credentials = self.directory.join("admin/credentials");
         if !credentials.exists() {
             let AdminKey { id, secret } = &admin;
             let text =
@@ -275,7 +327,6 @@ impl ClusterInit {
         layout: &Layout,
     ) -> Result<()> {
         let NodeFolder { folder, name, address } = node;
-        private_folder(folder)?;
         let own = issue_node(authority, name, address)?;
         let cluster_id = self.cluster_id(authority)?;
         let secret = self.is_home(&name.region).then_some(("admin.secret", admin.secret.as_str()));
@@ -288,7 +339,9 @@ impl ClusterInit {
         for (file, content) in files.into_iter().chain(secret) {
             replace(&folder.join(file), content.as_bytes())?;
         }
-        if !self.plain_http {
+        let has_own_certificate =
+            folder.join("api.pem").exists() && !api_authority::has_certified(folder);
+        if !self.settings.plain_http && !has_own_certificate {
             let api = ApiAuthority::load_or_make(&self.directory, &self.api_names)?
                 .issue(name, address)?;
             replace(&folder.join("api.key"), api.key_pem.as_bytes())?;
@@ -298,7 +351,7 @@ impl ClusterInit {
         replace(&folder.join("root.key"), &region.root_key)?;
         let mut text = self.configuration(node, layout, &cluster_id, admin, region);
         text += &layout.failover.witness_section();
-        if !self.require_approvals {
+        if !self.settings.require_signed_promotions {
             text += &layout.failover.plan_section(&name.region);
         }
         create(&folder.join(CONFIGURATION), text.as_bytes())
@@ -333,7 +386,7 @@ impl ClusterInit {
     }
 
     fn address_of(&self, name: &NodeName) -> String {
-        expand(&self.address, name)
+        expand(self.address_pattern(), name)
     }
 
     fn configuration(
@@ -346,18 +399,19 @@ impl ClusterInit {
     ) -> String {
         let port = address.rsplit_once(':').map_or("7700", |(_, port)| port);
         let NodeName { region, node } = name;
-        let api = if self.plain_http { PLAIN_API } else { TLS_API };
+        let api = if self.settings.plain_http { PLAIN_API } else { TLS_API };
+        let (advertise, cluster_id) = (toml_string(address), toml_string(cluster_id));
         let mut text = format!(
             "# Made by `meridian deployment init`. config/region.toml explains every setting.\n\
-             [node]\nid = {node}\nregion = \"{region}\"\ndata_dir = \"{}\"\n\
+             [node]\nid = {node}\nregion = \"{region}\"\ndata_dir = {}\n\
              identity_home_region = \"{}\"\n\n\
              {api}\n\n\
-             [peer]\nlisten = \"0.0.0.0:{port}\"\nadvertise = \"{address}\"\n\n\
-             [tls]\ncluster_id = \"{cluster_id}\"\nca = \"ca.pem\"\n\
+             [peer]\nlisten = \"0.0.0.0:{port}\"\nadvertise = {advertise}\n\n\
+             [tls]\ncluster_id = {cluster_id}\nca = \"ca.pem\"\n\
              certificate = \"node.pem\"\nkey = \"node.key\"\n\
              region_certificate = \"region.pem\"\nregion_key = \"region.key\"\n\n\
              [seal]\nkind = \"{}\"\npath = \"root.key\"\n",
-            self.data_dir.display(),
+            toml_string(self.data_dir()),
             self.regions[0],
             shared.seal_kind()
         );
@@ -365,24 +419,24 @@ impl ClusterInit {
         let current = &layout.members[region];
         let with_new = self.nodes_with_files(region, layout);
         for (id, address) in if current.contains_key(&node.0) { current } else { &with_new } {
-            let _ = write!(text, "\n[[members]]\nid = {id}\naddress = \"{address}\"\n");
+            let _ = write!(text, "\n[[members]]\nid = {id}\naddress = {}\n", toml_string(address));
         }
         text.push_str(&self.admin_section());
         for other in self.regions.iter().filter(|other| *other != region) {
             let _ = write!(text, "\n[[peer_regions]]\nregion = \"{other}\"\nmembers = [\n");
             for (id, address) in &layout.members[other] {
-                let _ = writeln!(text, "  {{ id = {id}, address = \"{address}\" }},");
+                let _ = writeln!(text, "  {{ id = {id}, address = {} }},", toml_string(address));
             }
             text.push_str("]\n");
         }
-        let id = &admin.id;
-        let account = self.account;
+        let id = toml_string(&admin.id);
+        let account = self.settings.account;
         let _ = write!(text, "\n[console]\nenabled = true\ncluster_accounts = [\"{account}\"]\n");
         if self.is_home(region) {
             let _ = write!(
                 text,
                 "\n[administrator]\naccount = \"{account}\"\nuser = \"admin\"\n\
-                 access_key_id = \"{id}\"\n\
+                 access_key_id = {id}\n\
                  secret_access_key_file = \"admin.secret\"\ndelete_secret_file = true\n"
             );
         }
@@ -390,8 +444,9 @@ impl ClusterInit {
     }
 
     fn admin_section(&self) -> String {
-        let listen = self.admin_listen.map(|address| format!("listen = \"{address}\"\n"));
-        let approvals = self.require_approvals.then(|| "require_approvals = true\n".to_owned());
+        let Settings { admin_listen, require_signed_promotions, .. } = self.settings;
+        let listen = admin_listen.map(|address| format!("listen = \"{address}\"\n"));
+        let approvals = require_signed_promotions.then(|| "require_approvals = true\n".to_owned());
         let settings: String = listen.into_iter().chain(approvals).collect();
         if settings.is_empty() { settings } else { format!("\n[admin]\n{settings}") }
     }
@@ -403,12 +458,12 @@ impl ClusterInit {
 
     fn names_in(&self, region: &Region) -> impl Iterator<Item = NodeName> {
         let region = region.clone();
-        (1..=self.nodes_per_region)
+        (1..=self.settings.nodes_per_region)
             .map(move |node| NodeName { region: region.clone(), node: NodeId(node) })
     }
 
     fn change_owner(&self, folder: &Path) -> Result<()> {
-        let Some((user, group)) = self.owner else { return Ok(()) };
+        let Some((user, group)) = self.settings.owner else { return Ok(()) };
         let change_owner = |path: &Path| {
             std::os::unix::fs::chown(path, Some(user), Some(group)).map_err(|source| {
                 DeploymentError::Owner { path: path.to_owned(), user, group, source }

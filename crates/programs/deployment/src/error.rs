@@ -75,12 +75,39 @@ pub enum DeploymentError {
     /// The new node is not in the list of members.
     #[error("node {0} is not listed in [[members]]")]
     NoMember(u64),
-    /// A passphrase is given, but this root key exists without one.
+    /// A root key would be created in plaintext, although nobody has asked for that.
     #[error(
-        "--passphrase-file: {0} already exists and is not sealed by a passphrase; add one with \
-         `meridian deployment slot add`"
+        "root keys must be sealed, or anyone with a copy of a node's disk could read all your \
+         keys. Create a passphrase, and store a copy somewhere safe:\n\n  \
+         (umask 077; set -C; openssl rand -base64 24 > ~/meridian-passphrase)\n\n\
+         Then add `--passphrase-file ~/meridian-passphrase` to this command. If the deployment \
+         will only hold test data, add --danger-test-deployment instead"
     )]
-    RootKeyNotSealed(PathBuf),
+    NoSeal,
+    /// A new Region needs the seal of the existing ones, and its passphrase isn't available.
+    #[error(
+        "the existing root keys are sealed, so a new Region's must be too; pass the deployment's \
+         current passphrase with --passphrase-file"
+    )]
+    PassphraseNeeded,
+    /// The given passphrase is not that of the existing root keys.
+    #[error(
+        "--passphrase-file: this passphrase doesn't open any existing root key; pass the current \
+         one, or change it first with `meridian deployment slot add passphrase`"
+    )]
+    OtherPassphrase,
+    /// Two copies of a Region's root key differ.
+    #[error("{0} may be a different root key from {1}; move the wrong one away")]
+    DifferentRootKeys(PathBuf, PathBuf),
+    /// Another process has locked the root key of this Region.
+    #[error("another command is changing the root key of {0}; try again when it has finished")]
+    RootKeyInUse(Region),
+    /// New nodes need a setting that is neither recorded nor evident from the existing nodes.
+    #[error(
+        "this directory has no record of {0}, and the default wouldn't match its nodes; pass {0} \
+         once, and later runs will reuse it"
+    )]
+    UnknownSetting(&'static str),
     /// The plain file of a root key cannot be opened or created.
     #[error("the root key of the Region")]
     RootKeyFile(#[source] VaultError),

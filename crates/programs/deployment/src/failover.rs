@@ -1,7 +1,7 @@
 //! Automatic failover in a deployment: the plans in the configurations, and the files of a witness.
 
 use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use figment::Figment;
 use figment::providers::{Format, Toml};
@@ -9,27 +9,37 @@ use meridian_model::nodes::default_witness;
 use meridian_model::{NodeId, NodeName, Region};
 use meridian_pki::tls::ClusterCa;
 use meridian_state::records::plans::{AFTER_SECONDS, InvalidTerms, Terms};
-use meridian_system::private_files::{private_folder, replace};
+use meridian_system::private_files::replace;
 use meridian_system::time_text::DurationArgument;
+use serde::Deserialize;
 
 use crate::addresses::expand;
 use crate::certificates::issue_node;
 use crate::error::{DeploymentError, Result};
 use crate::folder::{Deployment, NodeFolder, folders};
+use crate::generated::Generated;
 use crate::members::Members;
 use crate::new_files::create;
+use crate::quoting::toml_string;
 
 /// File name of the configuration of a witness.
 pub const WITNESS_FILE: &str = "witness.toml";
 
 /// The choices for the plans of a new cluster.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct FailoverInit {
     /// Silence of a Region before a takeover.
     pub after_seconds: u32,
     /// Peer addresses of the nodes of a witness. Without any, two Regions get one node at the
     /// address of the template, and more Regions are each other's witnesses.
     pub witness_addresses: Vec<String>,
+}
+
+impl Default for FailoverInit {
+    fn default() -> Self {
+        Self { after_seconds: 15, witness_addresses: Vec::new() }
+    }
 }
 
 /// The plans and the witness of a cluster.
@@ -86,7 +96,8 @@ impl FailoverLayout {
     fn members(&self) -> String {
         let mut text = "members = [\n".to_owned();
         for (name, address) in &self.witness {
-            let _ = writeln!(text, "  {{ id = {}, address = \"{address}\" }},", name.node);
+            let address = toml_string(address);
+            let _ = writeln!(text, "  {{ id = {}, address = {address} }},", name.node);
         }
         text + "]\n"
     }
@@ -108,13 +119,13 @@ impl FailoverLayout {
         authority: &ClusterCa,
         node: &NodeFolder,
         cluster_id: &str,
-        data_dir: &Path,
+        data_dir: &str,
     ) -> Result<()> {
         let NodeFolder { folder, name, address } = node;
+        Generated::NODE.prepare(folder)?;
         if folder.join(WITNESS_FILE).exists() {
             return Ok(());
         }
-        private_folder(folder)?;
         let own = issue_node(authority, name, address)?;
         let identity = authority.issue_region(&name.region)?;
         for (file, content) in [
@@ -129,15 +140,17 @@ impl FailoverLayout {
         let port = address.rsplit_once(':').map_or("7700", |(_, port)| port);
         let text = format!(
             "# Made by `meridian deployment init`, for `meridian witness`.\n{}\n\
-             [witness]\nname = \"{}\"\nid = {}\ndata_dir = \"{}\"\n\n\
-             [peer]\nlisten = \"0.0.0.0:{port}\"\nadvertise = \"{address}\"\n\n\
-             [tls]\ncluster_id = \"{cluster_id}\"\nca = \"ca.pem\"\n\
+             [witness]\nname = \"{}\"\nid = {}\ndata_dir = {}\n\n\
+             [peer]\nlisten = \"0.0.0.0:{port}\"\nadvertise = {}\n\n\
+             [tls]\ncluster_id = {}\nca = \"ca.pem\"\n\
              certificate = \"node.pem\"\nkey = \"node.key\"\n\
              region_certificate = \"region.pem\"\nregion_key = \"region.key\"\n",
             self.members(),
             name.region,
             name.node,
-            data_dir.display(),
+            toml_string(data_dir),
+            toml_string(address),
+            toml_string(cluster_id),
         );
         create(&folder.join(WITNESS_FILE), text.as_bytes())
     }

@@ -8,11 +8,12 @@ use meridian_model::nodes::{operator_dns_name, operator_of_dns_name};
 use meridian_model::{NodeId, NodeName, Region};
 use meridian_pki::tls::{CertifiedPem, ClusterCa};
 use meridian_seals::SealingKms;
-use meridian_system::private_files::{FileError, private_folder, read_text, replace};
+use meridian_system::private_files::{FileError, read_text, replace};
 use serde::Deserialize;
 
 use crate::certificates::cluster_id;
 use crate::error::{DeploymentError, Result};
+use crate::generated::Generated;
 use crate::new_files::{create, require_absent};
 
 /// Folder of one node.
@@ -151,10 +152,14 @@ impl Deployment {
         }
         let own = self.authority("ca")?.issue_operator(name)?;
         let trusted = read_text(&self.nodes[0].folder.join("ca.pem"))?;
-        private_folder(folder)?;
         let (certificate, authority) = (folder.join("operator.pem"), folder.join("ca.pem"));
         require_absent(&certificate)?;
-        if !read_text(&authority).is_ok_and(|existing| existing == trusted) {
+        let has_authority = read_text(&authority).is_ok_and(|existing| existing == trusted);
+        if !has_authority {
+            require_absent(&authority)?;
+        }
+        Generated::OPERATOR.prepare(folder)?;
+        if !has_authority {
             create(&authority, trusted.as_bytes())?;
         }
         replace(&folder.join("operator.key"), own.key_pem.as_bytes())?;

@@ -5,6 +5,8 @@
 //! `api_authority` for the two authorities, `region_files` and `recovery_key` for keys, and
 //! `addresses` for the hosts of nodes. `failover` adds plans and a witness. `new_files` creates
 //! files in one step, and `parse_errors` keeps their secrets out of error messages.
+//! `settings` records the arguments, `sealing` protects the root keys, `generated` keeps the user's
+//! own files from being replaced, and `quoting` writes the user's text.
 //!
 //! Always true: nothing is printed or asked, and no file is ever incomplete, and an interrupted
 //! command can be retried.
@@ -18,12 +20,16 @@ mod existing;
 pub mod failover;
 mod folder;
 mod gateway_files;
+mod generated;
 mod members;
 mod new_files;
 pub mod parse_errors;
+pub mod quoting;
 mod recovery_key;
 mod region_files;
 mod renewal;
+mod sealing;
+mod settings;
 #[cfg(test)]
 mod tests;
 
@@ -32,5 +38,7 @@ pub use error::{Cause, DeploymentError};
 pub use folder::{Deployment, NodeFolder};
 pub use members::Members;
 pub use recovery_key::create_recovery_key;
-pub use region_files::{RegionFiles, SEALED_REGION_KEY};
+pub use region_files::{PENDING_ROOT_KEY, RegionFiles, SEALED_REGION_KEY};
 pub use renewal::{Renewal, RenewalStep, Renewed, RootKeyOpener};
+pub use sealing::{SealChoice, seal_root_keys};
+pub use settings::Settings;

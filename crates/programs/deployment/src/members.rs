@@ -6,15 +6,15 @@ use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 
 use meridian_model::{NodeId, NodeName, Region};
-use meridian_system::private_files::{
-    FileError, private_folder, read_bytes, read_text, replace_keeping_old,
-};
+use meridian_system::private_files::ownership::IGNORE_FILE;
+use meridian_system::private_files::{FileError, read_bytes, read_text, replace_keeping_old};
 use toml_edit::{DocumentMut, Item, Table, TomlError, value};
 
 use crate::api_authority::{self, ApiAuthority};
 use crate::certificates::issue_node;
 use crate::error::{DeploymentError, Result};
 use crate::folder::Deployment;
+use crate::generated::Generated;
 use crate::parse_errors::without_content;
 
 pub(crate) const CONFIGURATION: &str = "meridian.toml";
@@ -185,10 +185,11 @@ fn write_like(model: &Path, folder: &Path, files: &[(&str, Vec<u8>)]) -> Result<
         chown(path, Some(owner.uid()), Some(owner.gid()))
             .map_err(FileError::during("changing the owner of", path))
     };
-    private_folder(folder)?;
+    Generated::NODE.prepare(folder)?;
     for (name, content) in files {
         replace_keeping_old(&folder.join(name), content)?;
         give(&folder.join(name))?;
     }
+    give(&folder.join(IGNORE_FILE))?;
     Ok(give(folder)?)
 }

@@ -7,15 +7,19 @@ use meridian_crypto::passphrase::is_sealed_by_passphrase;
 use meridian_crypto::{RootKey, SecretBytes};
 use meridian_model::Region;
 use meridian_pki::tls::{CertifiedPem, ClusterCa};
+use meridian_seals::SealFile;
 use meridian_storage::vault::FileSeal;
-use meridian_system::private_files::{private_folder, read_bytes, replace};
+use meridian_system::private_files::{read_bytes, replace};
 
 use crate::certificates::load_or_make_pem;
 use crate::error::{DeploymentError, Result};
+use crate::generated::Generated;
 use crate::new_files::create;
 
 /// File name of a Region's private key that is sealed by the root key.
 pub const SEALED_REGION_KEY: &str = "region.sealed.key";
+/// File name of the future `root.key`, while the shares of a new slot are being written.
+pub const PENDING_ROOT_KEY: &str = "root.key.pending";
 
 /// Files that all nodes of a Region share.
 pub struct RegionFiles {
@@ -40,7 +44,8 @@ impl fmt::Debug for RegionFiles {
 }
 
 impl RegionFiles {
-    /// Loads the files in the Region's folder below `folder`, and creates missing ones.
+    /// Loads the files in the Region's folder below `folder`, and creates missing ones. Without
+    /// a passphrase, a new root key is stored in plaintext.
     ///
     /// # Errors
     /// Names the file.
@@ -51,30 +56,26 @@ impl RegionFiles {
         passphrase: Option<&SecretBytes>,
     ) -> Result<Self> {
         let folder = folder.join(region.as_str());
-        private_folder(&folder)?;
+        Generated::REGION.prepare(&folder)?;
         let identity = load_or_make_pem(&folder, "region", || Ok(authority.issue_region(region)?))?;
         let root_key_file = folder.join("root.key");
         let sealed_key_file = folder.join(SEALED_REGION_KEY);
-        let needs_passphrase = || {
-            std::fs::read(&root_key_file).is_ok_and(|kept| {
-                is_sealed_by_passphrase(&kept) || meridian_seals::has_slots(&kept)
-            })
-        };
         match passphrase {
-            Some(passphrase) if !root_key_file.exists() => {
+            _ if root_key_file.exists() => {}
+            Some(passphrase) => {
                 let root_key = RootKey::generate()?;
                 replace(&sealed_key_file, &sealed_key(&root_key, region, &identity)?)?;
                 // last: if the root key file exists, the sealed key of the Region does too
                 create(&root_key_file, &root_key.seal_by_passphrase(passphrase)?)?;
             }
-            _ if needs_passphrase() => {}
-            Some(_) => return Err(DeploymentError::RootKeyNotSealed(root_key_file)),
             None => {
                 FileSeal::at(&root_key_file)
                     .open_or_create()
                     .map_err(DeploymentError::RootKeyFile)?;
             }
         }
+        // Nodes must not get a copy of a damaged file.
+        SealFile::read(&root_key_file)?;
         let root_key = read_bytes(&root_key_file)?;
         let key_for_nodes = if sealed_key_file.exists() {
             read_bytes(&sealed_key_file)?

@@ -11,7 +11,7 @@ use meridian_system::SystemClock;
 
 use crate::{
     Cause, ClusterInit, Deployment, DeploymentError, Members, Renewal, RenewalStep, Renewed,
-    RootKeyOpener,
+    RootKeyOpener, SealChoice, Settings,
 };
 
 fn east() -> Region {
@@ -22,18 +22,10 @@ fn settings(directory: &Path) -> ClusterInit {
     ClusterInit {
         directory: directory.to_owned(),
         regions: vec![east(), "eu-west-1".parse().unwrap()],
-        nodes_per_region: 2,
-        address: "node-{node}.{region}:7700".to_owned(),
-        data_dir: "/var/lib/meridian".into(),
-        account: "000000000000".parse().unwrap(),
-        owner: None,
-        passphrase: None,
-        admin_listen: None,
-        require_approvals: false,
-        plain_http: false,
+        settings: Settings { nodes_per_region: 2, ..Settings::default() },
+        seal: SealChoice::Plaintext,
         api_names: Vec::new(),
         gateway_names: Vec::new(),
-        failover: None,
     }
 }
 
@@ -67,11 +59,11 @@ fn invalid_settings_create_nothing() {
         settings.run().unwrap_err()
     };
     assert!(matches!(refusal(|it| it.regions.clear()), DeploymentError::NoRegion));
-    assert!(matches!(refusal(|it| it.nodes_per_region = 0), DeploymentError::NoNodes));
+    assert!(matches!(refusal(|it| it.settings.nodes_per_region = 0), DeploymentError::NoNodes));
     assert!(matches!(refusal(|it| it.regions.push(east())), DeploymentError::RegionTwice(_)));
-    let error = refusal(|it| it.address = "host".into());
+    let error = refusal(|it| it.settings.address = Some("host".into()));
     assert!(matches!(error, DeploymentError::InvalidAddress { .. }));
-    let error = refusal(|it| it.address = "node-{node}:7700".into());
+    let error = refusal(|it| it.settings.address = Some("node-{node}:7700".into()));
     assert!(matches!(error, DeploymentError::SharedAddress(_)));
     let error = refusal(|it| it.api_names.push("host:443".into()));
     assert!(matches!(error, DeploymentError::InvalidApiName(_)));
@@ -134,7 +126,7 @@ fn keys_of_existing_nodes_are_not_created_again() {
         let directory = temp.path().join("deployment");
         create(&directory);
         fs::rename(directory.join(missing), temp.path().join("safe")).unwrap();
-        let larger = ClusterInit { nodes_per_region: 3, ..settings(&directory) };
+        let larger = ClusterInit { settings: Settings::default(), ..settings(&directory) };
         assert!(matches!(larger.run(), Err(DeploymentError::OriginalMissing { .. })), "{missing}");
         assert!(!directory.join(missing).exists() && !directory.join("us-east-1/node-3").exists());
         fs::rename(temp.path().join("safe"), directory.join(missing)).unwrap();

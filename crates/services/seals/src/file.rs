@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use meridian_crypto::RootKey;
 use meridian_crypto::passphrase::is_sealed_by_passphrase;
+use meridian_crypto::{RootKey, SecretBytes};
 use meridian_key_stores::hsm::TokenPlace;
 use meridian_storage::vault::FileSeal;
 use meridian_system::private_files::FileError;
@@ -212,6 +212,32 @@ impl SealFile {
         self.slots.insert(name.to_owned(), slot);
         self.root_key = Some(root_key.fingerprint());
         Ok(if let Unlock::Shares(shares) = unlock { shares } else { Vec::new() })
+    }
+
+    /// Removes the slots that store `root_key` in plaintext. Unless `passphrase` opens one of the
+    /// others, it gets a new slot, which replaces none.
+    ///
+    /// # Errors
+    /// If the new slot cannot be created or opened.
+    pub fn without_plaintext(
+        mut self,
+        root_key: &RootKey,
+        passphrase: &SecretBytes,
+    ) -> Result<Self, SealError> {
+        let copy = || SecretBytes::copy_from(passphrase.expose());
+        self.slots.retain(|_, slot| !slot.is_clear());
+        self.root_key = Some(root_key.fingerprint());
+        if self.open(&Unlock::Passphrase(copy())).is_ok() {
+            return Ok(self);
+        }
+        let numbered = (2..=SLOTS_MAX).map(|number| format!("passphrase-{number}"));
+        let mut names = ["passphrase".to_owned()].into_iter().chain(numbered);
+        let free = names.find(|name| !self.slots.contains_key(name));
+        let name = free.filter(|_| self.slots.len() < SLOTS_MAX).ok_or(SealError::Full)?;
+        let (slot, unlock) = Slot::create(root_key, NewSlot::Passphrase(copy()))?;
+        slot.open(&unlock).map_err(SealError::NewSlotClosed)?;
+        self.slots.insert(name, slot);
+        Ok(self)
     }
 
     /// Removes a slot. `open` gets the other slots that do not depend on `cluster`, and must open

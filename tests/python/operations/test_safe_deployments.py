@@ -1,0 +1,180 @@
+"""`deployment init` seals the root keys, records its arguments, and writes any text correctly."""
+
+import json
+import pathlib
+import shlex
+import tomllib
+
+import pytest
+
+from own_deployment import REGION, OwnDeployment, deployed, meridian, seal
+from processes import wait_until
+
+EU, WEST = "eu-west-1", "us-west-2"
+TEST = "--danger-test-deployment"
+PASSPHRASE = "a passphrase that only operators know"
+CUSTOM = [
+    "--nodes-per-region=1",
+    "--address=kms-{node}.{region}.test:7800",
+    "--data-dir=/srv/kms",
+    "--account=111122223333",
+    "--admin-listen=127.0.0.1:7650",
+    "--require-signed-promotions",
+    "--plain-http",
+]
+
+
+@pytest.fixture
+def passphrase(tmp_path: pathlib.Path) -> pathlib.Path:
+    file = tmp_path / "passphrase"
+    file.write_text(PASSPHRASE)
+    file.chmod(0o600)
+    return file
+
+
+def init(files: pathlib.Path, regions: list[str], *options: object, fails: str | None = None) -> str:
+    shape = [f"--directory={files}", f"--regions={','.join(regions)}"]
+    return meridian("deployment", "init", *shape, *options, fails=fails)
+
+
+def content(folder: pathlib.Path) -> dict[pathlib.Path, bytes]:
+    return {file: file.read_bytes() for file in folder.rglob("*") if file.is_file()}
+
+
+def settings(files: pathlib.Path, region: str) -> dict:
+    return tomllib.loads((files / region / "node-1/meridian.toml").read_text())
+
+
+def forget_arguments(files: pathlib.Path) -> None:
+    """Leaves the directory as version 0.4.0 wrote it."""
+    for file in [files / "ca/arguments.toml", *files.rglob(".gitignore")]:
+        file.unlink()
+
+
+def slots(files: pathlib.Path, region: str) -> list[str]:
+    place = [f"--directory={files}", f"--region={region}"]
+    return [it["description"] for it in json.loads(meridian("--json", "deployment", "slot", *place, "list"))["slots"]]
+
+
+def assert_custom(files: pathlib.Path, region: str) -> None:
+    found = settings(files, region)
+    assert found["members"] == [{"id": 1, "address": f"kms-1.{region}.test:7800"}]
+    assert found["node"]["data_dir"] == "/srv/kms"
+    assert found["console"]["cluster_accounts"] == ["111122223333"]
+    assert found["admin"] == {"listen": "127.0.0.1:7650", "require_approvals": True}
+    assert "tls_certificate" not in found["api"]
+
+
+def has_plaintext_risk(own: OwnDeployment) -> bool:
+    return any("stored in plaintext" in risk for risk in own.status()["risks"])
+
+
+def test_a_new_deployment_needs_a_seal(tmp_path: pathlib.Path) -> None:
+    assert "--passphrase-file" in init(tmp_path, [REGION], fails="root keys must be sealed")
+    assert not any(tmp_path.iterdir())
+
+
+def test_a_new_region_gets_the_recorded_arguments(tmp_path: pathlib.Path, passphrase: pathlib.Path) -> None:
+    files = tmp_path / "D"
+    init(files, [REGION], *CUSTOM, f"--passphrase-file={passphrase}")
+    init(files, [REGION, EU])
+    assert_custom(files, EU)
+    assert slots(files, EU) == ["passphrase"]
+    meridian("deployment", "renew-certificates", f"--directory={files}", f"--passphrase-file={passphrase}")
+    before = content(files)
+    assert not any(PASSPHRASE.encode() in it for it in before.values())
+
+    passphrase.write_text("the file now has another content")
+    init(files, [REGION, EU, WEST], fails="current passphrase")
+    init(files, [REGION, EU, WEST], f"--passphrase-file={passphrase}", fails="doesn't open")
+    passphrase.unlink()
+    init(files, [REGION, EU, WEST], fails="current passphrase")
+    assert content(files) == before
+
+
+def test_failover_is_recorded_until_it_is_turned_off(tmp_path: pathlib.Path) -> None:
+    regions = [REGION, EU]
+    init(tmp_path, regions, TEST, "--failover", "--failover-after=40s", "--witness=judge.test:7700")
+    init(tmp_path, [*regions, WEST])
+    assert settings(tmp_path, WEST)["failover"]["after_seconds"] == 40
+    assert settings(tmp_path, WEST)["witnesses"][0]["members"][0]["address"] == "judge.test:7700"
+    init(tmp_path, [*regions, WEST, "sa-east-1"], "--failover=false")
+    assert "failover" not in settings(tmp_path, "sa-east-1")
+
+
+@pytest.mark.parametrize("is_sealed", [True, False])
+def test_a_directory_without_a_record_gets_no_defaults(
+    tmp_path: pathlib.Path, passphrase: pathlib.Path, is_sealed: bool
+) -> None:
+    files, given = tmp_path / "D", f"--passphrase-file={passphrase}"
+    init(files, [REGION], *CUSTOM, given if is_sealed else TEST)
+    forget_arguments(files)
+    before = content(files)
+    init(files, [REGION, EU], given, fails="no record of --address")
+    init(files, [REGION, EU], CUSTOM[1], fails="--passphrase-file")
+    assert content(files) == before
+    # A run that adds no node must not record the default address either.
+    init(files, [REGION])
+    init(files, [REGION, EU], given, fails="no record of --address")
+    init(files, [REGION, EU], CUSTOM[1], given)
+    assert_custom(files, EU)
+    assert slots(files, REGION) == slots(files, EU) == ["passphrase"]
+
+
+def test_a_test_deployment_that_was_sealed_gets_no_plaintext_region(
+    tmp_path: pathlib.Path, passphrase: pathlib.Path
+) -> None:
+    own = OwnDeployment(tmp_path)
+    seal(own, "add", "passphrase", f"--new-passphrase-file={passphrase}")
+    seal(own, "remove", "file", f"--passphrase-file={passphrase}")
+    init(own.files, [REGION, EU], "--address={region}:7700", fails="current passphrase")
+
+
+def test_one_command_removes_the_risk(tmp_path: pathlib.Path, passphrase: pathlib.Path) -> None:
+    with deployed(tmp_path) as own:
+        message = own.message()
+        forget_arguments(own.files)
+        plaintext = own.file("root.key").read_bytes()
+        wait_until(lambda: has_plaintext_risk(own), "the risk")
+        output = seal(own, "add", "shamir", "--threshold=2", "--shares=2", f"--out={tmp_path}/shares")
+        assert "still stored in plaintext" in output
+        slot_key = json.loads(own.file("root.key").read_text())["slots"]["file"]["key"].encode()
+        own.kill(1)
+        own.start(1)
+        wait_until(lambda: has_plaintext_risk(own), "the risk, in spite of a second slot")
+
+        given = f"--passphrase-file={passphrase}"
+        meridian("deployment", "seal", f"--directory={own.files}", given)
+        wait_until(lambda: not has_plaintext_risk(own), "the end of the risk")
+        assert slots(own.files, REGION) == ["passphrase", "shamir, 2 of 2 shares"]
+        own.kill(1)
+        assert not [file for file, it in content(own.files).items() if plaintext in it or slot_key in it]
+        assert b"PRIVATE KEY" not in own.file("region.key").read_bytes()
+        own.spawn(1)
+        own.await_output("it is sealed")
+        own.command("node", "unseal", given)
+        own.assert_decrypts(message)
+
+
+def test_sealing_overwrites_no_other_root_key(tmp_path: pathlib.Path, passphrase: pathlib.Path) -> None:
+    own, other = OwnDeployment(tmp_path / "own", 2), OwnDeployment(tmp_path / "other")
+    own.file("root.key", 2).write_bytes(other.file("root.key").read_bytes())
+    before = content(own.files)
+    command = ["deployment", "seal", f"--directory={own.files}", f"--passphrase-file={passphrase}"]
+    meridian(*command, fails="different root key")
+    assert content(own.files) == before
+
+
+@pytest.mark.parametrize("text", ['/data/"quoted"', "C:\\new\\table", 'x"\n[admin]\nlisten = "0.0.0.0:1', "'''é"])
+def test_text_is_written_as_it_was_given(tmp_path: pathlib.Path, text: str) -> None:
+    files = tmp_path / "my $files"
+    address = "--address={region}\"\\{node}:7700"
+    output = init(files, [REGION, EU], TEST, f"--data-dir={text}", address, "--plain-http", "--failover")
+    init(files, [REGION, EU, WEST])
+    for region in (REGION, WEST):
+        found = settings(files, region)
+        assert (found["node"]["data_dir"], found["peer"]["advertise"]) == (text, f'{region}"\\1:7700')
+    witness = files / "meridian-witness-1/node-1/witness.toml"
+    assert tomllib.loads(witness.read_text())["witness"]["data_dir"] == text
+    [command] = [line for line in output.splitlines() if "meridian witness --config" in line]
+    assert shlex.split(command)[-1] == str(witness)
