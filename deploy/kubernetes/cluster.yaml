@@ -64,6 +64,7 @@ spec:
             - deployment
             - init
             - --directory=/deployment
+            - --passphrase-file=/seal/passphrase
             - --regions=$(REGIONS)
             - --nodes-per-region=3
             - --address=meridian-{region}-{node}.meridian-nodes:7700
@@ -85,9 +86,15 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: deployment, mountPath: /deployment}
+            - {name: passphrase, mountPath: /seal, readOnly: true}
       volumes:
         - name: deployment
           emptyDir: {medium: Memory, sizeLimit: 16Mi}
+        - name: passphrase
+          secret:
+            secretName: "meridian-passphrase"
+            items: [{key: passphrase, path: passphrase}]
+            defaultMode: 0440
 ---
 # Buckets, key stores, seals and identity providers need additional egress rules.
 apiVersion: networking.k8s.io/v1

@@ -1,4 +1,5 @@
 # Two Regions of three nodes, and a gateway: kubectl apply -k deploy/kubernetes
+# The pods wait for the Secret meridian-passphrase; docs/operation/kubernetes.md shows how to create it.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [cluster.yaml, gateway.yaml, us-east-1, eu-west-1]

@@ -9,11 +9,12 @@ from collections.abc import Sequence
 import yaml
 
 from control_plane import ControlPlane, Json
-from pods import run_job
+from pods import PASSPHRASE_SECRET, create_passphrase, run_job
 from processes import running, wait_until
 from support import ROOT, attempt, require
 
 CHART = ROOT / "deploy/helm/meridian"
+SEALED = {"passphraseSecret": PASSPHRASE_SECRET}
 
 
 class Refused(Exception):
@@ -22,7 +23,8 @@ class Refused(Exception):
 
 def template(values: str) -> list[Json]:
     require("helm")
-    done = attempt("helm", "template", CHART, "--namespace=meridian", f"--set={values}")
+    settings = [f"--set=passphraseSecret={PASSPHRASE_SECRET}", f"--set={values}"]
+    done = attempt("helm", "template", CHART, "--namespace=meridian", *settings)
     if done.returncode != 0:
         raise Refused(done.stderr)
     return [it for it in yaml.safe_load_all(done.stdout) if it]
@@ -35,7 +37,8 @@ class Helm:
         require("helm")
         self.plane, self.image = plane, image
         self.values = plane.folder / "values.yaml"
-        self.values.write_text(json.dumps(values))
+        self.values.write_text(json.dumps(SEALED | values))
+        create_passphrase(plane)
 
     def apply(self, release: str, *values: str, flags: Sequence[str] = ()) -> str:
         """Installs or upgrades a release. Unless it's "meridian", its name is its `region`."""

@@ -13,6 +13,8 @@ from control_plane import ControlPlane, Json
 from support import Container, attempt, container, run
 
 RESTRICTED = ["--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges"]
+PASSPHRASE_SECRET = "meridian-passphrase"
+PASSPHRASE = "the passphrase of this test"
 
 
 def docker_arguments(
@@ -52,10 +54,25 @@ def writable(folder: pathlib.Path) -> str:
 
 
 def secrets(plane: ControlPlane) -> dict[str, dict[str, bytes]]:
-    return {
-        it["metadata"]["name"]: {name: base64.b64decode(text) for name, text in it["data"].items()}
-        for it in plane.get("secrets", "--field-selector=type=Opaque")["items"]
-    }
+    """Returns the Secrets of the deployment, without the operator's passphrase."""
+    chosen = f"--field-selector=type=Opaque,metadata.name!={PASSPHRASE_SECRET}"
+    return {it["metadata"]["name"]: decoded(it) for it in plane.get("secrets", chosen)["items"]}
+
+
+def decoded(secret: Json) -> dict[str, bytes]:
+    return {name: base64.b64decode(text) for name, text in secret["data"].items()}
+
+
+def create_passphrase(plane: ControlPlane) -> None:
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": PASSPHRASE_SECRET}}
+    text = json.dumps(secret | {"stringData": {"passphrase": PASSPHRASE}})
+    plane.namespaced("apply", "--filename=-", text=text)
+
+
+def passphrase_volume(plane: ControlPlane, pod: Json) -> dict[str, str]:
+    names = [it["secret"]["secretName"] for it in pod["volumes"] if it["name"] == "passphrase"]
+    folder = plane.folder / "passphrase"
+    return {"passphrase": mounted(folder, decoded(plane.get("secret", it))) for it in names}
 
 
 def run_job(
@@ -67,6 +84,7 @@ def run_job(
     files["namespace"] = plane.namespace.encode()
     account = mounted(plane.folder / "account", files)
     spec = pod["containers"][0] | ({"args": list(command)} if command else {})
+    volumes = {"deployment": "type=tmpfs"} | passphrase_volume(plane, pod)
     return attempt(
         "docker",
         "run",
@@ -76,7 +94,7 @@ def run_job(
         f"--mount={account},target=/var/run/secrets/kubernetes.io/serviceaccount",
         "--env=KUBERNETES_SERVICE_HOST=127.0.0.1",
         f"--env=KUBERNETES_SERVICE_PORT={plane.port}",
-        *docker_arguments(plane, spec, image, "init", {"deployment": "type=tmpfs"}),
+        *docker_arguments(plane, spec, image, "init", volumes),
     )
 
 
@@ -103,7 +121,7 @@ def start_pods(
     for index in range(spec["replicas"]):
         name = f"meridian-{region}-{spec['ordinals']['start'] + index}"
         volumes = {it: writable(plane.folder / name / it) for it in ("config", "data")}
-        volumes["secret"] = secret
+        volumes |= {"secret": secret} | passphrase_volume(plane, pod)
         run(
             "docker",
             "run",

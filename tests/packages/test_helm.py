@@ -9,6 +9,7 @@ from collections.abc import Iterator
 import pytest
 import yaml
 from botocore.client import BaseClient
+from botocore.exceptions import ClientError
 
 from control_plane import ControlPlane
 from helm import CHART, Helm, Refused, template
@@ -64,7 +65,8 @@ def client_of(plane: ControlPlane, pod: Container, region: str) -> BaseClient:
 @pytest.mark.parametrize("region", ["", US, "witness"])
 def test_lint(region: str) -> None:
     require("helm")
-    run("helm", "lint", "--strict", CHART, f"--set=failover=witness,region={region}")
+    values = f"--set=failover=witness,region={region},passphraseSecret=seal"
+    run("helm", "lint", "--strict", CHART, values)
 
 
 @pytest.mark.parametrize(
@@ -72,6 +74,9 @@ def test_lint(region: str) -> None:
     [
         ("nodesPerRegoin=3", "nodesPerRegoin"),
         ("nodes.storage.clasName=fast", "clasName"),
+        ("passphraseSecret=", "Root keys must be sealed"),
+        (f"passphraseSecret=,region={US}", "Root keys must be sealed"),
+        ("dangerTestDeployment=true", "not both"),
         ("nodesPerRegion=2", "nodesPerRegion"),
         (f"regions={{{US},{US}}}", "regions"),
         (f"region={THIRD}", f"regions lists only {US}, {EU}"),
@@ -150,6 +155,7 @@ def test_upgrades_and_rollbacks_keep_pods_and_secrets(helm: Helm) -> None:
         ("meridian", "nodesPerRegion=5", "nodesPerRegion must stay 3"),
         ("meridian", f"regions={{{US},{THIRD}}}", f"must still list {EU}"),
         ("meridian", f"regions={{{EU},{US}}}", f"must begin with {US}"),
+        (US, "passphraseSecret=absent", "no such Secret"),
         (US, "region=", f'installed with region="{US}"'),
         ("meridian", "region=witness", 'installed with region=""'),
         ("second", "region=", 'current value is "meridian"'),
@@ -219,6 +225,34 @@ def test_a_new_region_and_new_certificates_keep_the_root_keys(plane: ControlPlan
         assert spec["containers"][0]["env"][-1:] == server["env"]
         assert all(spec[field] == server[field] for field in server.keys() - {"env"})
         assert spec["imagePullSecrets"] == [{"name": "registry"}]
+
+
+def test_a_passphrase_seals_an_existing_deployment(plane: ControlPlane, image: str) -> None:
+    values = {"regions": [US], "nodesPerRegion": 1}
+    helm = Helm(plane.with_new_namespace("plaintext"), image, values)
+    for release in ("meridian", US):
+        helm.apply(release, "passphraseSecret=", "dangerTestDeployment=true")
+        helm.apply(release, "passphraseSecret=")
+    with pod_network() as network, contextlib.ExitStack() as stack:
+        kms = client_of(helm.plane, start_pods(stack, helm.plane, image, network, US), US)
+        key = wait_until(lambda: created_key(kms), "the administrator")
+        ciphertext = kms.encrypt(KeyId=key, Plaintext=b"kept")["CiphertextBlob"]
+
+    with pytest.raises(Refused, match="isn't sealed yet"):
+        helm.apply(US)
+    for release in ("meridian", US):
+        helm.apply(release)
+    for name, key in (("meridian-ca", f"{US}__root.key"), (f"meridian-{US}", "node-1__root.key")):
+        assert list(json.loads(secrets(helm.plane)[name][key])["slots"]) == ["passphrase"]
+    with pod_network() as network, contextlib.ExitStack() as stack:
+        kms = client_of(helm.plane, start_pods(stack, helm.plane, image, network, US), US)
+        assert kms.decrypt(CiphertextBlob=ciphertext)["Plaintext"] == b"kept"
+
+
+def created_key(kms: BaseClient) -> str | None:
+    with contextlib.suppress(ClientError):
+        return kms.create_key()["KeyMetadata"]["KeyId"]
+    return None
 
 
 def test_regions_in_separate_clusters(plane: ControlPlane, image: str) -> None:

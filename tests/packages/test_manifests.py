@@ -14,7 +14,7 @@ import yaml
 
 from control_plane import ControlPlane, Json
 from helm import CHART, Helm, template
-from pods import run_job, secrets
+from pods import create_passphrase, run_job, secrets
 from support import EU, ROOT, US, require, run
 
 MANIFESTS = ROOT / "deploy/kubernetes"
@@ -108,6 +108,7 @@ def test_the_witness_does_not_change_the_job_that_renews_certificates(plane, tmp
 
 @pytest.fixture(scope="module")
 def initialized(plane: ControlPlane, image: str) -> ControlPlane:
+    create_passphrase(plane)
     done = run_job(plane, image)
     assert done.returncode == 0, done.stderr
     return plane
@@ -156,6 +157,7 @@ def test_the_job_never_replaces_root_keys(initialized: ControlPlane, image: str)
     assert secrets(plane) == before
 
     renewal = ["deployment", "renew-certificates", "--directory=/deployment"]
+    renewal.append("--passphrase-file=/seal/passphrase")
     assert run_job(plane, image, *renewal).returncode == 0
     changed = secrets(plane)[f"meridian-{US}"].items() - before[f"meridian-{US}"].items()
     assert {re.split(r"__|\.", name)[1] for name, _ in changed} == {"api", "node", "region"}

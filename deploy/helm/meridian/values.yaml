@@ -11,6 +11,13 @@ regions: [us-east-1, eu-west-1]
 # 1, 3, 5 or 7. You can't change this after the first installation.
 nodesPerRegion: 3
 
+# The name of a Secret in this namespace whose key `passphrase` seals the root keys. Create it first:
+#   kubectl create secret generic meridian-passphrase --from-file=passphrase=FILE
+passphraseSecret: ""
+
+# Stores the root keys in plaintext, in place of passphraseSecret. Use this only for tests.
+dangerTestDeployment: false
+
 # manual:  an operator decides when another Region takes over.
 # witness: automatic failover, with a witness as the tie-breaker. Install it with region=witness.
 # regions: automatic failover between three or more Regions, which are each other's witnesses.

@@ -77,6 +77,8 @@ spec:
             # Use a subdirectory, because the node must own it and root owns the volume.
             - {name: MERIDIAN_NODE__DATA_DIR, value: /var/lib/meridian/data}
             - {name: MERIDIAN_API__TRUSTED_GATEWAYS, value: "[meridian-gateways]"}
+            - {name: MERIDIAN_SEAL__KIND, value: passphrase}
+            - {name: MERIDIAN_SEAL__PASSPHRASE_FILE, value: /seal/passphrase}
             - {name: MERIDIAN_MONITORING__LISTEN, value: "0.0.0.0:7900"}
             - {name: MERIDIAN_LOG__FORMAT, value: json}
           ports:
@@ -111,11 +113,17 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/meridian}
             - {name: data, mountPath: /var/lib/meridian}
+            - {name: passphrase, mountPath: /seal, readOnly: true}
       volumes:
         - name: secret
           secret: {secretName: meridian-us-east-1, defaultMode: 0440}
         - name: config
           emptyDir: {medium: Memory, sizeLimit: 16Mi}
+        - name: passphrase
+          secret:
+            secretName: "meridian-passphrase"
+            items: [{key: passphrase, path: passphrase}]
+            defaultMode: 0440
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -89,6 +89,19 @@ securityContext:
     - {name: config, mountPath: /etc/meridian}
 {{- end }}
 
+{{/* The passphrase of the root keys, as a volume and as its mount. */}}
+{{- define "meridian.passphraseVolume" -}}
+- name: passphrase
+  secret:
+    secretName: {{ quote .Values.passphraseSecret }}
+    items: [{key: passphrase, path: passphrase}]
+    defaultMode: 0440
+{{- end }}
+
+{{- define "meridian.passphraseMount" -}}
+- {name: passphrase, mountPath: /seal, readOnly: true}
+{{- end }}
+
 {{- define "meridian.probes" -}}
 startupProbe:
   httpGet: {path: /healthz, port: monitoring}

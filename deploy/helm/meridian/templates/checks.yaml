@@ -1,7 +1,7 @@
 {{- /*
 Refuses what values.schema.json can't: values that contradict each other or the running deployment.
 The Secrets are the reference, because they outlive every release. `lookup` finds nothing during
-`helm template`, so only the first two checks apply there.
+`helm template`, so only the checks of the values themselves apply there.
 */ -}}
 {{- $namespace := .Release.Namespace }}
 {{- $region := .Values.region }}
@@ -59,6 +59,12 @@ The Secrets are the reference, because they outlive every release. `lookup` find
       {{- end }}
 
       {{- $settings := get $files "node-1__meridian.toml" | b64dec }}
+      {{- /* The Region's private key is sealed whenever its root key is. */}}
+      {{- $isPlaintext := get $files "node-1__region.key" | b64dec | contains "PRIVATE KEY" }}
+      {{- if and $region $isPlaintext $.Values.passphraseSecret }}
+        {{- fail (printf "The root key of %s isn't sealed yet, so its nodes wouldn't start. Upgrade the shared release with passphraseSecret first, and copy the Secret %s again if it came from another Kubernetes cluster." $name .metadata.name) }}
+      {{- end }}
+
       {{- $home := regexFind "(?m)^identity_home_region = \"[^\"]+" $settings | splitList "\"" | last }}
       {{- if and $home (ne $home (first $.Values.regions)) }}
         {{- fail (printf "regions must begin with %s, the first identity home. Add new Regions at the end." $home) }}
@@ -69,6 +75,22 @@ The Secrets are the reference, because they outlive every release. `lookup` find
         {{- fail (printf "multiCluster.nodeHost can't change, because the nodes' certificates and settings contain their addresses, such as %s." $address) }}
       {{- end }}
     {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- /* An existing deployment may do without a seal. The job then refuses to add a Region to it. */}}
+{{- $passphrase := .Values.passphraseSecret }}
+{{- $usesRootKeys := or $runsInit (and $region (ne $region "witness")) }}
+{{- if and $passphrase .Values.dangerTestDeployment }}
+  {{- fail "Set either passphraseSecret or dangerTestDeployment, not both." }}
+{{- end }}
+{{- if and $usesRootKeys (not (or $passphrase .Values.dangerTestDeployment $initialized)) }}
+  {{- fail (printf "Root keys must be sealed. Create a passphrase, store a copy somewhere safe, and put it into a Secret:\n\n  (umask 077; set -C; openssl rand -base64 24 > ~/meridian-passphrase)\n  kubectl -n %s create secret generic meridian-passphrase --from-file=passphrase=$HOME/meridian-passphrase\n\nThen add `passphraseSecret: meridian-passphrase` to your values. If the deployment will only hold test data, set dangerTestDeployment=true instead." $namespace) }}
+{{- end }}
+{{- /* Without this check, the pods would wait for their volume forever. */}}
+{{- if and $usesRootKeys $passphrase $secrets }}
+  {{- if not (hasKey ((lookup "v1" "Secret" $namespace $passphrase).data | default dict) "passphrase") }}
+    {{- fail (printf "passphraseSecret is %s, but there is no such Secret with the key `passphrase` in the namespace %s." $passphrase $namespace) }}
   {{- end }}
 {{- end }}
 

@@ -60,12 +60,23 @@ spec:
           image: {{ include "meridian.image" $ }}
           command: [/meridian, kubernetes, with-secrets, --directory=/deployment, --]
           {{- if eq $job "renew" }}
-          args: [deployment, renew-certificates, --directory=/deployment]
+          args:
+            - deployment
+            - renew-certificates
+            - --directory=/deployment
+            {{- if $.Values.passphraseSecret }}
+            - --passphrase-file=/seal/passphrase
+            {{- end }}
           {{- else }}
           args:
             - deployment
             - init
             - --directory=/deployment
+            {{- if $.Values.passphraseSecret }}
+            - --passphrase-file=/seal/passphrase
+            {{- else if $.Values.dangerTestDeployment }}
+            - --danger-test-deployment
+            {{- end }}
             - --regions=$(REGIONS)
             - --nodes-per-region={{ $.Values.nodesPerRegion }}
             - --address={{ include "meridian.hostPattern" $ }}:7700
@@ -78,6 +89,8 @@ spec:
             {{- end }}
             {{- if ne $.Values.failover "manual" }}
             - --failover
+            {{- else }}
+            - --failover=false
             {{- end }}
             {{- if eq $.Values.failover "witness" }}
             - --witness={{ include "meridian.host" (list $ "witness" 1) }}:7700
@@ -92,8 +105,14 @@ spec:
           {{- include "meridian.containerSecurity" $ | nindent 10 }}
           volumeMounts:
             - {name: deployment, mountPath: /deployment}
+            {{- if $.Values.passphraseSecret }}
+            {{- include "meridian.passphraseMount" $ | nindent 12 }}
+            {{- end }}
       volumes:
         - name: deployment
           emptyDir: {medium: Memory, sizeLimit: 16Mi}
+        {{- if $.Values.passphraseSecret }}
+        {{- include "meridian.passphraseVolume" $ | nindent 8 }}
+        {{- end }}
 {{- end }}
 {{- end }}

@@ -60,6 +60,10 @@ spec:
             # Use a subdirectory, because the node must own it and root owns the volume.
             - {name: MERIDIAN_NODE__DATA_DIR, value: /var/lib/meridian/data}
             - {name: MERIDIAN_API__TRUSTED_GATEWAYS, value: {{ printf "[%s]" (join ", " $gateways) | quote }}}
+            {{- if .Values.passphraseSecret }}
+            - {name: MERIDIAN_SEAL__KIND, value: passphrase}
+            - {name: MERIDIAN_SEAL__PASSPHRASE_FILE, value: /seal/passphrase}
+            {{- end }}
             {{- include "meridian.env" .Values.nodes | nindent 12 }}
           ports:
             - {name: api, containerPort: 7600}
@@ -76,11 +80,17 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/meridian}
             - {name: data, mountPath: /var/lib/meridian}
+            {{- if .Values.passphraseSecret }}
+            {{- include "meridian.passphraseMount" . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: secret
           secret: {secretName: {{ $name }}, defaultMode: 0440}
         - name: config
           emptyDir: {medium: Memory, sizeLimit: 16Mi}
+        {{- if .Values.passphraseSecret }}
+        {{- include "meridian.passphraseVolume" . | nindent 8 }}
+        {{- end }}
   volumeClaimTemplates:
     {{- include "meridian.claim" (list . .Values.nodes.storage) | nindent 4 }}
 {{- end }}
