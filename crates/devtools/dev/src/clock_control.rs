@@ -6,7 +6,7 @@
 
 use std::fs::Permissions;
 use std::io::{BufRead, BufReader, Write};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::Arc;
@@ -32,7 +32,9 @@ const SOCKET: &str = "clock.sock";
 pub fn listen(folder: &Path) -> Result<UnixListener> {
     let path = folder.join(SOCKET);
     // left over from a crash: this process holds the lock of the folder
-    let _ = std::fs::remove_file(&path);
+    if path.symlink_metadata().is_ok_and(|found| found.file_type().is_socket()) {
+        let _ = std::fs::remove_file(&path);
+    }
     let listener =
         UnixListener::bind(&path).with_context(|| format!("creating {}", path.display()))?;
     std::fs::set_permissions(&path, Permissions::from_mode(0o600))?;

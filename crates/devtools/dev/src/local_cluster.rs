@@ -30,7 +30,11 @@ use meridian_service::{Configuration, KeyWorkers, KeyWorkersConfig, ServiceConfi
 use meridian_storage::vault::FileSeal;
 use meridian_system::fault_gate::FaultGate;
 use meridian_system::metrics::{Metrics, Reader};
-use meridian_system::private_files::{private_folder, read_or_make, read_text, replace};
+use meridian_system::private_files::ownership::{check_names_are_free, foreign, list_as_generated};
+use meridian_system::private_files::{read_or_make, read_text, replace};
+
+const LOCK_FILE: &str = "cluster.lock";
+const HOME_FILE: &str = "identity-home";
 
 /// Configuration of a local cluster.
 #[derive(Clone)]
@@ -92,14 +96,16 @@ impl LocalCluster {
     pub fn start(config: LocalClusterConfig) -> BoxFuture<'static, Result<Self>> {
         Box::pin(async move {
             ensure!(!config.regions.is_empty(), "a cluster has at least one Region");
-            private_folder(&config.data_dir)?;
+            list_as_generated(&config.data_dir, &[LOCK_FILE, HOME_FILE])?;
             let lock = lock_folder(&config.data_dir)?;
-            let authority = load_or_make_ca(&config.data_dir)?;
+            let authority = load_or_make_authority(&config.data_dir)?;
             let identity_home = identity_home(&config.data_dir, &config.regions)?;
             let mut regions = BTreeMap::new();
             for region in &config.regions {
                 let files = RegionFiles::load_or_make(&authority, &config.data_dir, region, None)?;
-                check_size(&config.data_dir.join(region.as_str()), config.nodes_per_region)?;
+                let folder = config.data_dir.join(region.as_str());
+                list_as_generated(&folder, &["nodes", "node-[0-9]"])?;
+                check_size(&folder, config.nodes_per_region)?;
                 let endpoint = Arc::new(RegionEndpoint::new(region.clone()));
                 regions.insert(region.clone(), LocalRegionFiles { endpoint, files });
             }
@@ -120,6 +126,7 @@ impl LocalCluster {
                 _lock: lock,
             };
             if let Some(name) = cluster.config.witness.clone() {
+                list_as_generated(&cluster.config.data_dir.join(name.as_str()), &["node-1"])?;
                 cluster.start_witness(NodeName { region: name, node: NodeId(1) }).await?;
             }
             cluster.start_all().await?;
@@ -443,13 +450,36 @@ impl LocalCluster {
     }
 }
 
+/// Loads the cluster CA, or creates one. It gets a folder of its own, because the data folder may
+/// also contain the user's files, and `ca.key` is a common name.
+fn load_or_make_authority(data_dir: &Path) -> Result<ClusterCa> {
+    const FILES: [&str; 2] = ["ca.key", "ca.pem"];
+    let own = data_dir.join("cluster-ca");
+    // A cluster that already has Regions keeps its CA, because the CA gives the cluster its name.
+    let entries = std::fs::read_dir(data_dir).with_context(|| data_dir.display().to_string())?;
+    let has_regions = entries.flatten().any(|entry| entry.path().join("region.pem").exists());
+    let folder = if has_regions && !own.exists() && data_dir.join("ca.pem").exists() {
+        data_dir
+    } else {
+        if !has_regions {
+            check_names_are_free(&own, &FILES)?;
+        }
+        &own
+    };
+    list_as_generated(folder, &FILES)?;
+    Ok(load_or_make_ca(folder)?)
+}
+
 /// Returns the home of identities, and remembers it. It stays the same while it is one of
 /// `regions`, because another Region would replace all identities by those that it has received.
 fn identity_home(data_dir: &Path, regions: &[Region]) -> Result<Region> {
-    let file = data_dir.join("identity-home");
+    let file = data_dir.join(HOME_FILE);
     let former = file.exists().then(|| read_text(&file)).transpose()?.unwrap_or_default();
     if let Some(home) = regions.iter().find(|region| region.as_str() == former.trim()) {
         return Ok(home.clone());
+    }
+    if !former.is_empty() && former.trim().parse::<Region>().is_err() {
+        return Err(foreign(&file).into());
     }
     let with_data = regions.iter().find(|region| data_dir.join(region.as_str()).exists());
     let home = with_data.unwrap_or(&regions[0]);
@@ -485,7 +515,7 @@ fn check_size(folder: &Path, nodes: u64) -> Result<()> {
 }
 
 fn lock_folder(folder: &Path) -> Result<File> {
-    let path = folder.join("cluster.lock");
+    let path = folder.join(LOCK_FILE);
     let file = File::options()
         .create(true)
         .truncate(false)

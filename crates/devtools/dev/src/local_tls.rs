@@ -10,13 +10,18 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use meridian_deployment::certificates::{AUTHORITY_LEFT_MIN, expiries, load_or_make_pem};
+use meridian_deployment::certificates::{
+    AUTHORITY_LEFT_MIN, expiries, is_issued_by, load_or_make_pem,
+};
 use meridian_model::{Clock, Timestamp};
 use meridian_pki::tls::ClusterCa;
 use meridian_system::SystemClock;
-use meridian_system::private_files::private_folder;
+use meridian_system::private_files::ownership::{check_names_are_free, foreign, list_as_generated};
 use rustls::ServerConfig;
 use rustls::pki_types::ServerName;
+
+const COMMON_NAME: &str = "Meridian local authority";
+const FILES: [&str; 2] = ["ca.key", "ca.pem"];
 
 /// TLS of the listeners of a local cluster.
 pub(crate) struct LocalTls {
@@ -42,7 +47,10 @@ impl LocalTls {
     /// Names the file that cannot be read or written.
     pub(crate) fn load_or_make(data_dir: &Path, hosts: &[ServerName<'_>]) -> Result<Self> {
         let folder = data_dir.join("tls");
-        private_folder(&folder)?;
+        if !is_issued_by(&folder.join("ca.pem"), COMMON_NAME) {
+            check_names_are_free(&folder, &FILES)?;
+        }
+        list_as_generated(&folder, &FILES)?;
         let authority_file = std::path::absolute(folder.join("ca.pem"))?;
         let authority = load_or_make_authority(&folder, SystemClock.now())
             .with_context(|| format!("loading the CA in {}", authority_file.display()))?;
@@ -59,10 +67,13 @@ fn load_or_make_authority(folder: &Path, now: Timestamp) -> Result<ClusterCa> {
         let expiry = expiries(&std::fs::read(&file)?)?.into_iter().min();
         let expiry = expiry.context("the file contains no certificate")?;
         if expiry.since(now) < AUTHORITY_LEFT_MIN {
+            if !is_issued_by(&file, COMMON_NAME) {
+                return Err(foreign(&file).into());
+            }
             std::fs::remove_file(&file)?;
         }
     }
-    let make = || Ok(ClusterCa::generate_named("Meridian local authority")?.pem().clone());
+    let make = || Ok(ClusterCa::generate_named(COMMON_NAME)?.pem().clone());
     Ok(ClusterCa::from_pem(load_or_make_pem(folder, "ca", make)?)?)
 }
 

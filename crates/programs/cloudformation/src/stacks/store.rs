@@ -50,7 +50,8 @@ pub(crate) struct Opened {
 
 impl Store {
     pub(crate) fn open(directory: &Path) -> Result<Opened, StoreError> {
-        private_files::private_folder(directory)?;
+        let journals = format!("*.{EXTENSION}");
+        private_files::ownership::list_as_generated(directory, &[KEY_FILE, &journals])?;
         let lock = File::open(directory).map_err(FileError::during("opening", directory))?;
         lock.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => StoreError::InUse(directory.to_owned()),

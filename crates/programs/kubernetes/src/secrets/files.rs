@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use meridian_system::private_files::ownership::IGNORE_FILE;
 use meridian_system::private_files::{private_folder, replace};
 
 const SEPARATOR: &str = "__";
@@ -18,7 +19,7 @@ pub(super) fn names(folder: &Path) -> Result<Vec<String>> {
     entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
 }
 
-/// Reads all files below `folder`, except former versions.
+/// Reads all files below `folder`, except former versions and the list for Git.
 pub(super) fn read(folder: &Path) -> Result<Files> {
     let mut files = Files::new();
     for name in names(folder)? {
@@ -26,7 +27,7 @@ pub(super) fn read(folder: &Path) -> Result<Files> {
         if path.is_dir() {
             let below = read(&path)?.into_iter();
             files.extend(below.map(|(key, content)| (format!("{name}{SEPARATOR}{key}"), content)));
-        } else if path.extension().is_none_or(|ending| ending != "old") {
+        } else if name != IGNORE_FILE && path.extension().is_none_or(|ending| ending != "old") {
             files.insert(name, content(&path)?);
         }
     }

@@ -13,6 +13,7 @@ use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::LocalBoxFuture;
+use meridian_system::private_files::ownership::{check_names_are_free, list_as_generated};
 
 use self::api::Api;
 
@@ -88,6 +89,9 @@ impl Command {
                     "the Secret has no files of {node}; check that `replicas` matches \
                      --nodes-per-region"
                 );
+                let names: Vec<_> = own.keys().map(String::as_str).collect();
+                check_names_are_free(&directory, &names)?;
+                list_as_generated(&directory, &names)?;
                 files::write(&directory, &own)?;
                 Ok(Vec::new())
             }
