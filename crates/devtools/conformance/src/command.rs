@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use futures::future::LocalBoxFuture;
 use meridian_client::LastingConnection;
+use meridian_system::private_files::ownership::{check_report_file, write_report};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -49,6 +50,9 @@ pub fn run(arguments: ConformanceArguments) -> LocalBoxFuture<'static, Result<Ve
 }
 
 async fn execute(arguments: ConformanceArguments) -> Result<Verdict> {
+    if let Some(file) = arguments.out.as_ref().filter(|_| !arguments.list) {
+        check_report_file(file, RESULT_SIGNS)?;
+    }
     let cases = if arguments.clean { Vec::new() } else { chosen_cases(&arguments)? };
     if arguments.list {
         let names = cases.iter().map(|case| format!("{}: {}\n", case.topic, case.name));
@@ -244,6 +248,15 @@ fn listen_for_signals(first: CancellationToken, second: CancellationToken) -> Re
     Ok(())
 }
 
+/// What the results contain in each format, to tell them from a file of the user's.
+const RESULT_SIGNS: &[&str] = &[
+    "as on AWS known differences",
+    "| as on AWS | known differences |",
+    "\"knownDifferencesThatAreGone\"",
+    "keys and aliases from earlier runs were removed",
+    "{\n  \"removed\": ",
+];
+
 /// Prints a result that has no form in Markdown.
 fn print_either(arguments: &ConformanceArguments, text: &str, value: &Value) -> Result<()> {
     match arguments.format {
@@ -254,9 +267,7 @@ fn print_either(arguments: &ConformanceArguments, text: &str, value: &Value) -> 
 
 fn print(arguments: &ConformanceArguments, text: &str) -> Result<()> {
     match &arguments.out {
-        Some(file) => {
-            std::fs::write(file, text).with_context(|| format!("writing {}", file.display()))
-        }
+        Some(file) => Ok(write_report(file, text, RESULT_SIGNS)?),
         None => std::io::stdout().write_all(text.as_bytes()).context("writing the results"),
     }
 }

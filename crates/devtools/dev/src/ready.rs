@@ -74,7 +74,7 @@ pub fn welcome(arguments: &DevArguments, ready: &Ready) -> String {
          Check on the cluster from another terminal:\n\n  \
          meridian status --socket {}\n\n\
          Press Ctrl-C to stop the cluster.",
-        data_dir.join(meridian_admin::SOCKET_FILE_NAME).display()
+        meridian_deployment::quoting::shell_word(&data_dir.join(meridian_admin::SOCKET_FILE_NAME))
     );
     text
 }
