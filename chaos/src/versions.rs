@@ -283,7 +283,8 @@ async fn await_newest_format(cluster: &Cluster) -> Result<u64> {
 /// Returns the Region's status as its leader reports it.
 async fn status(cluster: &Cluster) -> Option<Value> {
     let leader = cluster.await_leader(1, None).await.ok()?;
-    let json = cluster.run_at(leader, &["status", "--json"]).ok()?;
+    let json =
+        cluster.run_at(leader, &["status", "--json", "--region", leader.region_name()]).ok()?;
     serde_json::from_str::<Vec<Value>>(&json).ok()?.pop()
 }
 

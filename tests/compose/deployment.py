@@ -93,7 +93,11 @@ class Deployment:
 
     def operate(self, region, *arguments, node=1):
         """What `meridian ...` prints in a node's container."""
-        return self.docker("exec", self.node(region, node), "/meridian", *arguments)
+        command = ["docker", "exec", self.node(region, node), "/meridian", *arguments]
+        if arguments[0] == "status":
+            command.append(f"--region={region}")
+        # These exit with 3 while something is down, and the tests read their output.
+        return self.run(command, check={"status", "lost-changes"}.isdisjoint(arguments))
 
     def port(self, region, node):
         """The published port of a node, or None while it has none."""

@@ -77,8 +77,8 @@ impl Careless {
 }
 
 fn status(cluster: &Cluster, place: Place) -> Option<Value> {
-    let mut all: Value =
-        serde_json::from_str(&cluster.run_at(place, &["status", "--json"]).ok()?).ok()?;
+    let command = ["status", "--json", "--region", place.region_name()];
+    let mut all: Value = serde_json::from_str(&cluster.run_at(place, &command).ok()?).ok()?;
     Some(all[0].take())
 }
 

@@ -45,8 +45,12 @@ impl Careless {
         }
         for command in [&["admit", "--yes"][..], &["fail-back", "--to", REGIONS[0]]] {
             let command = [&["region"], command].concat();
-            let run =
-                async || cluster.run_at(HEALTHY, &command).inspect_err(|it| println!("{it}")).ok();
+            let run = async || {
+                let done = cluster.run_at(HEALTHY, &command).inspect_err(|it| println!("{it}"));
+                // Keys that an old backup lacks keep their primary in the healthy Region.
+                let is_final = |error: String| error.contains("some keys are missing in");
+                done.err().map(|error| error.to_string()).is_none_or(is_final).then_some(())
+            };
             until(&command.join(" "), run).await?;
         }
         Ok(())

@@ -202,7 +202,8 @@ async fn repair(cluster: &mut Cluster) -> Result<()> {
 /// Only decides when the next disk may be damaged. The ledger does not depend on it.
 fn all_have_caught_up(cluster: &Cluster) -> bool {
     places(1).all(|place| {
-        let status = cluster.run_at(place, &["status", "--json"]).unwrap_or_default();
+        let command = ["status", "--json", "--region", place.region_name()];
+        let status = cluster.run_at(place, &command).unwrap_or_default();
         let status: Value = serde_json::from_str(&status).unwrap_or_default();
         let report = &status[0]["nodes"][usize::from(place.node) - 1]["report"];
         report.is_object() && report["catchingUp"].is_null()

@@ -41,7 +41,8 @@ pub(crate) enum Command {
     LeaveOrganization(Account),
     /// Attach a service control policy, which limits what anyone in the account can do.
     ///
-    /// If the account already has a policy with this name, it is replaced.
+    /// If the account already has a policy with this name, it is replaced. A policy with a
+    /// misspelled action or condition key is refused.
     AttachPolicy {
         #[command(flatten)]
         account: Account,
@@ -185,9 +186,6 @@ fn documents(accounts: &[AccountStatus]) -> String {
 /// Returns warnings about a change that may not do what the operator expects.
 fn notes(account: &AccountStatus) -> String {
     let mut text = String::new();
-    if account.principals == 0 {
-        text += "\nThis account has no users or roles. Check that the ID is right.\n";
-    }
     if account.other_members == Some(0) {
         text += "\nNo other account is in this organization yet.\n";
     }

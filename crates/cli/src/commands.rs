@@ -52,6 +52,9 @@ enum Command {
     #[command(disable_help_flag = true)]
     HsmAgent(servers::AgentArguments),
     /// Show Regions, nodes, replication lag, pending operations and risks.
+    ///
+    /// The status covers the whole cluster, unless you choose a Region with --region. The command
+    /// exits with 3 if a Region has no leader, isn't serving requests, or doesn't respond.
     Status(status::Arguments),
     /// Check whether a node is ready.
     ///

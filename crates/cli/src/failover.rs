@@ -14,6 +14,7 @@ use meridian_system::pace::poll_pause;
 use tokio::time::{Instant, sleep};
 
 use crate::connection::RegionConnection;
+use crate::exit_code::answer;
 use crate::output::{Confirmation, Output};
 use crate::{region, status};
 
@@ -26,7 +27,8 @@ pub(crate) enum Command {
     /// Have a standby Region take over automatically if this Region fails.
     ///
     /// Run this on a node in the Region that you want to protect. It replaces any existing failover
-    /// plan, and is safe to run again.
+    /// plan, and is safe to run again. The command exits with 3 if the plan is stored, but the
+    /// standby wouldn't take over yet.
     Enable(EnableArguments),
     /// Turn off automatic failover for a Region.
     ///
@@ -107,10 +109,9 @@ impl EnableArguments {
         let started = Instant::now();
         loop {
             let status = place.call(GetStatus).await?;
-            if status.failover.as_ref().is_some_and(|it| it.is_protected)
-                || started.elapsed() > PAIRING_TIME
-            {
-                return show(status);
+            let is_protected = status.failover.as_ref().is_some_and(|it| it.is_protected);
+            if is_protected || started.elapsed() > PAIRING_TIME {
+                return Ok(answer(show(status)?, is_protected));
             }
             sleep(poll_pause(started.elapsed(), POLL_INTERVAL)).await;
         }

@@ -14,6 +14,7 @@ mod configuration;
 mod connection;
 mod deployment;
 mod dev;
+mod exit_code;
 mod failover;
 mod fault;
 mod health;

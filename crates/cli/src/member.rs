@@ -16,6 +16,7 @@ use meridian_system::time_text::parse_duration;
 use serde::Serialize;
 
 use crate::connection::RegionConnection;
+use crate::exit_code::answer;
 use crate::output::{Confirmation, Console, Output};
 use crate::status;
 
@@ -25,6 +26,8 @@ const DONE: &str = "The other nodes and Regions pick up this change automaticall
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
     /// List a Region's nodes, their health, and which one is the leader.
+    ///
+    /// The command exits with 3 if the Region has no leader or isn't serving requests.
     List(RegionConnection),
     /// Add a node to a Region and wait until it becomes a voter.
     ///
@@ -130,7 +133,8 @@ async fn list(place: &RegionConnection) -> Result<Output> {
     let answers =
         meridian_admin::region_statuses(&place.node.client()?, place.region.as_ref()).await?;
     let value: Vec<RegionResult<Members<'_>>> = answers.iter().map(members).collect();
-    Output::new(&value, status::members(&answers))
+    let output = Output::new(&value, status::members(&answers))?;
+    Ok(answer(output, answers.iter().all(status::is_serving)))
 }
 
 fn members(answer: &RegionResult<RegionStatus>) -> RegionResult<Members<'_>> {

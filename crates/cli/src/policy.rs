@@ -17,21 +17,21 @@ use meridian_storage::NodeStorage;
 use meridian_system::{SystemClock, text_file};
 
 use crate::connection::RegionConnection;
+use crate::exit_code::answer;
 use crate::output::Output;
-
-/// Exit status 1 means an error, 2 wrong arguments.
-const DENIED: u8 = 3;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Show whether a request would be allowed, and why.
     ///
     /// The output lists the statements and grants that apply, and explains why the others don't.
+    /// The command exits with 3 if the request is denied.
     Simulate(Box<SimulateArguments>),
     /// Look for problems in stored policies.
     ///
-    /// This lists policies that would be rejected if you submitted them today, condition keys that
-    /// never have a value, and keys whose policy nobody can change.
+    /// This lists policies that would be rejected if you submitted them today, actions that don't
+    /// exist, condition keys that never have a value, and keys whose policy nobody can change. The
+    /// command exits with 3 if it finds any.
     Check(RegionConnection),
     /// Restore the default key policy on a key that everyone is locked out of. Requires approval.
     Reset {
@@ -75,9 +75,9 @@ pub(crate) struct SimulateArguments {
     /// key several values, repeat the key.
     #[arg(long = "context", value_name = "KEY=VALUE", value_parser = parse_pair)]
     context: Vec<(String, String)>,
-    /// Exit with code 3 if the request is denied.
-    #[arg(long)]
-    fail_if_denied: bool,
+    /// Exit with code 3 if the request is denied, which is the default.
+    #[arg(long = "fail-if-denied")]
+    _fail_if_denied: bool,
     #[command(flatten)]
     place: RegionConnection,
 }
@@ -113,12 +113,13 @@ async fn check(place: &RegionConnection) -> Result<Output> {
         "Policies checked: {}. Policies that would be rejected today: {}.\n",
         check.checked, check.refused
     );
-    for RefusedPolicy { resource, name, problem } in &check.listed {
-        let problem = problem.replace(char::is_control, " ");
-        let _ = writeln!(text, "{}: {problem}", policy_name(resource, name.as_deref()));
-    }
+    text.extend(check.listed.iter().map(problem_line));
     if check.listed.len() < check.refused {
         let _ = writeln!(text, "... and {} more", check.refused - check.listed.len());
+    }
+    if !check.unknown_actions.is_empty() {
+        let _ = writeln!(text, "Actions that don't exist: {}", check.unknown_actions.count);
+        text.extend(check.unknown_actions.first.iter().map(problem_line));
     }
     text += &keys_text("Condition keys that never have a value", &check.without_value);
     text += &keys_text("Condition keys that had no value in 0.2.0", &check.newly_evaluated);
@@ -132,7 +133,12 @@ async fn check(place: &RegionConnection) -> Result<Output> {
             check.locked_out.first.join("\n")
         );
     }
-    Output::new(&check, text)
+    Ok(answer(Output::new(&check, text)?, !check.has_problems()))
+}
+
+fn problem_line(RefusedPolicy { resource, name, problem }: &RefusedPolicy) -> String {
+    let problem = problem.replace(char::is_control, " ");
+    format!("{}: {problem}\n", policy_name(resource, name.as_deref()))
 }
 
 fn policy_name(resource: &str, name: Option<&str>) -> String {
@@ -153,10 +159,9 @@ fn keys_text(title: &str, keys: &Listed<KeyInPolicy>) -> String {
 }
 
 async fn run_simulation(arguments: SimulateArguments) -> Result<Output> {
-    let fails = arguments.fail_if_denied;
     let simulated = simulated(arguments).await?;
     let output = Output::new(&simulated, text(&simulated))?;
-    Ok(if fails && !simulated.allowed { output.with_exit_code(DENIED) } else { output })
+    Ok(answer(output, simulated.allowed))
 }
 
 async fn simulated(arguments: SimulateArguments) -> Result<Simulated> {

@@ -46,7 +46,9 @@ class Operator:
 
 
 @pytest.fixture
-def operator(cluster, other, tmp_path):
+def operator(cluster, other, tmp_path, client_for, account, partner):
+    for used in (account, partner):  # the commands refuse an account that has nothing
+        new_key(client_for(used))
     return Operator(cluster, other, tmp_path)
 
 
@@ -221,13 +223,10 @@ def test_a_policy_saved_on_windows_works(operator, kms, account, tmp_path, encod
         kms.create_key()
 
 
-def test_misspellings_are_pointed_out(operator, account):
-    region = {"StringEquals": {"aws:RequestRegion": "eu-west-1"}}
-    actions = ["kms:ScheduleKeyDelete", "kms:Disable*", "s3:DeleteBucket"]
-    output = operator.attach(account, "typos", deny(actions, Condition=region))
-    first, second = (line for line in output.splitlines() if line.startswith("In the policy typos"))
-    assert "kms:ScheduleKeyDelete matches no action" in first
-    assert "aws:RequestRegion never has a value" in second
+def test_a_condition_that_needs_a_provider_is_pointed_out(operator, account):
+    subject = {"StringEquals": {"absent.example:sub": "ci"}}
+    output = operator.attach(account, "later", deny("*", Condition=subject))
+    assert "In the policy later, absent.example:sub has no value" in output
 
 
 def test_mistakes_change_nothing(operator, account, tmp_path):

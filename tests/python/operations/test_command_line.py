@@ -8,6 +8,7 @@ import subprocess
 
 import pytest
 
+from exit_codes import accepted_codes
 from local_cluster import free_ports
 from loopback_servers import Response, Server
 from own_deployment import REGION, deployed, meridian, run
@@ -20,7 +21,7 @@ SEEDED = "mrk-0123456789abcdef0123456789abcdef"
 def value(*arguments):
     """Runs a command with --json in front. Its output must be one JSON value."""
     done = run("--json", *arguments)
-    assert done.returncode == 0, done.stderr
+    assert done.returncode in accepted_codes(arguments, None), done.stderr
     return json.loads(done.stdout)
 
 

@@ -103,6 +103,8 @@ def test_an_approval_covers_only_the_policy_that_the_operators_have_read(
     read.write_text(policy(allow("kms:Decrypt")))
     other.write_text(policy(allow("*")))
     digest = hashlib.sha256(read.read_bytes()).hexdigest()
+    approve(own, "create-account:777788889999", *OPERATORS)
+    own.command("account", "create", "777788889999")
     approve(own, f"attach-policy:777788889999:limits:{digest}", *OPERATORS)
     attach = ["account", "attach-policy", "777788889999", "limits"]
     meridian(*attach, other, own.socket(), fails="0 of 2")

@@ -11,7 +11,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
 from local_cluster import free_ports
-from own_deployment import join, meridian
+from own_deployment import join, meridian, run
 from own_regions import EU, US, WEST, initialized, linked
 from processes import wait_until
 
@@ -80,8 +80,9 @@ def test_a_second_restore_corrects_the_first(tmp_path):
         restore(us, wrong)
         eu.command(*ADMIT)
         eu.await_output(f"missing in {US} (call ReplicateKey here to fix this): {key_id}")
-        assert f"{key_id} is missing in" in us.command("region", "fail-back", "--to", US)
-        [returned] = json.loads(us.command("region", "fail-back", "--to", US, "--json"))
+        fail_back = ["region", "fail-back", "--to", US]
+        assert f"{key_id} is missing in" in us.command(*fail_back, fails=f"some keys are missing in {US}")
+        [returned] = json.loads(run(*fail_back, "--json", us.socket()).stdout)
         assert (returned["keys"], returned["missing"]) == (0, [key_id])
         restore(us, right)
         eu.command(*ADMIT)

@@ -1,6 +1,5 @@
 """A Region whose status says "yes" is taken over, and any other one says why not."""
 
-import datetime
 import shutil
 import signal
 import ssl
@@ -20,6 +19,7 @@ from own_regions import EU, US, WEST, error_of, initialized, started
 from planned_regions import AFTER_SECONDS, PAIRING_SECONDS, WITNESS, enable, failover, planned
 from processes import wait_until
 from small_disks import filled
+from tls_files import shorten
 
 pytestmark = pytest.mark.slow
 
@@ -105,23 +105,6 @@ def test_an_owner_whose_audit_disk_hangs_is_taken_over(tmp_path):
             wait_until(lambda: not is_ready_at("127.0.9.1", us.port), "a failed check", 60)
             await_takeover(eu, key_id)
         us.await_ready(1)
-
-
-def shorten(certificate_file, authority, seconds):
-    """Issues the same certificate again, so that it expires soon."""
-    old = x509.load_pem_x509_certificate(certificate_file.read_bytes())
-    new = x509.CertificateBuilder(
-        old.issuer,
-        old.subject,
-        old.public_key(),
-        x509.random_serial_number(),
-        old.not_valid_before_utc.replace(tzinfo=None),
-        datetime.datetime.now(datetime.UTC).replace(tzinfo=None) + datetime.timedelta(seconds=seconds),
-        list(old.extensions),
-    )
-    key = serialization.load_pem_private_key((authority / "ca.key").read_bytes(), None)
-    signed = new.sign(key, hashes.SHA256())
-    certificate_file.write_bytes(signed.public_bytes(serialization.Encoding.PEM))
 
 
 @pytest.mark.parametrize("file", ["region.pem", "node.pem"])

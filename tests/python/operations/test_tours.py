@@ -41,7 +41,7 @@ class Step:
     def check(self, output):
         """The commands did what the page says."""
         told = f"{self.script}\n{output}"
-        assert output.count(FAILED) == ("Exception" in self.result), told
+        assert output.count(FAILED) == ("Exception" in self.result or "exit code" in self.result), told
         said = ".*".join(re.escape(part.strip()) for part in self.result.split("..."))
         assert re.search(said, ERROR_OF_CLI.sub(r"\1: ", output), re.DOTALL), told
 
@@ -66,7 +66,7 @@ def run(local, steps):
         "NO_PROXY": "127.0.0.1",
     }
     # A tour removes the logs of its background processes at its end. The report of a failure shows the copies.
-    on_failure = f'echo "{FAILED}$BASH_COMMAND"; cp --update ./*.log "$HOME" 2>/dev/null'
+    on_failure = f'echo "{FAILED}exit code $?: $BASH_COMMAND"; cp --update ./*.log "$HOME" 2>/dev/null'
     done = subprocess.run(
         ["bash", "-c", f"set -o pipefail\ntrap '{on_failure}' ERR\n{script}"],
         env=environment, cwd=local.folder, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,

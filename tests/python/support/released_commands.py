@@ -6,6 +6,7 @@ import os
 import pathlib
 import subprocess
 
+from exit_codes import accepted_codes
 from local_cluster import free_ports
 from own_deployment import run
 from paths import GOLDEN
@@ -45,7 +46,7 @@ class Operator:
         """Returns standard output. With `fails`, the line must end with this error."""
         done = run(*line.split())
         shown = f"meridian {line}\n{done.stdout}{done.stderr}"
-        assert done.returncode == (0 if fails is None else 1), shown
+        assert done.returncode in accepted_codes(line.split(), fails), shown
         assert (fails or "") in done.stdout + done.stderr, shown
         return done.stdout
 

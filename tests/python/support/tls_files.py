@@ -29,3 +29,21 @@ def certificate(
     )
     file.with_suffix(".key").write_bytes(private)
     return file
+
+
+def shorten(certificate_file: pathlib.Path, authority: pathlib.Path, seconds: int) -> None:
+    """Issues the same certificate again, so that it expires soon."""
+    old = x509.load_pem_x509_certificate(certificate_file.read_bytes())
+    new = x509.CertificateBuilder(
+        old.issuer,
+        old.subject,
+        old.public_key(),
+        x509.random_serial_number(),
+        old.not_valid_before_utc.replace(tzinfo=None),
+        datetime.datetime.now(datetime.UTC).replace(tzinfo=None) + datetime.timedelta(seconds=seconds),
+        list(old.extensions),
+    )
+    key = serialization.load_pem_private_key((authority / "ca.key").read_bytes(), None)
+    assert isinstance(key, ec.EllipticCurvePrivateKey)
+    signed = new.sign(key, hashes.SHA256())
+    certificate_file.write_bytes(signed.public_bytes(serialization.Encoding.PEM))

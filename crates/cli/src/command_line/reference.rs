@@ -27,8 +27,10 @@ before, between or after the command and subcommand names.
 `--yes`. In a script, the most dangerous ones refuse to run without `--yes`. These include \
 `region promote`, `region remove`, `region admit`, `region resume`, `node restore` and \
 `node recover`.
-- **Exit codes.** A command exits with 0 on success, 1 on an error, and 2 if the command line is \
-invalid. `status --fail-on-risk`, `policy simulate` and `conformance` describe their own exit codes.
+- **Exit codes.** A command exits with 0 only if it did what you asked, or if its answer is yes. \
+It exits with 1 if it failed or did only a part, and with 2 if the command line is invalid. A \
+command that checks something, such as `status` or `policy check`, prints its result and exits \
+with 3 if the answer is no or unknown. `conformance` describes its own exit codes.
 ";
 
 /// The flags of [`crate::connection::Connection`], which are described once.

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use meridian_api_types::admin::{Member, calls};
 use serde_json::json;
 
@@ -16,6 +16,8 @@ pub(super) async fn run(
     console: Console,
 ) -> Result<Output> {
     let status = place.call(calls::GetStatus).await?;
+    // Only the leader has current reports from all nodes.
+    ensure!(status.leader.is_some(), "{} has no leader; see `meridian status`", status.region);
     let missing = status.recovery.missing_changes;
     let gaps: Vec<_> = status.nodes.iter().filter_map(audit_gap).collect();
     let mut value = json!(missing);
@@ -62,7 +64,11 @@ pub(super) async fn run(
         text.push_str("The gaps are acknowledged. This doesn't restore any records.\n");
         value["auditGapNodes"] = gaps.iter().map(|gap| gap.node).collect();
     }
-    Output::new(&value, text)
+    let output = Output::new(&value, text)?;
+    if missing.count > missing.first.len() {
+        return Ok(output.with_error("more changes are waiting to be acknowledged"));
+    }
+    Ok(output)
 }
 
 fn audit_gap(member: &Member) -> Option<calls::AcknowledgeAuditGap> {

@@ -94,7 +94,11 @@ impl Arguments {
             successor.map(|region| format!("{region} will be promoted to identity home.\n")),
         );
         if self.dry_run {
-            return Output::new(&plan, text + "Nothing was changed.\n");
+            let output = Output::new(&plan, text + "Nothing was changed.\n")?;
+            if plan.iter().any(|step| step.problem.is_some()) {
+                return Ok(output.with_error("not every admission is possible"));
+            }
+            return Ok(output);
         }
         let key = self.place.node.operator_key()?;
         let promotes = successor.is_some() || is_unranked;

@@ -52,13 +52,17 @@ impl Arguments {
         let output = Output::new(&results, text)?;
         let is_complete = cluster.unavailable.is_empty()
             && results.iter().all(|it| it.refused.is_empty() && it.problem.is_none());
-        Ok(if is_complete {
-            output
-        } else {
-            output.with_error(
+        if !is_complete {
+            return Ok(output.with_error(
                 "the failback may be incomplete; fix the problems above and run the command again",
-            )
-        })
+            ));
+        }
+        if results.iter().any(|returned| !returned.missing.is_empty()) {
+            return Ok(output.with_error(&format!(
+                "some keys are missing in {to}; replicate them, and run the command again"
+            )));
+        }
+        Ok(output)
     }
 }
 

@@ -15,6 +15,7 @@ use meridian_model::Region;
 use serde_json::json;
 
 use crate::connection::RegionConnection;
+use crate::exit_code::answer;
 use crate::output::{Confirmation, Console, Output};
 use crate::status;
 
@@ -29,6 +30,8 @@ pub(crate) enum Command {
     /// region lost-changes` in that Region.
     Promote(promotion::Arguments),
     /// List the shared changes that a Region lost in a promotion or admission.
+    ///
+    /// The command exits with 3 if the list may be incomplete, because a link is down.
     LostChanges(RegionConnection),
     /// Reconnect a restored or recovered Region to the rest of the cluster.
     ///
@@ -97,7 +100,8 @@ impl Command {
             Self::Promote(arguments) => arguments.run(console).await,
             Self::LostChanges(RegionConnection { region, node }) => {
                 let lost = meridian_admin::lost_changes(&node.client()?, region.as_ref()).await?;
-                Output::new(&lost, status::lost_changes(&lost))
+                let output = Output::new(&lost, status::lost_changes(&lost))?;
+                Ok(answer(output, lost.not_heard_from.is_empty()))
             }
             Self::Admit(arguments) => arguments.run(console).await,
             Self::FailBack(arguments) => arguments.run().await,

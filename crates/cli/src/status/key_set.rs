@@ -22,15 +22,19 @@ pub(super) fn text(answers: &[RegionResult<KeySetStatus>]) -> String {
             }
         }
     }
-    let gaps = answers.iter().find_map(|answer| match answer {
-        RegionResult::Answer(status) => status.readiness_gaps.as_deref(),
-        RegionResult::Failed { .. } => None,
-    });
-    match gaps {
+    match gaps(answers) {
         Some(gaps) => readiness(&mut text, gaps),
         None => text.push_str(NOT_FOUND),
     }
     text
+}
+
+/// Returns what the key lacks for a failover; `None` if no Region has reported the key.
+pub(super) fn gaps(answers: &[RegionResult<KeySetStatus>]) -> Option<&[ReadinessGap]> {
+    answers.iter().find_map(|answer| match answer {
+        RegionResult::Answer(status) => status.readiness_gaps.as_deref(),
+        RegionResult::Failed { .. } => None,
+    })
 }
 
 fn readiness(text: &mut String, gaps: &[ReadinessGap]) {

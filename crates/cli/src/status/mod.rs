@@ -21,18 +21,17 @@ use meridian_system::SystemClock;
 pub(crate) use notes::{lost_changes, names};
 
 use crate::connection::RegionConnection;
+use crate::exit_code::answer;
 use crate::output::Output;
-
-/// 1 means that the command has failed, and 2 that its flags are wrong.
-const AT_RISK: u8 = 3;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// Show this multi-Region key's (mrk-...) state in each Region, and whether its replicas have
-    /// the same aliases, grants, policy and tags.
+    /// the same aliases, grants, policy and tags. Exits with 3 unless the key is ready for a
+    /// failover.
     #[arg(long)]
     key_id: Option<String>,
-    /// Exit with code 3 if any Region reports a risk, has no leader, or doesn't respond.
+    /// Also exit with 3 if any Region reports a risk.
     #[arg(long, conflicts_with = "key_id")]
     fail_on_risk: bool,
     #[command(flatten)]
@@ -44,20 +43,34 @@ impl Arguments {
         let (client, region) = (self.place.node.client()?, self.place.region.as_ref());
         if let Some(key_id) = self.key_id {
             let answers = meridian_admin::key_set_statuses(&client, region, &key_id).await?;
-            return Output::new(&answers, key_set::text(&answers));
+            let output = Output::new(&answers, key_set::text(&answers))?;
+            return Ok(match key_set::gaps(&answers) {
+                Some(gaps) => answer(output, gaps.is_empty()),
+                None => output.with_error("no Region has reported this key"),
+            });
         }
-        let answers = meridian_admin::region_statuses(&client, region).await?;
+        let answers = match region {
+            Some(_) => meridian_admin::region_statuses(&client, region).await?,
+            None => meridian_admin::cluster_statuses(&client).await?,
+        };
         let output = Output::new(&answers, text(&answers, SystemClock.now()))?;
-        let fails = self.fail_on_risk && answers.iter().any(is_at_risk);
-        Ok(if fails { output.with_exit_code(AT_RISK) } else { output })
+        let is_well = if self.fail_on_risk { is_safe } else { is_serving };
+        Ok(answer(output, answers.iter().all(is_well)))
     }
 }
 
-fn is_at_risk(answer: &RegionResult<RegionStatus>) -> bool {
+/// Returns whether a Region is known to serve requests.
+pub(crate) fn is_serving(answer: &RegionResult<RegionStatus>) -> bool {
     match answer {
-        RegionResult::Answer(status) => status.leader.is_none() || !status.risks.is_empty(),
-        RegionResult::Failed { .. } => true,
+        RegionResult::Answer(RegionStatus { leader, recovery, .. }) => {
+            leader.is_some() && !recovery.is_superseded && !recovery.is_removed
+        }
+        RegionResult::Failed { .. } => false,
     }
+}
+
+fn is_safe(answer: &RegionResult<RegionStatus>) -> bool {
+    is_serving(answer) && matches!(answer, RegionResult::Answer(status) if status.risks.is_empty())
 }
 
 fn text(answers: &[RegionResult<RegionStatus>], now: Timestamp) -> String {

@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 
 use meridian_admin::LostChanges;
 use meridian_api_types::admin::{
-    Link, Listed, LostIdentity, LostKeyChange, NodeStatus, RegionStatus, TakenOver,
+    CertificateStatus, Link, Listed, LostIdentity, LostKeyChange, NodeStatus, RegionStatus,
+    TakenOver,
 };
 use meridian_model::{Region, Timestamp};
-use meridian_node::certificates::WARN_BEFORE;
 use meridian_state::Epoch;
 use meridian_system::plural::counted;
 use meridian_system::time_text::{date, date_and_time};
@@ -89,7 +89,7 @@ fn connected_node(text: &mut String, node: &NodeStatus, now: Timestamp) {
             "    {bytes} bytes of secrets aren't locked in memory and could be swapped to disk"
         );
     }
-    let soon = now.plus(WARN_BEFORE).as_millis();
+    let soon = now.plus(CertificateStatus::WARN_BEFORE).as_millis();
     for certificate in node.certificates.iter().filter(|it| it.expires_at_ms < soon) {
         let on = date(Timestamp::from_millis(certificate.expires_at_ms));
         let _ =

@@ -108,8 +108,8 @@ fn a_region_that_is_not_connected_gives_no_all_clear() {
 fn only_a_region_with_a_leader_and_without_risks_passes() {
     let safe = || RegionStatus { risks: Vec::new(), ..status() };
     for (status, expected) in
-        [(safe(), false), (status(), true), (RegionStatus { leader: None, ..safe() }, true)]
+        [(safe(), true), (status(), false), (RegionStatus { leader: None, ..safe() }, false)]
     {
-        assert_eq!(is_at_risk(&RegionResult::Answer(status)), expected);
+        assert_eq!(is_safe(&RegionResult::Answer(status)), expected);
     }
 }

@@ -26,6 +26,18 @@ pub fn output_of(arguments: &[&str]) -> String {
     ended.stdout
 }
 
+/// Returns the output of a command that asks a question, whether the answer is yes or no.
+pub fn answer_of(arguments: &[&str]) -> String {
+    let ended = meridian(arguments);
+    assert!(matches!(ended.code, Some(0 | 3)), "{arguments:?}: {}", ended.stderr);
+    ended.stdout
+}
+
+/// The same, as JSON.
+fn json_answer_of(arguments: &[&str]) -> Value {
+    serde_json::from_str(&answer_of(arguments)).expect("JSON")
+}
+
 /// Returns the output of a command as JSON.
 pub fn json_of(arguments: &[&str]) -> Value {
     serde_json::from_str(&output_of(arguments)).expect("JSON")
@@ -56,7 +68,7 @@ fn every_node_reports_the_status_of_its_region() {
         assert_eq!(mode, 0o600, "only the owner may open the socket, which gives full access");
     }
     let leader_by =
-        |path: &str| json_of(&["status", "--socket", path, "--json"])[0]["leader"].clone();
+        |path: &str| json_answer_of(&["status", "--socket", path, "--json"])[0]["leader"].clone();
     let leader = leader_by(&sockets[0]);
     for path in &sockets {
         let status = json_of(&["status", "--socket", path, "--json"]);
@@ -128,7 +140,7 @@ fn a_running_region_explains_its_decisions() {
     std::fs::write(&policy, json!({"Version":"2012-10-17","Statement":[encrypt]}).to_string())
         .expect("writable");
     let decide = |place: [&str; 2], more: &[&str]| {
-        json_of(
+        json_answer_of(
             &[
                 &simulate[..],
                 &place,
@@ -167,7 +179,7 @@ fn a_region_of_a_local_cluster_is_lost_and_comes_back() {
     let at = |command: &str, region: &str| {
         output_of(&["region", command, "--socket", &socket, "--region", region])
     };
-    let status = || json_of(&["status", "--socket", &socket, "--json"]);
+    let status = || json_answer_of(&["status", "--socket", &socket, "--json"]);
     wait_for("the links are connected", || {
         let connected = |region: &Value| region["links"][0]["outgoing"]["connected"] == true;
         status().as_array().expect("a list").iter().all(connected).then_some(())
@@ -208,7 +220,7 @@ fn a_replica_is_promoted_and_the_lost_primary_is_fenced_when_it_comes_back() {
     let operate = |arguments: &[&str]| output_of(&[arguments, &["--socket", &socket]].concat());
     let set = |region: &str, key: &str| {
         let place = ["status", "--json", "--socket", &socket, "--region", region, "--key-id", key];
-        json_of(&place)[0].clone()
+        json_answer_of(&place)[0].clone()
     };
     let lost = dev.client("us-east-1");
     let survivor = dev.client("eu-west-1");
@@ -267,7 +279,8 @@ fn a_replica_is_promoted_and_the_lost_primary_is_fenced_when_it_comes_back() {
         let known = set("us-east-1", &key);
         (known["role"] == "REPLICA" && known["primary"] == "eu-west-1").then_some(())
     });
-    let lost_changes = || operate(&["region", "lost-changes", "--region", "us-east-1"]);
+    let lost_changes =
+        || answer_of(&["region", "lost-changes", "--region", "us-east-1", "--socket", &socket]);
     let report = wait_for("the lost change is reported", || {
         Some(lost_changes()).filter(|report| report.contains(&key))
     });
@@ -303,7 +316,7 @@ fn the_home_of_identities_moves_and_a_region_is_forgotten() {
     let socket = socket(&folder);
     let operate = |arguments: &[&str]| output_of(&[arguments, &["--socket", &socket]].concat());
     let home = |region: &str| {
-        json_of(&["status", "--json", "--socket", &socket, "--region", region])[0]["identityHome"]
+        json_answer_of(&["status", "--json", "--socket", &socket, "--region", region])[0]["identityHome"]
             .clone()
     };
     assert_eq!(
@@ -322,7 +335,8 @@ fn the_home_of_identities_moves_and_a_region_is_forgotten() {
     assert_eq!(home("eu-west-1"), "eu-west-1");
     operate(&["region", "start", "--region", "us-east-1"]);
     wait_for("the former home follows", || (home("us-east-1") == "eu-west-1").then_some(()));
-    let lost_changes = || operate(&["region", "lost-changes", "--region", "us-east-1"]);
+    let lost_changes =
+        || answer_of(&["region", "lost-changes", "--region", "us-east-1", "--socket", &socket]);
     wait_for("the lost change is reported", || {
         lost_changes().contains("user/unheard: made or changed").then_some(())
     });
@@ -362,7 +376,7 @@ fn certificates_and_regions_are_read_again() {
                 members = [{ id = 1, address = \"127.0.0.9:7700\" }]\n";
     std::fs::write(&configuration, format!("{before}{more}")).expect("written");
     assert_eq!(output_of(&reload), "Certificates were loaded. Linked with eu-west-1.");
-    let status = json_of(&["status", "--socket", &socket, "--json"]);
+    let status = json_answer_of(&["status", "--socket", &socket, "--json"]);
     assert_eq!(
         (&status[0]["answeredBy"], &status[0]["links"][0]["peer"]),
         (&json!(leader), &json!("eu-west-1"))

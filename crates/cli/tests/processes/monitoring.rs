@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use rcgen::{CertificateParams, Issuer, KeyPair};
 use rustix::process::Signal;
 
-use crate::administration::{json_of, output_of, socket, start_regions};
+use crate::administration::{json_of, meridian, output_of, socket, start_regions};
 use crate::client::Client;
 use crate::cluster::{Deployment, REGION, free_address, text};
 use crate::process::{Process, wait_for};
@@ -118,7 +118,9 @@ fn a_lost_majority_is_reported_by_log_status_and_metrics() {
     stop(nodes[others[1] - 1].take());
     let process = nodes[leader - 1].as_mut().expect("running");
     process.wait_stderr("no leader: this node cannot reach a majority");
-    let shown = output_of(&["status", "--socket", &paths[leader - 1]]);
+    let ended = meridian(&["status", "--socket", &paths[leader - 1]]);
+    assert_eq!(ended.code, Some(3), "{}", ended.stderr);
+    let shown = ended.stdout;
     assert!(
         shown.contains("can vote to form a majority: there is no response from nodes"),
         "{shown}"

@@ -128,7 +128,7 @@ impl ClusterSurvey {
     }
 }
 
-fn serving(status: RegionStatus) -> Result<RegionStatus, String> {
+pub(crate) fn serving(status: RegionStatus) -> Result<RegionStatus, String> {
     if status.leader.is_none() {
         Err("it has no leader".to_owned())
     } else if status.recovery.is_superseded {

@@ -110,7 +110,10 @@ impl FailingBack<'_> {
         let left = status.recovery.taken_over.get(self.to).map_or(0, |left| left.keys);
         let not_accepted = left.saturating_sub(returned.refused.len()).min(returned.keys);
         returned.keys -= not_accepted;
-        returned.problem = unaccepted(self.to, not_accepted);
+        let is_on_its_way = status.pending_primaries.first.iter().any(|key| key.to == *self.to);
+        let unconfirmed = || format!("{} hasn't confirmed all keys yet", self.to);
+        returned.problem =
+            unaccepted(self.to, not_accepted).or_else(|| is_on_its_way.then(unconfirmed));
         if not_accepted > 0 {
             let mut left = BTreeSet::new();
             Self { dry_run: true, ..self }.offer_keys(&mut returned.clone(), &mut left).await?;

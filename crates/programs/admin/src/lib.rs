@@ -6,7 +6,7 @@
 //! docs/adr/0019.
 //!
 //! [`AdminClient::call`] sends one request. Tasks that need several are functions: [`promote`],
-//! [`admit`], [`FailingBack::run`], [`remove_region`], [`change_members`], [`region_statuses`] and
+//! [`admit`], [`FailingBack::run`], [`remove_region`], [`change_members`], [`cluster_statuses`] and
 //! [`back_up`]. They print nothing, report progress to a callback, and return a value that
 //! describes the whole result.
 //!
@@ -54,5 +54,6 @@ pub use promotion::{
 };
 pub use region_removal::{RegionRemoval, RemovalEvent, remove_region};
 pub use status::{
-    LostChanges, RegionResult, StatusError, key_set_statuses, lost_changes, region_statuses,
+    LostChanges, RegionResult, StatusError, cluster_statuses, key_set_statuses, lost_changes,
+    region_statuses,
 };

@@ -1,14 +1,23 @@
-//! The status of all Regions that a node serves.
+//! The status of a cluster, of its Regions, and of a multi-Region key.
 
+use std::time::Duration;
+
+use futures::future::join_all;
 use meridian_api_types::admin::calls::{GetKeySetStatus, GetNodeStatus, GetStatus, ListRegions};
 use meridian_api_types::admin::{
-    AdminCall, KeyAccess, KeySetStatus, Listed, LostIdentity, LostKeyChange, RegionStatus, Replica,
-    readiness_gaps,
+    AdminCall, KeyAccess, KeySetStatus, Link, Listed, LostIdentity, LostKeyChange, RegionStatus,
+    Replica, readiness_gaps,
 };
 use meridian_model::{KeyState, Region};
 use serde::Serialize;
+use tokio::time::timeout;
 
 use crate::client::{AdminClient, ClientError};
+use crate::cluster::serving;
+
+/// How long the status waits for a Region whose link is down. Such a Region can still respond, for
+/// example if it refuses the link, but operators shouldn't wait long for one that is lost.
+const UNLINKED_ANSWER_TIME: Duration = Duration::from_secs(1);
 
 /// The response of a Region, or the reason why there is none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -16,11 +25,11 @@ use crate::client::{AdminClient, ClientError};
 pub enum RegionResult<T> {
     /// The response.
     Answer(T),
-    /// The request was refused.
+    /// The request was refused, or the Region didn't respond.
     Failed {
         /// The Region.
         region: Region,
-        /// The message of the refusal.
+        /// The reason.
         problem: String,
     },
 }
@@ -62,6 +71,39 @@ pub enum StatusError {
     /// The node lists no Region.
     #[error("the node isn't serving any Region")]
     NoRegion,
+}
+
+/// Returns the status of every Region: first those that the node serves, and then the others,
+/// which are asked through the node.
+///
+/// # Errors
+/// [`StatusError`]. A problem with one of the other Regions is part of the result.
+pub async fn cluster_statuses(
+    client: &AdminClient,
+) -> Result<Vec<RegionResult<RegionStatus>>, StatusError> {
+    let mut results = region_statuses(client, None).await?;
+    // A process with several Regions is a local cluster, which has all of them.
+    if let [RegionResult::Answer(own)] = results.as_slice() {
+        let relayed = client.relayed_by(own.region.clone());
+        let others = join_all(own.links.iter().map(|link| peer_status(&relayed, link))).await;
+        results.extend(others);
+    }
+    Ok(results)
+}
+
+async fn peer_status(relayed: &AdminClient, link: &Link) -> RegionResult<RegionStatus> {
+    let asking =
+        async { relayed.call(Some(&link.peer), GetStatus).await.map_err(|it| it.to_string()) };
+    let answer = if link.outgoing.connected || link.incoming.connected {
+        asking.await
+    } else {
+        let silence = "No response. It is down, has no leader, or can't be reached from this node.";
+        timeout(UNLINKED_ANSWER_TIME, asking).await.unwrap_or_else(|_| Err(silence.to_owned()))
+    };
+    match answer {
+        Ok(status) => RegionResult::Answer(status),
+        Err(problem) => RegionResult::Failed { region: link.peer.clone(), problem },
+    }
 }
 
 /// Returns the status of `region`, or of all Regions that the node serves. The status of a single
@@ -112,6 +154,10 @@ pub async fn key_set_statuses(
                 .map_err(|error| format!("The key could not be read: {error}"))
                 .and_then(|status| facts(&status)),
         };
+        let facts = match facts {
+            Ok(facts) => require_serving(way, region).await.map(|()| facts),
+            unknown => unknown,
+        };
         replicas.push(Replica { region: region.clone(), facts });
     }
     let gaps = readiness_gaps(&replicas);
@@ -119,6 +165,13 @@ pub async fn key_set_statuses(
         status.readiness_gaps = Some(gaps.clone());
     }
     Ok(results)
+}
+
+/// A node also reports its copy of a key if its Region couldn't serve any client with it.
+async fn require_serving(client: &AdminClient, region: &Region) -> Result<(), String> {
+    let status = client.call(Some(region), GetStatus).await.map_err(|error| error.to_string());
+    let status = status.and_then(serving);
+    status.map(drop).map_err(|reason| format!("The Region isn't serving requests: {reason}"))
 }
 
 fn facts(status: &KeySetStatus) -> Result<(KeyState, KeyAccess), String> {

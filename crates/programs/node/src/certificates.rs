@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use meridian_api_types::admin::CertificateStatus;
 use meridian_consensus::Group;
 use meridian_deployment::certificates::expiries;
 use meridian_model::time::days;
@@ -22,9 +23,6 @@ use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
 
 use crate::config::{NodeConfig, TlsSection};
-
-/// A certificate that expires within this time is reported.
-pub const WARN_BEFORE: Duration = days(30);
 
 const LOG_INTERVAL: Duration = days(1);
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -144,7 +142,7 @@ impl CertificateWatch {
                     certificate = %kind, file = %file.display(),
                     "the certificate expired on {on}; {remedy}"
                 );
-            } else if expires_at.since(now) < WARN_BEFORE {
+            } else if expires_at.since(now) < CertificateStatus::WARN_BEFORE {
                 tracing::warn!(
                     certificate = %kind, file = %file.display(),
                     "the certificate expires on {on}; {remedy}"

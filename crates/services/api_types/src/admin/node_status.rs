@@ -1,7 +1,9 @@
 //! Status of one node, as its own process reports it.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
+use meridian_model::time::days;
 use serde::{Deserialize, Serialize};
 
 /// Status of the node that received the request.
@@ -35,4 +37,9 @@ pub struct CertificateStatus {
     pub file: PathBuf,
     /// Expiry time, in milliseconds since 1970.
     pub expires_at_ms: u64,
+}
+
+impl CertificateStatus {
+    /// A certificate that expires within this time is logged, and is a risk.
+    pub const WARN_BEFORE: Duration = days(30);
 }

@@ -108,12 +108,26 @@ pub struct PolicyCheck {
     /// The ARNs of the keys whose policy nobody seems to be allowed to change.
     #[serde(default, skip_serializing_if = "Listed::is_empty")]
     pub locked_out: Listed<String>,
+    /// Documents with an action that doesn't exist, once for each such action.
+    #[serde(default, skip_serializing_if = "Listed::is_empty")]
+    pub unknown_actions: Listed<RefusedPolicy>,
     /// Condition keys that never have a value.
     #[serde(default, skip_serializing_if = "Listed::is_empty")]
     pub without_value: Listed<KeyInPolicy>,
     /// Condition keys that have a value for actions for which they had none in version 0.2.0.
     #[serde(default, skip_serializing_if = "Listed::is_empty")]
     pub newly_evaluated: Listed<KeyInPolicy>,
+}
+
+impl PolicyCheck {
+    /// Returns whether a policy needs to be corrected.
+    #[must_use]
+    pub fn has_problems(&self) -> bool {
+        self.refused > 0
+            || !self.locked_out.is_empty()
+            || !self.unknown_actions.is_empty()
+            || !self.without_value.is_empty()
+    }
 }
 
 /// A condition key in a statement of a stored document.
@@ -133,7 +147,7 @@ pub struct KeyInPolicy {
     pub problem: Option<String>,
 }
 
-/// A stored document that would be refused.
+/// A stored document with a mistake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RefusedPolicy {
@@ -141,6 +155,6 @@ pub struct RefusedPolicy {
     pub resource: String,
     /// The name of an inline policy, or the version of a managed one.
     pub name: Option<String>,
-    /// The validation error.
+    /// The mistake, such as a validation error.
     pub problem: String,
 }

@@ -134,6 +134,10 @@ impl CredentialStore for DevCredentials {
         self.administrators.values().any(|administrator| administrator.arn == arn)
     }
 
+    fn has_configured_account(&self, account: AccountId) -> bool {
+        self.administrators.values().any(|administrator| administrator.account == account)
+    }
+
     fn danger_accepts_unknown_names(&self) -> bool {
         self.made_up == MadeUpKeys::Accepted
     }

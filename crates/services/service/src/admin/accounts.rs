@@ -6,15 +6,14 @@ use meridian_api_types::admin::{
 use meridian_crypto::identity_secret::{generate_id, generate_secret_access_key};
 use meridian_model::entities::id_prefix;
 use meridian_model::{AccessKeyId, AccountId, EntityKind, ErrorCode, ServiceError};
-use meridian_policy::{Policy, PolicyKind, action};
 use meridian_state::records::accounts::{
     AccountChange, ControlPolicyRecord, FULL_ACCESS, FULL_ACCESS_DOCUMENT, MembershipRecord,
 };
 use meridian_state::tables::identities::IdentityTable;
 use meridian_state::{IdentityChange, Op};
 
+use crate::admin::policy_mistakes::{check_control_policy, warnings};
 use crate::admin::{Admin, invalid};
-use crate::authorization::conditions::table::{self, Sources};
 use crate::changes::commit::Rejected;
 use crate::key_ring::log_internal;
 
@@ -55,16 +54,25 @@ impl Admin {
         let (account, change) = match request.clone() {
             ManageAccounts::List(account) => {
                 self.node.await_current_state().await?;
+                // An account that was changed by mistake must remain visible.
+                let listed = self.node.state().identities().accounts();
+                if let Some(unlisted) = account.filter(|account| !listed.contains(account)) {
+                    self.require_account(unlisted)?;
+                }
                 return Ok(self.list_accounts(account));
             }
             ManageAccounts::JoinOrganization { account_id: account, organization_path: path } => {
+                self.require_identity_home()?;
+                self.require_account(account)?;
                 (account, AccountChange::Join(MembershipRecord { account, path }))
             }
             ManageAccounts::LeaveOrganization { account_id } => {
                 (account_id, AccountChange::Leave(account_id))
             }
             ManageAccounts::AttachPolicy { account_id: account, policy_name, policy_document } => {
-                Policy::parse(&policy_document, PolicyKind::Managed)?;
+                self.require_identity_home()?;
+                self.require_account(account)?;
+                check_control_policy(self.node.state().identities(), &policy_document)?;
                 let document = policy_document.into();
                 let policy = ControlPolicyRecord { account, name: policy_name, document };
                 (account, AccountChange::AttachPolicy(policy))
@@ -77,15 +85,39 @@ impl Admin {
         Ok(self.list_accounts(Some(account)))
     }
 
-    async fn change_account(&self, change: AccountChange) -> Result<(), Rejected> {
+    /// A setting for a mistyped ID would leave the account that was meant as it is.
+    pub(super) fn require_account(&self, account: AccountId) -> Result<(), ServiceError> {
+        let state = self.node.state();
+        let exists = !state.lacks_administrator(account)
+            || state.identities().principal_count(account) > 0
+            || state.identities().access_keys_of(account, None).next().is_some()
+            || state.keys_of(account, None).next().is_some()
+            || self.node.configured_credentials().has_configured_account(account);
+        if exists {
+            return Ok(());
+        }
+        let message = format!(
+            "Account {account} has no users, roles, access keys or KMS keys in {}. Check the ID, \
+             or run `meridian account create` first.",
+            state.region()
+        );
+        Err(ServiceError::new(ErrorCode::NotFound, message))
+    }
+
+    fn require_identity_home(&self) -> Result<(), ServiceError> {
         let state = self.node.state();
         if let Some(regions) = state.identities().regions().filter(|it| it.home != *state.region())
         {
             let home = &regions.home;
             let message =
                 format!("Send this command to a node in {home}, which is the identity home.");
-            return Err(invalid(message).into());
+            return Err(invalid(message));
         }
+        Ok(())
+    }
+
+    async fn change_account(&self, change: AccountChange) -> Result<(), Rejected> {
+        self.require_identity_home()?;
         let op = Op::Identity(Box::new(IdentityChange::Account(change)));
         self.node.commit_shared(op).await.map(drop)
     }
@@ -131,18 +163,4 @@ fn describe(identities: &IdentityTable, account: AccountId, is_detailed: bool) -
             .map(|path| identities.fellow_members(account, path).count()),
         policies,
     }
-}
-
-/// Returns the mistakes that would make a policy limit less than it seems to.
-fn warnings(identities: &IdentityTable, document: &str) -> Vec<String> {
-    let is_of_kms = |name: &String| name.to_ascii_lowercase().starts_with("kms:");
-    let actions = action::unknown_in(document).into_iter().filter(is_of_kms);
-    let of_actions = actions.map(|name| format!("{} matches no action", name.escape_debug()));
-    let policy = Policy::parse_stored(document, PolicyKind::Identity);
-    let sources = Sources::of(identities);
-    let of_keys = policy.key_uses().filter_map(|used| {
-        let problem = table::supply(&used, PolicyKind::Identity, &sources).problem()?;
-        Some(format!("{} {problem}", used.key.to_string().escape_debug()))
-    });
-    of_actions.chain(of_keys).collect()
 }

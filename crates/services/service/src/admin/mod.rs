@@ -11,6 +11,7 @@ mod fail_back;
 mod failover;
 mod identity_home;
 mod key_store_pin;
+mod link_outages;
 mod members;
 mod monitor;
 mod monitoring;
@@ -18,6 +19,7 @@ mod no_leader;
 mod node_settings;
 mod operator_event;
 mod policy_check;
+mod policy_mistakes;
 mod protection;
 mod quorum;
 mod recovery;
@@ -50,6 +52,7 @@ use parking_lot::Mutex;
 pub use recovery::BackupSource;
 use tokio::time::Instant;
 
+use crate::admin::link_outages::LinkOutages;
 use crate::admin::protection::Comparison;
 use crate::audit::not_recorded;
 use crate::audit_context::AuditContext;
@@ -84,6 +87,8 @@ pub struct Admin {
     comparisons: Arc<Mutex<BTreeMap<Region, Comparison>>>,
     /// On the leader, the settings of the other nodes.
     node_settings: Arc<Mutex<BTreeMap<NodeId, SettingDigests>>>,
+    /// On the leader, the links that are down.
+    link_outages: Arc<Mutex<LinkOutages>>,
     /// The recovery key in this node's file.
     file_recovery_key: Arc<Mutex<Option<TransportPublicKey>>>,
 }
@@ -97,6 +102,7 @@ impl Admin {
             kms,
             comparisons: Arc::default(),
             node_settings: Arc::default(),
+            link_outages: Arc::default(),
             file_recovery_key: Arc::default(),
         }
     }

@@ -74,6 +74,7 @@ impl Monitor {
                     self.count(Arc::clone(&state)).await;
                     counted = Some((Instant::now(), applied));
                 }
+                admin.observe_links();
                 log.log_changes(observe(&admin, state, self.pending()));
             }
         })

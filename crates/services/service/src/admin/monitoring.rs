@@ -4,6 +4,7 @@ use meridian_api_types::admin::{
     AskWitnesses, AuditPage, ManageQuotas, PendingQuota, QuotaStatus, Quotas, Response,
     SearchAudit, Testimony,
 };
+use meridian_identity::ClaimedCredentials;
 use meridian_model::{AccountId, NodeId, ServiceError};
 use meridian_monitoring::quotas::requests::{self, requested};
 use meridian_monitoring::quotas::{QUOTAS, Quota, units};
@@ -57,6 +58,9 @@ impl Admin {
 
     pub(super) async fn manage_quotas(&self, request: &ManageQuotas) -> Result<Response, Rejected> {
         let (state, now) = (self.node.state(), self.node.now());
+        if let ManageQuotas::List(Some(account)) | ManageQuotas::Set { account, .. } = request {
+            self.require_account_for_quotas(*account)?;
+        }
         let change = match request {
             ManageQuotas::List(account) => return Ok(Response::Quotas(self.list_quotas(*account))),
             ManageQuotas::Set { account, quota, value } => {
@@ -88,6 +92,18 @@ impl Admin {
         self.monitoring.commit_monitoring(change).await?;
         let quotas = changed.map(|(account, quota)| self.quota_status(account, quota));
         Ok(Response::Quotas(Quotas { quotas: quotas.into_iter().collect(), requests: Vec::new() }))
+    }
+
+    fn require_account_for_quotas(&self, account: AccountId) -> Result<(), ServiceError> {
+        let state = self.node.state();
+        // A quota that was set by mistake can still be reset.
+        let has_quotas = state.definition_count(account, Kind::Quota) > 0;
+        // In a local cluster, each account ID is an access key, and tests set quotas in advance.
+        let id = account.to_string();
+        let claimed =
+            ClaimedCredentials { access_key_id: &id, session_token: None, region: state.region() };
+        let is_access_key = self.node.configured_credentials().lookup(claimed).is_ok();
+        if has_quotas || is_access_key { Ok(()) } else { self.require_account(account) }
     }
 
     fn list_quotas(&self, account: Option<AccountId>) -> Quotas {

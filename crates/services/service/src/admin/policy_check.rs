@@ -1,6 +1,6 @@
 //! Search for stored policies that the current validation rules would refuse. They were stored by
-//! an earlier version with less strict rules. Also for condition keys that never have a value, and
-//! for keys whose policy nobody can change.
+//! an earlier version with less strict rules. Also for actions that don't exist, for condition
+//! keys that never have a value, and for keys whose policy nobody can change.
 
 use std::sync::Arc;
 
@@ -11,6 +11,7 @@ use meridian_state::tables::stored_policies::PolicyDocument;
 use meridian_state::{KeyRecord, RegionState};
 
 use crate::admin::Admin;
+use crate::admin::policy_mistakes::unknown_actions;
 use crate::authorization::conditions::table::{self, Sources, Supply};
 use crate::authorization::principals::unpin_principals;
 use crate::authorization::simulation::simulate;
@@ -32,6 +33,13 @@ fn check(state: &Arc<RegionState>) -> PolicyCheck {
         match &parsed {
             Ok(policy) => check_keys(&mut check, &kept, policy, &sources),
             Err(_) => check_keys(&mut check, &kept, kept.document.compiled(kept.kind), &sources),
+        }
+        for problem in unknown_actions(kept.document.text()) {
+            check.unknown_actions.add(|| RefusedPolicy {
+                resource: kept.resource.clone(),
+                name: kept.name.clone(),
+                problem,
+            });
         }
         let Err(error) = parsed else { continue };
         check.refused += 1;

@@ -2,6 +2,7 @@
 //!
 //! Each [`Kind`] is a sentence in the status, and a series of the metric `risk`.
 
+mod certificates;
 mod disks;
 mod findings;
 mod root_key;
@@ -69,12 +70,14 @@ pub(super) enum Kind {
     OverruledSettings,
     SuspendedAccounts,
     BlockedLinks,
+    LinksDown,
     NoTakeover,
     OneNode,
     NoSpareNode,
     SealedNodes,
     UnwritableNodes,
     ExpiredCertificates,
+    ExpiringCertificates,
     UnfinishedMemberChange,
     OutdatedMembers,
     MixedVersions,
@@ -89,7 +92,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 41] = [
+    pub(super) const ALL: [Self; 43] = [
         Self::Superseded,
         Self::RemovedRegion,
         Self::UnfinishedRemoval,
@@ -114,12 +117,14 @@ impl Kind {
         Self::OverruledSettings,
         Self::SuspendedAccounts,
         Self::BlockedLinks,
+        Self::LinksDown,
         Self::NoTakeover,
         Self::OneNode,
         Self::NoSpareNode,
         Self::SealedNodes,
         Self::UnwritableNodes,
         Self::ExpiredCertificates,
+        Self::ExpiringCertificates,
         Self::UnfinishedMemberChange,
         Self::OutdatedMembers,
         Self::MixedVersions,
@@ -160,12 +165,14 @@ impl Kind {
             Self::OverruledSettings => "overruled_settings",
             Self::SuspendedAccounts => "suspended_accounts",
             Self::BlockedLinks => "blocked_links",
+            Self::LinksDown => "links_down",
             Self::NoTakeover => "no_takeover",
             Self::OneNode => "one_node",
             Self::NoSpareNode => "no_spare_node",
             Self::SealedNodes => "sealed_nodes",
             Self::UnwritableNodes => "unwritable_nodes",
             Self::ExpiredCertificates => "expired_certificates",
+            Self::ExpiringCertificates => "expiring_certificates",
             Self::UnfinishedMemberChange => "unfinished_member_change",
             Self::OutdatedMembers => "outdated_members",
             Self::MixedVersions => "mixed_versions",
@@ -209,6 +216,7 @@ impl Kind {
             Self::OverruledSettings => situation.found.overruled_settings(situation.node),
             Self::SuspendedAccounts => situation.found.suspended_accounts(),
             Self::BlockedLinks => situation.found.broken_exchange(),
+            Self::LinksDown => situation.found.links_down(),
             Self::NoTakeover => situation.found.no_takeover(),
             Self::OneNode => (situation.voters() == 1).then(|| {
                 "the Region has only one node, so if its disk fails, you will have to restore from \
@@ -223,7 +231,8 @@ impl Kind {
                 )
             }),
             Self::UnwritableNodes => disks::unwritable_nodes(situation),
-            Self::ExpiredCertificates => expired_certificates(situation),
+            Self::ExpiredCertificates => certificates::expired(situation),
+            Self::ExpiringCertificates => certificates::expiring(situation),
             Self::UnfinishedMemberChange => unfinished_member_change(situation),
             Self::OutdatedMembers => outdated_members(situation),
             Self::MixedVersions => mixed_versions(situation),
@@ -311,17 +320,6 @@ fn works(member: &MemberStatus) -> bool {
     member.is_voter
         && responds(member)
         && member.report.as_ref().is_none_or(|it| it.catching_up.is_none() && !it.has_diverged)
-}
-
-fn expired_certificates(situation: &Situation<'_>) -> Option<String> {
-    // Only clients know whether they need an expired certificate further up in a chain.
-    let nodes = situation.nodes_with(|facts| {
-        facts.has_expired_certificate()
-            || facts.certificate_expires_at.is_some_and(|end| end <= situation.now)
-    })?;
-    Some(format!(
-        "a certificate on {nodes} has expired; renew it, and run `meridian node reload` there"
-    ))
 }
 
 fn unfinished_member_change(situation: &Situation<'_>) -> Option<String> {

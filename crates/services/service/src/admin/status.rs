@@ -146,6 +146,11 @@ impl Admin {
             let problem = link.outgoing.problem.as_ref();
             problem.is_some_and(LinkProblem::needs_operator) && !state.awaits(&link.peer)
         };
+        let blocked_links: Vec<_> =
+            links.into_iter().filter(is_blocked).map(|link| link.peer).collect();
+        let mut links_down = self.observe_links();
+        // These have risks of their own, which name the remedy.
+        links_down.retain(|peer| !blocked_links.contains(peer) && !state.awaits(peer));
         Findings {
             successor: self.node.group().successor(),
             is_restored: state.last_restore().is_some(),
@@ -172,7 +177,8 @@ impl Admin {
             other_recovery_key: if is_being_stored { Vec::new() } else { with_unknown_key },
             no_takeover: self.plan_blocker(),
             plan: self.node.failover().ok().and_then(|own| own.status(Gaps::default()).plan),
-            blocked_links: links.into_iter().filter(is_blocked).map(|link| link.peer).collect(),
+            blocked_links,
+            links_down,
             data_losses: state.data_losses().cloned().collect(),
         }
     }

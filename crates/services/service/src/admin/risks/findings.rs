@@ -50,6 +50,8 @@ pub(in crate::admin) struct Findings {
     pub(in crate::admin) unfinished_removal: Option<UnfinishedRemoval>,
     pub(in crate::admin) awaits_session_key_from: Option<Region>,
     pub(in crate::admin) blocked_links: Vec<Region>,
+    /// The Regions with which a link has stayed down for another reason.
+    pub(in crate::admin) links_down: Vec<Region>,
     /// The Regions that have seen data of this one which it no longer has.
     pub(in crate::admin) data_losses: Vec<Region>,
     /// The reason why the plan of the Region would not work now.
@@ -288,6 +290,18 @@ impl Findings {
             format!(
                 "multi-Region keys and revocations won't be exchanged with {} until you repair the \
                  link",
+                regions.join(", ")
+            )
+        })
+    }
+
+    pub(super) fn links_down(&self) -> Option<String> {
+        let regions: Vec<&str> = self.links_down.iter().map(Region::as_str).collect();
+        let is_serving = self.successor.is_none() && !self.exclusion.is_region_removed();
+        (!regions.is_empty() && is_serving).then(|| {
+            format!(
+                "the link with {} is down, so key changes and revocations aren't being exchanged; \
+                 start the nodes there, or repair the network",
                 regions.join(", ")
             )
         })

@@ -80,6 +80,18 @@ fn risks_of_one_node() {
 }
 
 #[test]
+fn a_certificate_is_a_risk_for_its_last_30_days() {
+    for (days_left, expected) in
+        [(30, &[][..]), (29, &[Kind::ExpiringCertificates]), (0, &[Kind::ExpiredCertificates])]
+    {
+        let mut members = [1, 2, 3].map(member);
+        let end = situation(&members).now.plus(meridian_model::time::days(days_left));
+        facts(&mut members[2]).certificate_expires_at = Some(end);
+        assert_eq!(kinds(&situation(&members)), expected, "{days_left} days");
+    }
+}
+
+#[test]
 fn nodes_that_vote_but_cannot_lead_are_no_spares() {
     let mut members = [1, 2, 3].map(member);
     facts(&mut members[1]).is_sealed = true;

@@ -90,6 +90,11 @@ static ACTIONS: LazyLock<Vec<String>> = LazyLock::new(|| {
         .collect()
 });
 
+/// Returns the actions that policies decide about.
+pub(crate) fn actions() -> &'static [String] {
+    &ACTIONS
+}
+
 static BY_KEY: LazyLock<BTreeMap<String, Actions>> = LazyLock::new(|| {
     let mut by_key: BTreeMap<String, Actions> = BTreeMap::new();
     for row in rows() {
