@@ -401,8 +401,8 @@ impl Cluster {
     }
 
     fn leader_by(&self, place: Place) -> Option<Place> {
-        let status: Value =
-            serde_json::from_str(&self.run_at(place, &["status", "--json"]).ok()?).ok()?;
+        let command = ["status", "--json", "--region", place.region_name()];
+        let status: Value = serde_json::from_str(&self.run_at(place, &command).ok()?).ok()?;
         let node = u8::try_from(status[0]["leader"].as_u64()?).ok()?;
         Some(Place { node, ..place })
     }

@@ -17,6 +17,7 @@ import botocore.exceptions
 from botocore.client import BaseClient
 
 import aws_clients
+from exit_codes import accepted_codes
 from local_cluster import free_ports, is_ready_at
 from processes import await_start, binary, kill, spawn, wait_until
 
@@ -41,7 +42,7 @@ def run(*arguments: object) -> subprocess.CompletedProcess[str]:
 def meridian(*arguments: object, fails: str | None = None) -> str:
     """Returns the output. With `fails`, the command must end with this error."""
     done = run(*arguments)
-    assert done.returncode == (0 if fails is None else 1), done.stdout + done.stderr
+    assert done.returncode in accepted_codes(arguments, fails), done.stdout + done.stderr
     assert (fails or "") in done.stderr, done.stderr
     return done.stdout + done.stderr
 
@@ -140,13 +141,13 @@ class OwnDeployment:
         eventually(self.kms(node).list_keys)
 
     def await_output(self, text: str, node: int = 1) -> None:
-        wait_until(lambda: text in run("status", self.socket(node)).stdout, text)
+        wait_until(lambda: text in run("status", f"--region={self.region}", self.socket(node)).stdout, text)
 
     def await_conversion(self) -> None:
         """Waits until a leader has converted the state, which is the first thing that it does."""
 
         def is_converted() -> bool:
-            done = run("status", "--json", self.socket())
+            done = run("status", "--json", f"--region={self.region}", self.socket())
             return done.returncode == 0 and json.loads(done.stdout)[0]["format"] >= CONVERTED_FORMAT
 
         wait_until(is_converted, "the conversion")
@@ -160,7 +161,8 @@ class OwnDeployment:
             shutil.rmtree(self.file("data", node))
 
     def command(self, *arguments: object, node: int = 1, fails: str | None = None) -> str:
-        return meridian(*arguments, self.socket(node), fails=fails)
+        only_here = [f"--region={self.region}"] if arguments[0] == "status" else []
+        return meridian(*arguments, *only_here, self.socket(node), fails=fails)
 
     def status(self, node: int = 1) -> Json:
         return json.loads(self.command("status", "--json", node=node))[0]

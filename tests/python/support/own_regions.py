@@ -30,7 +30,7 @@ class OwnRegion(OwnDeployment):
 
     def status(self, node: int = 1) -> Json:
         def ask() -> Json | None:
-            done = run("status", "--json", self.socket(node))
+            done = run("status", "--json", f"--region={self.region}", self.socket(node))
             return json.loads(done.stdout)[0] if done.stdout else None
 
         return wait_until(ask, f"the status of {self.region}")
