@@ -65,7 +65,8 @@ def test_a_replica_without_the_alias_and_the_grant_is_not_ready(dev):
     ]
     assert gaps(dev, key) == [f"{EU}: {it}" for it in missing]
     assert "Ready for a failover: no." in meridian("status", f"--key-id={key}", dev.socket)
-    assert "The key was not found." in meridian("status", "--key-id=alias/shop", dev.socket)
+    unknown = meridian("status", "--key-id=alias/shop", dev.socket, fails="no Region has reported this key")
+    assert "The key was not found." in unknown
     shown = card(visitor, f"keys/{key}/regions", "Ready for a failover?")
     assert f"{US} Ready" in shown and f"{EU} Not ready {' '.join(missing)}" in shown
     tested = words(submit(visitor, f"keys/{key}", "test").text)
