@@ -316,8 +316,8 @@ fn the_home_of_identities_moves_and_a_region_is_forgotten() {
     let socket = socket(&folder);
     let operate = |arguments: &[&str]| output_of(&[arguments, &["--socket", &socket]].concat());
     let home = |region: &str| {
-        json_answer_of(&["status", "--json", "--socket", &socket, "--region", region])[0]["identityHome"]
-            .clone()
+        let place = ["status", "--json", "--socket", &socket, "--region", region];
+        json_answer_of(&place)[0]["identityHome"].clone()
     };
     assert_eq!(
         [home("us-east-1"), home("eu-west-1")],
