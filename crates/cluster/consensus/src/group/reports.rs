@@ -47,8 +47,6 @@ pub struct NodeFacts {
     pub recovery_key: Option<String>,
     /// The files that it needs for a restart, and that are gone.
     pub missing_files: Vec<String>,
-    /// True if its configuration says that the deployment is only for tests.
-    pub is_test_deployment: bool,
 }
 
 impl NodeFacts {
@@ -156,7 +154,6 @@ impl NodeReport {
             backup_failure: self.facts.backup_failure.clone(),
             recovery_key: self.facts.recovery_key.clone(),
             missing_files: self.facts.missing_files.clone(),
-            is_test_deployment: self.facts.is_test_deployment,
         }
     }
 
@@ -182,7 +179,6 @@ impl NodeReport {
                 backup_failure: report.backup_failure,
                 recovery_key: report.recovery_key,
                 missing_files: report.missing_files,
-                is_test_deployment: report.is_test_deployment,
             },
             format: u8::try_from(report.format).unwrap_or(u8::MAX),
             catching_up: Some(report.catching_up).filter(|reason| !reason.is_empty()),
