@@ -172,6 +172,10 @@ pub struct ApiSection {
     /// Addresses, networks or host names of gateways that are trusted to identify the client.
     #[serde(default)]
     pub trusted_gateways: Vec<String>,
+    /// Allows plain HTTP on addresses that other machines can reach. The two settings for tests
+    /// imply this.
+    #[serde(default)]
+    pub danger_allow_plain_http: bool,
     /// For tests only: lets any client inject faults and trigger promotions.
     #[serde(default)]
     pub danger_allow_faults: bool,
@@ -303,7 +307,8 @@ impl ConsistencySection {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LimitsSection {
-    /// Maximum number of concurrent client connections.
+    /// Maximum number of concurrent client connections. The node lowers it if it doesn't have
+    /// enough open files or memory.
     pub connections_max: usize,
     /// Maximum number of connections from one address. Default: half of `connections_max`.
     pub connections_per_address_max: Option<usize>,
@@ -427,7 +432,7 @@ pub struct CredentialSection {
     pub user: Option<String>,
     /// The service that the access key belongs to. It may call on behalf of users and roles.
     pub service: Option<String>,
-    /// Accounts whose users, roles and resources the service may act for. Default: all accounts.
+    /// Accounts whose users, roles and resources the service may act for. Default: `account`.
     #[schemars(with = "Option<BTreeSet<String>>")]
     pub acts_for_accounts: Option<BTreeSet<AccountId>>,
 }
