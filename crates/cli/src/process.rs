@@ -3,6 +3,7 @@
 use anyhow::{Context, Result};
 use meridian_node::config::LogFormat;
 use meridian_node::logging;
+use meridian_system::capacity::raise_open_files_limit;
 
 use crate::output::Console;
 
@@ -13,9 +14,10 @@ pub(crate) fn protect_memory() {
     }
 }
 
-/// Runs asynchronous work to its end, with protected memory.
+/// Runs asynchronous work to its end, with protected memory and as many open files as allowed.
 pub(crate) fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     protect_memory();
+    raise_open_files_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     runtime.context("starting the runtime")?.block_on(work)
 }

@@ -332,3 +332,26 @@ def test_a_service_makes_keys_only_in_accounts_that_it_acts_for(tmp_path):
         eventually(lambda: service.describe_key(KeyId=alias.format("111122223333")))
         with refused("AccessDeniedException"):
             service.describe_key(KeyId=alias.format("777788889999"))
+
+
+@pytest.mark.programs
+def test_a_service_acts_only_for_its_own_account_by_default(tmp_path):
+    access_key, secret = "AKIASERVICEOFATEST01", "s" * 40
+    with deployed(tmp_path, 1, start=False) as own:
+        own.configure(
+            f"[[credentials]]\naccess_key_id = '{access_key}'\nsecret_access_key = '{secret}'\n"
+            "account = '444455556666'\nservice = 'dynamodb.amazonaws.com'"
+        )
+        own.start(1)
+        user = eventually(lambda: own.node_client("iam").create_user(UserName="other"))["User"]["Arn"]
+        service = aws_clients.client(own.url(1), own.region, (access_key, secret), "kms")
+        alias = f"arn:aws:kms:{own.region}:{{}}:alias/aws/dynamodb"
+        eventually(lambda: service.describe_key(KeyId=alias.format("444455556666")))
+        with refused("AccessDeniedException"):
+            service.describe_key(KeyId=alias.format("111122223333"))
+        service.meta.events.register(
+            "before-sign", lambda request, **_: request.headers.add_header("x-amz-meridian-on-behalf-of", user)
+        )
+        with refused("AccessDeniedException") as caught:
+            service.describe_key(KeyId="alias/aws/dynamodb")
+        assert "may not call on behalf" in str(caught.value)

@@ -93,7 +93,8 @@ def test_web_pages_of_this_machine(wire):
     assert headers["Access-Control-Allow-Headers"] == BROWSER_ASKS["Access-Control-Request-Headers"]
     for request in (wire.signed("ListKeys"), wire.signed("ListKeys", secret="wrong"), {}):
         assert wire.send({**request, **here})[1]["Access-Control-Allow-Origin"] == "*"
-        assert wire.send({**request, **elsewhere})[1]["Access-Control-Allow-Origin"] is None
+        status, headers, _ = wire.send({**request, **elsewhere})
+        assert (status, headers["Access-Control-Allow-Origin"]) == (403, None)
     assert wire.send({**elsewhere, **BROWSER_ASKS}, b"", "OPTIONS")[0] == 403
 
 

@@ -155,7 +155,15 @@ fn services_call_for_users_and_for_themselves() {
     for node in 1..=3 {
         scene.configure(
             node,
-            &credentials("AKIASERVICEOFATEST01", "444455556666", "service = \"ec2.amazonaws.com\""),
+            &credentials(
+                "AKIASERVICEOFATEST01",
+                "444455556666",
+                &format!(
+                    "service = \"ec2.amazonaws.com\"\n\
+                     acts_for_accounts = [\"{}\", \"444455556666\"]",
+                    scene.account
+                ),
+            ),
         );
         scene.configure(
             node,

@@ -11,6 +11,7 @@ use meridian_identity::credentials::{DEV_ACCOUNT, DevCredentials, MadeUpKeys};
 use meridian_model::{AccountId, Region};
 use meridian_monitoring::topics::{AllowedUrl, Receivers};
 use meridian_node::config::OpenIdIssuerSection;
+use meridian_system::shown_text::server_url;
 use rustls::pki_types::ServerName;
 
 /// Arguments of `meridian dev`.
@@ -22,8 +23,8 @@ pub struct DevArguments {
     #[arg(long, env = "MERIDIAN_DEV_LISTEN", default_value = "127.0.0.1:7600")]
     #[arg(value_name = "IP:PORT")]
     pub listen: SocketAddr,
-    /// Allow a --listen address that other machines can reach, and accept requests from any web
-    /// page. Anyone who can connect gets full access to every account.
+    /// Allow a --listen address that other machines can reach, and accept requests from web pages
+    /// on private networks. Anyone who can connect gets full access to every account.
     #[arg(long, env = "MERIDIAN_DEV_DANGER_ALLOW_REMOTE")]
     pub danger_allow_remote: bool,
     /// Serve HTTPS as well as HTTP. The startup message tells you which CA to trust.
@@ -87,7 +88,7 @@ pub struct DevArguments {
     #[arg(long, env = "MERIDIAN_DEV_ANY_CREDENTIALS")]
     pub any_credentials: bool,
     /// Forward requests for other AWS services to this emulator, such as moto or LocalStack.
-    #[arg(long, env = "MERIDIAN_DEV_UPSTREAM", value_name = "URL")]
+    #[arg(long, env = "MERIDIAN_DEV_UPSTREAM", value_name = "URL", value_parser = server_url)]
     pub upstream: Option<String>,
     /// Comma-separated list of services that the emulator should handle instead of Meridian. `iam`
     /// and `sts` imply --any-credentials.
@@ -168,7 +169,7 @@ impl DevArguments {
 /// is the URL of a server.
 #[must_use]
 pub fn inherited_upstream() -> Option<String> {
-    let url = std::env::var("AWS_ENDPOINT_URL").ok()?;
+    let url = server_url(&std::env::var("AWS_ENDPOINT_URL").ok()?).ok()?;
     Upstream::new(&url, &[], Arc::default()).is_ok().then_some(url)
 }
 

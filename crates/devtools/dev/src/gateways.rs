@@ -14,7 +14,7 @@ use meridian_identity::{CredentialStore, FallbackStore, Verifier};
 use meridian_model::{NodeName, Region};
 use meridian_node::console::RegionSessions;
 use meridian_node::endpoint::{IdentityCredentials, RegionEndpoint};
-use meridian_server::{AllowedPages, Api, Endpoint, Limits, SharedVerifier};
+use meridian_server::{Api, Endpoint, Limits, SharedVerifier};
 use meridian_system::SystemClock;
 use meridian_system::metrics::Metrics;
 use tokio::task::JoinSet;
@@ -66,7 +66,6 @@ impl Gateways<'_> {
                 control: Some(Arc::clone(&control)),
                 limits: Limits::default(),
                 metrics: self.metrics.clone(),
-                allowed_pages: self.allowed_pages(),
             }))
         };
         // The port of one Region has no console: the first port reaches them all.
@@ -148,17 +147,12 @@ impl Gateways<'_> {
         )
         .in_cluster_with(self.arguments.regions.clone())
         .of_cluster(self.cluster.cluster_id())
-        .with_other_regions(hint.to_owned())
-        .for_pages(self.allowed_pages());
+        .with_other_regions(hint.to_owned());
         let admin_socket = self.ready.data_dir.join(meridian_admin::SOCKET_FILE_NAME);
         LocalNode { name, endpoint: own, api, admin_socket }
     }
 
     fn endpoint(&self, region: &Region) -> Arc<RegionEndpoint> {
         self.cluster.endpoint(region).expect("the cluster consists of these Regions")
-    }
-
-    fn allowed_pages(&self) -> AllowedPages {
-        if self.arguments.danger_allow_remote { AllowedPages::All } else { AllowedPages::Local }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use meridian_gateway::Upstream;
-use meridian_server::{Limits, Listener};
+use meridian_server::{AllowedPages, Limits, Listener};
 use rustls::pki_types::ServerName;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -20,6 +20,7 @@ pub(crate) struct Sockets {
     plain: Vec<TcpListener>,
     /// Empty without `--tls`.
     tls: Vec<TcpListener>,
+    allowed_pages: AllowedPages,
 }
 
 impl Sockets {
@@ -48,7 +49,11 @@ pub(crate) async fn bind_all(arguments: &DevArguments) -> Result<Sockets> {
     } else {
         Vec::new()
     };
-    Ok(Sockets { plain, tls })
+    // Containers need this flag even if their port is published only on the loopback address, so it
+    // must not let websites in.
+    let allowed_pages =
+        if arguments.danger_allow_remote { AllowedPages::Private } else { AllowedPages::Local };
+    Ok(Sockets { plain, tls, allowed_pages })
 }
 
 /// Binds `first` for the gateway, and the ports after it for the Regions. `option` sets `first`.
@@ -101,8 +106,9 @@ pub(crate) fn serve(
     stop: &CancellationToken,
     serving: &mut JoinSet<()>,
 ) -> Result<()> {
-    let mut plain =
-        Listener::new(&Limits::default(), None).context("starting the connection threads")?;
+    let mut plain = Listener::new(&Limits::default(), None)
+        .context("starting the connection threads")?
+        .for_pages(sockets.allowed_pages);
     if let Some(upstream) = upstream {
         plain = plain.with_relay(Arc::new(upstream));
     }

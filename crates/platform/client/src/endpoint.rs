@@ -12,6 +12,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Uri};
 use meridian_system::dns::{self, Proof};
+use meridian_system::shown_text::without_credentials;
 use parking_lot::RwLock;
 use rustls::client::Resumption;
 use rustls::pki_types::pem::PemObject;
@@ -48,12 +49,13 @@ pub struct Endpoint {
 
 impl Endpoint {
     /// Parses `http://host[:port]` or `https://host[:port]`. `ca_file` has the authorities for
-    /// https; without it, those of the system count.
+    /// https; without it, those of the system count. A user and password are ignored.
     ///
     /// # Errors
     /// If the URL is not one of a server, or there are no authorities.
     pub fn parse(url: &str, ca_file: Option<&Path>) -> Result<Self> {
-        let parsed = Url::parse(url).map_err(|error| match (error, url.split_once("://")) {
+        let (parsed, url) = (Url::parse(url), without_credentials(url));
+        let parsed = parsed.map_err(|error| match (error, url.split_once("://")) {
             (UrlError::Malformed, _) => anyhow!("'{url}' is not a URL"),
             (UrlError::Scheme, Some((other, _))) => {
                 anyhow!("the endpoint '{url}' must begin with http:// or https://, not {other}://")

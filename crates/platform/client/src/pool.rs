@@ -1,19 +1,23 @@
 //! Connections to equivalent servers, shared by many tasks. [`Pool::exchange`] is only for requests
 //! that may arrive twice: if a kept connection turns out to be closed, it uses a new one.
 //!
-//! The caller limits the time and the number of concurrent requests.
+//! The caller limits the time. All pools of a process share a part of its file descriptors, and a
+//! request waits if they are used up.
 
 use std::collections::HashMap;
 use std::io;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::Response;
+use meridian_system::capacity::Capacity;
 use meridian_system::error_text::with_causes;
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
 
 use crate::connection::{Connection, HttpResponse, OutgoingRequest, TransportError};
@@ -29,6 +33,13 @@ const EXTENSION: Duration = Duration::from_secs(15);
 
 /// Maximum number of idle connections of one thread.
 const IDLE_MAX: usize = 128;
+
+/// One permit for each running request of any pool.
+static REQUESTS: LazyLock<Semaphore> =
+    LazyLock::new(|| Semaphore::new(Capacity::of_process().outgoing_requests()));
+/// One permit for each connection that any pool keeps between requests.
+static KEPT: LazyLock<Semaphore> =
+    LazyLock::new(|| Semaphore::new(Capacity::of_process().idle_outgoing_connections()));
 
 /// Connections to equivalent servers.
 pub struct Pool {
@@ -49,6 +60,8 @@ struct Kept {
     reloads: u64,
     replace_at: Instant,
     used_at: Instant,
+    /// From [`KEPT`]. Without it, the connection is closed after its request.
+    permit: Option<SemaphorePermit<'static>>,
 }
 
 impl Kept {
@@ -88,6 +101,7 @@ impl Pool {
         request: &OutgoingRequest,
         server: &mut Option<usize>,
     ) -> Result<HttpResponse, TransportError> {
+        let _turn = REQUESTS.acquire().await;
         if server.is_none()
             && let Some(kept) = self.reuse(server).await
         {
@@ -112,6 +126,7 @@ impl Pool {
         request: OutgoingRequest,
         is_sent: &AtomicBool,
     ) -> Result<Response<Bytes>, TransportError> {
+        let _turn = REQUESTS.acquire().await;
         let kept = match self.reuse(&mut None).await {
             Some(kept) => kept,
             None => Box::pin(self.open_any(&mut None)).await?,
@@ -123,6 +138,11 @@ impl Pool {
     /// Closes the idle connections, because the server may have lost them.
     pub fn close_idle(&self) {
         self.idle.lock().clear();
+    }
+
+    /// Closes the connections that have been idle for too long, so that other pools can keep more.
+    pub fn close_expired(&self) {
+        self.idle.lock().values_mut().for_each(|kept| kept.retain(Kept::is_usable));
     }
 
     /// Returns the certificate that each server has shown last.
@@ -170,18 +190,19 @@ impl Pool {
     ) -> Result<Response<Bytes>, TransportError> {
         let response = kept.connection.exchange_whole(request).await?;
         kept.used_at = Instant::now();
+        kept.permit = kept.permit.or_else(|| KEPT.try_acquire().ok());
         let mut idle = self.idle.lock();
         let own = idle.entry(thread::current().id()).or_default();
         // Another server may work, so the next request must not be bound to one that fails.
         let prefers_other = response.status().is_server_error() && self.endpoints.len() > 1;
-        if own.len() < IDLE_MAX && !prefers_other {
+        if kept.permit.is_some() && own.len() < IDLE_MAX && !prefers_other {
             own.push(kept);
         }
         Ok(response)
     }
 
     async fn open_any(&self, server: &mut Option<usize>) -> Result<Kept, TransportError> {
-        self.idle.lock().values_mut().for_each(|kept| kept.retain(Kept::is_usable));
+        self.close_expired();
         let mut untried = self.endpoints.len();
         loop {
             let next =
@@ -201,7 +222,14 @@ impl Pool {
         self.certificates.lock()[server] = certificate;
         let connection = Connection::over(stream, self.response_bytes_max).await?;
         let now = Instant::now();
-        Ok(Kept { connection, server, reloads, replace_at: now + LIFETIME, used_at: now })
+        Ok(Kept {
+            connection,
+            server,
+            reloads,
+            replace_at: now + LIFETIME,
+            used_at: now,
+            permit: None,
+        })
     }
 }
 

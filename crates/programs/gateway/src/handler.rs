@@ -14,7 +14,7 @@ use meridian_server::answer::{Answer, error_for, refuse_faults};
 use meridian_server::body::{self, BodyMemory, BodySource};
 use meridian_server::health::{self, Readiness};
 use meridian_server::other_services::{is_for_kms, refusal_with_advice};
-use meridian_server::{AllowedPages, Connection, Handler, Limits, is_about_faults, tls};
+use meridian_server::{Connection, Handler, Limits, cors, is_about_faults, tls};
 use meridian_system::metrics::{Metrics, Reader};
 use prometheus_client::metrics::gauge::Gauge;
 
@@ -38,8 +38,6 @@ pub struct Settings<N> {
     pub limits: Limits,
     /// The content of `/metrics`.
     pub metrics: Metrics,
-    /// The pages that may read the errors of the gateway. Nodes decide about their responses.
-    pub allowed_pages: AllowedPages,
 }
 
 /// Sends each request to a node of its Region.
@@ -232,7 +230,7 @@ impl<N: Node> Handler for Gateway<N> {
     ) -> Option<Answer> {
         let mut answer = self.respond(connection, parts, body).await?;
         if parts.uri.path() == "/" && !answer.status().is_success() {
-            self.settings.allowed_pages.allow(&parts.headers, answer.headers_mut());
+            cors::allow(&parts.headers, answer.headers_mut());
         }
         Some(answer)
     }

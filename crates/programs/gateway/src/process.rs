@@ -8,13 +8,16 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use clap::builder::RangedU64ValueParser;
 use futures::future::{LocalBoxFuture, join_all};
 use meridian_client::{Endpoint, LastingConnection};
 use meridian_cloudformation::{CloudFormation, WithCloudFormation};
 use meridian_console::{Access, Console, WithConsole};
 use meridian_model::Region;
+use meridian_server::limits::CONNECTIONS_DEFAULT;
 use meridian_server::{AllowedPages, Limits, Listener, reload_on_hangup, tls};
 use meridian_system::metrics::Metrics;
+use meridian_system::shown_text::server_url;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use rustls::ServerConfig;
@@ -35,6 +38,7 @@ use crate::upstream::{SharedService, Upstream};
 /// the identity home. The nodes must list the gateway in `api.trusted_gateways`. Send SIGHUP to
 /// reload the certificate files.
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "flags of the command line")]
 pub struct GatewayArguments {
     /// A Region and a comma-separated list of its node URLs. Pass this once for each Region.
     #[arg(long, required = true, value_name = "REGION=URLS", value_parser = parse_nodes)]
@@ -44,7 +48,8 @@ pub struct GatewayArguments {
     #[arg(long, env = "MERIDIAN_GATEWAY_LISTEN", default_value = "127.0.0.1:7600")]
     #[arg(value_name = "IP:PORT")]
     listen: SocketAddr,
-    /// PEM file with the gateway's certificate chain. Without it, the gateway serves plain HTTP.
+    /// PEM file with the gateway's certificate chain. Without it, the gateway serves plain HTTP,
+    /// and only on a loopback address.
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     tls_certificate: Option<PathBuf>,
     /// PEM file with the certificate's private key.
@@ -54,11 +59,17 @@ pub struct GatewayArguments {
     /// the system's CAs.
     #[arg(long, value_name = "FILE")]
     ca: Option<PathBuf>,
-    /// Maximum number of concurrent connections. A single address can use up to half of them.
-    #[arg(long, value_name = "N", default_value_t = 10_000)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
-    connections_max: u32,
-    /// Let any client inject faults, without credentials. For testing only.
+    /// Maximum number of concurrent connections. A single address can use up to half of them. The
+    /// gateway lowers this number if it doesn't have enough open files or memory.
+    #[arg(long, value_name = "N", default_value_t = CONNECTIONS_DEFAULT)]
+    #[arg(value_parser = RangedU64ValueParser::<usize>::new().range(1..=1_000_000))]
+    connections_max: usize,
+    /// Serve plain HTTP on an address that other machines can reach. Anyone on the network path can
+    /// then read plaintexts and data keys.
+    #[arg(long, conflicts_with = "tls_certificate")]
+    danger_allow_plain_http: bool,
+    /// Let any client inject faults, without credentials. For testing only. Implies
+    /// --danger-allow-plain-http.
     #[arg(long)]
     danger_allow_faults: bool,
     /// Serve the console without sign-in, using the public `test` credentials.
@@ -90,7 +101,8 @@ pub struct GatewayArguments {
 fn parse_nodes(text: &str) -> Result<(Region, Vec<String>), String> {
     let usage = "expected REGION=URLS, such as us-east-1=https://node-1:7600,https://node-2:7600";
     let (region, urls) = text.split_once('=').ok_or(usage)?;
-    Ok((region.parse().map_err(|_| usage)?, urls.split(',').map(str::to_owned).collect()))
+    let urls = urls.split(',').map(server_url).collect::<Result<_, _>>();
+    Ok((region.parse().map_err(|_| usage)?, urls.map_err(|error| error.to_string())?))
 }
 
 impl GatewayArguments {
@@ -135,11 +147,15 @@ impl GatewayArguments {
     }
 
     fn limits(&self) -> Limits {
-        let connections_max = self.connections_max as usize;
-        Limits {
-            connections_max,
-            connections_per_address_max: connections_max.div_ceil(2),
-            ..Limits::default()
+        Limits::with_connections(self.connections_max)
+    }
+
+    /// In a test cluster, a web page needs no secret to get full access.
+    const fn allowed_pages(&self) -> AllowedPages {
+        if self.danger_allow_faults || self.dev_console {
+            AllowedPages::Local
+        } else {
+            AllowedPages::All
         }
     }
 
@@ -176,12 +192,22 @@ impl GatewayArguments {
     fn listener(&self) -> Result<Listener> {
         let tls = self.tls()?;
         if tls.is_none() {
+            let is_allowed = self.danger_allow_plain_http || self.danger_allow_faults;
+            ensure!(
+                is_allowed || self.listen.ip().to_canonical().is_loopback(),
+                "--listen {}: without a certificate, plaintexts and data keys would cross the \
+                 network unencrypted. Pass --tls-certificate and --tls-key, or add \
+                 --danger-allow-plain-http if something else encrypts the traffic",
+                self.listen
+            );
             tracing::warn!(
                 "the gateway is serving plain HTTP; use --tls-certificate to enable HTTPS"
             );
         }
-        let listener =
-            Listener::new(&self.limits(), tls).context("starting the connection threads")?;
+        let limits = self.limits();
+        limits.log_if_below(self.connections_max);
+        let listener = Listener::new(&limits, tls).context("starting the connection threads")?;
+        let listener = listener.for_pages(self.allowed_pages());
         let Some(url) = &self.upstream else { return Ok(listener) };
         let mut services = self.upstream_services.clone();
         services.extend(self.stacks_dir.is_none().then_some(SharedService::Cloudformation));
@@ -225,7 +251,6 @@ async fn serve(
         control: control.clone(),
         limits: arguments.limits(),
         metrics: metrics.clone(),
-        allowed_pages: if control.is_some() { AllowedPages::Local } else { AllowedPages::All },
     }));
     let expiry = gateway.certificate_expiry.clone();
     expiry.set(arguments.certificate_expiry()?);

@@ -126,6 +126,7 @@ impl RemoteNode {
     async fn keep_trying_new_connections(&self) {
         loop {
             sleep(RECONNECT_INTERVAL).await;
+            self.pool.close_expired();
             let mut connection = self.new_connection();
             let response = self.ask(&mut connection).await.map_err(|error| with_causes(&error));
             let problem = response.and_then(|response| read_report(&response, &self.region)).err();

@@ -21,12 +21,15 @@ use crate::limits::Limits;
 pub(crate) struct Activity {
     opened: Instant,
     requests: AtomicUsize,
-    /// End of the last request, in milliseconds after `opened`.
-    last_request_ended: AtomicU64,
-    /// First byte after that request, in milliseconds after `opened` plus one; 0 if there was
+    /// How many of the requests still wait for their body.
+    awaited_bodies: AtomicUsize,
+    /// When a request last started or ended, in milliseconds after `opened`.
+    last_request_at: AtomicU64,
+    /// First byte after the last request, in milliseconds after `opened` plus one; 0 if there was
     /// none.
     first_byte_at: AtomicU64,
     http2: AtomicBool,
+    is_unused: AtomicBool,
 }
 
 impl Activity {
@@ -34,9 +37,11 @@ impl Activity {
         Arc::new(Self {
             opened: Instant::now(),
             requests: AtomicUsize::new(0),
-            last_request_ended: AtomicU64::new(0),
+            awaited_bodies: AtomicUsize::new(0),
+            last_request_at: AtomicU64::new(0),
             first_byte_at: AtomicU64::new(0),
             http2: AtomicBool::new(false),
+            is_unused: AtomicBool::new(true),
         })
     }
 
@@ -44,7 +49,29 @@ impl Activity {
     pub(crate) fn start_request(self: &Arc<Self>) -> RequestGuard {
         self.requests.fetch_add(1, Ordering::Relaxed);
         self.first_byte_at.store(0, Ordering::Relaxed);
+        self.last_request_at.store(self.millis(), Ordering::Relaxed);
         RequestGuard(Arc::clone(self))
+    }
+
+    /// Records that a running request waits for its body, until the guard is dropped.
+    pub(crate) fn await_body(self: &Arc<Self>) -> AwaitedBody {
+        self.awaited_bodies.fetch_add(1, Ordering::Relaxed);
+        AwaitedBody(Arc::clone(self))
+    }
+
+    /// Returns whether the connection has never completed a request.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.is_unused.load(Ordering::Relaxed)
+    }
+
+    /// Returns for how long the server has been waiting for the client, or `None` if it's working
+    /// on a request. A request without its body has had no effect yet, so it counts as waiting.
+    pub(crate) fn idle_time(&self) -> Option<Duration> {
+        if self.requests.load(Ordering::Relaxed) > self.awaited_bodies.load(Ordering::Relaxed) {
+            return None;
+        }
+        let since = self.last_request_at.load(Ordering::Relaxed);
+        Some(Duration::from_millis(self.millis().saturating_sub(since)))
     }
 
     /// Returns whether the connection has been idle, or has been receiving the same request head,
@@ -61,7 +88,7 @@ impl Activity {
             && !self.http2.load(Ordering::Relaxed)
             && exceeds(now, began - 1, limits.head_time_max);
         head_overdue
-            || exceeds(now, self.last_request_ended.load(Ordering::Relaxed), limits.idle_time_max)
+            || exceeds(now, self.last_request_at.load(Ordering::Relaxed), limits.idle_time_max)
     }
 
     fn record_bytes(&self, bytes: &[u8]) {
@@ -91,8 +118,19 @@ pub(crate) struct RequestGuard(Arc<Activity>);
 
 impl Drop for RequestGuard {
     fn drop(&mut self) {
-        self.0.last_request_ended.store(self.0.millis(), Ordering::Relaxed);
+        self.0.last_request_at.store(self.0.millis(), Ordering::Relaxed);
+        self.0.is_unused.store(false, Ordering::Relaxed);
         self.0.requests.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Lets the listener close a connection to make room, until this value is dropped.
+#[derive(Debug)]
+pub struct AwaitedBody(Arc<Activity>);
+
+impl Drop for AwaitedBody {
+    fn drop(&mut self) {
+        self.0.awaited_bodies.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

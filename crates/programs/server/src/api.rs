@@ -34,13 +34,12 @@ use crate::answer::{
 };
 use crate::body::{self, Body, BodyMemory, BodySource};
 use crate::connection::Connection;
-use crate::cors::AllowedPages;
 use crate::endpoint::Endpoint;
 use crate::handler::Handler;
 use crate::health::Readiness;
 use crate::limits::{BODY_BYTES_SMALL, Limits};
 use crate::trust::{CLIENT_HEADER, Client, TrustedGateways};
-use crate::{delegation, health, landing, monitoring, other_services, query};
+use crate::{cors, delegation, health, landing, monitoring, other_services, query};
 
 /// Verifier of signatures. All listeners of a process share it, and with it its cache.
 pub type SharedVerifier = Arc<Verifier<Arc<dyn CredentialStore>>>;
@@ -65,7 +64,6 @@ pub struct Api {
     pub(crate) other_regions: String,
     /// The name of the cluster.
     cluster_id: Option<String>,
-    allowed_pages: AllowedPages,
     trusted_gateways: Arc<TrustedGateways>,
     limits: Limits,
     pub(crate) body_memory: BodyMemory,
@@ -118,7 +116,6 @@ impl Api {
             reader,
             other_regions: String::new(),
             cluster_id: None,
-            allowed_pages: AllowedPages::All,
             trusted_gateways: Arc::default(),
             limits,
             body_memory: room,
@@ -151,10 +148,10 @@ impl Api {
         Self { cluster_id: Some(cluster_id), ..self }
     }
 
-    /// Sets the pages that may use the API from a browser. By default, all pages may.
+    /// Makes this port share its memory for bodies with other ports.
     #[must_use]
-    pub fn for_pages(self, allowed_pages: AllowedPages) -> Self {
-        Self { allowed_pages, ..self }
+    pub fn with_body_memory(self, body_memory: BodyMemory) -> Self {
+        Self { body_memory, ..self }
     }
 
     /// Sets the gateways that may name the client of a request. By default, none may.
@@ -199,7 +196,7 @@ impl Handler for Api {
         };
         let headers = answer.headers_mut();
         if (parts.uri.path() == "/" || is_call(parts)) && self.serves_clients() {
-            self.allowed_pages.allow(&parts.headers, headers);
+            cors::allow(&parts.headers, headers);
         }
         headers.insert(DATE, http_date(self.clock.now()));
         Some(answer)
@@ -234,10 +231,9 @@ impl Api {
                 monitoring::certificate(&self.endpoints, file)
             }
             _ if landing::is_typed_address(parts) && self.serves_clients() => landing::page(),
-            _ if (path == "/" || path.starts_with("/service/")) && self.serves_clients() => self
-                .allowed_pages
-                .answer_preflight(parts)
-                .unwrap_or_else(|| method_not_allowed("POST")),
+            _ if (path == "/" || path.starts_with("/service/")) && self.serves_clients() => {
+                cors::answer_preflight(parts).unwrap_or_else(|| method_not_allowed("POST"))
+            }
             "/healthz" | "/readyz" | "/readyz/home" | "/metrics" | "/cluster-id" => {
                 method_not_allowed("GET, HEAD, OPTIONS")
             }

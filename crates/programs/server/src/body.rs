@@ -1,5 +1,7 @@
 //! Reads the body of a request within limits of length, time and memory.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::{Body as _, Incoming};
@@ -7,6 +9,7 @@ use meridian_model::{ErrorCode, ServiceError};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
+pub use crate::activity::AwaitedBody;
 use crate::limits::{BODY_BYTES_SMALL, Limits};
 
 /// Memory for bodies that arrive in pieces, over all connections. It limits the memory that
@@ -15,21 +18,23 @@ use crate::limits::{BODY_BYTES_SMALL, Limits};
 /// A short body reserves memory for the bytes that have arrived. It is refused if too little is
 /// left, and does not wait: while waiting, it would keep its reservation from other bodies. A long
 /// body waits until the longest one would fit, and returns the surplus once it is complete.
+///
+/// Clones share the same memory.
+#[derive(Clone)]
 pub struct BodyMemory {
     /// One permit per KiB of short bodies.
-    short: Semaphore,
+    short: Arc<Semaphore>,
     /// One permit per KiB of long bodies.
-    long: Semaphore,
+    long: Arc<Semaphore>,
 }
 
 impl BodyMemory {
     /// Returns the memory that `limits` allow.
     #[must_use]
     pub fn new(limits: &Limits) -> Self {
-        Self {
-            short: Semaphore::new(limits.short_bodies_bytes_max / KIB),
-            long: Semaphore::new(limits.large_bodies_max * limits.body_bytes_max.div_ceil(KIB)),
-        }
+        let short = limits.short_bodies_bytes_max / KIB;
+        let long = limits.large_bodies_max * limits.body_bytes_max.div_ceil(KIB);
+        Self { short: Arc::new(Semaphore::new(short)), long: Arc::new(Semaphore::new(long)) }
     }
 
     /// Reserves memory for `length` more bytes of a short body.
@@ -51,7 +56,7 @@ fn permits(length: usize) -> u32 {
 /// The body of a request.
 pub enum BodySource {
     /// It is still to be read from the connection.
-    Incoming(Incoming),
+    Incoming(Incoming, Option<AwaitedBody>),
     /// A gateway in this process has read it.
     Complete(Bytes),
 }
@@ -109,8 +114,8 @@ pub async fn read<'a>(
     limits: &Limits,
     room: &'a BodyMemory,
 ) -> Result<Body<'a>, BodyError> {
-    let mut body = match body {
-        BodySource::Incoming(body) => body,
+    let (mut body, _awaited) = match body {
+        BodySource::Incoming(body, awaited) => (body, awaited),
         BodySource::Complete(bytes) if bytes.len() > limits.body_bytes_max => {
             return Err(BodyError::TooLong);
         }
@@ -133,7 +138,7 @@ pub async fn read<'a>(
 
 /// Reads and discards a body that is not needed, within the same time limit.
 pub async fn skip(body: BodySource, limits: &Limits) {
-    if let BodySource::Incoming(mut body) = body {
+    if let BodySource::Incoming(mut body, _awaited) = body {
         let _ = timeout(limits.body_time_max, discard(&mut body)).await;
     }
 }

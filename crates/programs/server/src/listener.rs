@@ -14,30 +14,31 @@ use futures::future::BoxFuture;
 use http::request::Parts;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Either, Full};
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use parking_lot::RwLock;
 use rustls::ServerConfig;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{interval, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::activity::{Activity, ActivityStream};
-use crate::addresses::{AddressShares, Portion};
+use crate::activity::ActivityStream;
+use crate::addresses::AddressShares;
 use crate::answer::without_body;
-use crate::body::BodySource;
+use crate::body::{self, BodySource};
 use crate::connection::Connection;
 use crate::handler::{BoxedHandler, Handler, Protocol, ProtocolHandler};
 use crate::limits::Limits;
 use crate::relay::{Relay, StreamedBody};
+use crate::seats::{Seat, Seats};
 use crate::streams::{StreamMemory, Streams};
 use crate::threads::ConnectionThreads;
+use crate::web_pages::AllowedPages;
 use crate::{tls, unread};
 
 /// Serves a handler on TCP sockets, with or without TLS.
@@ -46,6 +47,9 @@ pub struct Listener {
     http: Arc<auto::Builder<TokioExecutor>>,
     tls: Option<Arc<RwLock<TlsAcceptor>>>,
     threads: Arc<ConnectionThreads>,
+    seats: Arc<Seats>,
+    streams: Arc<AddressShares>,
+    allowed_pages: AllowedPages,
     relay: Option<Arc<dyn Relay>>,
 }
 
@@ -57,14 +61,28 @@ impl std::fmt::Debug for Listener {
 
 impl Listener {
     /// Returns a listener that enforces `limits`. With `tls`, it accepts TLS connections only (see
-    /// [`tls::server_config`]). Clones share the same threads.
+    /// [`tls::server_config`]). Clones share the same threads and limits, so more ports don't
+    /// mean more connections.
     ///
     /// # Errors
     /// If the operating system cannot create a thread or a file descriptor.
     pub fn new(limits: &Limits, tls: Option<Arc<ServerConfig>>) -> io::Result<Self> {
-        let threads = Arc::new(ConnectionThreads::start()?);
-        let http = Arc::new(http_builder(limits));
-        Ok(Self { http, tls: tls.map(replaceable), threads, relay: None })
+        Ok(Self {
+            http: Arc::new(http_builder(limits)),
+            tls: tls.map(replaceable),
+            threads: Arc::new(ConnectionThreads::start()?),
+            seats: Seats::new(limits),
+            streams: AddressShares::new(limits.streams_bytes_max),
+            allowed_pages: AllowedPages::All,
+            relay: None,
+        })
+    }
+
+    /// Refuses other web pages before the relay or the handler sees their requests. By default, all
+    /// pages are allowed.
+    #[must_use]
+    pub fn for_pages(self, allowed_pages: AllowedPages) -> Self {
+        Self { allowed_pages, ..self }
     }
 
     /// Lets a relay take requests before the handler sees them.
@@ -96,9 +114,6 @@ impl Listener {
         shutdown: CancellationToken,
     ) {
         let limits = handler.limits();
-        let permits = Arc::new(Semaphore::new(limits.connections_max));
-        let addresses = AddressShares::new(usize::MAX, limits.connections_per_address_max);
-        let streams = AddressShares::new(limits.streams_bytes_max, usize::MAX);
         let tasks = TaskTracker::new();
         let end = CancellationToken::new();
         let mut warned_at: Option<Instant> = None;
@@ -106,9 +121,9 @@ impl Listener {
             let accepted = tokio::select! {
                 biased;
                 () = shutdown.cancelled() => break,
-                accepted = accept(&socket, &permits) => accepted,
+                accepted = socket.accept() => accepted,
             };
-            let (stream, permit) = match accepted {
+            let (stream, peer) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     tracing::warn!(%error, "couldn't accept a connection");
@@ -117,8 +132,12 @@ impl Listener {
                     continue;
                 }
             };
-            let Ok(peer) = stream.peer_addr() else { continue }; // already closed
-            let Some(seat) = addresses.take(peer.ip(), 1) else {
+            let seat = tokio::select! {
+                biased;
+                () = shutdown.cancelled() => break,
+                seat = self.seats.take(peer.ip()) => seat,
+            };
+            let Some(seat) = seat else {
                 if warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_INTERVAL) {
                     tracing::warn!(
                         address = %peer.ip(),
@@ -140,9 +159,7 @@ impl Listener {
                 handler: Arc::clone(&handler),
                 shutdown: shutdown.clone(),
                 end: end.clone(),
-                streams: Arc::clone(&streams),
-                _permit: permit,
-                _counted: seat,
+                seat,
             };
             self.threads.spawn(tasks.track_future(task.run(stream)));
         }
@@ -195,15 +212,6 @@ fn replaceable(tls: Arc<ServerConfig>) -> Arc<RwLock<TlsAcceptor>> {
     Arc::new(RwLock::new(tls::acceptor(tls)))
 }
 
-async fn accept(
-    socket: &TcpListener,
-    permits: &Arc<Semaphore>,
-) -> io::Result<(TcpStream, OwnedSemaphorePermit)> {
-    let permit = Arc::clone(permits).acquire_owned().await.expect("the semaphore is never closed");
-    let (stream, _) = socket.accept().await?;
-    Ok((stream, permit))
-}
-
 fn http_builder(limits: &Limits) -> auto::Builder<TokioExecutor> {
     let mut http = auto::Builder::new(TokioExecutor::new());
     http.http1()
@@ -232,9 +240,7 @@ struct ConnectionTask<H> {
     handler: Arc<H>,
     shutdown: CancellationToken,
     end: CancellationToken,
-    streams: Arc<AddressShares>,
-    _permit: OwnedSemaphorePermit,
-    _counted: Portion,
+    seat: Seat,
 }
 
 impl<H: Handler> ConnectionTask<H> {
@@ -250,18 +256,18 @@ impl<H: Handler> ConnectionTask<H> {
         let connections =
             self.handler.metrics().map(|metrics| metrics.connections().clone()).unwrap_or_default();
         connections.inc();
-        let activity = Activity::begin();
+        let activity = Arc::clone(&self.seat.activity);
         match &self.listener.tls {
             None => self.serve(Socket::Left(stream), Connection::new(peer, None, activity)).await,
             Some(acceptor) => {
                 let acceptor = acceptor.read().clone();
                 let handshake =
                     timeout(self.handler.limits().head_time_max, acceptor.accept(stream));
+                let aborted = || io::Error::from(io::ErrorKind::ConnectionAborted);
                 let accepted = tokio::select! {
                     accepted = handshake => accepted,
-                    () = self.shutdown.cancelled() => {
-                        Ok(Err(io::ErrorKind::ConnectionAborted.into()))
-                    }
+                    () = self.shutdown.cancelled() => Ok(Err(aborted())),
+                    () = self.seat.evicted.cancelled() => Ok(Err(aborted())),
                 };
                 if let Ok(Ok(stream)) = accepted
                     && self
@@ -283,13 +289,15 @@ impl<H: Handler> ConnectionTask<H> {
         let handler = Arc::clone(&self.handler);
         let connection = Arc::new(connection);
         let relay = self.listener.relay.clone();
-        let streams = Streams::new(Arc::clone(&self.streams), connection.address());
+        let allowed_pages = self.listener.allowed_pages;
+        let streams = Streams::new(Arc::clone(&self.listener.streams), connection.address());
         let service = service_fn(move |request: Request<Incoming>| {
             let (parts, body) = request.into_parts();
             let memory = streams.reserve(&parts);
             respond(
                 Arc::clone(&handler),
                 relay.clone(),
+                allowed_pages,
                 Arc::clone(&connection),
                 memory,
                 parts,
@@ -298,6 +306,7 @@ impl<H: Handler> ConnectionTask<H> {
         });
         let mut served = pin!(self.listener.http.serve_connection(io, service));
         let mut checks = interval((limits.head_time_max / 2).max(CHECK_INTERVAL_MIN));
+        let mut evicted = pin!(self.seat.evicted.cancelled());
         let mut ending = false;
         loop {
             tokio::select! {
@@ -306,6 +315,14 @@ impl<H: Handler> ConnectionTask<H> {
                 _ended = served.as_mut() => return,
                 () = self.end.cancelled(), if ending => return,
                 () = self.shutdown.cancelled(), if !ending => {
+                    ending = true;
+                    served.as_mut().graceful_shutdown();
+                }
+                () = evicted.as_mut(), if !ending => {
+                    // A request may have arrived since this connection was chosen.
+                    if activity.idle_time().is_some_and(|time| time >= limits.idle_time_min) {
+                        return;
+                    }
                     ending = true;
                     served.as_mut().graceful_shutdown();
                 }
@@ -328,6 +345,7 @@ impl<H: Handler> ConnectionTask<H> {
 async fn respond(
     handler: Arc<impl Handler>,
     relay: Option<Arc<dyn Relay>>,
+    allowed_pages: AllowedPages,
     connection: Arc<Connection>,
     memory: StreamMemory,
     parts: Parts,
@@ -340,7 +358,8 @@ async fn respond(
         return Ok(refusal);
     }
     let under_way = connection.activity.start_request();
-    if let Some(relay) = relay.filter(|relay| relay.takes(&parts)) {
+    let refusal = allowed_pages.refusal(&parts, connection.tls.is_some());
+    if let Some(relay) = relay.filter(|relay| refusal.is_none() && relay.takes(&parts)) {
         // The connection is not idle as long as the response is arriving.
         let keep_busy = move |frame| {
             let _held = (&under_way, &memory);
@@ -349,7 +368,14 @@ async fn respond(
         let response = relay.forward(parts, body).await;
         return Ok(response.map(|body| Either::Right(body.map_frame(keep_busy).boxed_unsync())));
     }
-    let answer = handler.answer(&connection, &parts, BodySource::Incoming(body)).await;
+    let awaited = (!body.is_end_stream()).then(|| connection.activity.await_body());
+    let body = BodySource::Incoming(body, awaited);
+    let answer = if refusal.is_some() {
+        body::skip(body, handler.limits()).await;
+        refusal
+    } else {
+        handler.answer(&connection, &parts, body).await
+    };
     let answer = answer.ok_or(io::ErrorKind::ConnectionAborted)?;
     let mut answer = if parts.method == Method::HEAD { without_body(answer) } else { answer };
     if !matches!(memory, StreamMemory::Unneeded) {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{io, thread};
 
+use meridian_system::capacity::Capacity;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -32,7 +33,7 @@ impl ConnectionThreads {
     /// If the operating system cannot create a thread or a file descriptor.
     pub fn start() -> io::Result<Self> {
         let end = CancellationToken::new();
-        let count = thread::available_parallelism().map_or(1, usize::from);
+        let count = Capacity::of_process().listener_threads();
         let threads =
             (0..count).map(|_| ConnectionThread::start(end.clone())).collect::<io::Result<_>>()?;
         Ok(Self { threads, _end: end.drop_guard() })

@@ -163,8 +163,7 @@ impl<S: CredentialStore + ?Sized> CredentialStore for Arc<S> {
 #[derive(Debug, Default)]
 pub struct StaticCredentials {
     keys: BTreeMap<String, AccessKey>,
-    /// The accounts for which services may call, by access key ID of the service. A service
-    /// without an entry may call for every account.
+    /// The accounts for which services may call, by access key ID of the service.
     acts_for: BTreeMap<String, BTreeSet<AccountId>>,
 }
 
@@ -236,7 +235,7 @@ impl StaticCredentials {
 
     /// Adds the access key of the service `name`, such as `s3.amazonaws.com`, whose resources
     /// belong to `account`. The service may call on behalf of the users and roles of the accounts
-    /// in `acts_for`, or of all accounts if it is `None`: see [`crate::service_calls`].
+    /// in `acts_for`: see [`crate::service_calls`].
     ///
     /// # Errors
     /// As [`StaticCredentials::insert`].
@@ -244,12 +243,12 @@ impl StaticCredentials {
         &mut self,
         account: AccountId,
         name: &str,
-        acts_for: Option<BTreeSet<AccountId>>,
+        acts_for: BTreeSet<AccountId>,
         credentials: ClientCredentials,
     ) -> Result<(), StaticCredentialsError> {
         let id = credentials.access_key_id.clone();
         self.add(credentials, Caller::service(account, name, &id))?;
-        self.acts_for.extend(acts_for.map(|accounts| (id, accounts)));
+        self.acts_for.insert(id, acts_for);
         Ok(())
     }
 

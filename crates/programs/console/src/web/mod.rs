@@ -62,10 +62,11 @@ impl Console {
     #[must_use]
     pub fn new(settings: Settings) -> Self {
         assert!(!settings.regions.is_empty(), "a console needs a Region");
+        let defaults = Limits::default();
         let limits = Limits {
             body_bytes_max: FORM_BYTES_MAX,
-            short_bodies_bytes_max: 32 << 20,
-            ..Limits::default()
+            short_bodies_bytes_max: defaults.short_bodies_bytes_max.min(32 << 20),
+            ..defaults
         };
         Self(Arc::new(Shared {
             settings: Arc::new(settings),

@@ -33,6 +33,7 @@ use meridian_server::body::{self, BodySource};
 use meridian_server::relay::{Relay, StreamedBody};
 use meridian_server::{Limits, other_services};
 use meridian_system::error_text::with_causes;
+use meridian_system::shown_text::without_credentials;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::timeout;
 
@@ -116,7 +117,7 @@ impl Upstream {
         let id = hex::encode(meridian_crypto::random::random_bytes::<8>()?);
         Ok(Self {
             endpoint: Endpoint::parse(url, None)?,
-            url: url.to_owned(),
+            url: without_credentials(url),
             services: services.to_vec(),
             issued_keys,
             mark: HeaderValue::try_from(format!("1.1 meridian-{id}"))?,
@@ -138,7 +139,7 @@ impl Upstream {
             Err(failure) => {
                 // A client that is still sending would see a reset instead of the error.
                 if !parts.headers.contains_key(EXPECT) {
-                    body::skip(BodySource::Incoming(body), &Limits::default()).await;
+                    body::skip(BodySource::Incoming(body, None), &Limits::default()).await;
                 }
                 return Err(failure);
             }

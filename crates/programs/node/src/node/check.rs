@@ -9,7 +9,7 @@ use tracing_subscriber::EnvFilter;
 
 use super::process::tls_for_clients;
 use super::setup::credentials;
-use super::sockets::vpc_endpoint;
+use super::sockets::{check_plain_http, vpc_endpoint};
 use crate::config::NodeConfig;
 use crate::openid_issuers::OpenIdIssuers;
 use crate::{attestation, backups, certificates, first_administrator, region_identity, seal};
@@ -24,6 +24,7 @@ pub async fn file_mistakes(config: &NodeConfig) -> Vec<String> {
         config.peer_tls().map(drop),
         check_region_identity(config),
         tls_for_clients(config).map(drop).context("[api]"),
+        check_plain_http(config).context("[api]"),
         SealFile::read(config.seal.path()).map(drop).context("[seal]"),
         config.seal.passphrase_file().map(seal::read_passphrase).transpose().map(drop),
         credentials(config, config.node.partition).map(drop),

@@ -7,6 +7,7 @@ use meridian_identity::{
     CredentialStore, DevCredentials, FallbackStore, ReloadableCredentials, Verifier, VpcEndpoint,
 };
 use meridian_model::Region;
+use meridian_server::body::BodyMemory;
 use meridian_server::{AllowedPages, Api, Endpoint, SharedVerifier, TrustedGateways};
 use meridian_system::metrics::Metrics;
 
@@ -36,6 +37,7 @@ pub(super) struct Apis<'a> {
     pub(super) endpoint: Arc<RegionEndpoint>,
     verifier: SharedVerifier,
     trusted: Arc<TrustedGateways>,
+    body_memory: BodyMemory,
 }
 
 impl<'a> Apis<'a> {
@@ -51,7 +53,19 @@ impl<'a> Apis<'a> {
         let store: Arc<dyn CredentialStore> = Arc::new(FallbackStore(configured, identities));
         let gateways = config.api.trusted_gateways.iter().filter_map(|it| it.parse().ok());
         let trusted = Arc::new(gateways.collect());
-        Self { config, node, metrics, endpoint, verifier: Arc::new(Verifier::new(store)), trusted }
+        let verifier = Arc::new(Verifier::new(store));
+        let body_memory = BodyMemory::new(&limits(config));
+        Self { config, node, metrics, endpoint, verifier, trusted, body_memory }
+    }
+
+    /// On a node for tests, a web page needs no secret to get full access.
+    pub(super) const fn allowed_pages(&self) -> AllowedPages {
+        let api = &self.config.api;
+        if api.danger_allow_test_credentials || api.danger_allow_faults {
+            AllowedPages::Local
+        } else {
+            AllowedPages::All
+        }
     }
 
     /// Returns the console, if the node serves one.
@@ -74,7 +88,6 @@ impl<'a> Apis<'a> {
     pub(super) fn of(&self, endpoint: Arc<dyn Endpoint>) -> Api {
         let Self { config, node, .. } = self;
         let others: Vec<Region> = config.peer_regions.iter().map(|it| it.region.clone()).collect();
-        let is_public = config.api.danger_allow_test_credentials;
         Api::new(
             vec![endpoint],
             &config.identity_home(),
@@ -87,7 +100,7 @@ impl<'a> Apis<'a> {
         .in_cluster_with(others)
         .of_cluster(node.replicator().cluster_id().to_owned())
         .trusting(Arc::clone(&self.trusted))
-        .for_pages(if is_public { AllowedPages::Local } else { AllowedPages::All })
+        .with_body_memory(self.body_memory.clone())
     }
 }
 

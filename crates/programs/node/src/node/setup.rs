@@ -140,13 +140,8 @@ pub(crate) fn credentials(config: &NodeConfig, partition: Partition) -> Result<S
         let user = credential.user.as_deref();
         let inserted = match &credential.service {
             Some(service) => {
-                let acts_for = credential.acts_for_accounts.clone();
-                if acts_for.is_none() {
-                    tracing::warn!(
-                        access_key = %id, %service,
-                        "this service may call on behalf of every account; set acts_for_accounts"
-                    );
-                }
+                let own = || [account].into();
+                let acts_for = credential.acts_for_accounts.clone().unwrap_or_else(own);
                 credentials.danger_insert_service(account, service, acts_for, client)
             }
             None => credentials.insert(partition, account, user, client),
@@ -157,13 +152,16 @@ pub(crate) fn credentials(config: &NodeConfig, partition: Partition) -> Result<S
 }
 
 pub(super) fn limits(config: &NodeConfig) -> Limits {
-    let LimitsSection { connections_max, connections_per_address_max: per_address_max, .. } =
+    let LimitsSection { connections_max, connections_per_address_max, body_bytes_max, .. } =
         config.limits;
+    let fitted = Limits::with_connections(connections_max);
+    let large_bodies_bytes = fitted.large_bodies_max * fitted.body_bytes_max;
     Limits {
-        body_bytes_max: config.limits.body_bytes_max,
+        body_bytes_max,
         body_time_max: Duration::from_millis(config.limits.request_timeout_ms),
-        connections_max,
-        connections_per_address_max: per_address_max.unwrap_or(connections_max.div_ceil(2)),
-        ..Limits::default()
+        connections_per_address_max: connections_per_address_max
+            .unwrap_or(fitted.connections_per_address_max),
+        large_bodies_max: (large_bodies_bytes / body_bytes_max).clamp(1, fitted.large_bodies_max),
+        ..fitted
     }
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use meridian_admin::AdminListener;
 use meridian_admin::tls::OperatorTls;
 use meridian_console::{Console, WithConsole};
@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::clients::Apis;
+use super::setup::limits;
 use super::{certified, read};
 use crate::admin_handlers::NodeAdministrator;
 use crate::config::{NodeConfig, VpcEndpointSection};
@@ -85,6 +86,8 @@ impl ClientSockets {
         let api = TcpListener::bind(address).await.with_context(|| {
             format!("listening on {address} ([api] listen); choose another address")
         })?;
+        check_plain_http(config)?;
+        limits(config).log_if_below(config.limits.connections_max);
         Ok(Self {
             api,
             private: bind_vpc_endpoints(config).await?,
@@ -101,6 +104,7 @@ impl ClientSockets {
         limits: &Limits,
     ) -> Result<Vec<(TcpListener, Listener, Api)>> {
         let listener = Listener::new(limits, tls).context("starting the connection threads")?;
+        let listener = listener.for_pages(apis.allowed_pages());
         let endpoint = &apis.endpoint;
         let public = || Arc::clone(endpoint) as Arc<dyn Endpoint>;
         let mut served = vec![(self.api, listener.clone(), apis.of(public()))];
@@ -109,8 +113,8 @@ impl ClientSockets {
         };
         served.extend(self.private.into_iter().map(private));
         if let Some(socket) = self.monitoring {
-            let listener =
-                Listener::new(limits, None).context("starting the monitoring threads")?;
+            let listener = Listener::new(&Limits::for_monitoring(), None)
+                .context("starting the monitoring threads")?;
             served.push((socket, listener, apis.of(public()).for_monitoring()));
         }
         Ok(served)
@@ -130,6 +134,25 @@ impl Port {
         let handler = Arc::new(WithConsole::new(Arc::new(api), self.console));
         self.listener.serve(self.socket, handler, self.stop).await;
     }
+}
+
+/// Refuses to send plaintexts and data keys over the network unencrypted, unless the configuration
+/// says that this is intended.
+pub(super) fn check_plain_http(config: &NodeConfig) -> Result<()> {
+    let api = &config.api;
+    let is_for_tests = api.danger_allow_faults || api.danger_allow_test_credentials;
+    if api.tls_certificate.is_some() || api.danger_allow_plain_http || is_for_tests {
+        return Ok(());
+    }
+    for address in config.vpc_endpoints.iter().map(|it| it.listen).chain([api.listen]) {
+        ensure!(
+            address.ip().to_canonical().is_loopback(),
+            "other machines can reach {address}, and without a certificate, plaintexts and data \
+             keys would cross the network unencrypted. Set api.tls_certificate and api.tls_key, \
+             or set api.danger_allow_plain_http if something else encrypts the traffic"
+        );
+    }
+    Ok(())
 }
 
 /// Binds the sockets of the private endpoints; returns each one with its name and policy.

@@ -124,7 +124,7 @@ async fn public_access_keys_are_only_for_local_pages() {
         let mut request = describe_key("k").signed();
         request.headers_mut().insert("origin", origin.parse().unwrap());
         let reply = server.send(&to_bytes(&request)).await;
-        assert_eq!((reply.status, reply.header("access-control-allow-origin")), (200, allowed));
+        assert_eq!((reply.status, reply.header("access-control-allow-origin")), (status, allowed));
     }
 }
 

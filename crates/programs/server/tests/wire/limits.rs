@@ -210,9 +210,49 @@ async fn invalid_http_closes_the_connection() {
     assert_still_serving(&server).await;
 }
 
+fn without_eviction() -> Limits {
+    Limits { idle_time_min: Duration::MAX, ..Limits::default() }
+}
+
+#[tokio::test]
+async fn a_connection_that_was_never_used_makes_room_first() {
+    let evicting = Limits { idle_time_min: Duration::ZERO, ..Limits::default() };
+    for limits in [
+        Limits { connections_max: 2, ..evicting.clone() },
+        Limits { connections_per_address_max: 2, ..evicting },
+    ] {
+        let server = start(&["us-east-1"], limits).await;
+        let request = describe_key("k").to_bytes();
+        let mut used = server.connect().await;
+        used.write_all(&request).await.unwrap();
+        assert_eq!(Reply::read(&mut used).await.unwrap().status, 200);
+        let mut silent = server.connect().await;
+        assert_eq!(server.send(&request).await.status, 200);
+        assert!(read_until_closed(&mut silent).await.is_empty());
+        used.write_all(&request).await.unwrap();
+        assert_eq!(Reply::read(&mut used).await.unwrap().status, 200);
+    }
+}
+
+#[tokio::test]
+async fn a_request_without_its_body_makes_room() {
+    let limits = Limits {
+        connections_max: 1,
+        idle_time_min: SHORT,
+        body_time_max: Duration::from_hours(1),
+        ..Limits::default()
+    };
+    let server = start(&["us-east-1"], limits).await;
+    let request = describe_key("k").to_bytes();
+    let mut stalled = server.connect().await;
+    stalled.write_all(&request[..request.len() - 1]).await.unwrap();
+    let _waiting = server.connect().await;
+    assert!(read_until_closed(&mut stalled).await.is_empty());
+}
+
 #[tokio::test]
 async fn connections_beyond_the_limit_wait() {
-    let server = start(&["us-east-1"], Limits { connections_max: 2, ..Limits::default() }).await;
+    let server = start(&["us-east-1"], Limits { connections_max: 2, ..without_eviction() }).await;
     let mut first = server.connect().await;
     let mut second = server.connect().await;
     for stream in [&mut first, &mut second] {
@@ -251,7 +291,8 @@ async fn incomplete_bodies_take_a_bounded_part_of_memory() {
 #[tokio::test]
 async fn one_address_does_not_take_all_connections() {
     let server =
-        start(&["us-east-1"], Limits { connections_per_address_max: 2, ..Limits::default() }).await;
+        start(&["us-east-1"], Limits { connections_per_address_max: 2, ..without_eviction() })
+            .await;
     let mut first = server.connect().await;
     let mut second = server.connect().await;
     for stream in [&mut first, &mut second] {

@@ -240,8 +240,7 @@ pub(crate) async fn start_with_tls(
 }
 
 pub(crate) async fn start_for_pages(pages: AllowedPages) -> Server {
-    let change = |gateway: Api| gateway.for_pages(pages);
-    start_changed(&["us-east-1"], Limits::default(), None, Arc::new(WallClock), change).await
+    start_listener(&["us-east-1"], Limits::default(), None, Arc::new(WallClock), pages).await
 }
 
 pub(crate) async fn start_with_clock(
@@ -250,16 +249,15 @@ pub(crate) async fn start_with_clock(
     tls: Option<Arc<rustls::ServerConfig>>,
     clock: Arc<dyn Clock>,
 ) -> Server {
-    let change = |gateway: Api| gateway.with_other_regions("Others are elsewhere.".to_owned());
-    start_changed(regions, limits, tls, clock, change).await
+    start_listener(regions, limits, tls, clock, AllowedPages::All).await
 }
 
-async fn start_changed(
+async fn start_listener(
     regions: &[&str],
     limits: Limits,
     tls: Option<Arc<rustls::ServerConfig>>,
     clock: Arc<dyn Clock>,
-    change: impl Fn(Api) -> Api,
+    pages: AllowedPages,
 ) -> Server {
     let puppets: Vec<_> = regions.iter().map(|region| TestEndpoint::new(region)).collect();
     let endpoints = puppets.iter().map(|puppet| Arc::clone(puppet) as Arc<dyn Endpoint>).collect();
@@ -269,9 +267,9 @@ async fn start_changed(
     ));
     let metrics = Metrics::new();
     let home = regions[regions.len() - 1].parse().unwrap();
-    let listener = Listener::new(&limits, tls).expect("threads for connections");
+    let listener = Listener::new(&limits, tls).expect("threads for connections").for_pages(pages);
     let gateway = Api::new(endpoints, &home, verifier, clock, metrics.clone(), limits);
-    let gateway = Arc::new(change(gateway));
+    let gateway = Arc::new(gateway.with_other_regions("Others are elsewhere.".to_owned()));
     let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
     let shutdown = CancellationToken::new();

@@ -217,7 +217,7 @@ fn a_service_calls_only_for_resources_of_its_accounts() {
     let account = |number: &str| number.parse().expect("twelve digits");
     let mut store = meridian_identity::StaticCredentials::new();
     let credentials = ClientCredentials::new(SERVICE_KEY, &"s".repeat(40));
-    let acts_for = Some([account("222222222222")].into());
+    let acts_for = [account("222222222222")].into();
     store
         .danger_insert_service(
             account("111111111111"),

@@ -9,6 +9,7 @@ use meridian_crypto::{SealedSecret, SecretBinding, SecretBytes};
 use meridian_model::{AccountId, ServiceError};
 use meridian_monitoring::topics::{DeliveryError, Ending, Retries, Signer, Webhook};
 use meridian_state::records::monitoring::{Definition, Kind, Notification, topic_of};
+use meridian_system::capacity::Capacity;
 use meridian_system::workload::{Claim, Lane};
 use tokio::task::JoinSet;
 
@@ -72,7 +73,8 @@ impl<P: Copy + Ord + Send + 'static> Courier<P> {
     fn start_attempts(&mut self) {
         let node = &self.service.node;
         let now = node.now();
-        let connections = (CONNECTIONS_MAX / self.mailboxes.len().max(1)).max(1);
+        let connections_max = CONNECTIONS_MAX.min(Capacity::of_process().webhook_connections());
+        let connections = (connections_max / self.mailboxes.len().max(1)).max(1);
         for (name, mailbox) in self.mailboxes.iter_mut().filter(|(_, own)| !own.is_sending) {
             let (positions, messages): (Vec<_>, Vec<_>) =
                 mailbox.retries.due(now).into_iter().take(connections).unzip();
