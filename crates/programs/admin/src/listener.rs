@@ -21,6 +21,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use meridian_api_types::admin::{AdminRequest, Operator, REQUEST_BYTES_MAX, Refusal, Request};
+use meridian_system::Lobby;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -44,7 +45,7 @@ pub struct AdminListener {
 
 enum Socket {
     Unix(UnixListener, PathBuf),
-    Tls(TcpListener, OperatorTls),
+    Tls(Lobby, OperatorTls),
 }
 
 impl std::fmt::Debug for AdminListener {
@@ -90,7 +91,7 @@ impl AdminListener {
     /// Returns a listener that serves operators with TLS on a bound socket.
     #[must_use]
     pub fn tls(socket: TcpListener, tls: OperatorTls) -> Self {
-        Self { socket: Socket::Tls(socket, tls) }
+        Self { socket: Socket::Tls(Lobby::new(socket), tls) }
     }
 
     /// Serves operators until `shutdown`. Running requests then have `SHUTDOWN_GRACE` to finish.

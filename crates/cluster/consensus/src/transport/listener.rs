@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use meridian_model::NodeName;
 use meridian_pki::tls::{PeerIdentity, PeerTls, name_in};
+use meridian_system::Lobby;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
@@ -116,6 +117,7 @@ async fn accept(
     connections: mpsc::Sender<io::Result<PeerStream>>,
     stop: CancellationToken,
 ) {
+    let listener = Lobby::new(listener);
     let slots = Arc::new(Semaphore::new(HANDSHAKES_MAX));
     loop {
         let slot = tokio::select! {

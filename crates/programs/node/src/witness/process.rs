@@ -51,10 +51,11 @@ async fn serve(config: WitnessConfig) -> Result<()> {
     let stop = CancellationToken::new();
     let _stop_at_the_end = stop.clone().drop_guard();
     if let Some(socket) = monitoring {
-        let listener = Listener::new(&Limits::default(), None)?;
+        let limits = Limits::for_monitoring();
+        let listener = Listener::new(&limits, None)?;
         let monitoring = Monitoring::new(&node, &certificates);
         tokio::spawn(async move {
-            listener.serve_protocol(socket, monitoring, Limits::default(), stop).await;
+            listener.serve_protocol(socket, monitoring, limits, stop).await;
         });
     }
     tracing::info!(witness = %node.group.name(), "serving");
