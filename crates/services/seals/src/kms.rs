@@ -13,6 +13,7 @@ use meridian_client::{
 use meridian_crypto::ciphertext::has_own_format;
 use meridian_model::{Clock, DecryptRequest, EncryptRequest, Region, Request};
 use meridian_system::SystemClock;
+use meridian_system::shown_text::without_credentials;
 use serde::{Deserialize, Serialize};
 
 use crate::{Cause, SlotError};
@@ -146,7 +147,7 @@ impl KmsKey {
 
 impl fmt::Display for KmsKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} at {}", self.key_arn, self.endpoint)?;
+        write!(f, "{} at {}", self.key_arn, without_credentials(&self.endpoint))?;
         if self.credentials_file.is_none() {
             f.write_str(", with credentials from the environment")?;
         }
