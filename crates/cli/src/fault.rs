@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use meridian_client::Endpoint;
 use meridian_faults::api::ListedFault;
 use meridian_faults::{Fault, FaultClient};
+use meridian_system::shown_text::server_url;
 
 use crate::output::{Output, Table};
 
@@ -17,6 +18,7 @@ pub(crate) struct Arguments {
     /// Gateway URL.
     #[arg(long, global = true, env = "MERIDIAN_ENDPOINT", value_name = "URL")]
     #[arg(default_value = "http://127.0.0.1:7600")]
+    #[arg(value_parser = server_url)]
     endpoint: String,
     /// PEM file with the CA certificates to trust for HTTPS. Defaults to the system's CAs.
     #[arg(long, global = true, value_name = "FILE")]

@@ -11,6 +11,7 @@ use http::{Method, StatusCode};
 use meridian_client::{Endpoint, Url, authorities, send_once};
 use meridian_node::config::{NodeConfig, USUAL_FILE};
 use meridian_system::dns::{self, Proof};
+use meridian_system::shown_text::without_credentials;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -42,12 +43,13 @@ pub(crate) struct HealthArguments {
 /// Succeeds if the response of the URL has status 200.
 pub(crate) fn check(arguments: &HealthArguments) -> Result<Output> {
     let url = arguments.url.clone().map_or_else(local_url, Ok)?;
-    let parsed = Url::parse(&url).with_context(|| format!("the URL {url} is not valid"))?;
+    let shown = without_credentials(&url);
+    let parsed = Url::parse(&url).with_context(|| format!("the URL {shown} is not valid"))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let checked = runtime.block_on(require_ok(arguments, &parsed));
     runtime.shutdown_background(); // a lookup may still wait for a silent name server
     checked?;
-    Output::new(&json!({"url": url, "isReady": true}), "")
+    Output::new(&json!({"url": shown, "isReady": true}), "")
 }
 
 async fn require_ok(arguments: &HealthArguments, url: &Url) -> Result<()> {

@@ -11,13 +11,38 @@ mod shared_flags;
 
 use std::ffi::OsString;
 
+use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory, FromArgMatches};
+use meridian_system::shown_text::word_without_credentials;
 
 use crate::commands::Cli;
 
 /// Returns the tree of all commands, with their help pages.
 pub(crate) fn tree() -> clap::Command {
-    help::complete(Cli::command())
+    help::complete(hide_environment(Cli::command()))
+}
+
+/// Help pages would show the value of each environment variable, and URLs can contain passwords.
+fn hide_environment(command: clap::Command) -> clap::Command {
+    let hide = |flag: clap::Arg| {
+        let takes_value = flag.get_action().takes_values();
+        flag.hide_env_values(takes_value)
+    };
+    command.mut_args(hide).mut_subcommands(hide_environment)
+}
+
+/// Removes passwords from the words that an error quotes.
+fn hide_passwords(mut error: clap::Error) -> clap::Error {
+    for kind in [ContextKind::InvalidArg, ContextKind::InvalidValue, ContextKind::InvalidSubcommand]
+    {
+        let Some(ContextValue::String(word)) = error.get(kind) else { continue };
+        let shown = word_without_credentials(word);
+        if shown != *word {
+            error.insert(kind, ContextValue::String(shown));
+            error.remove(ContextKind::Suggested); // a tip can repeat the word
+        }
+    }
+    error
 }
 
 /// Parses the words after the name of the program.
@@ -30,7 +55,8 @@ pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Err
         find(&tree, path).is_some()
     });
     let program = OsString::from(tree.get_name());
-    let mut matches = tree.try_get_matches_from_mut(std::iter::once(program).chain(words))?;
+    let matches = tree.try_get_matches_from_mut(std::iter::once(program).chain(words));
+    let mut matches = matches.map_err(hide_passwords)?;
     Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut tree))
 }
 

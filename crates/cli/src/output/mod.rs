@@ -1,6 +1,7 @@
 //! Everything that commands show: their result as text or JSON, notes, progress and questions.
 //!
 //! Always true: with `--json`, nothing but the result, or a piped backup, reaches standard output.
+//! Text can come from clients or other Regions, so no control character reaches the terminal.
 
 mod confirmation;
 mod table;
@@ -11,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 pub(crate) use confirmation::Confirmation;
+use meridian_system::shown_text::printable;
 use serde::Serialize;
 pub(crate) use table::Table;
 
@@ -133,12 +135,12 @@ impl Counter {
 /// Writes to standard output. Unlike `println!`, returns an error if the output is closed.
 pub(crate) fn print_stdout(text: &str) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
-    stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush())
+    stdout.write_all(printable(text).as_bytes()).and_then(|()| stdout.flush())
 }
 
 /// Writes to standard error, which may be closed.
 pub(crate) fn print_stderr(text: &str) {
-    drop(io::stderr().write_all(text.as_bytes()));
+    drop(io::stderr().write_all(printable(text).as_bytes()));
 }
 
 /// Reports the error that ends a command.

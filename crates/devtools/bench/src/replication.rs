@@ -16,6 +16,7 @@ use meridian_faults::FaultClient;
 use meridian_model::{
     EnableKeyRotationRequest, Region, ReplicateKeyRequest, UpdateKeyDescriptionRequest,
 };
+use meridian_system::shown_text::server_url;
 use meridian_system::time_text::DurationArgument;
 use serde::Serialize;
 
@@ -42,6 +43,7 @@ pub struct ReplicationArguments {
     /// {region} in the URL.
     #[arg(long, default_value = "http://127.0.0.1:7600")]
     #[arg(value_name = "URL")]
+    #[arg(value_parser = server_url)]
     endpoint: String,
     /// PEM file with the CA certificates to trust for HTTPS. Defaults to the system's CAs.
     #[arg(long = "ca", value_name = "FILE")]

@@ -15,6 +15,7 @@ use http::header::HOST;
 use http_body_util::Full;
 use meridian_client::{Endpoint, OutgoingRequest, Signer, UnsignedCall};
 use meridian_model::Region;
+use meridian_system::shown_text::server_url;
 use meridian_system::time_text::DurationArgument;
 use serde::Serialize;
 
@@ -40,6 +41,7 @@ const FLOOR: &str = "GET /healthz";
 pub struct ThroughputArguments {
     /// Server URL.
     #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:7601")]
+    #[arg(value_parser = server_url)]
     endpoint: String,
     /// PEM file with the CA certificates to trust for HTTPS. Defaults to the system's CAs.
     #[arg(long = "ca", value_name = "FILE")]

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use meridian_reports::report::{ApplicationRun, seconds};
+use meridian_system::shown_text::word_without_credentials;
 use meridian_system::time_text::millis;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
@@ -29,7 +30,8 @@ pub(crate) struct Application<'a> {
 
 impl<'a> Application<'a> {
     pub(crate) fn new(command: &'a [OsString], group: Group) -> Self {
-        let words: Vec<_> = command.iter().map(|word| word.to_string_lossy()).collect();
+        let words: Vec<_> =
+            command.iter().map(|word| word_without_credentials(&word.to_string_lossy())).collect();
         let record = ApplicationRun { command: words.join(" "), ..ApplicationRun::default() };
         Self { command, group, output: Output::default(), record, first_failure: None }
     }

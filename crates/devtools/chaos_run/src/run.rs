@@ -12,6 +12,7 @@ use meridian_model::Region;
 use meridian_reports::checks::{self, Check};
 use meridian_reports::report::{Findings, Report};
 use meridian_reports::timeline::Source;
+use meridian_system::shown_text::server_url;
 use meridian_system::time_text::millis;
 use tokio_util::sync::CancellationToken;
 
@@ -38,6 +39,7 @@ pub struct RunArguments {
     /// URL of a gateway that allows fault injection, such as http://127.0.0.1:7600. By default, a
     /// temporary cluster is started for the run.
     #[arg(long, value_name = "URL")]
+    #[arg(value_parser = server_url)]
     endpoint: Option<String>,
     /// PEM file with the CA certificates to trust for HTTPS. Defaults to the system's CAs.
     #[arg(long, value_name = "FILE", requires = "endpoint")]
@@ -58,6 +60,7 @@ pub struct RunArguments {
     /// LocalStack. Defaults to AWS_ENDPOINT_URL. If you use --endpoint, set the upstream on that
     /// gateway instead.
     #[arg(long, value_name = "URL", conflicts_with = "endpoint")]
+    #[arg(value_parser = server_url)]
     upstream: Option<String>,
     /// Comma-separated list of services that the emulator should handle instead of Meridian.
     #[arg(long, value_name = "SERVICES", value_enum, value_delimiter = ',', ignore_case = true)]

@@ -8,6 +8,7 @@ use clap::{Args, ValueEnum};
 use meridian_aws_protocol::sigv4::ClientCredentials;
 use meridian_client::{Endpoint, Signer};
 use meridian_model::Region;
+use meridian_system::shown_text::server_url;
 use meridian_system::time_text::parse_duration;
 
 /// Check whether a KMS endpoint responds the same way as AWS KMS.
@@ -137,23 +138,24 @@ pub(crate) fn targets(
             .parse()
             .context("AWS_REGION or AWS_DEFAULT_REGION")?,
     };
-    let first = target(region.clone(), url.clone(), arguments.ca.as_deref(), environment)?;
+    let first = target(region.clone(), &url, arguments.ca.as_deref(), environment)?;
     let mut targets = vec![first];
     if let Some(other) = &arguments.other_region {
         anyhow::ensure!(*other != region, "--other-region must be different from {region}");
         let replaced = || url.replace(region.as_str(), other.as_str());
         let url = arguments.other_endpoint.clone().unwrap_or_else(replaced);
-        targets.push(target(other.clone(), url, arguments.ca.as_deref(), environment)?);
+        targets.push(target(other.clone(), &url, arguments.ca.as_deref(), environment)?);
     }
     Ok(targets)
 }
 
 fn target(
     region: Region,
-    url: String,
+    url: &str,
     ca: Option<&Path>,
     environment: Environment<'_>,
 ) -> Result<Target> {
+    let url = server_url(url)?;
     let endpoint = Endpoint::parse(&url, ca)?;
     let needed = |name: &str| {
         environment(name).with_context(|| format!("no credentials: {name} is not set"))

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use futures::future::LocalBoxFuture;
 use meridian_client::LastingConnection;
 use meridian_system::private_files::ownership::{check_report_file, write_report};
+use meridian_system::shown_text::printable;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -266,6 +267,7 @@ fn print_either(arguments: &ConformanceArguments, text: &str, value: &Value) -> 
 }
 
 fn print(arguments: &ConformanceArguments, text: &str) -> Result<()> {
+    let text = printable(text); // it quotes the server
     match &arguments.out {
         Some(file) => Ok(write_report(file, text, RESULT_SIGNS)?),
         None => std::io::stdout().write_all(text.as_bytes()).context("writing the results"),

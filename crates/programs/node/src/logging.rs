@@ -1,10 +1,15 @@
 //! Log lines on standard error. They never contain key material or plaintext: secrets have no
 //! printable form.
 
+use std::fmt;
 use std::io::IsTerminal;
 
 use anyhow::{Context, Result};
+use meridian_system::shown_text::printable_line;
+use tracing::field::Field;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::field::MakeExt as _;
+use tracing_subscriber::fmt::format::{Writer, debug_fn};
 
 use crate::config::LogFormat;
 
@@ -37,8 +42,16 @@ pub fn start(format: LogFormat, filter: &str) -> Result<()> {
         // it is closed.
         .log_internal_errors(false);
     match format {
-        LogFormat::Text => lines.init(),
+        LogFormat::Text => lines.fmt_fields(debug_fn(write_field).delimited(" ")).init(),
         LogFormat::Json => lines.json().init(),
     }
     Ok(())
+}
+
+/// A value can quote a client or another server, which must not be able to forge a line.
+fn write_field(line: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
+    if field.name() != "message" {
+        write!(line, "{field}=")?;
+    }
+    line.write_str(&printable_line(&format!("{value:?}")))
 }

@@ -33,6 +33,7 @@ use futures::future::LocalBoxFuture;
 use futures::{FutureExt, TryStreamExt};
 use meridian_client::{CredentialSettings, Credentials, Route};
 use meridian_model::{KeyId, Region};
+use meridian_system::shown_text::server_url;
 use meridian_system::time_text::parse_duration;
 use tokio::net::UnixListener;
 use tokio_stream::wrappers::UnixListenerStream;
@@ -64,6 +65,7 @@ pub struct PluginArguments {
         value_delimiter = ',',
         required = true
     )]
+    #[arg(value_parser = server_url)]
     endpoint: Vec<String>,
     /// The key's Region. Not needed if --key-id is an ARN or AWS_DEFAULT_REGION is set.
     #[arg(long, env = "AWS_REGION")]
@@ -109,7 +111,7 @@ fn parse_socket(text: &str) -> Result<PathBuf, &'static str> {
 
 fn parse_replica(text: &str) -> Result<(Region, String)> {
     let (region, url) = text.split_once('=').context("must be REGION=URL")?;
-    Ok((region.parse()?, url.to_owned()))
+    Ok((region.parse()?, server_url(url)?))
 }
 
 impl PluginArguments {

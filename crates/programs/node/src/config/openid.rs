@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use meridian_model::entities::oidc_provider_url;
+use meridian_system::shown_text::without_credentials;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -54,7 +55,7 @@ impl OpenIdIssuerSection {
     /// Reports every mistake to `check`.
     pub fn check(&self, check: &mut impl FnMut(bool, String)) {
         let Self { url, keys_file, keys_url, ca, refresh_minutes, keep_hours } = self;
-        let place = format!("openid_issuers {url}");
+        let place = format!("openid_issuers {}", without_credentials(url));
         let is_issuer = url.len() <= URL_LEN_MAX && oidc_provider_url(url).is_some();
         let text = format!(
             "{place}: url must be a URL without a port, such as https://issuer.example/path"

@@ -64,17 +64,22 @@ fn without_secrets(path: &[String], value: Value) -> Value {
     match value {
         Value::Null => value,
         _ if is_secret => HIDDEN.into(),
-        Value::String(text) => without_password(&text).unwrap_or(text).into(),
+        Value::String(text) => url_without_secrets(&text).unwrap_or(text).into(),
         Value::Array(list) => list.into_iter().map(|it| without_secrets(path, it)).collect(),
         Value::Bool(_) | Value::Number(_) | Value::Object(_) => value,
     }
 }
 
-/// Hides the user and the password of a URL, even if they contain a slash; `None` if it has none.
-fn without_password(url: &str) -> Option<String> {
+/// Hides the user and the password of a URL, even if they contain a slash, and its query, which can
+/// contain a token. Returns `None` for other strings.
+fn url_without_secrets(url: &str) -> Option<String> {
     let (scheme, rest) = url.split_once("://")?;
-    let (_, host) = rest.rsplit_once('@')?;
-    Some(format!("{scheme}://{HIDDEN}@{host}"))
+    let rest =
+        rest.rsplit_once('@').map_or_else(|| rest.to_owned(), |(_, it)| format!("{HIDDEN}@{it}"));
+    Some(match rest.split_once('?') {
+        Some((place, _)) => format!("{scheme}://{place}?{HIDDEN}"),
+        None => format!("{scheme}://{rest}"),
+    })
 }
 
 /// Returns the values below `path` that are not tables, each with its path.
@@ -110,6 +115,7 @@ mod tests {
             ),
             ("backup.urls", json!(["http://me:word@s3.test"]), json!(["http://(hidden)@s3.test"])),
             ("backup.url", json!("https://s3.test/b"), json!("https://s3.test/b")),
+            ("keys_url", json!("https://id.test/k?t=1"), json!("https://id.test/k?(hidden)")),
             ("raft.heartbeat_ms", json!(100), json!(100)),
         ] {
             let path: Vec<String> = name.split('.').map(str::to_owned).collect();

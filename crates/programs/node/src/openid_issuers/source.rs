@@ -43,7 +43,8 @@ pub(super) struct KeysUrl {
 
 impl fmt::Display for KeysUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}://{}{}", self.url.scheme, self.url.authority, self.url.path)
+        // The query can contain a token.
+        write!(f, "{}://{}{}", self.url.scheme, self.url.authority, self.url.path.path())
     }
 }
 
