@@ -65,7 +65,7 @@ def test_the_soft_limit_is_raised(tmp_path, ulimit):
 def test_a_node_keeps_its_files_and_serves_every_port(tmp_path, ulimit):
     ulimit("-n 1024")
     first = free_ports(3)
-    private, monitoring, admin = (f"127.0.0.1:{first + offset}" for offset in range(3))
+    private, monitoring, admin = (f"127.0.9.1:{first + offset}" for offset in range(3))
     with deployed(tmp_path, start=False) as own:
         own.configure(f"[[vpc_endpoints]]\nvpc_endpoint_id = 'vpce-1'\nlisten = '{private}'")
         own.settings |= {"MERIDIAN_MONITORING__LISTEN": monitoring, "MERIDIAN_ADMIN__LISTEN": admin}

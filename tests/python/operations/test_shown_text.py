@@ -32,11 +32,13 @@ def url():
         f"conformance --region={REGION} --endpoint={{url}}/path",
         "bench throughput --endpoint={url}/path",
         "chaos run region-lost --endpoint={url}/path",
-        f"kms-plugin --key-id=k --listen=unix:///absent/s --region={REGION} --endpoint={{url}}/path",
+        f"kms-plugin --key-id=k --listen=kms.sock --region={REGION} --endpoint={{url}}/path",
     ],
 )
 def test_errors_quote_no_password(command, url, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "test")
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "test")
     done = run(*command.format(url=url).split())
     assert done.returncode != 0
     assert PASSWORD not in done.stdout + done.stderr

@@ -93,8 +93,8 @@ impl Seats {
     /// Tells an idle connection to close, from any network or `only` from one. Returns false if
     /// there is none.
     ///
-    /// Connections that have never completed a request go first, and then those of the address that has
-    /// the most. Among equals, it's the one that has been idle longest.
+    /// Connections that have never completed a request go first, and then those of the address
+    /// that has the most. Among equals, it's the one that has been idle longest.
     fn evict(&self, only: Option<IpAddr>) -> bool {
         let mut occupants = self.by_network.lock();
         let networks = occupants.iter().filter(|(it, _)| only.is_none_or(|only| only == **it));
