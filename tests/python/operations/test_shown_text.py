@@ -32,15 +32,16 @@ def url():
         f"conformance --region={REGION} --endpoint={{url}}/path",
         "bench throughput --endpoint={url}/path",
         "chaos run region-lost --endpoint={url}/path",
-        f"kms-plugin --key-id=k --listen=kms.sock --region={REGION} --endpoint={{url}}/path",
+        f"kms-plugin --key-id=k --listen=unix://{{folder}}/s --region={REGION} --endpoint={{url}}/path",
     ],
 )
 def test_errors_quote_no_password(command, url, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "test")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "test")
-    done = run(*command.format(url=url).split())
+    done = run(*command.format(url=url, folder=tmp_path).split())
     assert done.returncode != 0
+    assert url.partition("@")[2] in done.stderr or "@b" in command, "the error is about something else"
     assert PASSWORD not in done.stdout + done.stderr
 
 
