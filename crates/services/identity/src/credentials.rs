@@ -122,6 +122,9 @@ pub trait CredentialStore: fmt::Debug + Send + Sync {
     fn danger_unverified_caller(&self, _claimed: ClaimedCredentials<'_>) -> Option<Arc<Caller>> {
         None
     }
+
+    /// Notes that `caller` has signed a request to `service` in `region`.
+    fn note_use(&self, _caller: &Caller, _service: &'static str, _region: &Region) {}
 }
 
 impl<S: CredentialStore + ?Sized> CredentialStore for Arc<S> {
@@ -156,6 +159,10 @@ impl<S: CredentialStore + ?Sized> CredentialStore for Arc<S> {
 
     fn danger_unverified_caller(&self, claimed: ClaimedCredentials<'_>) -> Option<Arc<Caller>> {
         (**self).danger_unverified_caller(claimed)
+    }
+
+    fn note_use(&self, caller: &Caller, service: &'static str, region: &Region) {
+        (**self).note_use(caller, service, region);
     }
 }
 
@@ -352,6 +359,11 @@ impl<A: CredentialStore, B: CredentialStore> CredentialStore for FallbackStore<A
 
     fn has_configured_account(&self, account: AccountId) -> bool {
         self.0.has_configured_account(account) || self.1.has_configured_account(account)
+    }
+
+    fn note_use(&self, caller: &Caller, service: &'static str, region: &Region) {
+        self.0.note_use(caller, service, region);
+        self.1.note_use(caller, service, region);
     }
 
     fn danger_accepts_unknown_names(&self) -> bool {
