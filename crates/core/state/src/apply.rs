@@ -14,9 +14,9 @@ use crate::rules::key_sets::{
     self, delivery, digests, primary, promotion, resync, signed_promotions, survey,
 };
 use crate::rules::{
-    aliases, clock, conversion, deletion, domain_keys, grants, groups, identities, import,
-    key_stores, keys, managed_keys, monitoring, plans, policies, quorum, recovery, removal,
-    repetition, rotation, schedule, tags, usage,
+    aliases, clock, conversion, credential_usage, deletion, domain_keys, grants, groups,
+    identities, import, key_stores, keys, managed_keys, monitoring, plans, policies, quorum,
+    recovery, removal, repetition, rotation, schedule, tags, usage,
 };
 use crate::tables::region_state::RegionState;
 
@@ -129,7 +129,11 @@ pub fn apply_blank(state: &mut RegionState, tenure: Tenure) -> Applied {
 }
 
 fn commit(state: &mut RegionState, changes: Vec<Change>, observer: Observer<'_>) {
+    // Many rules delete access keys and roles, so their last uses are removed here.
+    let deleted: Vec<_> = changes.iter().filter_map(credential_usage::deleted_by).collect();
     state.commit_all(without_overwritten_cursors(changes), observer);
+    let unused_rows = credential_usage::forget_deleted(state, deleted);
+    state.commit_all(unused_rows.into_iter(), observer);
 }
 
 /// Each message moves its link's cursor, but only the last position has to be stored.
@@ -245,6 +249,7 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
         Op::CreateGrant(create) => grants::create(draft, create),
         Op::EndGrant { key_id, grant_id } => grants::end(draft, *key_id, *grant_id),
         Op::RecordUsage(uses) => Ok(usage::record(draft, uses)),
+        Op::CredentialUsage(change) => Ok(credential_usage::apply(draft, change)),
         Op::ImportMaterial(given) => import::import(draft, given),
         Op::DeleteImportedMaterial { key_id, material_id } => {
             import::delete(draft, *key_id, *material_id)

@@ -110,6 +110,7 @@ impl Op {
             | Self::CreateGrant(_)
             | Self::EndGrant { .. }
             | Self::RecordUsage(_)
+            | Self::CredentialUsage(_)
             | Self::TrimOutbox { .. }
             | Self::SendDigests { .. }
             | Self::SetClock { .. }

@@ -10,6 +10,7 @@ use meridian_model::{
 use meridian_policy::GrantTerms;
 use serde::{Deserialize, Serialize};
 
+use crate::records::credential_usage::{CREDENTIAL_USAGE_FORMAT, UsageChange};
 use crate::records::groups::{GroupChange, GroupId};
 use crate::records::identity_changes::IdentityChange;
 use crate::records::key_stores::KeyStoreCommand;
@@ -286,6 +287,8 @@ pub enum Op {
     AskForKeySets(Vec<KeyId>),
     /// Like [`Self::ApplyMessage`], unless another group of that Region has been admitted since.
     ApplyMessageOf(GroupId, Arrival),
+    /// Changes what is known about the last uses of access keys and roles.
+    CredentialUsage(UsageChange),
 }
 
 /// A message that has arrived from another Region.
@@ -370,6 +373,7 @@ impl Op {
             Self::Monitoring(change) => change.format(),
             Self::AskForIdentityReports | Self::AskForKeySets(_) => OWNERSHIP_FORMAT,
             Self::ApplyMessageOf(_, arrival) => arrival.message.format().max(OWNERSHIP_FORMAT),
+            Self::CredentialUsage(_) => CREDENTIAL_USAGE_FORMAT,
         }
     }
 

@@ -5,6 +5,7 @@
 pub mod accounts;
 pub(crate) mod class;
 pub mod command;
+pub mod credential_usage;
 pub mod digests;
 pub mod epoch;
 pub mod grants;

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::records::accounts::{ControlPolicyRecord, MembershipRecord};
 use crate::records::command::DecodeError;
+use crate::records::credential_usage::{Credential, CredentialUse, UseTracking};
 use crate::records::grants::GrantRecord;
 use crate::records::groups::{
     DataLoss, GroupId, PeerGroup, PeerMembers, RegionList, Removal, Successor, Tenure,
@@ -262,6 +263,19 @@ id_parts! {
     AccessKeyId: true, |id| id.as_str().as_bytes();
     IdentityRowId: true, |id| &id.encode();
     String: true, |text| text.as_bytes();
+}
+
+impl IdPart for Credential {
+    const IS_TEXT: bool = true;
+
+    fn append_to(&self, id: &mut Vec<u8>) {
+        let (kind, text) = match self {
+            Self::AccessKey(key) => (b'K', key.as_str()),
+            Self::Role(role) => (b'R', role.as_str()),
+        };
+        id.push(kind);
+        id.extend_from_slice(text.as_bytes());
+    }
 }
 
 impl IdPart for Role {

@@ -342,6 +342,13 @@ macro_rules! region_tables {
             98 SentBeforeRestore(Arc<DroppedMessages>), version |_| 16,
                 id (to: Region) = |row| row.to.clone(),
                 in sent_before_restore: OrdMap<Region, Arc<DroppedMessages>>;
+            /// How complete the last uses of access keys and roles are.
+            99 UseTracking(Arc<UseTracking>), version |_| 16,
+                in use_tracking: Option<Arc<UseTracking>>;
+            /// The last use of an access key or role, with a number that rises with each change.
+            100 CredentialUse((u64, Arc<CredentialUse>)), version |_| 16,
+                id (credential: Credential) = |row| row.1.credential.clone(),
+                in credential_uses: OrdMap<Credential, (u64, Arc<CredentialUse>)>;
         }
     };
 }

@@ -5,6 +5,7 @@
 pub(crate) mod aliases;
 pub mod clock;
 pub(crate) mod conversion;
+pub(crate) mod credential_usage;
 pub(crate) mod deletion;
 pub(crate) mod domain_keys;
 pub mod grants;

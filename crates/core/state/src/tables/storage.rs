@@ -14,6 +14,7 @@ use meridian_model::{
 };
 
 use crate::records::accounts::{ControlPolicyRecord, MembershipRecord};
+use crate::records::credential_usage::{Credential, CredentialUse, UseTracking};
 use crate::records::grants::GrantRecord;
 use crate::records::groups::{
     DataLoss, GroupId, PeerGroup, PeerMembers, RegionList, Removal, Successor, Tenure,

@@ -3,6 +3,7 @@
 
 mod admissions;
 mod conversion;
+mod credential_usage;
 mod failover;
 mod forged_copies;
 mod golden;
