@@ -28,6 +28,10 @@ const DELAY_MILLIS: u64 = 20_000;
 /// Periods of all series that are read in one pass.
 const PERIODS_PER_PASS: usize = 200_000;
 
+/// It names no time, because each change of an alarm's reason is a write.
+const DROPPED: &str =
+    "Some values may be missing, because the account has more metrics than Meridian keeps.";
+
 /// Values in the reason of a state.
 const SHOWN_VALUES: usize = 5;
 
@@ -142,9 +146,10 @@ impl<'a> Evaluation<'a> {
             prepared.queries.evaluate(self.state, &window, values, COMPUTED_MAX, self.budget)?;
         let points = lines.pop().map(|returned| returned.line.points).unwrap_or_default();
         let new = decide(prepared, points, present, self.now);
-        // A stored sum keeps firing on the metrics that exist, but can't tell that all is well.
+        // An alarm keeps firing on the values that exist, but can't tell that all is well.
         let is_ok = new.as_ref().map_or(present, |new| new.value) == AlarmValue::Ok;
-        unpublished.pop().filter(|_| is_ok).map_or(Ok(new), Err)
+        let dropped = || reader::incompleteness(values).map(|_| ServiceError::validation(DROPPED));
+        unpublished.pop().or_else(dropped).filter(|_| is_ok).map_or(Ok(new), Err)
     }
 }
 

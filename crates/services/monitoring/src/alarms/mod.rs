@@ -6,9 +6,11 @@ mod decision;
 mod evaluation;
 mod settings;
 mod transition;
+mod watching;
 
 pub use evaluation::{Evaluation, due_minute};
 use meridian_state::records::monitoring::{Alarm, AlarmValue, Body, Definition};
+pub use watching::watched;
 
 /// The states with their names in the API.
 const STATES: [(&str, AlarmValue); 3] = [

@@ -144,9 +144,15 @@ pub(crate) fn get_statistics(context: &Context<'_>, input: &mut Input) -> Result
     }
     let kept = kept_minutes(context, &minutes, period);
     let wanted = Wanted { series, window: Window::whole(minutes), period };
-    let values =
-        reader::read(context.metrics, context.state, context.now, &[wanted], context.budget)?
-            .remove(0);
+    let mut all =
+        reader::read(context.metrics, context.state, context.now, &[wanted], context.budget)?;
+    // The response can't say that it is incomplete, and a missing value would pass for zero.
+    if let Some(reason) = reader::incompleteness(&all) {
+        return Err(invalid(format!(
+            "{reason} Choose a later StartTime, or use GetMetricData to get the remaining values."
+        )));
+    }
+    let values = all.remove(0);
     let has_unit = unit.as_ref().is_none_or(|unit| *unit == values.unit);
     // The store removes old values only once it trusts the clock.
     let cells = values.cells.iter().filter(|(minute, _)| has_unit && kept.contains(minute));
@@ -230,7 +236,7 @@ fn read_datum(context: &Context<'_>, namespace: &str, input: &mut Input) -> Resu
     }
     // Values are always kept by the minute.
     input.integer("StorageResolution", 1..=60)?;
-    Ok(Sample { series, minute, cell: read_cell(input)?, is_optional: true })
+    Ok(Sample { is_optional: series.is_detail(), series, minute, cell: read_cell(input)? })
 }
 
 fn read_cell(input: &mut Input) -> Result<Cell> {

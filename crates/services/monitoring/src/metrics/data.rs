@@ -13,7 +13,7 @@ use crate::metrics::reader::{self, Wanted, Window};
 use crate::metrics::series::start_of;
 use crate::operations::Context;
 use crate::scope::Reply;
-use crate::shapes::cloudwatch::{MetricData, MetricDataResult, Query};
+use crate::shapes::cloudwatch::{MessageData, MetricData, MetricDataResult, Query};
 
 const QUERIES_MAX: usize = 500;
 const POINTS_PER_PAGE: u32 = 100_800;
@@ -70,18 +70,25 @@ pub(crate) fn get(context: &Context<'_>, input: &mut Input) -> Result<Reply> {
     let is_partial = |index: usize| {
         !later.is_empty() || next.as_ref().and_then(|it| it.first).is_some_and(|it| it.0 <= index)
     };
+    let dropped = reader::incompleteness(&values);
+    let lacks_values = |line: &Returned<'_>| match line.query.expression {
+        Some(_) => dropped.is_some(),
+        None => values[line.line.metric].complete_from.is_some(),
+    };
     let labels = queries.labels(&lines, context)?;
     let results = lines.iter().zip(labels).enumerate().map(|(index, (line, label))| {
         let own = &page
             [page.partition_point(|it| it.0 < index)..page.partition_point(|it| it.0 <= index)];
-        result(line.query, label, own, is_partial(index))
+        result(line.query, label, own, is_partial(index) || lacks_values(line))
     });
     // Clients would take a line that an earlier page has completed for a new one.
     let completed = first.filter(|_| later.is_empty()).map_or(0, |(line, _)| line);
+    let dropped =
+        dropped.clone().map(|value| MessageData { code: "DroppedValues".to_owned(), value });
     Ok(Reply::done(MetricData {
         metric_data_results: results.skip(completed).collect(),
         next_token: next.as_ref().map(|next| context.pages.token(next)),
-        messages: warnings.into_iter().chain(queries.uncounted()).collect(),
+        messages: warnings.into_iter().chain(queries.uncounted()).chain(dropped).collect(),
     }))
 }
 

@@ -13,11 +13,19 @@ use std::path::PathBuf;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::metrics::retention::Horizons;
 use crate::metrics::series::MINUTES_PER_DAY;
 
 /// The start of the name of a file, with the version of the format.
 const PREFIX: &str = "metrics-1-";
-const HEAD_BYTES: usize = 48;
+const HORIZONS: &str = "metrics-horizons-1";
+/// The subdirectory in which replacements are written.
+const DRAFTS: &str = "metrics-drafts";
+pub(super) const HEAD_BYTES: usize = 48;
+/// The files may take a twentieth of their disk, within these bounds.
+const DISK_DIVISOR: u64 = 20;
+const BYTES_MAX_LOWEST: u64 = 16 << 20;
+const BYTES_MAX_HIGHEST: u64 = 512 << 20;
 /// The end of a file whose content is checked at the start, because a power failure can damage it.
 const CHECKED_BYTES: u64 = 16 << 20;
 
@@ -92,6 +100,47 @@ impl Files {
             .collect()
     }
 
+    /// Returns the size of the files of all days.
+    pub(super) fn bytes(&self) -> u64 {
+        let files = self.days().into_iter().filter_map(|day| self.path(day).metadata().ok());
+        files.map(|file| file.len()).sum()
+    }
+
+    /// Returns the size that they may reach.
+    pub(super) fn bytes_max(&self) -> u64 {
+        let disk = rustix::fs::statvfs(&self.0).map(|it| it.f_blocks.saturating_mul(it.f_frsize));
+        (disk.unwrap_or(u64::MAX) / DISK_DIVISOR).clamp(BYTES_MAX_LOWEST, BYTES_MAX_HIGHEST)
+    }
+
+    /// Returns an empty place for replacements.
+    pub(super) fn draft(&self) -> DraftFiles {
+        let draft = DraftFiles { files: Self(self.0.join(DRAFTS)) };
+        draft.clear(); // after a crash
+        draft
+    }
+
+    pub(super) fn replace(&self, day: u64, draft: &DraftFiles) -> io::Result<()> {
+        std::fs::rename(draft.files.path(day), self.path(day))
+    }
+
+    pub(super) fn horizons(&self) -> Horizons {
+        let bytes = std::fs::read(self.0.join(HORIZONS)).unwrap_or_default();
+        postcard::from_bytes(&bytes).unwrap_or_default()
+    }
+
+    /// Unlike the values, this file is synced: without it, removed values would read as zero.
+    pub(super) fn write_horizons(&self, horizons: &Horizons) -> io::Result<()> {
+        std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.0)?;
+        let path = self.0.join(HORIZONS);
+        let new = path.with_extension("new");
+        let mut file =
+            OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
+        file.write_all(&postcard::to_stdvec(horizons).map_err(io::Error::other)?)?;
+        file.sync_all()?;
+        std::fs::rename(new, path)?;
+        File::open(&self.0)?.sync_all()
+    }
+
     pub(super) fn remove(&self, day: u64) -> io::Result<()> {
         std::fs::remove_file(self.path(day))
     }
@@ -141,6 +190,27 @@ impl Files {
 
     pub(super) fn reader(&self) -> Reader<'_> {
         Reader { files: self, open: None }
+    }
+}
+
+/// Files that are about to replace others. Those that don't are removed with this value.
+pub(super) struct DraftFiles {
+    pub(super) files: Files,
+}
+
+impl DraftFiles {
+    pub(super) fn sync(&self, day: u64) -> io::Result<()> {
+        File::open(self.files.path(day))?.sync_all()
+    }
+
+    fn clear(&self) {
+        drop(std::fs::remove_dir_all(&self.files.0)); // it may not exist
+    }
+}
+
+impl Drop for DraftFiles {
+    fn drop(&mut self) {
+        self.clear();
     }
 }
 

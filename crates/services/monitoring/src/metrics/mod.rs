@@ -12,6 +12,7 @@ mod files;
 pub(crate) mod queries;
 pub(crate) mod reader;
 mod requests;
+mod retention;
 mod search;
 mod sections;
 pub mod series;
@@ -20,5 +21,6 @@ mod store;
 
 pub use cell::Cell;
 pub use requests::{KeyEvent, Request, RequestCounts};
+pub use retention::Watched;
 pub use series::{Sample, Series, minute_of};
 pub use store::{Cursors, Exchange, MetricStore};

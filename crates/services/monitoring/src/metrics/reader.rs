@@ -5,10 +5,11 @@ use std::ops::Range;
 
 use meridian_model::{AccountId, KeyId, Timestamp};
 use meridian_state::RegionState;
+use meridian_system::time_text::iso_seconds;
 use meridian_system::workload::{Budget, Overload};
 
 use crate::metrics::cell::Cell;
-use crate::metrics::series::{KMS, Series, SeriesId, minute_of, start_of};
+use crate::metrics::series::{KEPT_MINUTES, KMS, Series, SeriesId, minute_of, start_of};
 use crate::metrics::store::MetricStore;
 
 const EXPIRATION: &str = "SecondsUntilKeyMaterialExpiration";
@@ -57,6 +58,27 @@ pub(crate) struct Values {
     pub(crate) unit: String,
     /// By the first minute of each period that has values.
     pub(crate) cells: BTreeMap<u64, Cell>,
+    /// If the store may have dropped some of the values: the minute from which it has all.
+    pub(crate) complete_from: Option<u64>,
+}
+
+/// Returns a sentence about the values that may have been dropped; `None` if all are there.
+pub(crate) fn incompleteness(all: &[Values]) -> Option<String> {
+    let minute = all.iter().filter_map(|values| values.complete_from).max()?;
+    Some(format!(
+        "Values before {} may be missing, because the account has more metrics than Meridian \
+         keeps.",
+        iso_seconds(start_of(minute))
+    ))
+}
+
+/// A query that reads a stored series.
+struct Reading {
+    /// Its place among the wanted series.
+    index: usize,
+    minutes: Range<u64>,
+    /// See [`Losses`](crate::metrics::store::Losses).
+    optional_before: u64,
 }
 
 /// Returns the values of each wanted series.
@@ -68,23 +90,39 @@ pub(crate) fn read(
     budget: &Budget,
 ) -> Result<Vec<Values>, Overload> {
     let mut all = vec![Values::default(); wanted.len()];
-    let mut stored: BTreeMap<SeriesId, Vec<(usize, Range<u64>)>> = BTreeMap::new();
+    let mut stored: BTreeMap<SeriesId, Vec<Reading>> = BTreeMap::new();
     for (index, one) in wanted.iter().enumerate() {
         let id = one.series.id();
         if let Some(values) = expiration(state, now, one) {
             budget.allocate(values.cells.values().map(Cell::bytes).sum())?;
             all[index] = values;
-        } else if let Some(series) = store.series(id) {
+            continue;
+        }
+        let known = store.series(id);
+        if let Some(series) = &known {
             all[index].unit.clone_from(&series.unit);
-            stored.entry(id).or_default().push((index, one.window.covered(one.period)));
+        }
+        // A series whose values were all dropped is unknown here.
+        let optional_before = store.losses(&one.series, id).optional_before;
+        let may_be_dropped = || {
+            optional_before > 0 && store.series(Series::of_drops(one.series.account).id()).is_some()
+        };
+        if known.is_some() || may_be_dropped() {
+            let minutes = one.window.covered(one.period);
+            stored.entry(id).or_default().push(Reading { index, minutes, optional_before });
         }
     }
-    let ranges = stored.values().flatten().map(|(_, minutes)| minutes.clone());
-    let Some(minutes) = ranges.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end)) else {
-        return Ok(all);
-    };
-    store.read(minutes, &stored, budget, |readers, minute, cell| {
-        for (index, minutes) in readers.iter().filter(|(_, minutes)| minutes.contains(&minute)) {
+    let ranges = stored.values().flatten().map(|reading| reading.minutes.clone());
+    let minutes = ranges.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end)).unwrap_or_default();
+    store.read(minutes, &stored, budget, |readings, minute, cell| {
+        let readings = readings.iter().filter(|reading| reading.minutes.contains(&minute));
+        for Reading { index, minutes, optional_before } in readings {
+            let Some(cell) = cell else {
+                if minute < *optional_before {
+                    all[*index].complete_from = Some(minute + 1);
+                }
+                continue;
+            };
             let start = minute - (minute - minutes.start) % wanted[*index].period;
             let cells = &mut all[*index].cells;
             if !cells.contains_key(&start) {
@@ -94,6 +132,17 @@ pub(crate) fn read(
         }
         Ok(())
     })?;
+    // This comes last, because the store may have been pruned in the meantime.
+    let first_kept = minute_of(now).saturating_sub(KEPT_MINUTES);
+    for (one, values) in
+        wanted.iter().zip(&mut all).filter(|(one, _)| one.series.name != EXPIRATION)
+    {
+        let horizon = store.losses(&one.series, one.series.id()).removed_before;
+        let minutes = one.window.covered(one.period);
+        if minutes.start.max(first_kept) < minutes.end.min(horizon) {
+            values.complete_from = values.complete_from.max(Some(horizon));
+        }
+    }
     Ok(all)
 }
 
@@ -125,7 +174,7 @@ fn expiration(state: &RegionState, now: Timestamp, wanted: &Wanted) -> Option<Va
             Cell::summary(count, f64::midpoint(minimum, maximum) * count, minimum, maximum),
         ))
     });
-    Some(Values { unit: series.unit, cells: cells.collect() })
+    Some(Values { unit: series.unit, cells: cells.collect(), complete_from: None })
 }
 
 #[cfg(test)]

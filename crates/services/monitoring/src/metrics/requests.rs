@@ -130,7 +130,7 @@ fn series_of_key(
 ) -> Vec<Series> {
     let owner = Some(account);
     match event {
-        None => vec![Series::new(owner, MERIDIAN, "DroppedSeries", &[])],
+        None => vec![Series::of_drops(owner)],
         Some(KeyEvent::Success(key_id)) => {
             let region = state.region().clone();
             let arn = KeyArn { partition: state.partition(), region, account, key_id }.to_string();

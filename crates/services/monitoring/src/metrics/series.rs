@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use meridian_model::{AccountId, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use crate::metrics::catalog;
 use crate::metrics::cell::Cell;
 use crate::text::digest;
 
@@ -85,6 +86,21 @@ impl Series {
             name: name.to_owned(),
             dimensions: dimensions.collect(),
             unit: "Count".to_owned(),
+        }
+    }
+
+    /// Returns the series that counts the values that an account's limits have dropped.
+    pub(crate) fn of_drops(account: Option<AccountId>) -> Self {
+        Self::new(account, MERIDIAN, "DroppedSeries", &[])
+    }
+
+    /// Returns whether this is one of the series whose number grows with an account's keys, or
+    /// with the values of its own dimensions.
+    pub(crate) fn is_detail(&self) -> bool {
+        if catalog::is_own(self) {
+            self.name == "SuccessfulRequest"
+        } else {
+            !self.dimensions.is_empty()
         }
     }
 

@@ -5,6 +5,10 @@
 //! nothing counts twice, and the highest known revision of each run tells which reports are
 //! missing.
 
+mod draft;
+mod index;
+mod pruning;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::PathBuf;
@@ -12,29 +16,25 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use meridian_system::workload::{Budget, Overload};
-use parking_lot::{Mutex, MutexGuard};
-use serde::{Deserialize, Serialize};
+use parking_lot::{Mutex, MutexGuard, RwLock};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::metrics::cell::Cell;
 use crate::metrics::files::{Files, Head, Place, Reader, Source};
+use crate::metrics::retention::{Class, Horizons, Watched};
 use crate::metrics::sections::Sections;
 use crate::metrics::series::{
-    ACTIVE_MINUTES, KEPT_MINUTES, MERIDIAN, MINUTES_PER_DAY, Sample, Series, SeriesId,
+    ACTIVE_MINUTES, KEPT_MINUTES, MINUTES_PER_DAY, Sample, Series, SeriesId,
 };
 use crate::metrics::steady_clock::SteadyClock;
+use crate::metrics::store::draft::Draft;
 
-/// Active series of an account, above which optional ones are dropped.
-const ACTIVE_SERIES_MAX: usize = 10_000;
-/// All series of an account. Optional ones may take half of this.
-const KEPT_SERIES_MAX: usize = 100_000;
 /// Time without a change after which a report goes to the file.
 const SETTLED: Duration = Duration::from_secs(30);
+/// Pruning can take longer than a node that stops may wait.
+const FLUSH_WAIT: Duration = Duration::from_secs(2);
 /// Cells after which an exchange takes no further report.
 const CELLS_PER_EXCHANGE: usize = 20_000;
-/// Series at which a report is crowded. It has to fit into a message, which holds about 90,000.
-const CROWDED_REPORT: usize = 30_000;
-/// Series that each account may still have in a crowded report.
-const SHARE_OF_CROWDED_REPORT: usize = 100;
 
 type Cells = BTreeMap<SeriesId, Cell>;
 
@@ -49,6 +49,24 @@ pub struct Exchange {
     series: Vec<Arc<Series>>,
     /// True if further reports did not fit.
     pub has_more: bool,
+    /// What these reports lack.
+    #[serde(deserialize_with = "horizons_if_sent")]
+    horizons: Horizons,
+}
+
+/// The message of version 0.4.0 ends before the horizons, because it removes no values early.
+#[allow(clippy::unnecessary_wraps)] // the signature that serde needs
+fn horizons_if_sent<'de, D: Deserializer<'de>>(message: D) -> Result<Horizons, D::Error> {
+    Ok(Horizons::deserialize(message).unwrap_or_default())
+}
+
+/// The minutes in which a series can lack values.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Losses {
+    /// Earlier values were removed to save space.
+    pub(crate) removed_before: u64,
+    /// Earlier values were subject to the limits on optional series.
+    pub(crate) optional_before: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -92,49 +110,9 @@ impl Content {
     }
 }
 
-/// A report of this node while values are added to it.
-#[derive(Default)]
-struct Draft {
-    cells: Cells,
-    weight: usize,
-    weight_by_owner: BTreeMap<u64, usize>,
-}
-
-impl Draft {
-    fn new(cells: Cells, weight_of: impl Fn(SeriesId) -> usize) -> Self {
-        let mut draft = Self::default();
-        for id in cells.keys() {
-            draft.count(*id, weight_of(*id));
-        }
-        Self { cells, ..draft }
-    }
-
-    fn has_room_for(&self, sample: &Sample) -> bool {
-        if self.weight < CROWDED_REPORT || !sample.is_optional {
-            return true;
-        }
-        let id = sample.series.id();
-        self.cells.contains_key(&id)
-            || self.weight_by_owner.get(&id.owner).is_none_or(|own| *own < SHARE_OF_CROWDED_REPORT)
-    }
-
-    fn add(&mut self, id: SeriesId, weight: usize, cell: &Cell) {
-        if !self.cells.contains_key(&id) {
-            self.count(id, weight);
-        }
-        self.cells.entry(id).or_default().merge(cell);
-    }
-
-    fn count(&mut self, id: SeriesId, weight: usize) {
-        self.weight += weight;
-        *self.weight_by_owner.entry(id.owner).or_default() += weight;
-    }
-}
-
 /// Returns what tells an account that `sample` was dropped.
 fn dropped(sample: &Sample) -> Sample {
-    let series = Series::new(sample.series.account, MERIDIAN, "DroppedSeries", &[]);
-    series.at(sample.minute, Cell::events(1))
+    Series::of_drops(sample.series.account).at(sample.minute, Cell::events(1))
 }
 
 #[derive(Debug)]
@@ -158,10 +136,16 @@ struct Index {
     cursors: Cursors,
     /// By owner.
     counts: BTreeMap<u64, SeriesCount>,
+    /// The owners with so many series that they share a limit.
+    large_owners: BTreeSet<u64>,
     /// The run in which this node counts.
     own: Source,
     /// For each run, the lowest revision that was dropped because it could not be written.
     dropped: BTreeMap<Source, u64>,
+    /// The minute after the last of those reports.
+    dropped_until: u64,
+    horizons: Horizons,
+    stored_horizons: Horizons,
     clock: SteadyClock,
 }
 
@@ -172,13 +156,35 @@ pub struct MetricStore {
     node: u64,
     /// Read from the files at the first use.
     index: OnceLock<Mutex<Index>>,
+    watched: Mutex<Arc<Watched>>,
+    /// Held while files are written, and taken before the other locks. It has the time at which
+    /// pruning last failed.
+    writing: Mutex<Option<Instant>>,
+    /// Held for reading by whoever uses places in the files without the lock of the index.
+    places: RwLock<()>,
 }
 
 impl MetricStore {
     /// Returns the store of `node` in `folder`, which is created with the first file.
     #[must_use]
     pub fn new(folder: PathBuf, node: u64) -> Self {
-        Self { files: Files(folder), node, index: OnceLock::new() }
+        Self {
+            files: Files(folder),
+            node,
+            index: OnceLock::new(),
+            watched: Mutex::default(),
+            writing: Mutex::default(),
+            places: RwLock::default(),
+        }
+    }
+
+    /// Sets the series that alarms read, which no limit on the number of optional ones drops.
+    pub fn watch(&self, watched: Watched) {
+        *self.watched.lock() = Arc::new(watched);
+    }
+
+    fn watched(&self) -> Arc<Watched> {
+        Arc::clone(&self.watched.lock())
     }
 
     fn index(&self) -> MutexGuard<'_, Index> {
@@ -187,10 +193,13 @@ impl MetricStore {
 
     /// Adds values that this node has counted.
     pub fn add(&self, samples: Vec<Sample>) {
+        let watched = self.watched();
         let mut index = self.index();
         let own = index.own;
         let mut changed: BTreeMap<u64, Draft> = BTreeMap::new();
-        for sample in samples {
+        for mut sample in samples {
+            sample.is_optional =
+                sample.is_optional && watched.first_minute(sample.series.id()).is_none();
             let draft = changed.entry(sample.minute).or_insert_with(|| {
                 let former = index.reports.get(&(sample.minute, own));
                 let former = former.map(|(_, content)| content.cells(&mut self.files.reader()));
@@ -240,12 +249,17 @@ impl MetricStore {
         let ids: BTreeSet<_> = exchange.reports.iter().flat_map(|(_, it)| it.keys()).collect();
         let known = ids.into_iter().filter_map(|id| index.series.get(id));
         exchange.series = known.map(|known| Arc::clone(&known.series)).collect();
+        let oldest = exchange.reports.iter().map(|(head, _)| head.minute).min();
+        exchange.horizons = index.horizons.after(oldest.unwrap_or(u64::MAX));
         exchange
     }
 
     /// Adds the reports of another node.
     pub fn accept(&self, exchange: Exchange) {
+        // Queries wait for this function, so it must not wait for pruning.
+        let writing = self.writing.try_lock();
         let mut index = self.index();
+        index.horizons.merge(&exchange.horizons);
         for series in exchange.series {
             index.note(series, 0);
         }
@@ -254,7 +268,7 @@ impl MetricStore {
             index.put(head, Content::Memory(cells, Instant::now()));
         }
         // The values of many days do not fit into the memory. `maintain` handles a failure.
-        if exchange.has_more {
+        if exchange.has_more && writing.is_some() {
             drop(index.store(&self.files, Duration::ZERO));
         }
     }
@@ -262,6 +276,7 @@ impl MetricStore {
     /// Writes the reports that have stopped changing, and removes old values. `minute` is that of
     /// the clock, which may be wrong.
     pub fn maintain(&self, minute: u64, now: Instant) {
+        let mut writing = self.writing.lock();
         let mut index = self.index();
         let first = index.clock.read(minute, now).saturating_sub(KEPT_MINUTES);
         index.forget(first, minute);
@@ -271,16 +286,22 @@ impl MetricStore {
             Ok(()) => index.ask_for_dropped(),
             Err(error) => {
                 tracing::warn!(%error, "the metrics files cannot be written");
-                index.drop_unwritten(minute.saturating_sub(ACTIVE_MINUTES));
+                let recent = index.first_affordable_minute();
+                index.drop_unwritten(recent.max(minute.saturating_sub(ACTIVE_MINUTES)));
             }
         }
+        drop(index);
+        self.limit_size(&mut writing, now);
     }
 
     /// Writes all reports, including those that can still change.
     ///
     /// # Errors
-    /// If a file can't be written.
+    /// If a file can't be written, or pruning takes too long.
     pub fn flush(&self) -> std::io::Result<()> {
+        let writing = self.writing.try_lock_for(FLUSH_WAIT);
+        let _writing =
+            writing.ok_or_else(|| std::io::Error::other("the files are being pruned"))?;
         self.index.get().map_or(Ok(()), |index| index.lock().store(&self.files, Duration::ZERO))
     }
 
@@ -291,14 +312,16 @@ impl MetricStore {
         }
     }
 
-    /// Calls `visit` for the values of the `wanted` series in each report of these minutes.
+    /// Calls `visit` for the values of the `wanted` series in each report of these minutes. It
+    /// gets `None` if a report lacks the series and has dropped values of its owner.
     pub(crate) fn read<T>(
         &self,
         minutes: Range<u64>,
         wanted: &BTreeMap<SeriesId, T>,
         budget: &Budget,
-        mut visit: impl FnMut(&T, u64, &Cell) -> Result<(), Overload>,
+        mut visit: impl FnMut(&T, u64, Option<&Cell>) -> Result<(), Overload>,
     ) -> Result<(), Overload> {
+        let _places = self.places.read();
         let first = (minutes.start, Source { node: 0, start: 0 });
         let reports: Vec<(u64, Content)> = self
             .index()
@@ -309,16 +332,41 @@ impl MetricStore {
             .collect();
         let mut reader = self.files.reader();
         let owners: BTreeSet<u64> = wanted.keys().map(|id| id.owner).collect();
+        let drops = Series::of_drops(None).id();
         for (minute, content) in reports {
             budget.check()?;
-            for (id, cell) in owners.iter().flat_map(|owner| content.cells_of(*owner, &mut reader))
-            {
-                if let Some(wanted) = wanted.get(&id) {
-                    visit(wanted, minute, &cell)?;
+            for owner in owners.iter().copied() {
+                let cells = content.cells_of(owner, &mut reader);
+                for (id, cell) in &cells {
+                    if let Some(wanted) = wanted.get(id) {
+                        visit(wanted, minute, Some(cell))?;
+                    }
+                }
+                let has = |id: &SeriesId| cells.binary_search_by_key(id, |(id, _)| *id).is_ok();
+                if has(&SeriesId { owner, ..drops }) {
+                    let lacking = wanted.iter().filter(|(id, _)| id.owner == owner && !has(id));
+                    for (_, wanted) in lacking {
+                        visit(wanted, minute, None)?;
+                    }
                 }
             }
         }
         Ok(())
+    }
+
+    /// Returns what can be missing of a series.
+    pub(crate) fn losses(&self, series: &Series, id: SeriesId) -> Losses {
+        let watched_from = self.watched().first_minute(id);
+        let is_detail = series.is_detail();
+        let index = self.index();
+        let of_class = index.horizons.of((id.owner, Class::unless_watched(is_detail)));
+        // Any series may have been watched at the time, and its alarm deleted since.
+        let removed = of_class.min(watched_from.unwrap_or(u64::MAX));
+        let removed = removed.max(index.horizons.of((id.owner, Class::Watched)));
+        Losses {
+            removed_before: removed.max(index.dropped_until),
+            optional_before: if is_detail { watched_from.unwrap_or(u64::MAX) } else { 0 },
+        }
     }
 
     /// Returns a series that has values.
@@ -338,166 +386,6 @@ impl MetricStore {
         let own = index.series.range(first..).take_while(|(id, _)| id.owner == first.owner);
         let wanted = own.filter(|(_, known)| is_wanted(&known.series, known.last_minute));
         wanted.take(limit).map(|(id, known)| (*id, Arc::clone(&known.series))).collect()
-    }
-}
-
-impl Index {
-    fn load(files: &Files, node: u64) -> Self {
-        let mut index = Self { own: Source::new_run(node), ..Self::default() };
-        let mut reader = files.reader();
-        for day in files.days() {
-            let records = files.scan(day).unwrap_or_else(|error| {
-                tracing::warn!(%error, day, "a metrics file cannot be read");
-                Vec::new()
-            });
-            for (head, place) in records {
-                if head.revision > 0 {
-                    index.put(head, Content::File(place, Arc::default()));
-                    continue;
-                }
-                for series in reader.read::<Vec<Arc<Series>>>(place).unwrap_or_default() {
-                    index.note(series, head.minute);
-                }
-            }
-        }
-        // The names are stored with the first use of a day. Only the values tell the last one.
-        let newest = index.reports.keys().next_back().map_or(0, |(minute, _)| *minute);
-        let recent = index.heads().filter(|(head, _)| head.minute + ACTIVE_MINUTES >= newest);
-        for (minute, content) in
-            recent.map(|(it, content)| (it.minute, content.clone())).collect::<Vec<_>>()
-        {
-            index.touch(&content.cells(&mut reader), minute);
-        }
-        index
-    }
-
-    fn heads(&self) -> impl Iterator<Item = (Head, &Content)> {
-        self.reports.iter().map(|((minute, source), (revision, content))| {
-            (Head { minute: *minute, source: *source, revision: *revision }, content)
-        })
-    }
-
-    fn put(&mut self, head: Head, content: Content) {
-        let key = (head.minute, head.source);
-        if self.reports.get(&key).is_none_or(|(known, _)| *known < head.revision) {
-            self.reports.insert(key, (head.revision, content));
-        }
-        let cursor = self.cursors.0.entry(head.source).or_default();
-        *cursor = head.revision.max(*cursor);
-    }
-
-    /// Remembers the names of a series that has a value in `minute`.
-    fn note(&mut self, series: Arc<Series>, minute: u64) -> SeriesId {
-        let id = series.id();
-        let known =
-            self.series.entry(id).or_insert(Known { series, last_minute: 0, stored_day: None });
-        known.last_minute = known.last_minute.max(minute);
-        id
-    }
-
-    fn weight_of(&self, id: SeriesId) -> usize {
-        self.series.get(&id).map_or(1, |known| known.series.weight())
-    }
-
-    fn touch(&mut self, cells: &Cells, minute: u64) {
-        for id in cells.keys() {
-            if let Some(known) = self.series.get_mut(id) {
-                known.last_minute = known.last_minute.max(minute);
-            }
-        }
-    }
-
-    /// Returns the sample, or the count of a dropped one if its account has too many series.
-    fn admit(&mut self, sample: Sample) -> Sample {
-        let id = sample.series.id();
-        let is_active = |known: &Known| known.last_minute + ACTIVE_MINUTES >= sample.minute;
-        if self.series.get(&id).is_some_and(is_active) {
-            return sample;
-        }
-        let SeriesCount { active, kept } = self.counts.entry(id.owner).or_default();
-        let is_new = !self.series.contains_key(&id);
-        let kept_max = if sample.is_optional { KEPT_SERIES_MAX / 2 } else { KEPT_SERIES_MAX };
-        if sample.is_optional && *active >= ACTIVE_SERIES_MAX || is_new && *kept >= kept_max {
-            return dropped(&sample);
-        }
-        let weight = sample.series.weight();
-        *active += weight;
-        *kept += if is_new { weight } else { 0 };
-        sample
-    }
-
-    /// Removes what is older than the minute `first`, and counts the series that are active `now`.
-    fn forget(&mut self, first: u64, now: u64) {
-        self.reports = self.reports.split_off(&(first, Source { node: 0, start: 0 }));
-        self.series.retain(|_, known| known.last_minute + MINUTES_PER_DAY >= first);
-        self.counts.clear();
-        for (id, known) in &self.series {
-            let count = self.counts.entry(id.owner).or_default();
-            let weight = known.series.weight();
-            count.kept += weight;
-            count.active += if known.last_minute + ACTIVE_MINUTES >= now { weight } else { 0 };
-        }
-    }
-
-    /// Drops the reports before the minute `recent` that are only in the memory.
-    fn drop_unwritten(&mut self, recent: u64) {
-        self.reports.retain(|(minute, source), (revision, content)| {
-            let is_kept = *minute >= recent || matches!(content, Content::File(..));
-            if !is_kept {
-                let lowest = self.dropped.entry(*source).or_insert(*revision);
-                *lowest = (*revision).min(*lowest);
-            }
-            is_kept
-        });
-    }
-
-    /// Moves the cursors back, so that the other nodes send the dropped reports again.
-    fn ask_for_dropped(&mut self) {
-        // The cursor of the present run gives the next revision, so it cannot go back.
-        if self.dropped.contains_key(&self.own) {
-            self.own = Source::new_run(self.own.node);
-        }
-        for (source, revision) in std::mem::take(&mut self.dropped) {
-            self.cursors.0.insert(source, revision.saturating_sub(1));
-        }
-    }
-
-    /// Writes the reports that have not changed for `age`. A crash in between leaves no report in
-    /// the files without those that have a lower revision.
-    fn store(&mut self, files: &Files, age: Duration) -> std::io::Result<()> {
-        let now = Instant::now();
-        let settled = self.heads().filter_map(|(head, content)| match content {
-            Content::Memory(cells, changed) if now - *changed >= age => {
-                Some((head, Arc::clone(cells)))
-            }
-            Content::Memory(..) | Content::File(..) => None,
-        });
-        let mut settled: Vec<(Head, Arc<Cells>)> = settled.collect();
-        settled.sort_by_key(|(head, _)| head.revision);
-        for (head, cells) in settled {
-            self.store_names(files, head, &cells)?;
-            let place = files.append(head, &cells)?;
-            let sections = Sections::of(place, &mut files.reader());
-            let content =
-                Content::File(place, Arc::new(sections.map_or_else(OnceLock::new, OnceLock::from)));
-            self.reports.insert((head.minute, head.source), (head.revision, content));
-        }
-        Ok(())
-    }
-
-    /// Writes the names of the series that the file of a report does not have yet.
-    fn store_names(&mut self, files: &Files, head: Head, cells: &Cells) -> std::io::Result<()> {
-        let day = Some(head.minute / MINUTES_PER_DAY);
-        let known = cells.keys().filter_map(|id| self.series.get(id));
-        let new: Vec<&Series> =
-            known.filter(|it| it.stored_day != day).map(|it| &*it.series).collect();
-        if !new.is_empty() {
-            files.append(Head { revision: 0, ..head }, &new)?;
-        }
-        for id in cells.keys() {
-            self.series.entry(*id).and_modify(|known| known.stored_day = day);
-        }
-        Ok(())
     }
 }
 

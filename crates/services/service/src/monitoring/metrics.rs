@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use meridian_model::{AccountId, ErrorCode, KeyArn, KeyState, NodeId, Operation, Request, Route};
+use meridian_monitoring::alarms::watched;
 use meridian_monitoring::metrics::series::{KMS, MERIDIAN, OF_CLUSTER};
 use meridian_monitoring::metrics::{self, Cell, Exchange, KeyEvent, Sample, Series, minute_of};
 use meridian_monitoring::quotas::{Quota, Rate, Rates};
@@ -116,7 +117,16 @@ impl Monitoring {
 
     /// Exchanges and stores the metrics, until the future is dropped.
     pub(crate) async fn run_metrics(&self) {
+        let mut watched_at = None;
         loop {
+            let now = self.node.now();
+            if watched_at.replace(minute_of(now)) != Some(minute_of(now)) {
+                let watch = move |service: &Self| {
+                    let settings = &service.node.config().monitoring;
+                    service.local.store.watch(watched(&service.node.state(), settings, now));
+                };
+                drop(self.node.blocking(self, watch).await);
+            }
             tokio::time::sleep(INTERVAL).await;
             self.sample_region().await;
             let claim = self.node.workload().region_claim(Lane::Alarms, "metrics");

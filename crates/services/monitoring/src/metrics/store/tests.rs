@@ -1,7 +1,9 @@
 use std::io::Write as _;
 
 use super::*;
+use crate::metrics::series::MERIDIAN;
 use crate::metrics::steady_clock::WATCH;
+use crate::metrics::store::index::ACTIVE_SERIES_MAX;
 
 const NOW: u64 = 30_000_000;
 
@@ -15,8 +17,8 @@ fn count(store: &MetricStore, minute: u64, events: u64) {
 
 fn sum_of(store: &MetricStore, series: &Series) -> String {
     let mut sum = 0.0;
-    let add = |(): &(), _, cell: &Cell| {
-        sum += cell.sum;
+    let add = |(): &(), _, cell: Option<&Cell>| {
+        sum += cell.map_or(0.0, |cell| cell.sum);
         Ok(())
     };
     store.read(0..u64::MAX, &[(series.id(), ())].into(), &Budget::default(), add).unwrap();
@@ -199,4 +201,91 @@ fn many_large_accounts_leave_a_report_small_enough_to_send() {
     assert_eq!(sum_of(&store, &series("a")), "1");
     let dropped = Series::new(large_account(19), MERIDIAN, "DroppedSeries", &[]);
     assert_eq!(sum_of(&store, &dropped), "1237");
+}
+
+/// Returns the sum of a series from the minute `first` on, and whether it is complete.
+fn query(store: &MetricStore, series: Series, first: u64) -> (f64, bool) {
+    use crate::metrics::reader::{Wanted, Window, read};
+    let region = "us-east-1".parse().unwrap();
+    let state = meridian_state::RegionState::new(region, meridian_model::Partition::Aws);
+    let wanted = Wanted { series, window: Window::whole(first..NOW + 10_000), period: 1 };
+    let now = crate::metrics::series::start_of(NOW + 10_000);
+    let values = read(store, &state, now, &[wanted], &Budget::default()).unwrap().remove(0);
+    (values.cells.values().map(|cell| cell.sum).sum(), values.complete_from.is_none())
+}
+
+fn of_key(account: &str, key: usize) -> Series {
+    Series::new(account.parse().ok(), "Test", "Uses", &[("Key", &key.to_string())])
+}
+
+#[test]
+fn pruning_takes_the_oldest_details_of_the_largest_account_and_says_so() {
+    const LARGE: &str = "111122223333";
+    const SMALL: &str = "444455556666";
+    let directory = tempfile::tempdir().unwrap();
+    let open = |node: u64| MetricStore::new(directory.path().join(node.to_string()), node);
+    let store = open(1);
+    let mut watched = Watched::default();
+    watched.add(of_key(LARGE, 7).id(), NOW);
+    store.watch(watched);
+    let last = NOW + 99 * 30;
+    for minute in (NOW..=last).step_by(30) {
+        let all = (0..200).map(|key| of_key(LARGE, key)).chain([of_key(SMALL, 0), series("a")]);
+        store.add(all.map(|series| series.at(minute, Cell::events(1))).collect());
+    }
+    store.add(vec![of_key(LARGE, 999).at(NOW, Cell::events(1))]);
+    store.close();
+    assert!(store.files.bytes() > 900_000);
+
+    store.prune(300_000).unwrap();
+    assert!((250_000..=300_000).contains(&store.files.bytes()), "{}", store.files.bytes());
+    assert_eq!(query(&store, of_key(LARGE, 7), NOW), (100.0, true));
+    let newcomer = open(2);
+    pull(&newcomer, &store);
+    newcomer.close();
+    for store in [&store, &open(1), &newcomer, &open(2)] {
+        assert_eq!(query(store, of_key(SMALL, 0), NOW), (100.0, true));
+        assert_eq!(query(store, series("a"), NOW), (100.0, true));
+        assert_eq!(query(store, of_key(LARGE, 0), last - 270), (10.0, true));
+        assert!(!query(store, of_key(LARGE, 0), NOW).1);
+        assert_eq!(query(store, of_key(LARGE, 999), NOW), (0.0, false));
+    }
+    assert!(newcomer.after(&open(1).cursors()).reports.is_empty());
+}
+
+#[test]
+fn maintenance_prunes_files_that_exceed_their_size() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = MetricStore::new(directory.path().into(), 1);
+    count(&store, NOW, 1);
+    store.close();
+    let file = std::fs::read_dir(directory.path()).unwrap().next().unwrap().unwrap().path();
+    std::fs::File::options().write(true).open(file).unwrap().set_len(600 << 20).unwrap();
+    store.maintain(NOW, Instant::now());
+    assert!(store.files.bytes() < 1_000);
+    assert_eq!(query(&store, series("a"), NOW), (1.0, true));
+}
+
+#[test]
+fn a_dropped_series_is_unknown_and_a_watched_one_is_never_dropped() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = MetricStore::new(directory.path().into(), 1);
+    let key = |number| of_key("111122223333", ACTIVE_SERIES_MAX + number);
+    let mut watched = Watched::default();
+    watched.add(key(1).id(), NOW);
+    watched.add(key(2).id(), NOW);
+    store.watch(watched);
+    let all = (0..ACTIVE_SERIES_MAX + 2).map(|number| of_key("111122223333", number));
+    let optional = |it: Series| Sample { is_optional: true, ..it.at(NOW, Cell::events(1)) };
+    store.add(all.map(optional).collect());
+    let answers = [0, 1, 2].map(|number| query(&store, key(number), NOW));
+    assert_eq!(answers, [(0.0, false), (1.0, true), (0.0, true)]);
+    assert_eq!(query(&store, key(0), NOW + 1), (0.0, true));
+    assert_eq!(query(&store, of_key("444455556666", 0), NOW), (0.0, true));
+}
+
+#[test]
+fn an_exchange_without_horizons_is_understood() {
+    // No reports, no series, and `has_more`, as version 0.4.0 sends them.
+    assert!(postcard::from_bytes::<Exchange>(&[0, 0, 1]).unwrap().has_more);
 }
