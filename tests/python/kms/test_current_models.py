@@ -80,7 +80,6 @@ ALWAYS_EMPTY = {
 }
 # Members that answers never have, with the reason.
 NOT_ANSWERED = {
-    ("AccessKeyLastUsed", "LastUsedDate"): "the last use of an access key is not recorded",
     ("AssumeRoleWithWebIdentityResponse", "TrustedIdentityPropagationContext"): PROPAGATION,
     ("EvaluationResult", "EvalDecisionDetails"): ONE_DECISION,
     ("GetOpenIDConnectProviderResponse", "ContextProvider"): PROPAGATION,
@@ -88,9 +87,7 @@ NOT_ANSWERED = {
     ("GetOpenIDConnectProviderResponse", "IdentityStoreArn"): PROPAGATION,
     ("OpenIDConnectProviderListEntry", "IsTrustedIdentityPropagationEnabled"): PROPAGATION,
     ("ResourceSpecificResult", "EvalDecisionDetails"): ONE_DECISION,
-    ("RoleDetail", "RoleLastUsed"): "the last use of a role is not recorded",
     ("Role", "MaxSigninSessionDuration"): SIGN_IN,
-    ("Role", "RoleLastUsed"): "the last use of a role is not recorded",
     ("Role", "SourceRoleTemplate"): "there are no role templates",
     ("Statement", "EndPosition"): NO_POSITIONS,
     ("Statement", "StartPosition"): NO_POSITIONS,

@@ -157,6 +157,17 @@ impl CredentialStore for IdentityCredentials {
             node.authenticator.principal_for_service(services, arn, region)
         })
     }
+
+    fn note_use(&self, caller: &Caller, service: &'static str, region: &Region) {
+        if caller.is_configured() {
+            return;
+        }
+        // Without a running node, the request fails as if it had never arrived.
+        let _ = self.on_newest_node(region, |node| {
+            node.authenticator.note_use(caller, service);
+            Ok(())
+        });
+    }
 }
 
 impl Endpoint for RegionEndpoint {

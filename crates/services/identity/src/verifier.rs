@@ -72,8 +72,14 @@ impl<S: CredentialStore> Verifier<S> {
             claim.verify(body, &access_key.secret, &self.keys)?;
             access_key.caller
         };
+        // The use counts from here on, even if the request is refused.
+        let service = claim.service.as_str();
+        self.store.note_use(&signer, service, &claim.region);
         let caller =
             service_calls::resolve_caller(&self.store, signer, &parts.headers, &claim.region)?;
+        if caller.service_call.is_some() {
+            self.store.note_use(&caller, service, &claim.region);
+        }
         Ok(Verified {
             caller,
             region: claim.region,
@@ -109,6 +115,9 @@ impl<S: CredentialStore> Verifier<S> {
             service,
             [&ClientCredentials { access_key_id, secret }],
         )?;
+        if let Some(service) = delegation::SERVICES.into_iter().find(|known| *known == service) {
+            self.store.note_use(&caller, service, region);
+        }
         Ok(caller)
     }
 

@@ -16,6 +16,7 @@ use crate::authorization::service_calls::{
     check_direct, check_operation, check_query, lacks_mfa_for_iam,
 };
 use crate::changes::signed_calls::VerifiedRequest;
+use crate::credential_usage::CredentialUsage;
 use crate::credentials::cache::CredentialCache;
 use crate::credentials::lookup::Lookup;
 use crate::credentials::{SessionGrant, TemporaryCredentials, represented_caller};
@@ -27,6 +28,7 @@ use crate::node::NodeContext;
 pub struct Authenticator {
     node: NodeContext,
     cache: Arc<CredentialCache>,
+    pub(crate) usage: CredentialUsage,
 }
 
 /// The access keys of the identities of this Region, as this node has applied them.
@@ -47,7 +49,14 @@ impl CredentialStore for Authenticator {
 
 impl Authenticator {
     pub(crate) fn new(node: NodeContext) -> Self {
-        Self { node, cache: Arc::new(CredentialCache::new()) }
+        let usage = CredentialUsage::new(node.clone());
+        Self { node, cache: Arc::new(CredentialCache::new()), usage }
+    }
+
+    /// Notes that a client has signed a request to `service` as `caller`. This isn't part of this
+    /// type's [`CredentialStore`], which also verifies requests that another node has noted.
+    pub fn note_use(&self, caller: &Caller, service: &'static str) {
+        self.usage.note(caller, service);
     }
 
     /// Removes the credentials from memory that `state` has deleted or deactivated.

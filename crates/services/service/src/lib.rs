@@ -16,6 +16,7 @@
 //! | [`monitoring`] | audit search, metrics, alarms, events and quotas |
 //! | [`iam`] | IAM and STS |
 //! | [`authenticator`] | the lookup of access keys and sessions |
+//! | [`credential_usage`] | the last uses of access keys and roles |
 //! | [`changes`], [`audit`], [`freshness`] | commits and forwarding, audit records, waiting for recent state |
 //! | [`queries`] | work within the caller's share of the node |
 //! | [`node`] | the context that all services share |
@@ -38,6 +39,7 @@ mod backlog;
 mod changes;
 mod configuration;
 mod console;
+mod credential_usage;
 mod credentials;
 mod exclusion;
 mod freshness;

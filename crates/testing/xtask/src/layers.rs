@@ -85,6 +85,7 @@ const CRATES: [(&str, Layers<'static>); 7] = [
             &["monitoring"],
             &["iam"],
             &["authenticator"],
+            &["credential_usage"],
             &["changes"],
             &["audit", "freshness", "queries"],
             &["node"],

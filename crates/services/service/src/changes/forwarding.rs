@@ -12,6 +12,7 @@ use meridian_identity::{CallContext, Caller, SignedRequest, VpcEndpoint};
 use meridian_model::shapes::ReplicateKeyRequest;
 use meridian_model::{ErrorCode, Operation, Request, ServiceError};
 use meridian_state::UsageRecord;
+use meridian_state::records::credential_usage::CredentialUse;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -47,6 +48,8 @@ pub(crate) enum Forwarded {
     Administration(Vec<u8>),
     /// A change of alarms, topics, rules or quotas. Only the signed request describes it.
     Monitoring(ForwardedOrigin),
+    /// Last uses of access keys and roles.
+    CredentialUses(Vec<CredentialUse>),
 }
 
 /// A requested change.
@@ -223,6 +226,14 @@ impl NodeContext {
         uses: &[UsageRecord],
     ) -> Result<LeaderReply, ServiceError> {
         self.send_to_leader(&Forwarded::Uses(uses.to_vec()), None, Effects::Any).await
+    }
+
+    /// Sends last uses of access keys and roles to the leader.
+    pub(crate) async fn forward_credential_uses(
+        &self,
+        uses: &[CredentialUse],
+    ) -> Result<LeaderReply, ServiceError> {
+        self.send_to_leader(&Forwarded::CredentialUses(uses.to_vec()), None, Effects::Any).await
     }
 
     /// Sends the request of an operator to the leader.

@@ -64,6 +64,7 @@ impl ConsoleBackend {
             };
             let key = key.map_err(|fault| SignInError::Credentials(uniform(fault)))?;
             let session = if key.secret.is_same(given.secret) {
+                self.authenticator.note_use(&key.caller, "signin");
                 let token = session_token.and_then(|token| STANDARD.decode(token).ok());
                 let source =
                     Source::Credentials(access_key_id.to_owned(), token, digest(&key.secret));

@@ -4,10 +4,12 @@
 use meridian_aws_protocol::query::iam::{EmptyList, ListOwner, Page};
 use meridian_aws_protocol::query::{Members, Value};
 use meridian_model::{EntityKind, EntityName, ErrorCode, ServiceError};
+use meridian_state::records::credential_usage::Credential;
 use meridian_state::records::identity_changes::Entity;
 use meridian_state::rules::identities::refusals;
 use meridian_state::{IdentityChange, quotas};
 
+use crate::credential_usage::last_use::last_use;
 use crate::iam::changes::{Plan, Planner};
 use crate::iam::names::{root_arn, user_or_caller};
 use crate::iam::reads::{Reader, paged, with_position};
@@ -44,7 +46,7 @@ impl Reader<'_> {
         Err(missing(format!("Login Profile for User {name} cannot be found.")))
     }
 
-    /// `GetAccessKeyLastUsed`. Uses are not recorded, so the response has only the owner.
+    /// `GetAccessKeyLastUsed`.
     pub(super) fn access_key_last_used(&self, id: &str) -> Result<Members, ServiceError> {
         let state = &self.authority.state;
         let account = self.authority.account();
@@ -54,12 +56,18 @@ impl Reader<'_> {
             Some(user) => drop(self.allowed_user(Some(user.name.as_str()))?),
             None => self.allow_on_account()?,
         }
-        if key.is_none() {
-            return Err(missing(format!("The Access Key with id {id} cannot be found.")));
-        }
-        let last_use = Members::new().text("ServiceName", "N/A").text("Region", "N/A");
+        let key =
+            key.ok_or_else(|| missing(format!("The Access Key with id {id} cannot be found.")))?;
+        let credential = Credential::AccessKey(key.id.clone());
+        let shown = match last_use(state, &credential, key.created_at, self.authority.now) {
+            Some(used) => Members::new()
+                .time("LastUsedDate", used.at)
+                .text("ServiceName", used.service)
+                .text("Region", used.region),
+            None => Members::new().text("ServiceName", "N/A").text("Region", "N/A"),
+        };
         let members = Members::new().optional("UserName", user.map(|user| &user.name));
-        Ok(members.nested("AccessKeyLastUsed", last_use))
+        Ok(members.nested("AccessKeyLastUsed", shown))
     }
 
     /// `GetAccountPasswordPolicy`. Accounts have none.

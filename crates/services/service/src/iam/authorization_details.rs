@@ -147,7 +147,10 @@ impl Reader<'_> {
         let shown = response_members::role_summary(role, state)
             .list("InstanceProfileList", profiles)
             .list("RolePolicyList", inline(&role.policies))
-            .nested("RoleLastUsed", Members::new());
+            .nested(
+                "RoleLastUsed",
+                response_members::role_last_used(role, state, self.authority.now),
+            );
         response_members::with_boundary(
             with_attached(shown, &role.policies),
             role.boundary.as_ref(),

@@ -1,8 +1,7 @@
 //! The credential report: a table of all users and their access keys, in the format of AWS.
 //!
 //! Each request creates it from the current state, so `GenerateCredentialReport` has nothing to do.
-//! Nobody has a password, an MFA device or a certificate, and last uses of access keys are not
-//! recorded.
+//! Nobody has a password, an MFA device or a certificate.
 //!
 //! Source: AWS IAM User Guide, "Generate credential reports for your AWS account".
 
@@ -11,9 +10,11 @@ use base64::engine::general_purpose::STANDARD;
 use meridian_aws_protocol::query::Members;
 use meridian_model::{AccountId, ServiceError, Timestamp, UniqueId};
 use meridian_state::RegionState;
+use meridian_state::records::credential_usage::Credential;
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_system::time_text::iso_seconds;
 
+use crate::credential_usage::last_use::{LastUse, last_use};
 use crate::iam::names::root_arn;
 use crate::iam::reads::Reader;
 
@@ -56,7 +57,7 @@ fn report(state: &RegionState, account: AccountId, now: Timestamp) -> String {
     let mut add = |name: &str, arn: &str, created_at: Timestamp, id: Option<&UniqueId>| {
         let [name, arn] = [name, arn].map(cell);
         let created_at = iso_seconds(created_at);
-        let keys = access_keys(state, account, id);
+        let keys = access_keys(state, account, id, now);
         lines.push(format!("{name},{arn},{created_at},{NO_PASSWORD},{keys},{NO_CERTIFICATES}"));
     };
     add("<root_account>", &root_arn(state, account), first_user.unwrap_or(now), None);
@@ -68,13 +69,25 @@ fn report(state: &RegionState, account: AccountId, now: Timestamp) -> String {
 }
 
 /// Returns the columns of both access keys of a user, or of the root user for `None`.
-fn access_keys(state: &RegionState, account: AccountId, user: Option<&UniqueId>) -> String {
+fn access_keys(
+    state: &RegionState,
+    account: AccountId,
+    user: Option<&UniqueId>,
+    now: Timestamp,
+) -> String {
     let mut columns: Vec<String> = state
         .identities()
         .access_keys_of(account, user)
         .map(|key| {
             let is_active = key.status == AccessKeyStatus::Active;
-            format!("{is_active},{},N/A,N/A,N/A", iso_seconds(key.created_at))
+            let credential = Credential::AccessKey(key.id.clone());
+            let used = match last_use(state, &credential, key.created_at, now) {
+                Some(LastUse { at, region, service }) => {
+                    format!("{},{region},{service}", iso_seconds(at))
+                }
+                None => "N/A,N/A,N/A".to_owned(),
+            };
+            format!("{is_active},{},{used}", iso_seconds(key.created_at))
         })
         .collect();
     columns.resize(2, "false,N/A,N/A,N/A,N/A".to_owned());
@@ -84,11 +97,18 @@ fn access_keys(state: &RegionState, account: AccountId, user: Option<&UniqueId>)
 /// Returns the text as one cell (RFC 4180). Names of users can contain commas, and paths quotation
 /// marks.
 fn cell(text: &str) -> String {
-    if text.contains([',', '"']) {
-        format!("\"{}\"", text.replace('"', "\"\""))
-    } else {
-        text.to_owned()
-    }
+    let text = without_formulas(text);
+    if text.contains([',', '"']) { format!("\"{}\"", text.replace('"', "\"\"")) } else { text }
+}
+
+/// Puts an apostrophe wherever a spreadsheet would begin a formula. In many locales, a semicolon in
+/// a path starts a new cell.
+fn without_formulas(text: &str) -> String {
+    let parts = text.split(';').map(|part| {
+        let is_formula = part.trim_start_matches('"').starts_with(['=', '+', '-', '@']);
+        if is_formula { format!("'{part}") } else { part.to_owned() }
+    });
+    parts.collect::<Vec<_>>().join(";")
 }
 
 #[cfg(test)]

@@ -136,7 +136,8 @@ impl Reader<'_> {
             .identities()
             .role(account, &name)
             .ok_or_else(|| refusals::no_such(EntityKind::Role, &name))?;
-        Ok(Members::new().nested("Role", response_members::role(role, state)))
+        let shown = response_members::role(role, state, self.authority.now);
+        Ok(Members::new().nested("Role", shown))
     }
 
     fn group(&self, named: &str, page: &Page) -> Result<Members, ServiceError> {

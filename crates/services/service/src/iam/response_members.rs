@@ -7,12 +7,14 @@ use meridian_aws_protocol::query::{Members, Value};
 use meridian_identity::Caller;
 use meridian_model::{EntityKind, EntityName, Partition, PolicyArn, Timestamp};
 use meridian_state::RegionState;
+use meridian_state::records::credential_usage::Credential;
 use meridian_state::records::identities::{
     AccessKeyRecord, AccessKeyStatus, GroupRecord, ManagedPolicyRecord, PolicyVersionRecord,
     RoleRecord, Tags, UserRecord,
 };
 
 use crate::authorization::principals;
+use crate::credential_usage::last_use::last_use;
 use crate::iam::managed_policies;
 use crate::iam::managed_policies::AwsManagedPolicy;
 
@@ -84,10 +86,18 @@ pub(super) fn listed_role(role: &RoleRecord, state: &RegionState) -> Members {
         .with("MaxSessionDuration", Value::Number(role.session_seconds_max.into()))
 }
 
-/// A role. Its last use is not recorded.
-pub(super) fn role(role: &RoleRecord, state: &RegionState) -> Members {
+/// A role with its last use.
+pub(super) fn role(role: &RoleRecord, state: &RegionState, now: Timestamp) -> Members {
     let shown = with_boundary(listed_role(role, state), role.boundary.as_ref());
-    with_tags(shown, &role.tags).nested("RoleLastUsed", Members::new())
+    with_tags(shown, &role.tags).nested("RoleLastUsed", role_last_used(role, state, now))
+}
+
+/// The last use of a role, which is empty if there was none.
+pub(super) fn role_last_used(role: &RoleRecord, state: &RegionState, now: Timestamp) -> Members {
+    let used = last_use(state, &Credential::Role(role.id.clone()), role.created_at, now);
+    used.map_or_else(Members::new, |used| {
+        Members::new().time("LastUsedDate", used.at).text("Region", used.region)
+    })
 }
 
 pub(super) fn with_boundary(members: Members, boundary: Option<&PolicyArn>) -> Members {

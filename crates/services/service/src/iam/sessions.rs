@@ -146,6 +146,7 @@ impl Iam {
             holder,
             session,
         })?;
+        self.authenticator.usage.note_assumption(role);
         let (partition, account, name) = (state.partition(), role.account, &role.name);
         let arn = format!("arn:{partition}:sts::{account}:assumed-role/{name}/{session_name}");
         let assumed = Members::new()

@@ -8,7 +8,7 @@
 //! these are at most the uses of the last [`FLUSH_INTERVAL`]. A read returns the stored uses, and
 //! those in the memory of the node that answers it.
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join};
 use std::time::Duration;
 
 use meridian_identity::CallContext;
@@ -69,12 +69,14 @@ impl Kms {
         }
     }
 
-    /// Sends the noted uses to the leader before an orderly shutdown.
+    /// Sends the noted uses of keys, access keys and roles to the leader before an orderly
+    /// shutdown.
     #[must_use]
     pub fn flush_usage(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             // Uses that are not stored in time are lost, see the documentation of this module.
-            let _ = tokio::time::timeout(FLUSH_AT_STOP, self.flush_noted_uses()).await;
+            let flush = join(self.flush_noted_uses(), self.authenticator.usage.flush_all());
+            let _ = tokio::time::timeout(FLUSH_AT_STOP, flush).await;
         })
     }
 

@@ -56,8 +56,11 @@ impl Services {
             Forwarded::Call(_) | Forwarded::Identities { .. } | Forwarded::Monitoring(_) => {
                 LeaderReply::NotLeader
             }
-            Forwarded::Uses(_) if !self.node.is_leader() => LeaderReply::NotLeader,
+            Forwarded::Uses(_) | Forwarded::CredentialUses(_) if !self.node.is_leader() => {
+                LeaderReply::NotLeader
+            }
             Forwarded::Uses(uses) => self.kms.record_usage(uses).await,
+            Forwarded::CredentialUses(uses) => self.authenticator.usage.record(uses).await,
             Forwarded::Administration(json) => match serde_json::from_slice(&json) {
                 Ok((operator, request)) => {
                     self.admin.execute_forwarded_admin_request(from, &operator, &request).await

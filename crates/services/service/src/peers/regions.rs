@@ -100,6 +100,9 @@ impl AskHandler for Services {
             if let Some(answer) = self.console.answer_read(from, &question).await {
                 return Ok(answer);
             }
+            if let Some(answer) = self.authenticator.usage.answer(&question) {
+                return Ok(answer);
+            }
             let failover = self.node.failover().map_err(|_| CannotAnswer)?;
             if let Some(answer) = failover.answer(from, &question).await {
                 return Ok(answer);

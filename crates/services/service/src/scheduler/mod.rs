@@ -96,6 +96,8 @@ impl Scheduler {
             tokio::join!(
                 self.run_due_work(),
                 self.kms.run_usage_flush(),
+                self.authenticator.usage.run_flush(),
+                self.authenticator.usage.run_exchange(),
                 self.kms.run_key_stores(),
                 self.greet_at_start(),
                 self.follow_membership(),
@@ -174,6 +176,8 @@ impl Scheduler {
         self.ensure_signed_promotion_rule().await?;
         self.iam.ensure_session_key().await?;
         self.iam.ensure_administrator().await?;
+        // This comes first, because its rule takes a Region that tracks no KMS keys for a new one.
+        self.authenticator.usage.ensure_started().await?;
         if self.node.state().usage_tracked_since().is_none() {
             self.node.commit(Op::RecordUsage(Vec::new())).await?;
         }
