@@ -61,7 +61,7 @@ def test_every_service_counts_even_if_it_denies_the_request(client_for, account)
         error_of(getattr(client_for(key[0], US, client, secret=key[1]), operation))
         date = await_use(iam, key, service, US)
         assert date >= before - SECOND
-    assert reported_use(iam, "alice") == [date.replace(microsecond=0).isoformat(), US, "monitoring"]
+    assert reported_use(iam, "alice") == [f"{date:%Y-%m-%dT%H:%M:%SZ}", US, "monitoring"]
 
 
 def test_the_report_has_no_formulas(client_for, account):
