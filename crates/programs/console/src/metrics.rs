@@ -10,7 +10,7 @@ use meridian_monitoring::shapes::cloudwatch::{
     Dimension, GetMetricData, MetricDataResult, MetricStat, Query,
 };
 
-use crate::client::Failure;
+use crate::client::{Failure, Kind};
 use crate::context::RequestContext;
 use crate::ui::chart::{Points, Span};
 use crate::ui::{self};
@@ -102,8 +102,13 @@ pub(crate) async fn load(
     }
     let ids: Vec<String> = (0..metrics.len()).map(|index| format!("m{index}")).collect();
     let queries = metrics.iter().zip(&ids).map(|(metric, id)| metric.query(id, span.step, None));
-    let results =
-        context.read_in(region, request(span, queries.collect())).await?.metric_data_results;
+    let data = context.read_in(region, request(span, queries.collect())).await?;
+    // A chart would show the missing values as a time without requests.
+    if let Some(dropped) = data.messages.iter().find(|message| message.code == "DroppedValues") {
+        let message = format!("{} Choose a shorter time range.", dropped.value);
+        return Err(Failure::new(Kind::Refused, message));
+    }
+    let results = data.metric_data_results;
     Ok(ids.iter().map(|id| points(span, results.iter().find(|result| result.id == *id))).collect())
 }
 
