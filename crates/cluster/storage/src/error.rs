@@ -207,6 +207,11 @@ impl StorageError {
     }
 }
 
+/// Returns whether an operation failed because a file or one of its folders is gone.
+pub(crate) fn is_missing(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
+}
+
 /// Returns whether an operation failed because the disk or a quota is full.
 pub(crate) fn is_out_of_space(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)

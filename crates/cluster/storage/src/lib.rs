@@ -10,7 +10,7 @@
 //!
 //! | layer | contents |
 //! |---|---|
-//! | `node`, `new_group` | opening all parts; the data of a new group after a restore |
+//! | `node`, `new_group` | opening and repairing all parts; a new group after a restore |
 //! | `metrics` | sizes and sync times |
 //! | `machine` | the state machine as the engine uses it |
 //! | `log`, `image`, `snapshot` | the three parts above |
@@ -22,8 +22,9 @@
 //! that own the folder and shows whether it is a copy; `RESERVE`, which reserves disk space for the
 //! log; `NEWCOMER`, only while the node must catch up before it votes, with the reason; `DIVERGED`,
 //! only while its state differs from its leader's; `raft/GENERATIONS`, with which nodes notice each
-//! other's outdated disks; `raft/ORIGIN`, which identifies the group that wrote the log; and the
-//! folders to which [`reset()`] has moved old Raft data.
+//! other's outdated disks; `raft/ORIGIN`, which identifies the group that wrote the log; the
+//! folders to which [`reset()`] has moved old Raft data; and those in which a repair has kept files
+//! that it found in the place of the node's own.
 //!
 //! No type of `raft-log` or `sled` is public, so that both can be replaced. All files are in one
 //! [`DataDir`], which only its owner can read and which is locked while the node runs.
@@ -55,6 +56,7 @@ pub use log::{LogStore, NodeLog};
 pub use machine::checksum::{Checksums, StateChecksum};
 pub use machine::{SnapshotBuilder, StateMachine, StateReader, snapshot_meta};
 pub use new_group::{StoppedNode, Survivor};
+pub use node::repair::Repair;
 pub use node::{NodeStorage, StorageHandle};
 pub use snapshot::file::{SnapshotFile, read_rows, write_rows};
 pub use snapshot::store::{SnapshotReceiver, Snapshots};

@@ -6,6 +6,8 @@
 //! written again. If entries are missing between the state and the first entry of the log, the node
 //! does not start.
 
+pub(crate) mod repair;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;

@@ -9,6 +9,7 @@ pub(crate) mod discovery;
 pub(crate) mod divergence;
 pub(crate) mod elections;
 mod errors;
+mod files;
 pub(crate) mod forward;
 pub(crate) mod forwarder;
 mod generations;
@@ -517,7 +518,7 @@ impl Group {
     async fn end(&self, clean: bool) {
         self.0.stop.cancel();
         if clean {
-            snapshots::repair(&self.0.core).await;
+            self.repair_before_stop().await;
         }
         self.storage().cancel_waits();
         // `stopped` reports a panic of the engine.

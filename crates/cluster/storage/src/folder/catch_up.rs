@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use parking_lot::{Mutex, RwLock};
 
 use crate::StorageError;
-use crate::folder::data_dir::{private_file, sync_folder};
+use crate::folder::data_dir::{private_file, report_restored, sync_folder};
 
 /// The reason why a node must catch up before it votes. Later variants are stricter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -97,13 +97,19 @@ impl CatchUp {
     fn replace(&self, reason: CatchUpReason) -> Result<(), StorageError> {
         let marker = self.marker.lock();
         *self.reason.write() = Some(reason);
-        let write = || {
-            let mut file = private_file().create(true).truncate(true).open(&*marker)?;
-            std::io::Write::write_all(&mut file, reason.text().as_bytes())?;
-            file.sync_all()?;
-            sync_folder(folder_of(&marker))
-        };
-        write().map_err(|source| StorageError::io("create", &marker, source))
+        write_marker(&marker, reason)
+    }
+
+    /// Writes the marker file again if it should exist and has lost its content.
+    pub(crate) fn restore(&self) -> Result<(), StorageError> {
+        let marker = self.marker.lock();
+        let Some(reason) = self.reason() else { return Ok(()) };
+        let stored = std::fs::read_to_string(&*marker);
+        if !stored.is_ok_and(|text| CatchUpReason::from_text(&text) == reason) {
+            write_marker(&marker, reason)?;
+            report_restored(&marker);
+        }
+        Ok(())
     }
 
     /// Allows the node to vote, because it has all committed entries or because there are none.
@@ -123,6 +129,16 @@ impl CatchUp {
         *self.reason.write() = None;
         Ok(())
     }
+}
+
+fn write_marker(marker: &Path, reason: CatchUpReason) -> Result<(), StorageError> {
+    let write = || {
+        let mut file = private_file().create(true).truncate(true).open(marker)?;
+        std::io::Write::write_all(&mut file, reason.text().as_bytes())?;
+        file.sync_all()?;
+        sync_folder(folder_of(marker))
+    };
+    write().map_err(|source| StorageError::io("create", marker, source))
 }
 
 fn folder_of(marker: &Path) -> &Path {

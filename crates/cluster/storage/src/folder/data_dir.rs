@@ -10,12 +10,15 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use crate::StorageError;
+use crate::folder::file_id::is_at;
+
+const LOCK: &str = "LOCK";
 
 /// A locked data folder. Dropping it unlocks the folder.
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
-    _lock: File,
+    lock: File,
 }
 
 impl DataDir {
@@ -26,14 +29,14 @@ impl DataDir {
     /// [`StorageError::Io`] if it cannot be created or written to.
     pub fn open(path: &Path) -> Result<Self, StorageError> {
         create_private_folder(path)?;
-        let lock_path = path.join("LOCK");
+        let lock_path = path.join(LOCK);
         let lock = private_file()
             .create(true)
             .truncate(false)
             .open(&lock_path)
             .map_err(|source| StorageError::io("open the lock file", &lock_path, source))?;
         match lock.try_lock() {
-            Ok(()) => Ok(Self { path: path.to_owned(), _lock: lock }),
+            Ok(()) => Ok(Self { path: path.to_owned(), lock }),
             Err(TryLockError::WouldBlock) => Err(StorageError::InUse { path: path.to_owned() }),
             Err(TryLockError::Error(source)) => Err(StorageError::io("lock", &lock_path, source)),
         }
@@ -44,6 +47,29 @@ impl DataDir {
     pub fn path(&self) -> &Path {
         &self.path
     }
+
+    /// Creates and locks the folder again if its lock file is gone.
+    pub(crate) fn restore(&mut self) -> Result<(), StorageError> {
+        let lock_path = self.path.join(LOCK);
+        if !is_at(&self.lock, &lock_path) {
+            *self = Self::open(&self.path)?;
+            report_restored(&lock_path);
+        }
+        Ok(())
+    }
+}
+
+/// Creates a folder in a locked data folder again if it is gone.
+pub(crate) fn restore_subfolder(parent: &Path, name: &str) -> Result<(), StorageError> {
+    if parent.join(name).is_dir() { Ok(()) } else { create_subfolder(parent, name).map(drop) }
+}
+
+/// Tells the operator that something other than the node changes its files.
+pub(crate) fn report_restored(file: &Path) {
+    tracing::warn!(
+        path = %file.display(),
+        "a file was deleted, replaced or truncated, and was written again"
+    );
 }
 
 /// Returns a folder in a locked data folder, and creates it with mode 0700 if it is missing.

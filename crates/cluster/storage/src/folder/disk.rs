@@ -71,6 +71,8 @@ struct Inner {
     space: watch::Sender<DiskSpace>,
     look_now: SyncSender<()>,
     is_stopped: AtomicBool,
+    /// True if files that are gone will be written again.
+    expects_repairs: AtomicBool,
     /// True if no other thread may be used, because a simulation must be repeatable.
     is_simulated: bool,
 }
@@ -97,6 +99,7 @@ impl Disk {
             space: watch::Sender::new(space),
             look_now: sync_channel(1).0,
             is_stopped: AtomicBool::new(false),
+            expects_repairs: AtomicBool::new(false),
             is_simulated: true,
         }))
     }
@@ -111,6 +114,7 @@ impl Disk {
             space: watch::Sender::new(DiskSpace { free, total, level: SpaceLevel::Enough }),
             look_now,
             is_stopped: AtomicBool::new(false),
+            expects_repairs: AtomicBool::new(false),
             is_simulated: false,
         });
         inner.refresh();
@@ -135,6 +139,16 @@ impl Disk {
     /// Returns the current level.
     pub(crate) fn level(&self) -> SpaceLevel {
         self.0.space.borrow().level
+    }
+
+    /// Announces that files which are gone will be written again.
+    pub(crate) fn expect_repairs(&self) {
+        self.0.expects_repairs.store(true, Ordering::Release);
+    }
+
+    /// Returns whether a write that misses a file should wait for its repair.
+    pub(crate) fn expects_repairs(&self) -> bool {
+        self.0.expects_repairs.load(Ordering::Acquire) && self.0.check_running().is_ok()
     }
 
     /// Reports that a write failed for lack of space.

@@ -7,14 +7,17 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::folder::data_dir::{private_file, remove_if_present, sync_folder};
+use parking_lot::Mutex;
+
+use crate::folder::data_dir::{private_file, remove_if_present, report_restored, sync_folder};
 
 pub(crate) const NAME: &str = "DIVERGED";
 
 /// Whether the state of a node differs from its leader's.
 #[derive(Debug)]
 pub struct DivergenceMark {
-    folder: PathBuf,
+    /// Locked while the file changes.
+    folder: Mutex<PathBuf>,
     is_set: AtomicBool,
 }
 
@@ -22,7 +25,10 @@ impl DivergenceMark {
     /// Reads the mark of a data folder.
     #[must_use]
     pub fn read(folder: &Path) -> Self {
-        Self { folder: folder.to_owned(), is_set: AtomicBool::new(folder.join(NAME).exists()) }
+        Self {
+            folder: Mutex::new(folder.to_owned()),
+            is_set: AtomicBool::new(folder.join(NAME).exists()),
+        }
     }
 
     /// Returns whether the state differs.
@@ -36,12 +42,24 @@ impl DivergenceMark {
     /// # Errors
     /// If the file cannot be changed. The new value then applies only until the next restart.
     pub fn set(&self, is_set: bool) -> io::Result<()> {
+        let folder = self.folder.lock();
         self.is_set.store(is_set, Ordering::Release);
-        let path = self.folder.join(NAME);
-        if !is_set {
-            return remove_if_present(&path);
-        }
-        private_file().create(true).truncate(true).open(path)?;
-        sync_folder(&self.folder)
+        if is_set { create(&folder) } else { remove_if_present(&folder.join(NAME)) }
     }
+
+    /// Creates the file again if the mark is set and the file is gone.
+    pub(crate) fn restore(&self) -> io::Result<()> {
+        let folder = self.folder.lock();
+        let path = folder.join(NAME);
+        if self.is_set() && !path.exists() {
+            create(&folder)?;
+            report_restored(&path);
+        }
+        Ok(())
+    }
+}
+
+fn create(folder: &Path) -> io::Result<()> {
+    private_file().create(true).truncate(true).open(folder.join(NAME))?;
+    sync_folder(folder)
 }

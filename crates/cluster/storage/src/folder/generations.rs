@@ -88,6 +88,16 @@ impl GenerationFile {
         *self.stored.write() = merged;
         Ok(())
     }
+
+    /// Writes the file again if it has lost its content.
+    pub(crate) fn restore(&self) -> io::Result<()> {
+        let folder = self.folder.lock();
+        let stored = self.stored();
+        if stored == Generations::default() {
+            return Ok(());
+        }
+        log_companion::restore(&folder, NAME, &stored)
+    }
 }
 
 #[cfg(test)]

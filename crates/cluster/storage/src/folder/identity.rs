@@ -32,7 +32,7 @@ use crate::folder::reset::has_raft_data;
 /// folder any more.
 const FORMAT: u32 = 1;
 
-const NAME: &str = "IDENTITY";
+pub(crate) const NAME: &str = "IDENTITY";
 /// Name of a new file until it is complete.
 const NEXT: &str = "IDENTITY.part";
 

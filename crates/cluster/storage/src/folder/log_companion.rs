@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::StorageError;
-use crate::folder::data_dir::{private_file, remove_if_present, sync_folder};
+use crate::folder::data_dir::{private_file, remove_if_present, report_restored, sync_folder};
 
 /// Returns `None` if the file is missing or damaged. Without a log, removes the file.
 pub(super) fn read<T: DeserializeOwned>(
@@ -27,6 +27,20 @@ pub(super) fn read<T: DeserializeOwned>(
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(source) => Err(StorageError::io("read", &path, source)),
     }
+}
+
+/// Writes the file again unless it has this content.
+pub(super) fn restore<T>(folder: &Path, name: &str, content: &T) -> io::Result<()>
+where
+    T: Serialize + DeserializeOwned + PartialEq,
+{
+    let path = folder.join(name);
+    let stored = std::fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    if stored.as_ref() != Some(content) {
+        write(folder, name, content)?;
+        report_restored(&path);
+    }
+    Ok(())
 }
 
 /// Replaces the file atomically and durably.

@@ -42,6 +42,12 @@ impl LogOrigin {
         }
         Ok(())
     }
+
+    /// Writes the file again if it has lost its content.
+    pub(crate) fn restore(&self) -> io::Result<()> {
+        let folder = self.folder.lock();
+        self.stored().map_or(Ok(()), |group| log_companion::restore(&folder, NAME, &group))
+    }
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ pub(crate) mod catch_up;
 pub(crate) mod data_dir;
 pub(crate) mod disk;
 pub(crate) mod divergence;
+pub(crate) mod file_id;
 pub(crate) mod generations;
 pub(crate) mod identity;
 mod log_companion;

@@ -1,7 +1,8 @@
-//! Reset of a node whose Raft data is damaged or outdated.
+//! Reset of a node whose Raft data is damaged or outdated, and other files that are set aside.
 
 use std::fs::DirBuilder;
-use std::os::unix::fs::DirBuilderExt;
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use time::OffsetDateTime;
@@ -44,7 +45,7 @@ pub(crate) fn has_raft_data(path: &Path) -> bool {
 
 pub(crate) fn move_aside(dir: &DataDir) -> Result<PathBuf, StorageError> {
     let path = dir.path();
-    let aside = new_folder(path)?;
+    let aside = new_folder(path, "reset")?;
     identity::copy(path, &aside)?;
     for name in RAFT_DATA.into_iter().chain([divergence::NAME]) {
         let from = path.join(name);
@@ -60,14 +61,37 @@ pub(crate) fn move_aside(dir: &DataDir) -> Result<PathBuf, StorageError> {
     Ok(aside)
 }
 
-fn new_folder(parent: &Path) -> Result<PathBuf, StorageError> {
-    let date = format_description!(
-        "reset-[year]-[month]-[day]T[hour]-[minute]-[second].[subsecond digits:3]Z"
+/// Gives each of `files` a second name in a new subfolder of `data_dir`, before a repair removes
+/// them. Someone has put them in the place of the node's own, and may have no other copy.
+pub(crate) fn keep_aside(data_dir: &Path, files: &[PathBuf]) -> io::Result<()> {
+    // An earlier attempt may have linked a file already.
+    let is_only_name = |file: &&PathBuf| {
+        std::fs::symlink_metadata(file).is_ok_and(|found| found.is_file() && found.nlink() == 1)
+    };
+    let files: Vec<&PathBuf> = files.iter().filter(is_only_name).collect();
+    if files.is_empty() {
+        return Ok(());
+    }
+    let aside = new_folder(data_dir, "replaced")?;
+    for (file, name) in files.into_iter().filter_map(|file| Some((file, file.file_name()?))) {
+        // The file may be on another file system.
+        let kept = aside.join(name);
+        std::fs::hard_link(file, &kept).or_else(|_| std::fs::copy(file, &kept).map(drop))?;
+    }
+    tracing::warn!(
+        path = %aside.display(),
+        "files that the node didn't write were found among its Raft data, and moved here"
     );
+    sync_folder(&aside).and_then(|()| sync_folder(data_dir))
+}
+
+fn new_folder(parent: &Path, prefix: &str) -> Result<PathBuf, StorageError> {
+    let date =
+        format_description!("[year]-[month]-[day]T[hour]-[minute]-[second].[subsecond digits:3]Z");
     let name = OffsetDateTime::now_utc()
         .format(&date)
         .expect("an `OffsetDateTime` has all components of the format");
-    let folder = parent.join(name);
+    let folder = parent.join(format!("{prefix}-{name}"));
     let created = DirBuilder::new().mode(0o700).create(&folder);
     created
         .map(|()| folder.clone())

@@ -3,14 +3,17 @@
 //! `raft-log` changes its state in memory first and writes to the disk later. Its writer stops
 //! permanently at the first failed write, while the state in memory stays complete and readable.
 //! Therefore the node survives a full disk: the missing records are written again as soon as there
-//! is space (see [`crate::log::recovery`]). After every other failure the log cannot be used any
-//! more.
+//! is space (see [`crate::log::recovery`]). It survives the loss of its files in a similar way (see
+//! [`crate::log::rewrite`]). After every other failure the log cannot be used any more.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use raft_log::api::raft_log_writer::RaftLogWriter;
 use raft_log::codeq::OffsetSize;
 use raft_log::{RaftLog, Segment};
@@ -19,9 +22,11 @@ use tokio::sync::Notify;
 use crate::StorageError;
 use crate::error::is_out_of_space;
 use crate::folder::disk::Disk;
+use crate::folder::file_id::FileId;
 use crate::log::flushes::{AcknowledgedPosition, FlushCallback, Flushes, Listener};
 use crate::log::records::Records;
 use crate::log::recovery::Unwritten;
+use crate::log::rewrite;
 use crate::log::scan::{check_acknowledged_records, sync_last_files};
 
 /// Size in bytes at which a log file is closed and the next one begins. Small, because a purge
@@ -48,6 +53,10 @@ pub(crate) struct LogFiles {
     pub(crate) reopened: Notify,
     pub(crate) flushes: Arc<Flushes>,
     pub(crate) disk: Disk,
+    /// The files that the open log writes to, by the offset at which each begins.
+    pub(crate) own_files: Mutex<BTreeMap<u64, FileId>>,
+    /// True while flushes wait until the log has been written again.
+    pub(crate) must_rewrite: AtomicBool,
 }
 
 /// The log, if it can be used.
@@ -84,6 +93,8 @@ impl DiskFailure {
 
 impl LogFiles {
     pub(crate) fn open(folder: &Path, disk: Disk) -> Result<Arc<Self>, StorageError> {
+        rewrite::complete(folder)
+            .map_err(|source| StorageError::io("replace the files in", folder, source))?;
         let mark = AcknowledgedPosition::open(&folder.join("ACKNOWLEDGED"))?;
         let log = open_files(folder, &mark)?;
         Ok(Arc::new_cyclic(|files| Self {
@@ -92,6 +103,8 @@ impl LogFiles {
             reopened: Notify::new(),
             flushes: Arc::new(Flushes::new(mark, files.clone())),
             disk,
+            own_files: Mutex::default(),
+            must_rewrite: AtomicBool::new(false),
         }))
     }
 
@@ -176,6 +189,10 @@ impl LogFiles {
         if let Some(cause) = failure.0 {
             return self.flushes.on_failure(Some(listener), Some(cause));
         }
+        // A sync would succeed, but no start would find the records.
+        if self.awaits_rewrite() {
+            return self.flushes.on_failure(Some(listener), None);
+        }
         let end = end_of(log);
         let on_flushed = FlushCallback::new(listener, end, next_index(log), &self.flushes);
         if let Err(error) = log.flush(true, Some(on_flushed)) {
@@ -223,9 +240,7 @@ pub(crate) fn open_files(
         }
         source => StorageError::LogUnreadable { path: folder.to_owned(), source },
     };
-    let text =
-        folder.to_str().ok_or_else(|| unreadable(io::Error::other("the path is not UTF-8")))?;
-    let log = RaftLog::open(Arc::new(config(text))).map_err(unreadable)?;
+    let log = config(folder).map(Arc::new).and_then(RaftLog::open).map_err(unreadable)?;
     check_first_entry(&log).map_err(unreadable)?;
     mark.set_next_index(next_index(&log));
     Ok(log)
@@ -242,18 +257,19 @@ fn check_first_entry(log: &RaftLog<Records>) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::NotFound, format!("the file with entry {first} is missing")))
 }
 
-fn config(folder: &str) -> raft_log::Config {
+pub(crate) fn config(folder: &Path) -> io::Result<raft_log::Config> {
+    let folder = folder.to_str().ok_or_else(|| io::Error::other("the path is not UTF-8"))?;
     let mut config = raft_log::Config::new(folder);
     config.wal.chunk_max_size = Some(CHUNK_SIZE_MAX);
     config.wal.read_buffer_size = Some(READ_BUFFER);
     config.wal.truncate_incomplete_record = Some(true);
     config.wal.flush_batch_wait = Some(FLUSH_DELAY);
     config.log_cache_capacity = Some(CACHE_SIZE_MAX);
-    config
+    Ok(config)
 }
 
 /// Returns the offset at which the next record begins.
-fn end_of(log: &mut RaftLog<Records>) -> u64 {
+pub(crate) fn end_of(log: &mut RaftLog<Records>) -> u64 {
     log.append([]).expect("appending an empty list writes nothing").end().0
 }
 

@@ -10,7 +10,7 @@
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
@@ -22,7 +22,8 @@ use tokio::sync::oneshot;
 
 use crate::StorageError;
 use crate::error::is_out_of_space;
-use crate::folder::data_dir::private_file;
+use crate::folder::data_dir::{private_file, report_restored};
+use crate::folder::file_id::is_at;
 use crate::log::files::LogFiles;
 use crate::log::recovery::recover;
 use crate::raft_types::TypeConfig;
@@ -33,7 +34,9 @@ const MARK_SIZE: usize = 12;
 /// The acknowledged position: all bytes of the log below it are durable.
 #[derive(Debug)]
 pub(crate) struct AcknowledgedPosition {
-    file: File,
+    path: PathBuf,
+    /// Locked while it is written.
+    file: Mutex<File>,
     offset: AtomicU64,
     /// The index after the last entry below the offset. Not stored in the file.
     next_index: AtomicU64,
@@ -51,7 +54,12 @@ impl AcknowledgedPosition {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => 0,
             Err(error) => return Err(io_error(error)),
         };
-        Ok(Self { file, offset: AtomicU64::new(offset), next_index: AtomicU64::new(0) })
+        Ok(Self {
+            path: path.to_owned(),
+            file: Mutex::new(file),
+            offset: AtomicU64::new(offset),
+            next_index: AtomicU64::new(0),
+        })
     }
 
     /// Returns the offset below which all bytes are durable.
@@ -70,14 +78,24 @@ impl AcknowledgedPosition {
         self.next_index.store(next_index, Ordering::Release);
     }
 
+    /// Writes the file again if it was deleted or replaced. The next flush repairs a truncated one.
+    pub(crate) fn restore(&self) -> io::Result<()> {
+        let mut file = self.file.lock();
+        if !is_at(&file, &self.path) {
+            let new = private_file().create(true).truncate(true).open(&self.path)?;
+            write_mark(&new, self.offset())?;
+            *file = new;
+            report_restored(&self.path);
+        }
+        Ok(())
+    }
+
     fn advance(&self, offset: u64, next_index: u64) -> io::Result<()> {
         if offset <= self.offset() {
             return Ok(());
         }
-        let mut bytes = [0; MARK_SIZE];
-        bytes[..8].copy_from_slice(&offset.to_be_bytes());
-        bytes[8..].copy_from_slice(&crc32fast::hash(&offset.to_be_bytes()).to_be_bytes());
-        match self.file.write_all_at(&bytes, 0) {
+        let file = self.file.lock();
+        match write_mark(&file, offset) {
             // Some file systems need free space to overwrite a file. A position that is too low is
             // safe.
             Err(error) if !is_out_of_space(&error) => return Err(error),
@@ -87,6 +105,13 @@ impl AcknowledgedPosition {
         self.offset.store(offset, Ordering::Release);
         Ok(())
     }
+}
+
+fn write_mark(file: &File, offset: u64) -> io::Result<()> {
+    let mut bytes = [0; MARK_SIZE];
+    bytes[..8].copy_from_slice(&offset.to_be_bytes());
+    bytes[8..].copy_from_slice(&crc32fast::hash(&offset.to_be_bytes()).to_be_bytes());
+    file.write_all_at(&bytes, 0)
 }
 
 fn read_mark(bytes: &[u8; MARK_SIZE]) -> Option<u64> {

@@ -5,14 +5,17 @@
 //! This module first verifies that all acknowledged bytes are before the cut.
 //!
 //! Always true: nothing is acknowledged before its fsync returned. A write that failed for lack of
-//! disk space is repeated when there is space. After any other failed write nothing is acknowledged
-//! any more, and the engine stops the node.
+//! disk space is repeated when there is space, and one that misses a file after the log was written
+//! again. After any other failed write nothing is acknowledged any more, and the engine stops the
+//! node.
 
 pub(crate) mod files;
 pub(crate) mod flushes;
 pub(crate) mod growth;
+pub(crate) mod losses;
 pub(crate) mod records;
 pub(crate) mod recovery;
+pub(crate) mod rewrite;
 pub(crate) mod scan;
 
 use std::fmt::Debug;
@@ -66,6 +69,11 @@ pub trait NodeLog: Debug + Send + Sync + 'static {
         Histogram::new([])
     }
 
+    /// Returns this log if it is stored in files, which may need a repair.
+    fn files(&self) -> Option<&LogStore> {
+        None
+    }
+
     /// Starts a sync of all records so far, without waiting for it.
     fn begin_sync(&self);
 
@@ -76,7 +84,7 @@ pub trait NodeLog: Debug + Send + Sync + 'static {
 
 /// The log of a node. Clones share it.
 #[derive(Clone, Debug)]
-pub struct LogStore(Arc<LogFiles>);
+pub struct LogStore(pub(crate) Arc<LogFiles>);
 
 impl LogStore {
     /// Opens the log in `folder` and cuts off an incomplete end that was never acknowledged.
@@ -151,6 +159,10 @@ impl NodeLog for LogStore {
 
     fn sync_durations(&self) -> Histogram {
         self.0.flushes.durations.clone()
+    }
+
+    fn files(&self) -> Option<&LogStore> {
+        Some(self)
     }
 
     fn begin_sync(&self) {

@@ -2,17 +2,19 @@
 //!
 //! The writer of `raft-log` has stopped, but its state in memory is complete. Once there is space,
 //! the files are reopened and the missing records are written. The listeners that still wait are
-//! notified after the sync of these records. After a failure for any other reason they get the
-//! error, and the engine stops the node.
+//! notified after the sync of these records. If files are gone, the listeners wait for
+//! [`crate::log::rewrite`] instead. After a failure for any other reason they get the error, and
+//! the engine stops the node.
 
 use std::io;
 use std::sync::Weak;
+use std::time::Duration;
 
 use raft_log::RaftLog;
 use raft_log::api::raft_log_writer::RaftLogWriter;
 
 use crate::codec::PlainLogId;
-use crate::error::is_out_of_space;
+use crate::error::{is_missing, is_out_of_space};
 use crate::log::files::{DiskFailure, LogFileState, LogFiles, closed, open_files};
 use crate::log::flushes::Flushes;
 use crate::log::records::{Records, StoredPayload, StoredVote};
@@ -21,12 +23,25 @@ use crate::log::scan::log_files;
 /// Bytes for a new log file and its first record, in addition to the entries.
 const ROOM: u64 = 64 * 1024;
 
+/// Interval at which failed flushes check whether the log has been written again.
+const REWRITE_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+
 /// Repeats failed flushes until none is left. Runs on its own thread.
 pub(crate) fn recover(log: &Weak<LogFiles>, flushes: &Flushes) {
     let Some(log) = log.upgrade() else { return flushes.abort_recovery(&closed()) };
     // If the writer has stopped, its error is the cause of all other failures.
     let mut cause = log.failure().or_else(|| flushes.take_cause());
     loop {
+        if log.is_left_to_repair(cause.as_ref()) {
+            if let Err(error) = log.wait_for_rewrite() {
+                return flushes.abort_recovery(&error);
+            }
+            if flushes.end_recovery() {
+                return;
+            }
+            cause = log.failure().or_else(|| flushes.take_cause());
+            continue;
+        }
         match &cause {
             Some(error) if !is_retryable(error) => {
                 log.close_if_reopening();
@@ -68,10 +83,35 @@ impl LogFiles {
         self.read_now(RaftLog::wait_worker_idle).and_then(|result| result).err()
     }
 
+    /// Returns whether only a rewrite can help, and will come. It needs the open log.
+    fn is_left_to_repair(&self, cause: Option<&io::Error>) -> bool {
+        self.disk.expects_repairs()
+            && (self.awaits_rewrite() || cause.is_some_and(is_missing))
+            && self.read_now(|_| ()).is_ok()
+    }
+
+    fn wait_for_rewrite(&self) -> io::Result<()> {
+        self.hold_until_rewritten();
+        while self.awaits_rewrite() {
+            if !self.disk.expects_repairs() {
+                return Err(closed());
+            }
+            std::thread::sleep(REWRITE_CHECK_INTERVAL);
+        }
+        Ok(())
+    }
+
     /// Waits for space, reopens the files and writes the missing records.
     fn write_again(&self) -> io::Result<()> {
         self.disk.wait_for_log_space(self.unwritten_bytes()? + ROOM)?;
         let mut slot = self.write_slot()?;
+        // Closing the log would give up the only way to read files that were deleted.
+        if let LogFileState::Open(log) = &*slot
+            && self.disk.expects_repairs()
+            && (self.awaits_rewrite() || !self.is_stored(log, &self.list()?))
+        {
+            return Err(io::Error::new(io::ErrorKind::NotFound, "files of the log are gone"));
+        }
         let unwritten = match std::mem::replace(&mut *slot, LogFileState::Closed) {
             LogFileState::Open(log) => Unwritten::of(&log, self.flushes.mark.next_index())?,
             LogFileState::Reopening(unwritten) => unwritten,
@@ -91,6 +131,8 @@ impl LogFiles {
 
     fn reopen(&self, unwritten: &Unwritten) -> io::Result<RaftLog<Records>> {
         let mut log = open_files(&self.folder, &self.flushes.mark)?;
+        // Opening may have created the last file anew.
+        self.own_files.lock().clear();
         let mut failure = DiskFailure::default();
         unwritten.add_to(&mut log, &mut failure)?;
         if let Some((_, newest)) = log_files(&self.folder)?.pop() {

@@ -9,6 +9,7 @@ use super::*;
 use crate::log::files::{CHUNK_SIZE_MAX, open_files};
 use crate::log::flushes::AcknowledgedPosition;
 use crate::log::recovery::Unwritten;
+use crate::log::rewrite::LogRepair;
 use crate::raft_types::{Payload, Proposal, log_id};
 
 fn entry(index: u64, length: usize) -> Entry {
@@ -166,4 +167,72 @@ fn a_log_is_completed_wherever_its_writer_has_stopped() {
             );
         }
     }
+}
+
+/// Returns a log with a vote and the entries 0 to 4, whose first file is closed and too large for
+/// the cache.
+async fn with_two_files(folder: &TempDir) -> LogStore {
+    let mut log = almost_full(folder).await;
+    log.save_vote(&Vote::new(3, 1)).await.unwrap();
+    append(&mut log, [entry(3, 1 << 20)]).await;
+    log.save_committed(Some(log_id(1, 1, 3))).await.unwrap();
+    append(&mut log, [entry(4, 100)]).await;
+    assert_eq!(files(folder).len(), 2);
+    log.0.disk.expect_repairs();
+    assert_eq!(log.0.repair(folder.path()).unwrap(), LogRepair::Complete);
+    assert_eq!(files(folder).len(), 2, "an intact log is left alone");
+    log
+}
+
+async fn assert_restarts_with(log: &LogStore, folder: &TempDir, indexes: &[u64]) {
+    log.close();
+    let mut log = LogStore::open(folder.path()).unwrap();
+    let entries = log.try_get_log_entries(..).await.unwrap();
+    assert_eq!(entries.iter().map(|entry| entry.log_id.index).collect::<Vec<_>>(), indexes);
+    assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new(3, 1)));
+    assert_eq!(log.read_committed().await.unwrap(), Some(log_id(1, 1, 3)));
+}
+
+#[tokio::test]
+async fn a_purge_that_misses_its_file_waits_for_the_repair() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut log = with_two_files(&folder).await;
+    std::fs::remove_file(&files(&folder)[0].0).unwrap();
+    log.purge(log_id(1, 1, 2)).await.unwrap();
+    assert!(log.0.read_now(RaftLog::wait_worker_idle).unwrap().is_err());
+    let (sender, flushed) = TypeConfig::oneshot();
+    log.append([entry(5, 100)], IOFlushed::signal(sender)).await.unwrap();
+    while !log.0.awaits_rewrite() {
+        std::thread::yield_now();
+    }
+    assert_eq!(log.0.repair(folder.path()).unwrap(), LogRepair::Complete);
+    flushed.await.unwrap().unwrap();
+    assert_restarts_with(&log, &folder, &[3, 4, 5]).await;
+}
+
+#[tokio::test]
+async fn entries_that_only_a_truncated_file_had_must_be_purged_first() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut log = with_two_files(&folder).await;
+    std::fs::write(&files(&folder)[0].0, []).unwrap();
+    assert_eq!(log.0.repair(folder.path()).unwrap(), LogRepair::Unreadable { up_to: 2 });
+    log.purge(log_id(1, 1, 2)).await.unwrap();
+    assert_eq!(log.0.repair(folder.path()).unwrap(), LogRepair::Complete);
+    assert_restarts_with(&log, &folder, &[3, 4]).await;
+}
+
+#[tokio::test]
+async fn a_start_completes_a_rewrite_that_was_interrupted() {
+    let folder = tempfile::tempdir().unwrap();
+    let log = with_two_files(&folder).await;
+    let [(closed, _), (open, _)] = files(&folder).try_into().unwrap();
+    let remaining = std::fs::read(&open).unwrap();
+    std::fs::remove_file(closed).unwrap();
+    assert_eq!(log.0.repair(folder.path()).unwrap(), LogRepair::Complete);
+    log.close();
+    // The state after the decision, before any of the former files was removed.
+    let [(new, _)] = files(&folder).try_into().unwrap();
+    std::fs::rename(&new, new.with_extension("wal.new")).unwrap();
+    std::fs::write(open, remaining).unwrap();
+    assert_restarts_with(&log, &folder, &[0, 1, 2, 3, 4]).await;
 }

@@ -14,6 +14,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use meridian_model::{Partition, Region};
@@ -25,6 +26,7 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use crate::codec::Position;
+use crate::error::is_missing;
 use crate::folder::disk::Disk;
 use crate::image::panic_text;
 use crate::image::writer::ImageWriter;
@@ -44,6 +46,9 @@ const ENTRIES_PER_PUBLICATION: usize = 256;
 /// only a small multiple of the data that changed. It is due earlier if the log has grown too much
 /// in bytes.
 const ROWS_PER_ENTRY: u64 = 4;
+
+/// Pause before a snapshot is written again after its folder was gone.
+const REPAIR_PAUSE: Duration = Duration::from_millis(500);
 
 /// Access to the newest applied state. Clones share it.
 #[derive(Clone, Debug)]
@@ -289,21 +294,32 @@ impl SnapshotBuilder {
     fn length_max(&self) -> u64 {
         self.stores.snapshots.current().map_or(0, |last| last.length()) + self.stores.growth.bytes()
     }
-}
 
-impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
-    type SnapshotData = SnapshotFile;
-
-    /// Waits if there is not enough disk space, because an error would stop the engine.
-    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+    async fn write(&self) -> io::Result<SnapshotFile> {
         let state = self.state.clone();
         let position = self.position.clone();
         let snapshots = self.stores.snapshots.clone();
         let disk = &self.stores.disk;
         let length_max = self.length_max();
         disk.wait_for_space(length_max).await?;
-        let file =
-            disk.retry_when_full(length_max, move || snapshots.build(&state, &position)).await?;
+        disk.retry_when_full(length_max, move || snapshots.build(&state, &position)).await
+    }
+}
+
+impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
+    type SnapshotData = SnapshotFile;
+
+    /// Waits if there is not enough disk space or the folder is gone, because an error would stop
+    /// the engine.
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        let file = loop {
+            match self.write().await {
+                Err(error) if is_missing(&error) && self.stores.disk.expects_repairs() => {
+                    tokio::time::sleep(REPAIR_PAUSE).await;
+                }
+                written => break written?,
+            }
+        };
         self.stores.growth.snapshot_done(self.log_bytes);
         self.stores.image.checkpoint().await;
         Ok(to_engine(file))

@@ -23,6 +23,7 @@ use meridian_state::records::groups::is_lineage_row;
 
 use crate::codec::Position;
 use crate::folder::data_dir::private_file;
+use crate::folder::file_id::is_at;
 use crate::folder::temporary_file::TemporaryFile;
 use crate::read_ahead::read_ahead;
 
@@ -121,6 +122,27 @@ impl SnapshotFile {
 
     pub(crate) fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Returns whether the path still leads to this file.
+    pub(crate) fn is_in_place(&self) -> bool {
+        is_at(&self.file, &self.path)
+    }
+
+    /// Returns whether the file still has the length with which it was opened.
+    pub(crate) fn has_its_length(&self) -> io::Result<bool> {
+        Ok(self.file.metadata()?.len() == self.length)
+    }
+
+    /// Copies the open file to a temporary file and syncs it. The caller gives it its final name.
+    ///
+    /// # Errors
+    /// `InvalidData` if the content is damaged, and errors of the file system.
+    pub(crate) fn copy_to(&self, temporary: TemporaryFile) -> io::Result<Self> {
+        let mut file = private_file().create(true).truncate(true).open(temporary.path())?;
+        io::copy(&mut FileReader { file: &self.file, offset: 0 }, &mut file)?;
+        file.sync_all()?;
+        Self::open_temporary(temporary)
     }
 
     /// Changes the path after the file was renamed to its final name.

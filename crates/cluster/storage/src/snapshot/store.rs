@@ -15,7 +15,9 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::StorageError;
 use crate::codec::Position;
-use crate::folder::data_dir::{private_file, sync_folder};
+use crate::folder::data_dir::{private_file, report_restored, sync_folder};
+use crate::folder::reserve::has_space;
+use crate::folder::reset::keep_aside;
 use crate::folder::temporary_file::TemporaryFile;
 use crate::snapshot::file::SnapshotFile;
 
@@ -102,6 +104,32 @@ impl Snapshots {
         if is_replaced { Ok(()) } else { checked }
     }
 
+    /// Writes the current snapshot again if its file was deleted or replaced. Returns false if its
+    /// content is lost too, so that a new snapshot is needed. Blocks the thread.
+    ///
+    /// `data_dir` receives the files that someone else has put in its place.
+    pub(crate) fn restore(&self, data_dir: &Path) -> io::Result<bool> {
+        let Some(current) = self.current() else { return Ok(true) };
+        if current.is_in_place() {
+            return current.has_its_length();
+        }
+        // A newer snapshot removes the file of this one.
+        if self.current().is_none_or(|newest| newest.is_in_place()) {
+            return Ok(true);
+        }
+        keep_aside(data_dir, &self.finished_files())?;
+        if current.verify().is_err() {
+            return Ok(false);
+        }
+        // An attempt that is bound to fail would fill the disk for the audit trail.
+        if !has_space(&self.0.folder, current.length())? {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        self.make_current(current.copy_to(self.temporary_file())?)?;
+        report_restored(current.path());
+        Ok(true)
+    }
+
     /// Writes a snapshot of `state` and makes it current. Blocks the thread.
     ///
     /// # Errors
@@ -162,14 +190,16 @@ impl Snapshots {
     }
 
     fn remove_others(&self, keep: &Path) {
-        let Ok(entries) = std::fs::read_dir(&self.0.folder) else { return };
-        for path in entries.flatten().map(|entry| entry.path()) {
-            let unfinished = path.extension().is_some_and(|extension| extension == TEMPORARY);
-            if path != keep && !unfinished {
-                // A file that stays only occupies space, and is removed after the next snapshot.
-                let _ = std::fs::remove_file(path);
-            }
+        for path in self.finished_files().into_iter().filter(|path| path != keep) {
+            // A file that stays only occupies space, and is removed after the next snapshot.
+            let _ = std::fs::remove_file(path);
         }
+    }
+
+    fn finished_files(&self) -> Vec<PathBuf> {
+        let entries = std::fs::read_dir(&self.0.folder).into_iter().flatten().flatten();
+        let is_finished = |path: &PathBuf| path.extension().is_none_or(|it| it != TEMPORARY);
+        entries.map(|entry| entry.path()).filter(is_finished).collect()
     }
 
     fn temporary_file(&self) -> TemporaryFile {
