@@ -483,7 +483,9 @@ impl NodeConfig {
     /// Names the file, the setting and the expected value.
     pub fn load(file: &Path) -> Result<Self, ConfigError> {
         let mut config: Self = failover::read_instead_of::<_, WitnessConfig>(file, "witness")?;
-        config.resolve_paths(file.parent().unwrap_or(Path::new(".")));
+        let folder = file.parent().unwrap_or(Path::new("."));
+        // An absolute path replaces the folder.
+        config.for_each_path(|path| *path = folder.join(&*path));
         require_none(file, [config.mistakes(), config.misspelled_variables()].concat())?;
         Ok(config)
     }
@@ -501,7 +503,24 @@ impl NodeConfig {
         self.node.identity_home_region.clone().unwrap_or_else(|| self.node.region.clone())
     }
 
-    fn resolve_paths(&mut self, folder: &Path) {
+    /// Returns the files that a start reads. A new setting with a path counts unless it is listed
+    /// here.
+    pub(crate) fn into_needed_files(mut self) -> BTreeSet<PathBuf> {
+        // A node creates these, or can do without them.
+        self.admin.socket = None;
+        self.audit.directory = None;
+        self.backup.directory = None;
+        self.administrator = None;
+        let mut files = BTreeSet::new();
+        self.for_each_path(|path| files.extend([path.clone()]));
+        // These have their own checks and risks.
+        for watched in [&self.node.data_dir, self.seal.path(), &self.backup.recovery_key] {
+            files.remove(watched);
+        }
+        files
+    }
+
+    fn for_each_path(&mut self, mut visit: impl FnMut(&mut PathBuf)) {
         let (seal, passphrase) = match &mut self.seal {
             SealSection::File { path } => (path, None),
             SealSection::Passphrase { path, passphrase_file } => (path, passphrase_file.as_mut()),
@@ -530,7 +549,7 @@ impl NodeConfig {
         let lists =
             secrets.chain(roots).chain(policies).chain(issuer_files).chain(self.key_stores.paths());
         for path in required.chain(optional).chain(lists).chain(self.backup.paths()) {
-            *path = folder.join(&*path); // an absolute path replaces the folder
+            visit(path);
         }
     }
 }

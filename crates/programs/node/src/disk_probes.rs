@@ -11,19 +11,47 @@ use std::time::Duration;
 use meridian_audit::Trail;
 use meridian_consensus::Group;
 use meridian_system::pace::paced;
+use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
+
+use crate::needed_files::{ConfigFile, keep_data, watch_configuration};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// A write hangs once it has taken this many intervals. They are counted one by one, so that a
 /// paused process doesn't blame its disk.
 const INTERVALS_MAX: u32 = 5;
 
-/// Reports the health of the data disk and the audit disk, until the future is dropped.
-pub(crate) async fn run(group: Group, data_dir: PathBuf, trail: Arc<Trail>) {
-    let report_data = |is_failing| group.change_facts(|facts| facts.has_failing_disk = is_failing);
-    let report_audit = |is_failing| trail.set_disk_failing(is_failing);
-    tokio::join!(watch(&data_dir, report_data), watch(trail.directory(), report_audit));
+/// What is wrong with the disks and files of a node.
+#[derive(Default)]
+struct Findings {
+    is_data_disk_failing: bool,
+    lacks_data: bool,
+    missing_configuration: Vec<String>,
+}
+
+/// Reports the health of the data disk and the audit disk, and looks after the files that a restart
+/// needs, until the future is dropped.
+pub(crate) async fn run(group: Group, data_dir: PathBuf, trail: Arc<Trail>, config: ConfigFile) {
+    let findings = Mutex::new(Findings::default());
+    let report = |change: &dyn Fn(&mut Findings)| {
+        let mut found = findings.lock();
+        change(&mut found);
+        let data = found.lacks_data.then(|| format!("the Raft data in {}", data_dir.display()));
+        group.change_facts(|facts| {
+            // Without its files, a node acknowledges nothing, as if its disk hung.
+            facts.has_failing_disk = found.is_data_disk_failing || found.lacks_data;
+            facts.missing_files = found.missing_configuration.iter().cloned().chain(data).collect();
+        });
+    };
+    tokio::join!(
+        watch(&data_dir, |is_failing| report(&|found| found.is_data_disk_failing = is_failing)),
+        watch(trail.directory(), |is_failing| trail.set_disk_failing(is_failing)),
+        keep_data(&group, &data_dir, |lacks_data| report(&|found| found.lacks_data = lacks_data)),
+        watch_configuration(config, |missing| {
+            report(&|found| found.missing_configuration.clone_from(&missing));
+        }),
+    );
 }
 
 async fn watch(directory: &Path, report: impl Fn(bool)) {

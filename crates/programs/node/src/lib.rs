@@ -13,6 +13,7 @@ mod first_administrator;
 mod flag_gauge;
 pub mod logging;
 pub mod maintenance;
+mod needed_files;
 pub mod node;
 pub mod openid_issuers;
 mod process_gauges;

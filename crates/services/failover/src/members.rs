@@ -37,6 +37,7 @@ fn member_report(report: &NodeReport) -> MemberReport {
         is_short_of_disk: report.is_short_of_disk,
         has_diverged: report.has_diverged,
         audit_gap: report.facts.audit_gap,
+        missing_files: report.facts.missing_files.clone(),
         certificate_expires_at_ms: report.facts.certificate_expires_at.map(Timestamp::as_millis),
     }
 }

@@ -156,6 +156,11 @@ impl WitnessConfig {
         Ok(config)
     }
 
+    /// Returns the files that a start reads.
+    pub(crate) fn into_needed_files(mut self) -> BTreeSet<PathBuf> {
+        self.tls.paths().into_iter().map(std::mem::take).collect()
+    }
+
     /// Returns the name of the node.
     #[must_use]
     pub fn name(&self) -> NodeName {

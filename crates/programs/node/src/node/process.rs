@@ -28,6 +28,7 @@ use crate::config::NodeConfig;
 use crate::disk_probes;
 use crate::first_administrator;
 use crate::maintenance::Maintenance;
+use crate::needed_files::ConfigFile;
 use crate::node::sockets::Port;
 use crate::process_gauges::{self, ProcessGauges};
 use crate::reloading::Reloader;
@@ -132,7 +133,7 @@ async fn serve(
     }
     drop(starting);
     // background tasks, aborted when this function returns
-    let _reports = watch_process(&metrics, &node, &administrator, config);
+    let _reports = watch_process(&metrics, &node, &administrator, config, file.clone());
     tracing::info!(node = %node.name(), "serving");
     let running = reloader.run_until_stopped(&mut termination, &mut hangups, &mut reloads);
     let stopped = administrator.stopping.run_until_cancelled(running).await;
@@ -217,6 +218,7 @@ fn watch_process(
     node: &Node,
     process: &Arc<NodeAdministrator>,
     config: NodeConfig,
+    file: PathBuf,
 ) -> JoinSet<()> {
     let certificates = &process.certificates;
     metrics.register(|registry| {
@@ -227,7 +229,8 @@ fn watch_process(
     });
     let mut reports = JoinSet::new();
     reports.spawn(certificates.clone().run(node.group().clone()));
-    reports.spawn(disk_probes::run(node.group().clone(), config.node.data_dir, node.trail.clone()));
+    let (group, trail) = (node.group().clone(), node.trail.clone());
+    reports.spawn(disk_probes::run(group, config.node.data_dir, trail, ConfigFile::Node(file)));
     reports.spawn(process_gauges::report_unlocked_memory());
     let watched = Arc::clone(process);
     reports.spawn(async move { watched.watch_slots().await });

@@ -18,6 +18,7 @@ use super::{WitnessNode, WitnessSetup};
 use crate::certificates::CertificateWatch;
 use crate::config::{WitnessConfig, changed_settings};
 use crate::disk_probes;
+use crate::needed_files::ConfigFile;
 use crate::node::{Termination, raft_timing};
 
 /// Runs a node of a witness until a signal stops it.
@@ -46,7 +47,8 @@ async fn serve(config: WitnessConfig) -> Result<()> {
     let _reports =
         AbortOnDropHandle::new(tokio::spawn(certificates.clone().run(node.group.clone())));
     let data_dir = config.witness.data_dir.clone();
-    let probes = disk_probes::run(node.group.clone(), data_dir, node.trail.clone());
+    let file = ConfigFile::Witness(config.file.clone());
+    let probes = disk_probes::run(node.group.clone(), data_dir, node.trail.clone(), file);
     let _probes = AbortOnDropHandle::new(tokio::spawn(probes));
     let stop = CancellationToken::new();
     let _stop_at_the_end = stop.clone().drop_guard();
@@ -104,7 +106,7 @@ impl Reloader<'_> {
             Ok(ignored) if ignored.is_empty() => {
                 tracing::info!("the configuration was reloaded: Certificates were loaded.");
             }
-            Ok(ignored) => tracing::warn!(
+            Ok(ignored) => tracing::error!(
                 "the configuration was reloaded: Certificates were loaded. These changed settings \
                  need a restart: {}.",
                 ignored.join(", ")

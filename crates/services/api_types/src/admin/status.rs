@@ -144,6 +144,9 @@ pub struct MemberReport {
     /// The first record after a gap in its audit trail that no operator has acknowledged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audit_gap: Option<u64>,
+    /// The files that it needs for a restart, and that are gone.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_files: Vec<String>,
     /// Expiry time of the first of its certificates to expire, in milliseconds since 1970.
     pub certificate_expires_at_ms: Option<u64>,
 }
