@@ -159,8 +159,9 @@ def test_a_stolen_region_is_removed(deployment: Deployment, home: str) -> None:
             before, _, after = text.partition(f'[[peer_regions]]\nregion = "{stolen}"\n')
             assert after, f"{region} has no link with {stolen}"
             deployment.write_file(deployment.container("init"), path, before + after.partition("\n]\n")[2])
-            told = deployment.operate(region, "node", "reload", node=node)
-            assert f"lacks {stolen}, which stays linked" in told
+            reload = ["docker", "exec", deployment.node(region, node), "/meridian", "node", "reload"]
+            with pytest.raises(AssertionError, match=f"lacks {stolen}, which stays linked"):
+                deployment.run(reload)
     for region in (home, other):
         assert f"{stolen} has been removed" in deployment.operate(region, "region", "remove", stolen, "--region", region, "--yes")
 

@@ -274,7 +274,7 @@ def test_a_lost_replica_does_not_start_the_deletion_of_its_primary(tmp_path, cau
             eu.command("region", "admit", "--yes")
         else:
             remove_section(us, "peer_regions")
-            us.command("node", "reload")
+            us.command("node", "reload", fails="stays linked")
             us.command("region", "remove", EU, f"--region={US}", "--yes")
         kms = us.kms()
         wait_until(lambda: key_state(kms, key_id) != "PendingReplicaDeletion", "the lost replica")

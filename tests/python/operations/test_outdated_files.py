@@ -4,6 +4,7 @@ import contextlib
 import json
 import re
 import shutil
+import signal
 
 import botocore.exceptions
 import pytest
@@ -164,7 +165,7 @@ def test_a_retired_issuer_key_in_another_region_is_a_risk(tmp_path):
         assert error_of(use_retired_key) == "InvalidIdentityToken"
         wait_until(lambda: "differ" not in risks(us), "the end of the risk")
         eu.file("keys.json").unlink()
-        assert f"Not applied: the key file for {url}" in eu.command("node", "reload")
+        eu.command("node", "reload", fails=f"Not applied: the key file for {url}")
 
 
 def test_a_file_does_not_replace_the_recovery_key_under_a_quorum(tmp_path):
@@ -247,8 +248,8 @@ def test_a_region_in_another_partition_is_a_risk(tmp_path):
     with started(regions) as (us, _):
         await_risk(us, f"{EU} (node.partition)")
         edit_configuration(us, r"\[node\]", '[node]\npartition = "aws-us-gov"')
-        reloaded = us.command("node", "reload")
-        assert 'set it back to "aws"' in reloaded and "until the node restarts" not in reloaded
+        reloaded = us.command("node", "reload", fails='set it back to "aws"')
+        assert "until the node restarts" not in reloaded
 
 
 def test_a_removed_region_stops_and_one_file_does_not_bring_it_back(tmp_path):
@@ -258,7 +259,7 @@ def test_a_removed_region_stops_and_one_file_does_not_bring_it_back(tmp_path):
         outdated = us.file("meridian.toml", 3).read_text()
         for node in us.nodes:
             remove_section(us, "peer_regions", node)
-            us.command("node", "reload", node=node)
+            us.command("node", "reload", node=node, fails="stays linked")
         us.command("region", "remove", "eu-west-2", "--yes", fails=f"Did you mean {EU}?")
         us.command("region", "remove", EU, "--yes")
         delete_access_key(us, key)
@@ -298,7 +299,7 @@ def test_a_removed_region_stays_stopped_if_it_restarts_alone(tmp_path):
         eu.command("region", "promote", f"--region={EU}", "--identities", "--yes")
         remove_section(eu, "peer_regions")
         edit_configuration(eu, "identity_home_region = .*", "")
-        eu.command("node", "reload")
+        eu.command("node", "reload", fails="stays linked")
         eu.command("region", "remove", US, "--yes")
         restart(eu, 1)
         eu.message()
@@ -444,9 +445,11 @@ def test_a_reload_removes_an_access_key_and_names_what_it_did_not_apply(tmp_path
 
         remove_section(us, "credentials")
         us.configure("[consistency]\nmax_staleness_ms = 2000")
+        waiting = "until the node restarts: consistency.max_staleness_ms."
         for _ in range(2):
-            told = us.command("node", "reload")
-            assert told.endswith("until the node restarts: consistency.max_staleness_ms.\n")
+            us.command("node", "reload", fails=waiting)
+        us.processes[1].send_signal(signal.SIGHUP)
+        wait_until(lambda: us.log().count(waiting) == 3, "the same in the log")
         assert not us.accepts(EMERGENCY_KEY)
         wait_until(lambda: "credentials" not in risks(eu), "the end of the risk")
 
@@ -457,7 +460,7 @@ def test_signed_promotions_end_only_with_a_command_and_a_quorum(tmp_path):
         command = ["approval", "allow-unsigned-promotions"]
         us.command(*command, fails="First delete [admin] require_approvals")
         remove_section(us, "admin")
-        assert " ".join(command) in us.command("node", "reload")
+        us.command("node", "reload", fails=" ".join(command))
         us.command(*command, fails="0 of 2 approvals")
         assert us.status()["quorum"]["requiresSignatures"]
         approve("allow-unsigned-promotions")
@@ -470,7 +473,7 @@ def test_a_plan_changes_only_with_a_command_and_a_quorum(tmp_path):
     with planned(tmp_path) as cluster:
         us = cluster.regions[0]
         edit_configuration(us, r"after_seconds = \d+", "after_seconds = 60")
-        assert "[failover] differs" in us.command("node", "reload")
+        us.command("node", "reload", fails="[failover] differs")
         remedy = re.search(r"`meridian (failover enable .*?)`", risks(us))[1]
         us.command(*remedy.split())
         assert failover(us)["plan"]["terms"]["afterSeconds"] == 60

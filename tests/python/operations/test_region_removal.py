@@ -88,7 +88,7 @@ def test_a_removal_revokes_sessions_while_the_identity_home_is_down(tmp_path):
         wait_until(lambda: west.accepts(session), "the session key")
         us.kill(1)
         unlist_peer(west, EU)
-        west.command("node", "reload")
+        west.command("node", "reload", fails="stays linked")
         assert "can't issue temporary credentials" in west.command("region", "remove", EU, "--yes")
         assert not west.accepts(session)
         west.command("region", "promote", f"--region={WEST}", "--identities", "--yes")
@@ -126,7 +126,7 @@ def test_an_old_backup_does_not_undo_a_removal_in_an_audit_trail(tmp_path):
         outdated = us.file("meridian.toml").read_text()
         for node in us.nodes:
             unlist_peer(us, EU, node)
-            us.command("node", "reload", node=node)
+            us.command("node", "reload", node=node, fails="stays linked")
         leader = wait_until(lambda: us.status()["leader"], "a leader")
         follower = leader % 3 + 1
         us.command("region", "remove", EU, "--yes", node=follower)
@@ -200,7 +200,7 @@ def test_the_status_spares_a_new_region_that_a_restored_one_has_never_met(tmp_pa
         with_peer = {region: remove_peer(region, EU) for region in (west, us)}
         for region, file in with_peer.items():
             region.file("meridian.toml").write_text(file)
-            region.command("node", "reload")
+            region.command("node", "reload", fails="which was removed")
             region.command("approval", "sign", f"add-region:{EU}", f"--operator={us.files}/admin")
         eu.start(1)
         eu.await_links()

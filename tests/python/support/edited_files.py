@@ -2,7 +2,7 @@
 
 import re
 
-from own_deployment import OwnDeployment
+from own_deployment import OwnDeployment, run
 from own_regions import OwnRegion
 from processes import wait_until
 
@@ -21,18 +21,24 @@ def unlist_peer(own: OwnDeployment, peer: str, node: int = 1) -> None:
     edit_configuration(own, entry, "", node)
 
 
+def reload_partly(own: OwnDeployment, node: int = 1) -> None:
+    """Reloads a file that may have a change which only a command or a restart applies."""
+    done = run("node", "reload", own.socket(node))
+    assert done.returncode == ("Not applied" in done.stderr), done.stdout + done.stderr
+
+
 def remove_peer(own: OwnRegion, peer: str) -> str:
     """Removes another Region as the manual says, and returns the former file of node 1."""
     former = own.file("meridian.toml").read_text()
     for node in own.processes:
         unlist_peer(own, peer, node)
-        own.command("node", "reload", node=node)
+        reload_partly(own, node)
     own.command("region", "remove", peer, "--yes")
     return former
 
 
 def add_again(own: OwnRegion, peer: str, former_file: str) -> None:
     own.file("meridian.toml").write_text(former_file)
-    own.command("node", "reload")
+    reload_partly(own)
     own.command("approval", "sign", f"add-region:{peer}", f"--operator={own.files}/admin")
     wait_until(lambda: own.status()["links"], f"a link to {peer}")

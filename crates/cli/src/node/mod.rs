@@ -40,7 +40,8 @@ enum Command {
     Unseal(unsealing::Arguments),
     /// Reload a node's certificates and settings without restarting it.
     ///
-    /// Not every setting can be reloaded. The output lists any changes that weren't applied.
+    /// Not every setting can be reloaded. If a change can't be applied, the command applies the
+    /// others, names the setting, and exits with 1.
     Reload(RegionConnection),
     /// Restore a lost Region from a backup, on a stopped node.
     ///

@@ -1,7 +1,8 @@
 //! Reloading the configuration of a running node: certificates, access keys, issuer key files,
 //! key store backends, and the settings that describe the cluster.
 //!
-//! All other settings take effect at the next start. A reload names those that have changed.
+//! All other settings take effect at the next start. A reload that finds a change which it can't
+//! apply still applies the others, but names the setting and fails.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -88,7 +89,7 @@ impl Reloader<'_> {
     ///
     /// # Errors
     /// Returns an error if a file cannot be used. Then nothing has changed, unless the message says
-    /// otherwise.
+    /// otherwise. Also returns one, with the summary, if only some of the changes were applied.
     async fn run(&mut self) -> Result<String> {
         let Self { file, node, operator_tls, .. } = *self;
         let config = NodeConfig::load(file)?;
@@ -146,13 +147,15 @@ impl Reloader<'_> {
                  node restarts"
             ));
         }
-        let mut text = summary(&changed, has_new_keys, &waiting, &overruled);
+        let mut text = summary(&changed, has_new_keys);
         if former.suspended_accounts != config.notifications.suspended_accounts {
             text.push_str(" The new list of suspended accounts is in effect.");
         }
         if node.group().own_report().facts.has_expired_api_certificate {
             text.push_str(" Warning: the API certificate has expired.");
         }
+        let unapplied = unapplied(&waiting, &overruled);
+        ensure!(unapplied.is_empty(), "{text}{unapplied}");
         Ok(text)
     }
 
@@ -190,13 +193,8 @@ impl Reloader<'_> {
     }
 }
 
-/// Returns a summary for the operator. The settings in `waiting` need a restart.
-fn summary(
-    changed: &PeersChanged,
-    has_new_keys: bool,
-    waiting: &[String],
-    overruled: &[String],
-) -> String {
+/// Tells the operator what was applied.
+fn summary(changed: &PeersChanged, has_new_keys: bool) -> String {
     let mut text = "Certificates were loaded.".to_owned();
     if has_new_keys {
         text.push_str(
@@ -212,6 +210,12 @@ fn summary(
             let _ = write!(text, " {what} {}.", names.join(", "));
         }
     }
+    text
+}
+
+/// Tells the operator what was not applied, if anything. The settings in `waiting` need a restart.
+fn unapplied(waiting: &[String], overruled: &[String]) -> String {
+    let mut text = String::new();
     if !waiting.is_empty() {
         let _ = write!(text, " Not applied until the node restarts: {}.", waiting.join(", "));
     }

@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 use crate::config::NodeConfig;
 use crate::node::{peer_addresses, secret_of};
 
-/// The settings and sections that a reload applies.
+/// The settings and sections that a reload applies. All others, including any new one, count as
+/// needing a restart.
 const RELOADED: [&str; 14] = [
     REQUIRE_APPROVALS,
     "credentials",
@@ -89,7 +90,9 @@ pub(crate) struct RunningSettings(SettingDigests);
 impl RunningSettings {
     /// Hashes the settings, and the files that grant trust or access.
     pub(crate) fn of(config: &NodeConfig) -> Result<Self> {
-        let config = with_file_contents(config)?;
+        let mut config = with_file_contents(config)?;
+        // Writing down the default, as a second Region requires, is no change.
+        config.node.identity_home_region = Some(config.identity_home());
         let mut sections = serde_json::to_value(&config)?;
         sections["key_stores"] = access_rules(&config.key_stores);
         Ok(Self::of_sections(sections))
@@ -101,6 +104,11 @@ impl RunningSettings {
             let is_list = content.is_array();
             let tables = if let Value::Array(tables) = content { tables } else { vec![content] };
             for table in tables {
+                if !table.is_object() && !table.is_null() {
+                    // a setting outside any section
+                    values.entry(section.clone()).or_default().push(table);
+                    continue;
+                }
                 let id = IDENTIFYING_FIELDS.iter().find_map(|field| table.get(field));
                 let id = id.filter(|_| is_list).cloned();
                 for (field, value) in fields(table) {
@@ -261,6 +269,13 @@ mod tests {
         assert_eq!(running, settings(sections("NEW", "info")));
         assert_eq!(running.reload(&settings(json!({})), false), ["log.filter"]);
         assert_eq!(running, settings(json!({"log": {"filter": "info"}})));
+    }
+
+    #[test]
+    fn a_setting_that_nobody_has_listed_needs_a_restart() {
+        let sections = |on: bool| json!({"new": on, "list": [on], "tls": {"new": {"deep": on}}});
+        let waiting = settings(sections(false)).reload(&settings(sections(true)), true);
+        assert_eq!(waiting, ["list", "new", "tls.new"]);
     }
 
     #[test]
