@@ -7,11 +7,13 @@
 
 mod authority;
 mod plans;
+mod refusals;
 mod signed_action;
 pub mod signed_promotions;
 pub mod tls;
 
 pub use authority::{Authority, CertificateError, Certificates, RegionIdentity, ReloadError};
 pub use plans::Notary;
+pub use refusals::{CertificateDefect, RefusedCertificate};
 pub use signed_action::{ActionError, SignedAction};
 pub use signed_promotions::{OperatorKey, OperatorKeyError, SignedPromotionError};

@@ -26,6 +26,8 @@ use tonic::service::Routes;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
+use crate::transport::refusals::RefusalLog;
+
 /// Timeout of the TLS handshake.
 const HANDSHAKE: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent handshakes. Further connections wait in the backlog of the socket.
@@ -119,6 +121,7 @@ async fn accept(
 ) {
     let listener = Lobby::new(listener);
     let slots = Arc::new(Semaphore::new(HANDSHAKES_MAX));
+    let refusals = Arc::new(RefusalLog::default());
     loop {
         let slot = tokio::select! {
             () = stop.cancelled() => return,
@@ -143,13 +146,19 @@ async fn accept(
         // Gets the TLS configuration for each connection, so that reloaded certificates are used.
         let acceptor = tls.acceptor();
         let connections = connections.clone();
+        let refusals = Arc::clone(&refusals);
         tokio::spawn(async move {
             let result = tokio::time::timeout(HANDSHAKE, handshake(stream, acceptor)).await;
             drop(slot);
             match result.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
                 // A closed channel means that the listener has stopped.
                 Ok(stream) => drop(connections.send(Ok(stream)).await),
-                Err(error) => tracing::debug!(%address, %error, "a peer was refused"),
+                Err(error) => {
+                    if let Some(cause) = refusals.due(&error) {
+                        tracing::warn!(%address, %cause, "no TLS connection from another node");
+                    }
+                    tracing::debug!(%address, %error, "a peer was refused");
+                }
             }
         });
     }

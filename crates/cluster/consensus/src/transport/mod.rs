@@ -5,4 +5,5 @@ pub(crate) mod group_name;
 pub(crate) mod listener;
 pub(crate) mod old_nodes;
 pub(crate) mod peers;
+mod refusals;
 pub(crate) mod wire;

@@ -16,6 +16,7 @@ use meridian_pki::tls::PeerTls;
 use meridian_system::fault_gate::FaultGate;
 use parking_lot::{Mutex, MutexGuard};
 use rustls::pki_types::ServerName;
+use tokio::io::AsyncBufReadExt as _;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_rustls::client::TlsStream;
@@ -31,6 +32,7 @@ use crate::proto::raft_client::RaftClient;
 use crate::proto::{DescribeReply, DescribeRequest, Done, Echo};
 use crate::transport::group_name::OwnGroup;
 use crate::transport::old_nodes::OldNodes;
+use crate::transport::refusals::RefusalLog;
 use crate::transport::wire;
 
 /// Maximum length of a message of the peer protocol, in bytes. Much longer than a batch of entries
@@ -41,6 +43,8 @@ pub(crate) const MESSAGE_MAX: usize = 32 * 1024 * 1024;
 const DESCRIBE: Duration = Duration::from_secs(1);
 /// Timeout for connecting, including the TLS handshake.
 const CONNECT: Duration = Duration::from_secs(2);
+/// Time for which a new connection waits to hear whether the peer refuses this node's certificate.
+const VERDICT: Duration = Duration::from_millis(400);
 /// Interval of keep-alive pings, and the time after which a connection without a response to one is
 /// closed.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
@@ -57,11 +61,21 @@ pub fn connect(
 ) -> Result<Channel, tonic::transport::Error> {
     let name = node.dns_name();
     let tls = tls.clone();
+    let refusals = Arc::new(RefusalLog::default());
+    let peer = node.clone();
     let connector = tower::service_fn(move |uri: Uri| {
         let tls = tls.clone();
         let address = address.clone();
         let name = uri.host().unwrap_or_default().to_owned();
-        async move { handshake(&tls, name, &address).await.map(TokioIo::new) }
+        let (refusals, peer) = (Arc::clone(&refusals), peer.clone());
+        async move {
+            let log = |error: &io::Error| {
+                if let Some(cause) = refusals.due(error) {
+                    tracing::warn!(%peer, %address, %cause, "no TLS connection to another node");
+                }
+            };
+            open(&tls, name, &address).await.inspect_err(log).map(TokioIo::new)
+        }
     });
     let endpoint = Endpoint::from_shared(format!("http://{name}"))?
         .connect_timeout(CONNECT)
@@ -69,6 +83,17 @@ pub fn connect(
         .keep_alive_timeout(KEEP_ALIVE)
         .keep_alive_while_idle(true);
     Ok(endpoint.connect_with_connector_lazy(connector))
+}
+
+/// In TLS 1.3, the client's handshake ends before the server has seen the client's certificate, and
+/// HTTP/2 would report a refusal only as a broken connection. So this waits for the server's first
+/// bytes, which it sends unasked.
+async fn open(tls: &PeerTls, name: String, address: &str) -> io::Result<TlsStream<TcpStream>> {
+    let mut stream = handshake(tls, name, address).await?;
+    if let Ok(Err(refusal)) = tokio::time::timeout(VERDICT, stream.fill_buf()).await {
+        return Err(refusal);
+    }
+    Ok(stream)
 }
 
 async fn handshake(tls: &PeerTls, name: String, address: &str) -> io::Result<TlsStream<TcpStream>> {

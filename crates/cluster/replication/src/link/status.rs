@@ -8,6 +8,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use meridian_model::{NodeId, Region, Timestamp};
+use meridian_pki::RefusedCertificate;
 use meridian_state::RegionState;
 use meridian_state::records::groups::DataLoss;
 use tokio::sync::watch;
@@ -119,6 +120,9 @@ pub enum LinkProblem {
     /// No node could be reached, or the connection failed.
     #[error("no connection to the other Region")]
     Disconnected,
+    /// A node of one Region has refused the certificate of a node of the other.
+    #[error("no TLS connection to the other Region: {0}")]
+    Certificate(RefusedCertificate),
     /// No frame arrived for too long.
     #[error("the other Region isn't responding")]
     Silent,
@@ -227,7 +231,8 @@ impl LinkProblem {
                     | Reason::TransportKey
                     | Reason::Unspecified
             ),
-            Self::NoCommonVersion { .. }
+            Self::Certificate(_)
+            | Self::NoCommonVersion { .. }
             | Self::PeerTooOld
             | Self::PeerProtocol(_)
             | Self::CannotOpenMaterial

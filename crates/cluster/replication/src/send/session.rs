@@ -19,6 +19,7 @@ use meridian_crypto::RegionVerifier;
 use meridian_crypto::random::random_bytes;
 use meridian_crypto::transport::possession;
 use meridian_model::{KeyId, Timestamp};
+use meridian_pki::RefusedCertificate;
 use meridian_pki::RegionIdentity;
 use meridian_state::records::groups::Introduction;
 use meridian_state::records::identity_messages::{IdentityMessage, SecretReference};
@@ -533,7 +534,9 @@ type Proposal<'a> = Pin<Box<dyn Future<Output = Result<(), ProposeError>> + Send
 #[allow(clippy::needless_pass_by_value)] // passed to `map_err`
 fn disconnected(status: tonic::Status) -> SessionEnd {
     tracing::debug!(%status, "link connection");
-    LinkProblem::Disconnected.into()
+    RefusedCertificate::behind(&status)
+        .map_or(LinkProblem::Disconnected, LinkProblem::Certificate)
+        .into()
 }
 
 /// Maximum number of envelopes in flight.
