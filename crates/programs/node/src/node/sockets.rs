@@ -1,11 +1,13 @@
 //! The sockets of a node for clients, operators and monitoring.
 
+mod operator_socket;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use meridian_admin::AdminListener;
 use meridian_admin::tls::OperatorTls;
+use meridian_admin::{AdminListener, Administrator};
 use meridian_console::{Console, WithConsole};
 use meridian_identity::VpcEndpoint;
 use meridian_server::Handler;
@@ -53,19 +55,15 @@ impl AdminSockets {
         stop: &CancellationToken,
         serving: &mut JoinSet<()>,
     ) -> Result<()> {
-        let socket = AdminListener::unix(&self.socket)
-            .with_context(|| format!("listening at {} ([admin] socket)", self.socket.display()));
-        let (socket, failure) = match socket {
-            Ok(listener) => (Some(listener), Ok(())),
-            Err(error) => (None, Err(error)),
-        };
-        let network = self.network.map(|(bound, tls)| AdminListener::tls(bound, tls));
-        for listener in socket.into_iter().chain(network) {
-            let administrator = Arc::clone(administrator);
-            let stop = stop.clone();
-            serving.spawn(async move { listener.serve(administrator, stop).await });
+        let administrator = Arc::clone(administrator) as Arc<dyn Administrator>;
+        if let Some((bound, tls)) = self.network {
+            let listener = AdminListener::tls(bound, tls);
+            serving.spawn(listener.serve(Arc::clone(&administrator), stop.clone()));
         }
-        failure
+        let listener = AdminListener::unix(&self.socket)
+            .with_context(|| format!("listening at {} ([admin] socket)", self.socket.display()))?;
+        serving.spawn(operator_socket::serve(listener, self.socket, administrator, stop.clone()));
+        Ok(())
     }
 }
 
