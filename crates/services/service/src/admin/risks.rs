@@ -202,7 +202,9 @@ impl Kind {
                 disks::audit_gap(situation).or_else(|| situation.found.witness_audit_gap())
             }
             Self::AuditSpace => disks::audit_space(situation),
-            Self::MissingFiles => disks::missing_files(situation),
+            Self::MissingFiles => {
+                disks::missing_files(situation).or_else(|| situation.found.witness_missing_files())
+            }
             Self::MissingChanges => situation.found.missing_changes(),
             Self::TwoPrimaries => situation.found.two_primaries(),
             Self::NoPrimary => situation.found.no_primary(),

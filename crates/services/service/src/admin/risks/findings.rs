@@ -342,6 +342,20 @@ impl Findings {
         ))
     }
 
+    pub(super) fn witness_missing_files(&self) -> Option<String> {
+        let PlanStatus { terms, witness, .. } = self.plan.as_ref()?;
+        let (node, files) = witness.as_ref()?.nodes.iter().find_map(|member| {
+            let files = &member.report.as_ref()?.missing_files;
+            (!files.is_empty()).then(|| (member.node, files.join(", ")))
+        })?;
+        Some(format!(
+            "node {node} of {} could not restart, because these files are gone: {}. Put them back \
+             before you stop it",
+            terms.witness,
+            files.replace(char::is_control, " ")
+        ))
+    }
+
     pub(super) fn unknown_replicas(&self) -> Option<String> {
         if let Some(region) = &self.removed_replica {
             return Some(format!(
