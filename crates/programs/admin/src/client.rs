@@ -11,9 +11,11 @@ use http::{Method, Request as HttpRequest, StatusCode};
 use meridian_api_types::admin::{AdminCall, AdminRequest, Administration, Refusal, Request};
 use meridian_client::{Stream, StreamedResponse, send_once};
 use meridian_model::Region;
+use meridian_pki::RefusedCertificate;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
 use serde::de::DeserializeOwned;
+use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -105,7 +107,15 @@ impl AdminClient {
         let answered = match &self.address {
             NodeAddress::Socket(path) => exchange(socket(path).await?, "localhost", body).await,
             NodeAddress::Network(address, config) => {
-                exchange(network(address, Arc::clone(config)).await?, address, body).await
+                let answered =
+                    exchange(network(address, Arc::clone(config)).await?, address, body).await;
+                if answered.is_err()
+                    && let Some(refusal) = refusal_by(address, Arc::clone(config)).await
+                {
+                    let source = io::Error::other(refusal);
+                    return Err(ClientError::Connect { at: address.clone(), source });
+                }
+                answered
             }
         };
         let (status, answer) = answered.map_err(ClientError::NoAnswer)?;
@@ -150,7 +160,10 @@ async fn network(
     address: &str,
     config: Arc<ClientConfig>,
 ) -> Result<tokio_rustls::client::TlsStream<TcpStream>, ClientError> {
-    let cannot = |source| ClientError::Connect { at: address.to_owned(), source };
+    let cannot = |source: io::Error| {
+        let source = RefusedCertificate::behind(&source).map_or(source, io::Error::other);
+        ClientError::Connect { at: address.to_owned(), source }
+    };
     let connecting = async {
         let host =
             address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
@@ -161,6 +174,13 @@ async fn network(
     };
     let connected = timeout(CONNECT_TIME_MAX, connecting).await;
     connected.map_err(|_| cannot(io::ErrorKind::TimedOut.into()))?.map_err(cannot)
+}
+
+/// Asks whether the node refuses the operator's certificate. In TLS 1.3 it says so after the
+/// client's handshake has ended, and HTTP may notice only that the connection is closed.
+async fn refusal_by(address: &str, config: Arc<ClientConfig>) -> Option<RefusedCertificate> {
+    let first_byte = async { network(address, config).await.ok()?.read_u8().await.err() };
+    RefusedCertificate::behind(&timeout(REFUSAL_TIME_MAX, first_byte).await.ok()??)
 }
 
 async fn exchange(
@@ -176,5 +196,7 @@ async fn exchange(
 
 /// Time limit for the TCP connection and the TLS handshake.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
+/// Time limit for finding out whether a request failed because of the operator's certificate.
+const REFUSAL_TIME_MAX: Duration = Duration::from_secs(2);
 /// Maximum length of a response. The node limits its lists to much less.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
