@@ -390,7 +390,7 @@ def test_removing_a_standby_says_that_the_plan_ends(tmp_path):
     with planned(tmp_path, (US, EU)) as cluster:
         us = cluster.regions[0]
         remove_section(us, "peer_regions")
-        us.command("node", "reload")
+        us.command("node", "reload", fails="stays linked")
         assert f"automatic failover relied on {EU}" in us.command("region", "remove", EU, "--yes")
         status = us.command("status")
         assert "update or delete the section" in status and f"--standby {EU}" not in status

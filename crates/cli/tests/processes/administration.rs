@@ -382,7 +382,7 @@ fn certificates_and_regions_are_read_again() {
         (&json!(leader), &json!("eu-west-1"))
     );
     std::fs::write(&configuration, &before).expect("written");
-    output_of(&reload);
+    assert_eq!(meridian(&reload).code, Some(1), "the Region stays linked");
     output_of(&["region", "remove", "eu-west-1", "--yes", "--socket", &socket]);
     assert_eq!(json_of(&["status", "--socket", &socket, "--json"])[0]["links"], json!([]));
 

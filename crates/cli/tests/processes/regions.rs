@@ -126,7 +126,7 @@ fn a_region_is_removed_and_an_empty_one_of_its_name_joins() {
     lost.kill();
 
     let socket = socket(&data);
-    let reload = || output_of(&["node", "reload", "--socket", &socket]);
+    let reload = || meridian(&["node", "reload", "--socket", &socket]).stderr;
     let configuration = regions.configuration(HOME);
     let with_both = std::fs::read_to_string(&configuration).expect("made by init");
     let (before, rest) = with_both.split_once("[[peer_regions]]").expect("the other Region");
