@@ -46,6 +46,8 @@ x-node: &node
     retries: 3
     start_period: 30s
   restart: unless-stopped
+  # By default, Docker keeps a container's whole log.
+  logging: {driver: json-file, options: {max-size: 10m, max-file: "5"}}
   # A leader transfers leadership before it stops.
   stop_grace_period: 20s
   read_only: true
