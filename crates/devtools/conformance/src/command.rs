@@ -269,7 +269,7 @@ fn print_either(arguments: &ConformanceArguments, text: &str, value: &Value) -> 
 fn print(arguments: &ConformanceArguments, text: &str) -> Result<()> {
     let text = printable(text); // it quotes the server
     match &arguments.out {
-        Some(file) => Ok(write_report(file, text, RESULT_SIGNS)?),
+        Some(file) => Ok(write_report(file, &text, RESULT_SIGNS)?),
         None => std::io::stdout().write_all(text.as_bytes()).context("writing the results"),
     }
 }
