@@ -77,8 +77,10 @@ def test_a_rebound_page_gets_nothing(url):
     for host in PUBLIC_NAMES:
         assert list_keys(url, host, Origin=f"http://{host}") == 403
         assert list_keys(url, host, Origin="null") == 403
-        for path in ("/cluster-id", "/faults", "/console/"):
+        for path in ("/cluster-id", "/faults", "/console/", "/healthz?Action=ListStacks"):
             assert get(url, path, Host=host, **DISGUISED_BROWSER) == 403
+        for header in ("Authorization", "X-Meridian-Question", "X-Amz-Target"):
+            assert get(url, "/healthz", Host=host, **DISGUISED_BROWSER, **{header: "any"}) == 403
 
 
 def test_a_website_cannot_call_through_the_real_address(url):

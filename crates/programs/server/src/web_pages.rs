@@ -9,10 +9,10 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use http::header::{ACCEPT_LANGUAGE, HOST, ORIGIN, USER_AGENT};
+use http::header::{ACCEPT_LANGUAGE, AUTHORIZATION, HOST, ORIGIN, USER_AGENT};
 use http::request::Parts;
 use http::uri::Authority;
-use http::{HeaderValue, Method, StatusCode, Uri};
+use http::{HeaderName, HeaderValue, Method, StatusCode, Uri};
 
 use crate::answer::{Answer, PLAIN, document};
 use crate::api::is_call;
@@ -87,20 +87,30 @@ impl AllowedPages {
 /// Browsers send `Origin` with every method except GET and HEAD, and they always send
 /// `Accept-Language`. A page can change that header and `User-Agent`, but it can't remove them.
 fn may_be_from_browser(parts: &Parts) -> bool {
-    let Parts { method, headers, uri, .. } = parts;
+    let Parts { method, headers, .. } = parts;
     if headers.contains_key(ORIGIN) {
         return true;
     }
-    // Health checkers often pose as browsers.
-    let is_health_check = uri.path() == "/healthz" || uri.path() == "/readyz";
     // Node.js sends `Accept-Language` and the first of these. Browsers send both or neither, and a
     // page can't set them.
     let is_node = headers.contains_key(FETCH_MODE) && !headers.contains_key(FETCH_SITE);
-    if !matches!(*method, Method::GET | Method::HEAD) || is_health_check || is_node {
+    if !matches!(*method, Method::GET | Method::HEAD) || is_health_check(parts) || is_node {
         return false;
     }
     headers.contains_key(ACCEPT_LANGUAGE)
         || headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"))
+}
+
+/// Health checkers often pose as browsers. The path isn't enough to tell, because a gateway routes a
+/// call by its signature, its query and its headers, whatever its path is.
+fn is_health_check(Parts { uri, headers, .. }: &Parts) -> bool {
+    let makes_a_call = |name: &HeaderName| {
+        name == AUTHORIZATION
+            || ["x-amz", "x-meridian"].iter().any(|it| name.as_str().starts_with(it))
+    };
+    matches!(uri.path(), "/healthz" | "/readyz")
+        && uri.query().is_none()
+        && !headers.keys().any(makes_a_call)
 }
 
 fn is_from_user_or_own_page(parts: &Parts) -> bool {
