@@ -110,24 +110,31 @@ def test_a_flood_is_throttled_and_displaces_neither_records_nor_other_callers(tm
         made = iam.create_access_key(UserName="nobody")["AccessKey"]
         credentials = [made["AccessKeyId"], made["SecretAccessKey"]]
         sts = aws_clients.client(own.url(), own.region, credentials, "sts")
-        caller = Caller(own, key)
+        noise = random.Random(0)
 
-        # The administrator's own flood stops at the throttle, long before the disk is full.
-        for count in itertools.count():
+        def add_noise(request, **_):
+            request.headers.replace_header("User-Agent", noise.randbytes(500).hex())
+
+        # A user without any permission is stopped long before the disk is full.
+        sts.meta.events.register("before-sign", add_noise)
+        with pytest.raises(botocore.exceptions.ClientError, match="audit trail has no room"):
+            for count in range(10_000):
+                sts.get_caller_identity()
+                if count % 100 == 0:
+                    wait_until(lambda: has_room(trail), "room on the disk")
+        wait_until(lambda: "account 000000000000 is being throttled" in risks(own), "the risk")
+
+        # Another caller can still fill a tenth of the trail. After its own flood, it can change keys.
+        caller = Caller(own, key)
+        caller.write(600_000)
+        for count in range(1_000):
             if error := caller.encrypt():
                 break
             if count % 30 == 0:
                 wait_until(lambda: has_room(trail), "room on the disk")
         assert error.endswith("ThrottlingException")
-        wait_until(lambda: "account 000000000000 is being throttled" in risks(own), "the risk")
-        sts.get_caller_identity()
         own.kms().disable_key(KeyId=key)
         own.kms().enable_key(KeyId=key)
-
-        # So does a user without any permission.
-        with pytest.raises(botocore.exceptions.ClientError, match="audit trail has no room"):
-            for _ in range(3000):
-                sts.get_caller_identity()
         assert search(own, "--operation", "CreateKey").returncode == 0 and any(trail.glob(FIRST_FILE))
 
         let_time_pass(trail, DAY)
@@ -156,6 +163,29 @@ def test_a_trail_that_has_outgrown_its_share_gets_a_day_of_notice(tmp_path):
         Caller(own, new_key(own)).write(150_000)
         wait_until(lambda: not any(trail.glob(FIRST_FILE)), "the deletion")
         wait_until(lambda: shutil.disk_usage(trail).used < 2.2 * 2**20, "half of the disk")
+
+
+def test_the_risk_returns_as_soon_as_the_shipping_is_stuck(tmp_path):
+    with deployed(tmp_path, start=False) as own, small_disk(own.file("data/audit"), 4):
+        trail = own.file("data/audit")
+        own.start(1)
+        caller = Caller(own, new_key(own))
+
+        def write_for(seconds, size):
+            caller.write(size)
+            wait_until(lambda: has_room(trail), "room on the disk")
+            let_time_pass(trail, seconds)
+
+        def mark_as_shipped():
+            for file in trail.glob("*.jsonl.gz"):
+                trail.joinpath(file.name.replace(".jsonl.gz", ".shipped")).touch()
+
+        while any(trail.glob(FIRST_FILE)):
+            write_for(DAY, 500_000)
+        mark_as_shipped()
+        wait_until(lambda: DROPPING not in risks(own), "the end of the risk")
+        write_for(60 * 60, 150_000)
+        wait_until(lambda: DROPPING in risks(own), "the risk")
 
 
 def use_through(own, node):
@@ -217,3 +247,17 @@ def test_the_records_of_a_rolled_back_disk_and_of_a_removed_node_are_gaps(tmp_pa
         own.command("member", "remove", 2, "--yes")
         assert_gap(own, options, 2)
         assert "node 4" not in search(own, *options).stderr
+
+
+def test_the_other_nodes_records_are_a_gap_after_a_restore(tmp_path):
+    with deployed(tmp_path, nodes=3) as own:
+        backup = own.backup("backup")
+        options = use_through(own, 3)
+        own.kill(1)
+        own.file("data/audit").rename(tmp_path / "kept")
+        shutil.rmtree(own.file("data"))
+        own.lose(2, 3)
+        own.configure(f'[audit]\ndirectory = "{tmp_path}/kept"')
+        own.restore(backup)
+        own.start(1)
+        assert_gap(own, options, 1)

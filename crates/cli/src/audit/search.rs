@@ -114,7 +114,11 @@ impl Arguments {
         );
         let found = self.search().await?;
         let (mut value, mut text) = if self.summary { summary(&found) } else { records(&found) };
-        if found.records.is_empty() && found.calls.is_empty() {
+        let is_empty = found.records.is_empty() && found.calls.is_empty();
+        let is_complete = found.missing.is_empty() && found.gaps.is_empty();
+        if is_empty && !is_complete {
+            "Nothing was found in the records that could be searched.\n".clone_into(&mut text);
+        } else if is_empty {
             "No records match.\n".clone_into(&mut text);
             if [&self.principal, &self.operation, &self.error].iter().any(|it| it.is_some()) {
                 text.push_str(
@@ -155,7 +159,8 @@ impl Arguments {
         if let Some(end) = found.gaps.values().map(|gap| gap.before).max() {
             let _ = write!(
                 message,
-                ". Pass --since {}, or see \"Deleted or rotated files\" in the manual",
+                ". That happens when a node gets a new disk or leaves the Region, when its trail is \
+                 full, or when its files are deleted. Pass --since {} to search only the time after that",
                 iso_seconds(end)
             );
         }

@@ -112,8 +112,13 @@ impl<'a> NewGroup<'a> {
         let event = if plan.preview.backup.is_some() { "RestoreRegion" } else { "RecoverRegion" };
         let mut approved =
             approved.with("repeatedChanges", plan.preview.losses.repeated.len().into());
-        meridian_audit::note_loss_if_empty(&own_trail(config).directory)
-            .map_err(|error| RecoveryError::Audit(error.into()))?;
+        // A node that has kept its data still has the witnessed heads of the other nodes' trails.
+        let is_alone = config.members.len() == 1 && plan.preview.expected_nodes.is_empty();
+        meridian_audit::note_restore(
+            &own_trail(config).directory,
+            is_alone || node.data.has_data(),
+        )
+        .map_err(|error| RecoveryError::Audit(error.into()))?;
         approved.record(own_trail(config), event).await?;
         let log_index = plan.log_index;
         let removed = plan.removed.clone();

@@ -2,7 +2,7 @@
 //! measures the files and the disk.
 //!
 //! Always true: only files whose last record is a day old are dropped. To keep it that way, the
-//! budget limits the rate of new records once the last day's files come close to the limit.
+//! budget tells the throttle how much room the last day's files leave.
 
 use std::time::Duration;
 
@@ -55,8 +55,17 @@ pub(crate) struct Plan {
     pub(crate) file_bytes: u64,
     /// The uncompressed files may take this much before compression must compete with requests.
     pub(crate) backlog_max: u64,
-    /// The stored bytes that clients may add in a day; `None` if they needn't be limited.
-    pub(crate) bytes_per_day: Option<u64>,
+    /// `None` while the last day's files are so small that nobody's records need to be counted.
+    pub(crate) pressure: Option<Pressure>,
+}
+
+/// What callers may still add to the trail, in stored bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Pressure {
+    /// The part of the limit that the last day's files leave.
+    pub(crate) room: u64,
+    /// The rate for the callers that write most. It leaves a quarter of the limit to the others.
+    pub(crate) bytes_per_day: u64,
 }
 
 impl Budget {
@@ -83,9 +92,10 @@ impl Budget {
         let notice_from = (limit / 5 * 4).max(chosen.saturating_add(file_bytes).min(limit));
         let backlog_max = (limit / 8).min(disk.spare / 2);
         let is_compression_losing = bytes > brink && bytes - final_bytes > backlog_max;
-        let bytes_per_day =
-            sustainable_rate(files, limit).or(is_compression_losing.then_some(limit));
-        Plan { limit, brink, notice_from, final_bytes, file_bytes, backlog_max, bytes_per_day }
+        let for_compression = Pressure { room: 0, bytes_per_day: limit / 2 };
+        let pressure =
+            if is_compression_losing { Some(for_compression) } else { pressure(files, limit) };
+        Plan { limit, brink, notice_from, final_bytes, file_bytes, backlog_max, pressure }
     }
 }
 
@@ -106,25 +116,29 @@ pub(crate) fn count_beyond(sizes: impl DoubleEndedIterator<Item = u64>, total: u
     sums.filter(|sum| *sum > total).count()
 }
 
-/// Returns the highest constant rate, in bytes per day, at which the last day's files never exceed
-/// `limit`. Returns `None` while they are far from it.
-fn sustainable_rate(files: &[Stored], limit: u64) -> Option<u64> {
-    let young = || files.iter().filter(|file| file.age < DAY);
-    let mut remaining: u64 = young().map(|file| file.final_bytes).sum();
-    if remaining < limit / 4 * 3 {
-        return None;
-    }
+fn pressure(files: &[Stored], limit: u64) -> Option<Pressure> {
+    let young: Vec<Stored> = files.iter().copied().filter(|file| file.age < DAY).collect();
+    let bytes: u64 = young.iter().map(|file| file.final_bytes).sum();
+    (bytes >= limit / 4).then(|| Pressure {
+        room: limit.saturating_sub(bytes),
+        // Even after a burst, nobody is stopped altogether.
+        bytes_per_day: sustainable_rate(&young, limit / 4 * 3).max(limit / 16),
+    })
+}
+
+/// Returns the highest constant rate, in bytes per day, at which the files of the last day never
+/// exceed `size`.
+fn sustainable_rate(young: &[Stored], size: u64) -> u64 {
+    let mut remaining: u64 = young.iter().map(|file| file.final_bytes).sum();
     // The day's total peaks each time just before another file becomes a day old.
     let mut rate = u64::MAX;
-    for file in young() {
+    for file in young {
         let seconds_left = DAY.saturating_sub(file.age).as_secs().max(1);
-        let room = limit.saturating_sub(remaining);
+        let room = size.saturating_sub(remaining);
         rate = rate.min(room.saturating_mul(DAY.as_secs()) / seconds_left);
         remaining -= file.final_bytes;
     }
-    // If a burst has overshot the limit, other accounts must still be served. The space between the
-    // limit and the brink takes their records.
-    Some(rate.max(limit / 8))
+    rate
 }
 
 #[cfg(test)]

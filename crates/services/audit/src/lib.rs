@@ -46,7 +46,7 @@ pub use elements::response_elements;
 pub use gaps::GapReport;
 pub use json::JsonText;
 pub use limits::truncate_text_at;
-pub use losses::note_loss_if_empty;
+pub use losses::note_restore;
 pub use parameters::{MATERIAL_TAG, request_parameters};
 pub use record::{
     AuditRecord, EventType, IdentityType, RecordedError, Resource, SessionContext, SessionIssuer,

@@ -82,19 +82,19 @@ impl Trail {
     }
 }
 
-/// Notes that all earlier records are lost, unless `directory` has a trail. That is for a node that
-/// takes over the data of a Region whose witnesses may be gone too.
+/// Notes that earlier records may be lost, for a node that restores its Region. The witnesses may be
+/// gone too, so this is skipped only if the node has kept its trail, and `knows_other_trails`.
 ///
 /// # Errors
 /// If the directory can't be used.
-pub fn note_loss_if_empty(directory: &Path) -> io::Result<()> {
+pub fn note_restore(directory: &Path, knows_other_trails: bool) -> io::Result<()> {
     if !directory.is_dir() {
         private_folder(directory).map_err(io::Error::other)?;
     }
-    if list_files(directory)?.is_empty() {
-        note(directory, GapPeriod::between(None, SystemClock.now()))?;
+    if knows_other_trails && !list_files(directory)?.is_empty() {
+        return Ok(());
     }
-    Ok(())
+    note(directory, GapPeriod::between(None, SystemClock.now()))
 }
 
 /// Returns the periods that were noted for the trail in `directory`.

@@ -33,6 +33,8 @@ const INDEX_INTERVAL: Duration = Duration::from_secs(1);
 const PACKING_TIME: Duration = Duration::from_secs(1);
 /// Files are shipped only once they are compressed.
 const SHIPPING_DELAY_MAX: Duration = Duration::from_mins(1);
+/// A file is closed, compressed and shipped within this time of its last record.
+const SHIPPING_TIME_MAX: Duration = Duration::from_mins(15);
 /// Compressing this much takes a few milliseconds, which no request will miss.
 const TRIVIAL_BYTES: u64 = 1 << 20;
 /// A file that waits for compression counts as if it shrank by this factor. That is more than real
@@ -190,32 +192,27 @@ impl Maintenance {
     }
 
     fn stored(&self, file: &TrailFile) -> Stored {
-        let age = match SystemTime::now().duration_since(file.modified) {
-            Ok(age) => age,
-            Err(ahead) if ahead.duration() < CLOCK_TOLERANCE => Duration::ZERO,
-            // It must not block the dropping of later files until that time has come.
-            Err(_) => DAY,
-        };
         Stored {
             bytes: file.bytes + file.companion_bytes + file.overhead,
             final_bytes: self.final_length(file) + file.overhead,
-            age,
+            age: age_of(file),
         }
     }
 
     /// Passes the budget's verdict on to the writer, the throttle and the status.
-    #[expect(clippy::cast_precision_loss, reason = "a rate needn't be exact")]
     fn follow_plan(&mut self, plan: &Plan, files: &[TrailFile]) {
         self.shared.file_bytes_max.store(plan.file_bytes, Ordering::Relaxed);
-        let rate = |stored: u64| stored as f64 * self.shrinkage / DAY.as_secs_f64();
-        self.shared.throttle.set_rate(plan.bytes_per_day.map(rate), Instant::now());
+        self.shared.throttle.set(plan.pressure, self.shrinkage, Instant::now());
 
         let oldest = closed(files).first();
         if oldest.is_some() {
             self.notice.update(plan);
         }
-        // Once the dropping has begun, it needs no more attention if the bucket has the records.
-        let is_routine = oldest.is_some_and(|file| file.is_shipped && file.extent.first > 1);
+        // Once the dropping has begun, it needs no more attention while the shipping keeps up. A file
+        // that is stuck brings the notice back a day before it could be dropped.
+        let is_stuck = |file: &TrailFile| !file.is_shipped && age_of(file) >= SHIPPING_TIME_MAX;
+        let has_begun = oldest.is_some_and(|file| file.is_shipped && file.extent.first > 1);
+        let is_routine = has_begun && !closed(files).iter().any(is_stuck);
         let announced = if self.notice.is_up() && !is_routine { plan.limit } else { 0 };
         if self.shared.announced_limit.swap(announced, Ordering::Relaxed) == 0 && announced > 0 {
             tracing::warn!(
@@ -324,6 +321,15 @@ impl Maintenance {
                 );
             }
         }
+    }
+}
+
+fn age_of(file: &TrailFile) -> Duration {
+    match SystemTime::now().duration_since(file.modified) {
+        Ok(age) => age,
+        Err(ahead) if ahead.duration() < CLOCK_TOLERANCE => Duration::ZERO,
+        // It must not block the dropping of later files until that time has come.
+        Err(_) => DAY,
     }
 }
 

@@ -1,8 +1,10 @@
-//! Shares a limited rate of new records among those who cause them.
+//! Shares what is left of a trail among those who cause records.
 //!
-//! Accounts get equal shares, and so do the principals within an account. Whatever one doesn't use
-//! goes to the others, so only those who write most are ever refused. A principal's changes count
-//! separately, so that it can still disable a key while its cryptographic requests are throttled.
+//! A *source* is one principal's reads or its changes, so that it can still disable a key while its
+//! cryptographic requests are throttled. A source writes freely until it has written more in the
+//! last day than the room that is left. So the first flood gets about half of the room, and the next
+//! one half of the rest. From then on, the source is *heavy*, and shares a sustainable rate with the
+//! other heavy ones: evenly among their accounts, and then within each account.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,15 +13,19 @@ use std::time::{Duration, Instant};
 
 use meridian_model::AccountId;
 
+use crate::budget::{DAY, Pressure};
 use crate::record::UserIdentity;
 
-/// Each source may write this much at once: about a thousand ordinary records.
-const BURST_BYTES: f64 = 1_048_576.0;
+/// A heavy source can save up this many stored bytes: about a thousand ordinary records.
+const BURST_BYTES: f64 = 131_072.0;
+/// All sources of an account are heavy once they have written this many times the room, so that many
+/// principals can't use it up together.
+const ACCOUNT_FACTOR: f64 = 3.0;
 const DIVISION_INTERVAL: Duration = Duration::from_secs(1);
 /// The status names a refused account for this long.
 const REFUSAL_MEMORY: Duration = Duration::from_mins(1);
 
-/// The throttle of one trail. It costs nothing until it is given a rate.
+/// The throttle of one trail. It costs nothing while there is no pressure.
 #[derive(Debug, Default)]
 pub(crate) struct Throttle {
     is_on: AtomicBool,
@@ -53,32 +59,45 @@ impl Throttle {
         self.is_on.load(Ordering::Relaxed)
     }
 
-    /// Sets the bytes per second that all sources share, or lifts the limit.
-    pub(crate) fn set_rate(&self, rate: Option<f64>, now: Instant) {
+    /// Applies the budget's verdict. Records shrink by the factor `shrinkage` when they are stored.
+    #[expect(clippy::cast_precision_loss, reason = "shares needn't be exact")]
+    pub(crate) fn set(&self, pressure: Option<Pressure>, shrinkage: f64, now: Instant) {
         let mut shares = self.shares();
-        match rate {
-            Some(rate) => shares.get_or_insert_with(|| Shares::new(now)).rate = rate,
+        match pressure {
+            Some(Pressure { room, bytes_per_day }) => {
+                let shares = shares.get_or_insert_with(|| Shares::new(now));
+                shares.room = room as f64;
+                shares.rate = bytes_per_day as f64 / DAY.as_secs_f64();
+                shares.shrinkage = shrinkage;
+            }
             None => *shares = None,
         }
-        self.is_on.store(rate.is_some(), Ordering::Relaxed);
+        self.is_on.store(pressure.is_some(), Ordering::Relaxed);
     }
 
     /// Returns whether `source` may cause another record.
     pub(crate) fn admits(&self, source: Source, now: Instant) -> bool {
-        self.shares().as_mut().is_none_or(|shares| {
-            let bucket = shares.bucket(source, now);
-            let has_credit = bucket.credit > 0.0;
-            if !has_credit {
-                bucket.refused_at = Some(now);
-            }
-            has_credit
-        })
+        let mut shares = self.shares();
+        let Some(shares) = shares.as_mut() else { return true };
+        let (bucket, is_heavy) = shares.bucket(source, now);
+        let is_refused = is_heavy && bucket.credit <= 0.0;
+        if is_refused {
+            bucket.refused_at = Some(now);
+        }
+        !is_refused
     }
 
-    /// Counts a record.
-    pub(crate) fn charge(&self, source: Source, bytes: u32, now: Instant) {
-        if let Some(shares) = self.shares().as_mut() {
-            shares.bucket(source, now).credit -= f64::from(bytes);
+    /// Counts a record of this length.
+    pub(crate) fn charge(&self, source: Source, length: u32, now: Instant) {
+        let mut shares = self.shares();
+        let Some(shares) = shares.as_mut() else { return };
+        let bytes = f64::from(length) / shares.shrinkage;
+        shares.room -= bytes; // until the budget measures it again
+        *shares.written_by_account.entry(source.account).or_default() += bytes;
+        let (bucket, is_heavy) = shares.bucket(source, now);
+        bucket.written += bytes;
+        if is_heavy {
+            bucket.credit -= bytes;
         }
     }
 
@@ -94,17 +113,24 @@ impl Throttle {
     }
 }
 
+/// All amounts are stored bytes.
 #[derive(Debug)]
 struct Shares {
-    /// Bytes per second.
+    room: f64,
+    /// Per second, for all heavy sources.
     rate: f64,
+    shrinkage: f64,
     divided_at: Instant,
     buckets: BTreeMap<Source, Bucket>,
+    /// The sums of [`Bucket::written`].
+    written_by_account: BTreeMap<AccountId, f64>,
 }
 
 #[derive(Debug)]
 struct Bucket {
-    /// The bytes that the source may still write. A record's size is known only afterwards, so this
+    /// What the source has written lately. It fades over a day.
+    written: f64,
+    /// What it may still write while it is heavy. A record's size is known only afterwards, so this
     /// can be negative.
     credit: f64,
     refused_at: Option<Instant>,
@@ -122,17 +148,35 @@ impl Bucket {
 }
 
 impl Shares {
-    const fn new(now: Instant) -> Self {
-        Self { rate: 0.0, divided_at: now, buckets: BTreeMap::new() }
+    fn new(now: Instant) -> Self {
+        let (buckets, written_by_account) = (BTreeMap::new(), BTreeMap::new());
+        Self { room: 0.0, rate: 0.0, shrinkage: 1.0, divided_at: now, buckets, written_by_account }
     }
 
-    fn bucket(&mut self, source: Source, now: Instant) -> &mut Bucket {
+    /// Returns the bucket of `source`, and whether the source is heavy.
+    fn bucket(&mut self, source: Source, now: Instant) -> (&mut Bucket, bool) {
         let elapsed = now.duration_since(self.divided_at);
         if elapsed >= DIVISION_INTERVAL {
             self.refill(self.rate * elapsed.as_secs_f64());
+            self.fade(elapsed);
             self.divided_at = now;
         }
-        self.buckets.entry(source).or_insert(Bucket { credit: BURST_BYTES, refused_at: None })
+        let of_account = self.written_by_account.get(&source.account).copied().unwrap_or_default();
+        let new = Bucket { written: 0.0, credit: BURST_BYTES, refused_at: None };
+        let bucket = self.buckets.entry(source).or_insert(new);
+        let is_heavy = bucket.written > self.room || of_account > ACCOUNT_FACTOR * self.room;
+        (bucket, is_heavy)
+    }
+
+    fn fade(&mut self, elapsed: Duration) {
+        let kept = (-elapsed.div_duration_f64(DAY)).exp();
+        self.written_by_account.clear();
+        self.buckets.retain(|source, bucket| {
+            bucket.written *= kept;
+            *self.written_by_account.entry(source.account).or_default() += bucket.written;
+            // Otherwise, the bucket is as good as new.
+            bucket.written >= 1.0 || bucket.need() >= 1.0
+        });
     }
 
     /// Divides `bytes` among the accounts, and each account's part among its sources.
@@ -149,8 +193,6 @@ impl Shares {
                 bucket.credit += bucket.need().min(per_source);
             }
         }
-        // A full bucket is the same as none.
-        self.buckets.retain(|_, bucket| bucket.need() >= 1.0);
     }
 }
 
@@ -178,11 +220,11 @@ mod tests {
         Source { account, principal: principal.to_owned(), is_read_only }
     }
 
-    /// Lets each source try its number of 1 KB records per second for 1,000 s, with room for 100
-    /// per second. Returns the share of each source's attempts that was admitted, in percent.
+    /// Lets each source try its number of records per second for 1,000 s, with no room and a rate of
+    /// 100 per second. Returns the share of each source's attempts that was admitted, in percent.
     fn admitted(sources: &[(Source, u32)]) -> Vec<u32> {
         let (throttle, start) = (Throttle::default(), Instant::now());
-        throttle.set_rate(Some(100_000.0), start);
+        throttle.set(Some(Pressure { room: 0, bytes_per_day: 12_500 * DAY.as_secs() }), 8.0, start);
         let mut counts = vec![0; sources.len()];
         for now in (0..1_000).map(|second| start + Duration::from_secs(second)) {
             for ((source, attempts), count) in sources.iter().zip(&mut counts) {
@@ -201,6 +243,24 @@ mod tests {
     fn the_account_that_writes_most_gets_what_the_others_leave() {
         let sources = [(source(1, "a", true), 200), (source(2, "a", true), 30)];
         assert_eq!(admitted(&sources), [35, 100]);
+    }
+
+    #[test]
+    fn a_flood_leaves_room_for_those_who_come_later() {
+        let (throttle, now) = (Throttle::default(), Instant::now());
+        throttle.set(Some(Pressure { room: 80 << 20, bytes_per_day: 0 }), 1.0, now);
+        let mebibytes = |source: Source| {
+            let admitted = (0..1_000).take_while(|_| throttle.admits(source.clone(), now));
+            admitted.fold(0, |count, _| {
+                throttle.charge(source.clone(), 1 << 19, now);
+                count + 1
+            }) / 2
+        };
+        let sources = [(1, "a"), (1, "b"), (1, "c"), (2, "a")];
+        assert_eq!(
+            sources.map(|(account, name)| mebibytes(source(account, name, true))),
+            [40, 20, 0, 10]
+        );
     }
 
     #[test]

@@ -31,8 +31,10 @@ fn a_flood_that_obeys_the_rate_never_outgrows_the_limit() {
             files.drain(..count_droppable(&files, plan.limit));
             assert!(size(&files) <= plan.limit && plan.limit <= 50 * GIB);
             let wanted = random.u64(..plan.limit / 5);
-            let bytes = plan.bytes_per_day.map_or(wanted, |rate| wanted.min(rate / 24));
-            files.iter_mut().for_each(|file| file.age += HOUR);
+            let bytes = plan.pressure.map_or(wanted, |it| wanted.min(it.bytes_per_day / 24));
+            for file in &mut files {
+                file.age += HOUR;
+            }
             files.push(stored(bytes, 0));
             written += bytes;
         }
@@ -42,10 +44,10 @@ fn a_flood_that_obeys_the_rate_never_outgrows_the_limit() {
 
 #[test]
 fn steady_use_that_fits_into_the_limit_is_not_slowed_down() {
-    let hourly = 45 * GIB / 24;
+    let hourly = 35 * GIB / 24;
     let files: Vec<Stored> = (0..26).rev().map(|hours| stored(hourly, hours)).collect();
     let plan = Budget::new(None).plan(&files, disk(&files, GIB));
-    assert!(plan.bytes_per_day.unwrap() > 24 * hourly, "{plan:?}");
+    assert!(plan.pressure.unwrap().bytes_per_day > 24 * hourly, "{plan:?}");
 }
 
 #[test]

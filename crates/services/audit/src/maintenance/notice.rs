@@ -65,7 +65,7 @@ mod tests {
             final_bytes,
             file_bytes: 1,
             backlog_max: 1,
-            bytes_per_day: None,
+            pressure: None,
         }
     }
 

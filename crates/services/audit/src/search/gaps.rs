@@ -135,7 +135,7 @@ impl TrailReader {
         if !catalog.is_expired(first - 1) && !catalog.is_unexplained_start(first) {
             match self.last_deleted_record(files) {
                 Ok(Some((last, reason))) if last.sequence >= first - 1 => {
-                    catalog.expire_before(first, reason)
+                    catalog.expire_before(first, reason);
                 }
                 Ok(_) => catalog.note_unexplained_start(first),
                 Err(_) => {} // the search reports this error when it gets that far
