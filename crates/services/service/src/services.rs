@@ -25,7 +25,7 @@ use crate::scheduler::Scheduler;
 #[derive(Debug)]
 pub struct LocalFiles {
     trail: Arc<Trail>,
-    /// The folder for metrics and for the positions of subscriptions.
+    /// The folder for metrics, the positions of subscriptions, and unsent uses of credentials.
     monitoring: PathBuf,
     removal: RemovalFile,
 }
@@ -64,6 +64,12 @@ pub struct Services {
 }
 
 impl Services {
+    /// Returns the fingerprint of the root key; `None` while the node is sealed.
+    #[must_use]
+    pub fn root_key_fingerprint(&self) -> Option<String> {
+        self.node.ring().ok().map(|ring| ring.root_key_for_backup().fingerprint())
+    }
+
     /// Returns the services of a node. Without a key ring, the node is sealed and refuses every
     /// request until [`NodeContext::unseal`].
     ///
@@ -88,7 +94,7 @@ impl Services {
             NodeContext::new(config, configuration, group, ring, clock, files.trail, key_workers);
         let remembered = files.removal.exclusion(&node.group().name().region);
         node.change_exclusion(|exclusion| *exclusion = remembered);
-        let authenticator = Authenticator::new(node.clone());
+        let authenticator = Authenticator::new(node.clone(), &files.monitoring);
         let iam = Iam::new(node.clone(), authenticator.clone());
         let monitoring = Arc::new(Monitoring::new(
             node.clone(),

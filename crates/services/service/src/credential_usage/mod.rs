@@ -3,16 +3,19 @@
 //! | module | content |
 //! |---|---|
 //! | [`pending`] | the uses in this node's memory, and when they are sent to the leader |
+//! | [`journal`] | the first uses among them, in a file |
 //! | [`regions`] | the exchange of uses between the leaders of the Regions |
 //! | [`last_use`] | what IAM reports, given the uses that may be missing |
 //!
 //! Each Region stores the uses of all Regions, so no request waits for another Region, and the uses
-//! in a lost Region stay known. A node that is killed loses the uses that it hasn't sent.
+//! in a lost Region stay known.
 
+mod journal;
 pub(crate) mod last_use;
 mod pending;
 mod regions;
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,8 +48,9 @@ pub(crate) struct CredentialUsage {
 }
 
 impl CredentialUsage {
-    pub(crate) fn new(node: NodeContext) -> Self {
-        Self { node, pending: Arc::new(PendingUses::new()) }
+    pub(crate) fn new(node: NodeContext, folder: &Path) -> Self {
+        let pending = PendingUses::new(node.group().name().region.clone(), folder);
+        Self { node, pending: Arc::new(pending) }
     }
 
     /// Notes that `caller` has proved its identity to `service`, whatever becomes of the request.
@@ -98,8 +102,9 @@ impl CredentialUsage {
             if self.node.state().use_tracking().is_some() {
                 let _ = tokio::time::timeout(FLUSH_INTERVAL, self.pending.urgent.notified()).await;
                 let due = self.pending.take_due(&self.node.state(), self.node.now());
-                let unsent = self.send(&due).await;
-                self.pending.retry(unsent);
+                if !self.send(&due).await {
+                    self.pending.urgent.notify_one();
+                }
             }
             tokio::time::sleep(paced(FLUSH_PAUSE)).await;
         }
@@ -113,21 +118,20 @@ impl CredentialUsage {
         }
     }
 
-    /// Sends uses to the leader, and returns those that it may not have stored.
-    async fn send<'a>(&self, mut uses: &'a [CredentialUse]) -> &'a [CredentialUse] {
-        while !uses.is_empty() {
-            let (batch, rest) = uses.split_at(uses.len().min(BATCH_MAX));
+    /// Sends uses to the leader, and returns whether it has stored them all.
+    async fn send(&self, uses: &[CredentialUse]) -> bool {
+        for batch in uses.chunks(BATCH_MAX) {
             let reply = if self.node.is_leader() {
                 Ok(self.record(batch.to_vec()).await)
             } else {
                 self.node.forward_credential_uses(batch).await
             };
             if !matches!(reply, Ok(LeaderReply::Done(_))) {
-                break;
+                return false;
             }
-            uses = rest;
+            self.pending.journal.confirm(batch);
         }
-        uses
+        true
     }
 
     /// Stores the uses of a node. Only the leader can do this.

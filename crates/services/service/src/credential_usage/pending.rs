@@ -1,9 +1,10 @@
 //! The uses of access keys and roles in a node's memory. It has one entry for each that is in use.
 //!
-//! The first use with each service is sent to the leader at once. Further ones wait for the end of
-//! a [`SPAN`], so a busy access key adds little to the Raft log.
+//! The first use with each service goes into the [`Journal`], and to the leader at once. Further
+//! ones wait for the end of a [`SPAN`], so a busy access key adds little to the Raft log.
 
 use std::collections::HashMap;
+use std::path::Path;
 use std::time::Duration;
 
 use meridian_model::{Region, Timestamp};
@@ -11,6 +12,8 @@ use meridian_state::RegionState;
 use meridian_state::records::credential_usage::{Credential, CredentialUse};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
+
+use crate::credential_usage::journal::Journal;
 
 const SPAN: Duration = Duration::from_mins(1);
 /// The number of parts of the table. Each has its own lock.
@@ -26,7 +29,6 @@ struct Entry {
     span_start: Timestamp,
     /// The services that were used since `span_start`.
     services: Vec<&'static str>,
-    is_urgent: bool,
 }
 
 impl Entry {
@@ -44,14 +46,18 @@ impl Entry {
 
 #[derive(Debug)]
 pub(super) struct PendingUses {
+    region: Region,
     shards: [Mutex<Shard>; SHARDS],
+    pub(super) journal: Journal,
     /// Notified when a use should be sent at once.
     pub(super) urgent: Notify,
 }
 
 impl PendingUses {
-    pub(super) fn new() -> Self {
-        Self { shards: Default::default(), urgent: Notify::new() }
+    pub(super) fn new(region: Region, folder: &Path) -> Self {
+        let urgent = Notify::new();
+        urgent.notify_one(); // for the uses that an earlier process has left
+        Self { region, shards: Default::default(), journal: Journal::load(folder), urgent }
     }
 
     /// Notes a use of the credential with this ID. Repeated uses allocate nothing.
@@ -74,54 +80,37 @@ impl PendingUses {
                 return;
             }
             entry.services.push(service);
-            entry.is_urgent = true;
+            self.journal.add(entry.last_use(&self.region));
         } else if let Some(credential) = credential() {
-            let services = vec![service];
-            shard.insert(
-                id.into(),
-                Entry { credential, last, span_start: at, services, is_urgent: true },
-            );
+            let entry = Entry { credential, last, span_start: at, services: vec![service] };
+            self.journal.add(entry.last_use(&self.region));
+            shard.insert(id.into(), entry);
         }
         self.urgent.notify_one();
     }
 
     /// Returns the uses to send now, and forgets the idle credentials whose use `state` has.
     pub(super) fn take_due(&self, state: &RegionState, now: Timestamp) -> Vec<CredentialUse> {
-        let mut due = Vec::new();
+        let mut due = self.journal.unconfirmed();
         for shard in &self.shards {
             shard.lock().retain(|_, entry| {
-                let is_over = entry.is_span_over(now);
-                if !std::mem::take(&mut entry.is_urgent) && !is_over {
+                if !entry.is_span_over(now) {
                     return true;
                 }
-                let used = entry.last_use(state.region());
+                let used = entry.last_use(&self.region);
                 let is_new = state.is_new_use(&used);
                 due.extend(is_new.then_some(used));
-                is_new || !is_over
+                is_new
             });
         }
         due
     }
 
-    /// Makes uses due again that the leader hasn't confirmed.
-    pub(super) fn retry(&self, uses: &[CredentialUse]) {
-        for used in uses {
-            let id = match &used.credential {
-                Credential::AccessKey(id) => id.as_str(),
-                Credential::Role(id) => id.as_str(),
-            };
-            if let Some(entry) = self.shard(id).get_mut(id) {
-                entry.is_urgent = true;
-                self.urgent.notify_one();
-            }
-        }
-    }
-
     /// Returns all uses that `state` lacks, due or not.
     pub(super) fn unstored(&self, state: &RegionState) -> Vec<CredentialUse> {
-        let mut all = Vec::new();
+        let mut all = self.journal.unconfirmed();
         for shard in &self.shards {
-            all.extend(shard.lock().values().map(|entry| entry.last_use(state.region())));
+            all.extend(shard.lock().values().map(|entry| entry.last_use(&self.region)));
         }
         all.retain(|used| state.is_new_use(used));
         all
