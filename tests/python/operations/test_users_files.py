@@ -115,3 +115,22 @@ def test_git_adds_only_the_users_files(tmp_path: pathlib.Path) -> None:
     seal(own, "add", "shamir", "--threshold=2", "--shares=3", f"--out={tmp_path}/shares")
     assert added_by_git(tmp_path) == sorted([*names, "ann/ca.pem"])
     assert [file.read_text() for file in files] == [MINE] * len(files)
+
+
+def test_the_users_copies_and_ignore_rules_survive(tmp_path: pathlib.Path) -> None:
+    files, passphrase = tmp_path / "D", tmp_path / "passphrase"
+    node = f"{REGION}/node-1"
+    names = ["ca/ca.key.new", "ca/ca.key.old", f"ca/{REGION}/root.key.old", f"{node}/meridian.toml.old"]
+    for name in [*names, "ca/.gitignore"]:
+        write(files / name)
+    passphrase.write_text("the passphrase of this test")
+    passphrase.chmod(0o600)
+    meridian(*INIT, f"--directory={files}")
+    meridian("deployment", "seal", f"--directory={files}", f"--passphrase-file={passphrase}")
+    regions = f"--regions={REGION},eu-west-1"
+    meridian("deployment", "init", f"--directory={files}", regions, f"--passphrase-file={passphrase}")
+
+    names[-1] = f"{node}/meridian.toml.1.old"
+    assert [(files / name).read_text() for name in names] == [MINE] * len(names)
+    assert (files / "ca/.gitignore").read_text().startswith(MINE)
+    assert added_by_git(files) == ["ca/.gitignore", "ca/ca.key.new"]

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf, absolute};
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Subcommand};
 use meridian_crypto::{RootKey, SecretBytes};
-use meridian_deployment::{Deployment, SEALED_REGION_KEY};
+use meridian_deployment::{Deployment, SEALED_REGION_KEY, remove_plaintext_region_keys};
 use meridian_model::Region;
 use meridian_node::seal::read_new_passphrase;
 use meridian_seals::{KmsKey, NewSlot, SealFile, Token};
@@ -283,5 +283,9 @@ fn seal_region_key(
     let pem = SecretBytes::take(read_text(&folder.join("region.key"))?.into_bytes());
     let sealed = root_key.seal_region_key(region, &pem)?;
     replace(&folder.join(SEALED_REGION_KEY), &sealed)?;
-    Ok(nodes.iter().try_for_each(|node| replace(&node.join("region.key"), &sealed))?)
+    for node in nodes {
+        replace(&node.join("region.key"), &sealed)?;
+        remove_plaintext_region_keys(node)?;
+    }
+    Ok(())
 }

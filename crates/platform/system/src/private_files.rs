@@ -2,6 +2,7 @@
 
 pub mod ownership;
 
+use std::ffi::OsString;
 use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, chown};
@@ -96,13 +97,32 @@ pub fn write_new(file: &Path, content: &[u8]) -> Result<(), FileError> {
 pub fn replace_keeping_old(file: &Path, content: &[u8]) -> Result<(), FileError> {
     let new = prepare_replacement(file, content)?;
     if file.exists() {
-        fs::hard_link(file, file.with_added_extension("old"))
-            .map_err(FileError::during("replacing", file))?;
+        let old = former_version(file, 0);
+        // It may be the user's own copy, so it gets a number instead of being deleted.
+        let free = former_version(file, former_versions(file).count());
+        if free != old {
+            fs::rename(&old, free).map_err(FileError::during("renaming", &old))?;
+        }
+        fs::hard_link(file, old).map_err(FileError::during("replacing", file))?;
     }
     rename_durably(&new, file)
 }
 
-/// Like [`replace_keeping_old`], but leaves no former content, even if the process is killed.
+/// Returns the existing files among `file.old`, `file.1.old`, `file.2.old` and so on, up to the first
+/// missing one.
+pub fn former_versions(file: &Path) -> impl Iterator<Item = PathBuf> {
+    let all = (0..usize::MAX).map(|number| former_version(file, number));
+    all.take_while(|path| path.symlink_metadata().is_ok())
+}
+
+fn former_version(file: &Path, number: usize) -> PathBuf {
+    match number {
+        0 => file.with_added_extension("old"),
+        _ => file.with_added_extension(format!("{number}.old")),
+    }
+}
+
+/// Like [`replace_keeping_old`], but doesn't keep the former content.
 ///
 /// # Errors
 /// Names the file.
@@ -110,9 +130,18 @@ pub fn replace(file: &Path, content: &[u8]) -> Result<(), FileError> {
     rename_durably(&prepare_replacement(file, content)?, file)
 }
 
-/// Writes `file.new` with the owner of `file`, and returns its path. Removes `file.old`.
+/// Returns the hidden file to which the content of `file` is written first.
+#[must_use]
+pub fn draft_of(file: &Path) -> PathBuf {
+    let mut name = OsString::from(".");
+    name.push(file.file_name().unwrap_or_default());
+    name.push(".draft");
+    file.with_file_name(name)
+}
+
+/// Writes the draft of `file` with the owner of `file`, and returns its path.
 fn prepare_replacement(file: &Path, content: &[u8]) -> Result<PathBuf, FileError> {
-    let new = file.with_added_extension("new");
+    let new = draft_of(file);
     remove_if_exists(&new)?; // left by an interrupted run
     write_new(&new, content)?;
     let keep_owner = || {
@@ -124,7 +153,6 @@ fn prepare_replacement(file: &Path, content: &[u8]) -> Result<PathBuf, FileError
         chown(&new, Some(before.uid()), Some(before.gid()))
     };
     keep_owner().map_err(FileError::during("replacing", file))?;
-    remove_if_exists(&file.with_added_extension("old"))?;
     Ok(new)
 }
 
@@ -201,11 +229,14 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let (file, old) = (temp.path().join("a.key"), temp.path().join("a.key.old"));
         write_new(&file, b"first").unwrap();
-        write_new(&temp.path().join("a.key.new"), b"interrupted").unwrap();
+        write_new(&draft_of(&file), b"interrupted").unwrap();
         replace_keeping_old(&file, b"second").unwrap();
         assert_eq!([read_text(&file).unwrap(), read_text(&old).unwrap()], ["second", "first"]);
         replace(&file, b"third").unwrap();
         assert_eq!(read_text(&file).unwrap(), "third");
-        assert_eq!(fs::read_dir(temp.path()).unwrap().count(), 1);
+        replace_keeping_old(&file, b"fourth").unwrap();
+        let former: Vec<_> = former_versions(&file).map(|it| read_text(&it).unwrap()).collect();
+        assert_eq!(former, ["third", "first"]);
+        assert_eq!(fs::read_dir(temp.path()).unwrap().count(), 3);
     }
 }

@@ -49,6 +49,12 @@ pub enum DeploymentError {
     /// A new Region would have another home of identities than the existing ones.
     #[error("--regions must begin with {0}, the identity home of the existing nodes")]
     HomeNotFirst(Region),
+    /// The new Regions would form a cluster of their own.
+    #[error(
+        "--regions must list the existing Regions too, such as {0}. For a separate cluster, choose \
+         another --directory"
+    )]
+    SecondCluster(Region),
     /// The address of a node lacks its host or its port.
     #[error("--address gives {node} the address {address:?}; it must be HOST:PORT")]
     InvalidAddress {

@@ -51,6 +51,9 @@ pub(crate) fn check(directory: &Path, regions: &[Region]) -> Result<()> {
         let configuration = Figment::from(Toml::file_exact(node.join(CONFIGURATION)));
         home = home.or(configuration.extract_inner::<Region>("node.identity_home_region").ok());
     }
+    if let Some(existing) = unlisted_cluster(directory, regions)? {
+        return Err(DeploymentError::SecondCluster(existing));
+    }
     match home {
         // A home that is not among the Regions was lost, and another one has taken over.
         Some(home) if has_new_region && regions.iter().skip(1).any(|it| *it == home) => {
@@ -58,6 +61,20 @@ pub(crate) fn check(directory: &Path, regions: &[Region]) -> Result<()> {
         }
         Some(_) | None => Ok(()),
     }
+}
+
+/// Returns a Region that has nodes, unless one of `regions` has. The new Regions would be linked with
+/// none of the existing ones, and have an identity home of their own.
+fn unlisted_cluster(directory: &Path, regions: &[Region]) -> Result<Option<Region>> {
+    let folders = if directory.is_dir() { folders(directory)? } else { Vec::new() };
+    let mut existing = Vec::new();
+    for region in folders.iter().filter_map(|it| it.file_name()?.to_str()?.parse::<Region>().ok()) {
+        if !node_folders(directory, &region)?.is_empty() {
+            existing.push(region);
+        }
+    }
+    let is_linked = existing.iter().any(|region| regions.contains(region));
+    Ok(existing.into_iter().next().filter(|_| !is_linked))
 }
 
 /// Returns the folders of a Region that have a node's configuration.

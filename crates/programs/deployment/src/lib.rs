@@ -38,7 +38,9 @@ pub use error::{Cause, DeploymentError};
 pub use folder::{Deployment, NodeFolder};
 pub use members::Members;
 pub use recovery_key::create_recovery_key;
-pub use region_files::{PENDING_ROOT_KEY, RegionFiles, SEALED_REGION_KEY};
+pub use region_files::{
+    PENDING_ROOT_KEY, RegionFiles, SEALED_REGION_KEY, remove_plaintext_region_keys,
+};
 pub use renewal::{Renewal, RenewalStep, Renewed, RootKeyOpener};
 pub use sealing::{SealChoice, seal_root_keys};
 pub use settings::Settings;

@@ -4,9 +4,9 @@
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use meridian_system::private_files::{FileError, read_text, write_new};
+use meridian_system::private_files::{FileError, draft_of, read_text, write_new};
 
 use crate::error::{DeploymentError, Result};
 
@@ -26,10 +26,6 @@ pub(crate) fn read_or_create(file: &Path, make: impl FnOnce() -> Result<String>)
 
 pub(crate) fn require_absent(file: &Path) -> Result<()> {
     if file.exists() { Err(DeploymentError::Exists(file.to_owned())) } else { Ok(()) }
-}
-
-pub(crate) fn draft_of(file: &Path) -> PathBuf {
-    file.with_file_name(format!(".{}.draft", file.file_name().unwrap_or_default().display()))
 }
 
 pub(crate) fn write_draft(file: &Path, content: &[u8]) -> Result<()> {

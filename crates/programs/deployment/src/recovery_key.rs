@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use meridian_backup::key_files;
-use meridian_system::private_files::read_bytes;
+use meridian_system::private_files::{draft_of, read_bytes};
 
 use crate::error::{DeploymentError, Result};
-use crate::new_files::{create, draft_of, publish_draft, require_absent, write_draft};
+use crate::new_files::{create, publish_draft, require_absent, write_draft};
 
 /// Returns the public half of the recovery key. Operators move the private half elsewhere.
 pub(crate) fn load_or_make_recovery_key(folder: &Path) -> Result<Vec<u8>> {

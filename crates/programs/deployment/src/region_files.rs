@@ -4,12 +4,13 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use meridian_crypto::passphrase::is_sealed_by_passphrase;
+use meridian_crypto::sealed_region_key::is_sealed_region_key;
 use meridian_crypto::{RootKey, SecretBytes};
 use meridian_model::Region;
 use meridian_pki::tls::{CertifiedPem, ClusterCa};
 use meridian_seals::SealFile;
 use meridian_storage::vault::FileSeal;
-use meridian_system::private_files::{read_bytes, replace};
+use meridian_system::private_files::{FileError, former_versions, read_bytes, replace};
 
 use crate::certificates::load_or_make_pem;
 use crate::error::{DeploymentError, Result};
@@ -99,4 +100,19 @@ pub(crate) fn sealed_key(
 ) -> Result<Vec<u8>> {
     let pem = SecretBytes::copy_from(identity.key_pem.as_bytes());
     Ok(root_key.seal_region_key(region, &pem)?)
+}
+
+/// Removes the former versions of a node's `region.key` that are in plaintext. Each is valid until
+/// its certificate expires, so it would defeat the seal.
+///
+/// # Errors
+/// Names the file.
+pub fn remove_plaintext_region_keys(node: &Path) -> Result<()> {
+    let former: Vec<PathBuf> = former_versions(&node.join("region.key")).collect();
+    for file in former.iter().rev() {
+        if !is_sealed_region_key(&read_bytes(file)?) {
+            std::fs::remove_file(file).map_err(FileError::during("removing", file))?;
+        }
+    }
+    Ok(())
 }

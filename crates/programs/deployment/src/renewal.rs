@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use meridian_crypto::RootKey;
-use meridian_crypto::sealed_region_key::is_sealed_region_key;
 use meridian_model::{Region, Timestamp};
 use meridian_pki::tls::{CertifiedPem, ClusterCa};
 use meridian_seals::SealFile;
@@ -23,7 +22,7 @@ use crate::cluster_files::OPERATOR;
 use crate::error::{Cause, DeploymentError, Result};
 use crate::folder::{Deployment, NodeFolder};
 use crate::gateway_files;
-use crate::region_files::{SEALED_REGION_KEY, sealed_key};
+use crate::region_files::{SEALED_REGION_KEY, remove_plaintext_region_keys, sealed_key};
 
 /// Settings of a renewal.
 pub struct Renewal<'a> {
@@ -201,11 +200,8 @@ impl Deployment {
             };
             for node in self.nodes.iter().filter(|node| node.name.region == *region) {
                 replace_keeping_old(&node.folder.join("region.key"), &key)?;
-                let old = node.folder.join("region.key.old");
-                let is_clear =
-                    || std::fs::read(&old).is_ok_and(|content| !is_sealed_region_key(&content));
-                if root_keys.contains_key(region) && is_clear() {
-                    remove(&old)?; // in clear, and valid until its certificate expires
+                if root_keys.contains_key(region) {
+                    remove_plaintext_region_keys(&node.folder)?;
                 }
                 replace_keeping_old(&node.folder.join("region.pem"), identity.cert_pem.as_bytes())?;
                 let own = issue_node(authority, &node.name, &node.address)?;

@@ -13,7 +13,7 @@ use meridian_system::private_files::{FileError, read_text, replace};
 
 use crate::error::{DeploymentError, Result};
 use crate::folder::folders;
-use crate::region_files::{PENDING_ROOT_KEY, SEALED_REGION_KEY};
+use crate::region_files::{PENDING_ROOT_KEY, SEALED_REGION_KEY, remove_plaintext_region_keys};
 
 const ROOT_KEY: &str = "root.key";
 
@@ -131,6 +131,7 @@ impl Sealing {
         let root_key = self.root_key.content()?;
         for node in &self.nodes {
             replace(&node.join("region.key"), &self.region_key)?;
+            remove_plaintext_region_keys(node)?;
             replace(&node.join(ROOT_KEY), &root_key)?;
         }
         // Last, so that a retry finds a copy in plaintext and gives all nodes the same file.

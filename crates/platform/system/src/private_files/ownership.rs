@@ -4,14 +4,15 @@
 //! them out of `git add` without hiding anything else, and shows a later run which files it may
 //! replace. Reports have no such list, and are recognized by their content.
 //!
-//! Always true: a `.gitignore` that Meridian didn't create is never changed.
+//! Always true: a `.gitignore` of the user's only gets more lines, after its own.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, Read, Write as _};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use super::{FileError, private_folder, replace};
+use super::{FileError, PRIVATE, private_folder};
 
 /// The name of the file that lists the generated files of a directory.
 pub const IGNORE_FILE: &str = ".gitignore";
@@ -40,17 +41,25 @@ pub fn check_names_are_free(folder: &Path, names: &[&str]) -> Result<(), FileErr
 pub fn list_as_generated(folder: &Path, names: &[&str]) -> Result<(), FileError> {
     private_folder(folder)?;
     let file = folder.join(IGNORE_FILE);
-    let before = match own_list(folder) {
-        Some(list) => list,
-        None if file.symlink_metadata().is_ok() => return Ok(()),
+    let own = own_list(folder);
+    let mut added = match &own {
+        Some(_) => String::new(),
+        None if file.exists() => format!("\n{HEADING}"),
         None => format!("{HEADING}/{IGNORE_FILE}\n"),
     };
-    let mut list = before.clone();
-    for name in names.iter().filter(|name| !lists(&before, name)) {
+    for name in names.iter().filter(|name| !own.as_ref().is_some_and(|own| lists(own, name))) {
         // Former versions and drafts of a file contain secrets too.
-        let _ = writeln!(list, "/{name}\n/{name}.old\n/{name}.new\n/.{name}.draft");
+        let _ = writeln!(added, "/{name}\n/{name}.old\n/{name}.*.old\n/.{name}.draft");
     }
-    if list == before { Ok(()) } else { replace(&file, list.as_bytes()) }
+    if added.is_empty() {
+        return Ok(());
+    }
+    let append = || {
+        let mut list = File::options().append(true).create(true).mode(PRIVATE).open(&file)?;
+        list.write_all(added.as_bytes())?;
+        list.sync_all()
+    };
+    append().map_err(FileError::during("writing", &file))
 }
 
 /// Checks that `file` is absent, empty, a device or pipe, or an earlier report: one that contains
@@ -93,7 +102,8 @@ pub fn foreign(file: &Path) -> FileError {
 }
 
 fn own_list(folder: &Path) -> Option<String> {
-    fs::read_to_string(folder.join(IGNORE_FILE)).ok().filter(|list| list.starts_with(HEADING))
+    let content = fs::read(folder.join(IGNORE_FILE)).ok()?;
+    String::from_utf8_lossy(&content).split_once(HEADING).map(|(_, own)| own.to_owned())
 }
 
 fn lists(list: &str, name: &str) -> bool {
