@@ -7,7 +7,7 @@ import tomllib
 
 import pytest
 
-from own_deployment import REGION, OwnDeployment, deployed, meridian, seal
+from own_deployment import REGION, OwnDeployment, deployed, meridian, run, seal
 from processes import wait_until
 
 EU, WEST = "eu-west-1", "us-west-2"
@@ -178,3 +178,28 @@ def test_text_is_written_as_it_was_given(tmp_path: pathlib.Path, text: str) -> N
     assert tomllib.loads(witness.read_text())["witness"]["data_dir"] == text
     [command] = [line for line in output.splitlines() if "meridian witness --config" in line]
     assert shlex.split(command)[-1] == str(witness)
+
+
+def test_a_new_region_must_join_the_existing_ones(tmp_path: pathlib.Path) -> None:
+    init(tmp_path, [REGION], TEST)
+    before = content(tmp_path)
+    init(tmp_path, [EU], fails="must list the existing Regions")
+    assert content(tmp_path) == before
+
+
+def test_a_sealed_region_and_a_foreign_root_key_are_no_all_clear(
+    tmp_path: pathlib.Path, passphrase: pathlib.Path
+) -> None:
+    given = f"--passphrase-file={passphrase}"
+    with deployed(tmp_path, start=False) as own:
+        meridian("deployment", "seal", f"--directory={own.files}", given)
+        own.spawn()
+        own.await_output("sealed")
+        wait_until(lambda: own.status()["leader"], "a leader")
+        assert run("status", own.socket()).returncode == 3
+        own.command("node", "unseal", given)
+        wait_until(lambda: run("status", own.socket()).returncode == 0, "the all-clear")
+
+        init(tmp_path / "other", [REGION], given)
+        own.file("root.key").write_bytes((tmp_path / f"other/ca/{REGION}/root.key").read_bytes())
+        own.await_output("has another key, so a restart would fail")

@@ -62,9 +62,7 @@ impl Arguments {
 /// Returns whether a Region is known to serve requests.
 pub(crate) fn is_serving(answer: &RegionResult<RegionStatus>) -> bool {
     match answer {
-        RegionResult::Answer(RegionStatus { leader, recovery, .. }) => {
-            leader.is_some() && !recovery.is_superseded && !recovery.is_removed
-        }
+        RegionResult::Answer(status) => meridian_admin::outage(status).is_none(),
         RegionResult::Failed { .. } => false,
     }
 }

@@ -55,5 +55,5 @@ pub use promotion::{
 pub use region_removal::{RegionRemoval, RemovalEvent, remove_region};
 pub use status::{
     LostChanges, RegionResult, StatusError, cluster_statuses, key_set_statuses, lost_changes,
-    region_statuses,
+    outage, region_statuses,
 };

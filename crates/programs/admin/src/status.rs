@@ -13,7 +13,6 @@ use serde::Serialize;
 use tokio::time::timeout;
 
 use crate::client::{AdminClient, ClientError};
-use crate::cluster::serving;
 
 /// How long the status waits for a Region whose link is down. Such a Region can still respond, for
 /// example if it refuses the link, but operators shouldn't wait long for one that is lost.
@@ -170,8 +169,28 @@ pub async fn key_set_statuses(
 /// A node also reports its copy of a key if its Region couldn't serve any client with it.
 async fn require_serving(client: &AdminClient, region: &Region) -> Result<(), String> {
     let status = client.call(Some(region), GetStatus).await.map_err(|error| error.to_string());
-    let status = status.and_then(serving);
-    status.map(drop).map_err(|reason| format!("The Region isn't serving requests: {reason}"))
+    match status.map(|status| outage(&status)) {
+        Ok(None) => Ok(()),
+        Ok(Some(reason)) => Err(format!("The Region isn't serving requests: {reason}")),
+        Err(error) => Err(format!("The Region isn't serving requests: {error}")),
+    }
+}
+
+/// Returns why a Region isn't serving requests, or `None` if it is.
+#[must_use]
+pub fn outage(status: &RegionStatus) -> Option<&'static str> {
+    let mut reports = status.nodes.iter().filter_map(|node| node.report.as_ref());
+    if status.leader.is_none() {
+        Some("it has no leader")
+    } else if status.recovery.is_superseded {
+        Some("its nodes don't have its current data")
+    } else if status.recovery.is_removed {
+        Some("it was removed from the cluster")
+    } else if reports.all(|node| node.is_sealed || node.cannot_record || node.has_diverged) {
+        Some("its nodes are sealed, or can't use their data or audit trails")
+    } else {
+        None
+    }
 }
 
 fn facts(status: &KeySetStatus) -> Result<(KeyState, KeyAccess), String> {

@@ -34,6 +34,7 @@ impl NodeAdministrator {
         while self.services.node.readiness().is_sealed {
             tokio::time::sleep(paced(INTERVAL)).await;
         }
+        let fingerprint = self.services.root_key_fingerprint().unwrap_or_default();
         let mut known = None;
         loop {
             let path = self.seal.path().to_owned();
@@ -41,7 +42,10 @@ impl NodeAdministrator {
                 id: self.replicator.cluster_id().to_owned(),
                 regions: self.services.node.cluster_regions().regions,
             };
-            known = tokio::task::spawn_blocking(move || examine(&path, &cluster, known)).await.ok();
+            let own = fingerprint.clone();
+            known = tokio::task::spawn_blocking(move || examine(&path, &own, &cluster, known))
+                .await
+                .ok();
             let slots = known.as_ref().map(|examined| examined.facts);
             self.group.change_facts(|facts| facts.slots = slots);
             let tokens = known.as_ref().map(|examined| examined.tokens.clone());
@@ -51,7 +55,12 @@ impl NodeAdministrator {
     }
 }
 
-fn examine(path: &Path, cluster: &SealingKms, known: Option<Examined>) -> Examined {
+fn examine(
+    path: &Path,
+    fingerprint: &str,
+    cluster: &SealingKms,
+    known: Option<Examined>,
+) -> Examined {
     let version = version_of(path);
     match known {
         Some(known)
@@ -62,7 +71,8 @@ fn examine(path: &Path, cluster: &SealingKms, known: Option<Examined>) -> Examin
             Examined { age: known.age.saturating_add(1), ..known }
         }
         _ => {
-            let file = SealFile::read(path).ok();
+            // Another Region's file is as useless for a restart as an unreadable one.
+            let file = SealFile::read(path).ok().filter(|file| !file.is_for_another(fingerprint));
             let tokens = file.as_ref().map(SealFile::tokens).unwrap_or_default();
             Examined { version, facts: facts_of(file.as_ref(), cluster), tokens, age: 0 }
         }

@@ -121,6 +121,12 @@ impl SealFile {
         self.root_key == Some(root_key.fingerprint())
     }
 
+    /// Returns whether the file names a root key whose fingerprint differs from this one.
+    #[must_use]
+    pub fn is_for_another(&self, fingerprint: &str) -> bool {
+        self.root_key.as_ref().is_some_and(|named| named != fingerprint)
+    }
+
     /// Returns the tokens of the slots.
     #[must_use]
     pub fn tokens(&self) -> Vec<TokenPlace> {

@@ -6,7 +6,9 @@ use super::Situation;
 
 pub(super) fn unreadable(situation: &Situation<'_>) -> Option<String> {
     let nodes = nodes_with_slots(situation, |slots| slots.count == 0)?;
-    Some(format!("the root key file on {nodes} cannot be read, so a restart would fail"))
+    Some(format!(
+        "the root key file on {nodes} cannot be read or has another key, so a restart would fail"
+    ))
 }
 
 pub(super) fn one_slot(situation: &Situation<'_>) -> Option<String> {
