@@ -71,8 +71,9 @@ def create_passphrase(plane: ControlPlane) -> None:
 
 def passphrase_volume(plane: ControlPlane, pod: Json) -> dict[str, str]:
     names = [it["secret"]["secretName"] for it in pod["volumes"] if it["name"] == "passphrase"]
-    folder = plane.folder / "passphrase"
-    return {"passphrase": mounted(folder, decoded(plane.get("secret", it))) for it in names}
+    if not names:
+        return {}
+    return {"passphrase": mounted(plane.folder / "passphrase", decoded(plane.get("secret", names[0])))}
 
 
 def run_job(

@@ -3,6 +3,7 @@ kubelet: the tests run the containers of the accepted manifests with Docker."""
 
 import contextlib
 import json
+import pathlib
 import re
 from collections.abc import Iterator
 
@@ -13,7 +14,7 @@ from botocore.exceptions import ClientError
 
 from control_plane import ControlPlane
 from helm import CHART, Helm, Refused, template
-from pods import is_protected, mounted, pod_network, secrets, start_gateway, start_pods
+from pods import PASSPHRASE, is_protected, mounted, pod_network, secrets, start_gateway, start_pods
 from processes import wait_until
 from support import (
     EU,
@@ -156,6 +157,7 @@ def test_upgrades_and_rollbacks_keep_pods_and_secrets(helm: Helm) -> None:
         ("meridian", f"regions={{{US},{THIRD}}}", f"must still list {EU}"),
         ("meridian", f"regions={{{EU},{US}}}", f"must begin with {US}"),
         (US, "passphraseSecret=absent", "no such Secret"),
+        (US, "passphraseSecret=", "must stay set"),
         (US, "region=", f'installed with region="{US}"'),
         ("meridian", "region=witness", 'installed with region=""'),
         ("second", "region=", 'current value is "meridian"'),
@@ -247,6 +249,23 @@ def test_a_passphrase_seals_an_existing_deployment(plane: ControlPlane, image: s
     with pod_network() as network, contextlib.ExitStack() as stack:
         kms = client_of(helm.plane, start_pods(stack, helm.plane, image, network, US), US)
         assert kms.decrypt(CiphertextBlob=ciphertext)["Plaintext"] == b"kept"
+
+
+def test_the_manual_adds_a_second_slot(plane: ControlPlane, image: str, unpacked: pathlib.Path) -> None:
+    helm = Helm(plane.with_new_namespace("meridian"), image, {"regions": [US], "nodesPerRegion": 1})
+    helm.apply("meridian")
+    folder = helm.plane.folder
+    (folder / "meridian-passphrase").write_text(PASSPHRASE)
+    page = (ROOT / "docs/operation/kubernetes.md").read_text()
+    script = page.partition("### Add a second slot")[2].partition("```sh")[2].partition("```")[0]
+    programs = f"""
+        kubectl() {{ command kubectl {plane.kubeconfig} "$@"; }}
+        meridian() {{ {unpacked}/bin/meridian "$@"; }}
+    """
+    run("bash", "-ec", f"{programs}\ncd {folder}\nHOME=$PWD\n{script}")
+    helm.apply("meridian")
+    for name, key in (("meridian-ca", f"{US}__root.key"), (f"meridian-{US}", "node-1__root.key")):
+        assert list(json.loads(secrets(helm.plane)[name][key])["slots"]) == ["passphrase", "shamir"]
 
 
 def created_key(kms: BaseClient) -> str | None:

@@ -87,6 +87,14 @@ The Secrets are the reference, because they outlive every release. `lookup` find
 {{- if and $usesRootKeys (not (or $passphrase .Values.dangerTestDeployment $initialized)) }}
   {{- fail (printf "Root keys must be sealed. Create a passphrase, store a copy somewhere safe, and put it into a Secret:\n\n  (umask 077; set -C; openssl rand -base64 24 > ~/meridian-passphrase)\n  kubectl -n %s create secret generic meridian-passphrase --from-file=passphrase=$HOME/meridian-passphrase\n\nThen add `passphraseSecret: meridian-passphrase` to your values. If the deployment will only hold test data, set dangerTestDeployment=true instead." $namespace) }}
 {{- end }}
+{{- if and $region (not $passphrase) }}
+  {{- $nodes := lookup "apps/v1" "StatefulSet" $namespace (printf "meridian-%s" $region) }}
+  {{- range dig "spec" "template" "spec" "volumes" list $nodes }}
+    {{- if eq .name "passphrase" }}
+      {{- fail (printf "passphraseSecret must stay set, because the nodes of %s would start sealed without it." $region) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- /* Without this check, the pods would wait for their volume forever. */}}
 {{- if and $usesRootKeys $passphrase $secrets }}
   {{- if not (hasKey ((lookup "v1" "Secret" $namespace $passphrase).data | default dict) "passphrase") }}
