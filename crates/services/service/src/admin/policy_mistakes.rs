@@ -15,7 +15,7 @@ use crate::authorization::conditions::table::{self, Sources, Supply};
 /// The actions of IAM and STS. It is no mistake to name one that Meridian doesn't support.
 static IDENTITY_ACTIONS: LazyLock<Vec<String>> = LazyLock::new(|| {
     let of_service = |service: Service| {
-        query::actions(service).into_iter().map(move |(name, _)| format!("{service}:{name}"))
+        query::actions(service).into_keys().map(move |name| format!("{service}:{name}"))
     };
     let operations = [Service::Iam, Service::Sts].into_iter().flat_map(of_service);
     operations

@@ -60,10 +60,10 @@ impl Reader<'_> {
             key.ok_or_else(|| missing(format!("The Access Key with id {id} cannot be found.")))?;
         let credential = Credential::AccessKey(key.id.clone());
         let shown = match last_use(state, &credential, key.created_at, self.authority.now) {
-            Some(used) => Members::new()
-                .time("LastUsedDate", used.at)
-                .text("ServiceName", used.service)
-                .text("Region", used.region),
+            Some(last) => Members::new()
+                .time("LastUsedDate", last.at)
+                .text("ServiceName", last.service)
+                .text("Region", last.region),
             None => Members::new().text("ServiceName", "N/A").text("Region", "N/A"),
         };
         let members = Members::new().optional("UserName", user.map(|user| &user.name));

@@ -81,13 +81,13 @@ fn access_keys(
         .map(|key| {
             let is_active = key.status == AccessKeyStatus::Active;
             let credential = Credential::AccessKey(key.id.clone());
-            let used = match last_use(state, &credential, key.created_at, now) {
+            let last = match last_use(state, &credential, key.created_at, now) {
                 Some(LastUse { at, region, service }) => {
                     format!("{},{region},{service}", iso_seconds(at))
                 }
                 None => "N/A,N/A,N/A".to_owned(),
             };
-            format!("{is_active},{},{used}", iso_seconds(key.created_at))
+            format!("{is_active},{},{last}", iso_seconds(key.created_at))
         })
         .collect();
     columns.resize(2, "false,N/A,N/A,N/A,N/A".to_owned());

@@ -43,11 +43,11 @@ impl Stored {
     /// value of a series in each file also pays for its names.
     fn measure(&self, reader: &mut Reader<'_>, mut visit: impl FnMut(Share, u64, u64)) {
         for reports in self.days().rev() {
-            let mut named = BTreeSet::new();
+            let mut seen = BTreeSet::new();
             for (head, place) in reports.iter().rev() {
                 for value in reader.read::<Vec<(SeriesId, Cell)>>(*place).unwrap_or_default() {
                     let id = value.0;
-                    let names = named.insert(id).then(|| self.series.get(&id)).flatten();
+                    let names = seen.insert(id).then(|| self.series.get(&id)).flatten();
                     let bytes = size(&value) + names.map_or(0, |(series, _)| size(series));
                     visit(self.share_of(id, head.minute), head.minute, bytes);
                 }
@@ -127,12 +127,12 @@ impl MetricStore {
     ) -> io::Result<()> {
         let draft = self.files.draft();
         let mut reader = self.files.reader();
-        let mut named = BTreeSet::new();
+        let mut seen = BTreeSet::new();
         let mut written = Vec::new();
         for (head, place) in reports {
             let Some(mut cells) = reader.read::<Vec<(SeriesId, Cell)>>(*place) else { continue };
             cells.retain(|(id, _)| head.minute >= horizons.of(stored.share_of(*id, head.minute)));
-            let new = cells.iter().filter(|(id, _)| named.insert(*id));
+            let new = cells.iter().filter(|(id, _)| seen.insert(*id));
             let names: Vec<&Series> =
                 new.filter_map(|(id, _)| Some(&*stored.series.get(id)?.0)).collect();
             if !names.is_empty() {
@@ -154,7 +154,7 @@ impl MetricStore {
             }
         }
         for (id, known) in &mut index.series {
-            known.stored_day.take_if(|stored| *stored == day && !named.contains(id));
+            known.stored_day.take_if(|stored| *stored == day && !seen.contains(id));
         }
         Ok(())
     }
