@@ -44,7 +44,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.node }} in {{ $labels.region }} cannot copy its audit trail to the bucket"
-          action: Find the cause in the log, and repair the bucket or its credentials. Retention deletes only shipped files, so the disk is filling up.
+          action: Find the cause in the log, and repair the bucket or its credentials. Once the trail is full, the node drops its oldest files, even if they haven't been shipped.
       - alert: MeridianSecretsNotLocked
         expr: meridian_secret_memory_bytes{locked="false"} > 0
         for: 1m
