@@ -61,9 +61,9 @@ def let_time_pass(trail: pathlib.Path, seconds: float) -> None:
             os.utime(file, ns=(earlier, earlier))
 
 
-def has_room(trail: pathlib.Path) -> bool:
+def has_room(trail: pathlib.Path, share: float = 0.65) -> bool:
     usage = shutil.disk_usage(trail)
-    return len(list(trail.glob("*.jsonl"))) == 1 and usage.used < usage.total * 0.65
+    return len(list(trail.glob("*.jsonl"))) == 1 and usage.used < usage.total * share
 
 
 def search(own, *options, node=1):
@@ -113,10 +113,10 @@ def test_a_flood_is_throttled_and_displaces_neither_records_nor_other_callers(tm
         noise = random.Random(0)
 
         def add_noise(request, **_):
-            request.headers.replace_header("User-Agent", noise.randbytes(500).hex())
+            request.headers["User-Agent"] = noise.randbytes(500).hex()
 
         # A user without any permission is stopped long before the disk is full.
-        sts.meta.events.register("before-sign", add_noise)
+        sts.meta.events.register("before-send", add_noise)
         with pytest.raises(botocore.exceptions.ClientError, match="audit trail has no room"):
             for count in range(10_000):
                 sts.get_caller_identity()
@@ -148,9 +148,9 @@ def test_a_trail_that_has_outgrown_its_share_gets_a_day_of_notice(tmp_path):
         own.settings = {"MERIDIAN_AUDIT__RETENTION_BYTES_MAX": "0", "MERIDIAN_AUDIT__FILE_BYTES_MAX": "200000"}
         own.start(1)
         caller = Caller(own, new_key(own))
-        while shutil.disk_usage(trail).used < 2.6 * 2**20:
+        while sum(file.stat().st_size for file in trail.glob("*.gz")) < 2.1 * 2**20:
             caller.write(400_000)
-            wait_until(lambda: len(list(trail.glob("*.jsonl"))) == 1, "the compression")
+            wait_until(lambda: has_room(trail, 0.7), "the compression")
         assert DROPPING not in risks(own)
         own.kill(1)
         let_time_pass(trail, 30 * DAY)

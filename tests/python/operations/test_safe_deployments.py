@@ -200,6 +200,7 @@ def test_a_sealed_region_and_a_foreign_root_key_are_no_all_clear(
         own.command("node", "unseal", given)
         wait_until(lambda: run("status", own.socket()).returncode == 0, "the all-clear")
 
-        init(tmp_path / "other", [REGION], given)
+        init(tmp_path / "other", [REGION], TEST)
+        meridian("deployment", "seal", f"--directory={tmp_path}/other", given)
         own.file("root.key").write_bytes((tmp_path / f"other/ca/{REGION}/root.key").read_bytes())
         own.await_output("has another key, so a restart would fail")
