@@ -73,7 +73,8 @@ def passphrase_volume(plane: ControlPlane, pod: Json) -> dict[str, str]:
     names = [it["secret"]["secretName"] for it in pod["volumes"] if it["name"] == "passphrase"]
     if not names:
         return {}
-    return {"passphrase": mounted(plane.folder / "passphrase", decoded(plane.get("secret", names[0])))}
+    content = decoded(plane.get("secret", names[0]))
+    return {"passphrase": mounted(plane.folder / "passphrase", content)}
 
 
 def run_job(

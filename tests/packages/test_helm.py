@@ -251,7 +251,9 @@ def test_a_passphrase_seals_an_existing_deployment(plane: ControlPlane, image: s
         assert kms.decrypt(CiphertextBlob=ciphertext)["Plaintext"] == b"kept"
 
 
-def test_the_manual_adds_a_second_slot(plane: ControlPlane, image: str, unpacked: pathlib.Path) -> None:
+def test_the_manual_adds_a_second_slot(
+    plane: ControlPlane, image: str, unpacked: pathlib.Path
+) -> None:
     helm = Helm(plane.with_new_namespace("meridian"), image, {"regions": [US], "nodesPerRegion": 1})
     helm.apply("meridian")
     folder = helm.plane.folder
