@@ -1,10 +1,12 @@
 //! Shares what is left of a trail among those who cause records.
 //!
-//! A *source* is one principal's reads or its changes, so that it can still disable a key while its
-//! cryptographic requests are throttled. A source writes freely until it has written more in the
-//! last day than the room that is left. So the first flood gets about half of the room, and the next
-//! one half of the rest. From then on, the source is *heavy*, and shares a sustainable rate with the
-//! other heavy ones: evenly among their accounts, and then within each account.
+//! A principal writes freely until it has written more in the last day than the room that is left.
+//! So the first flood gets about half of the room, and the next one half of the rest. From then on,
+//! the principal is *heavy*, and shares a sustainable rate with the other heavy ones: evenly among
+//! their accounts, and then within each account.
+//!
+//! Its reads and its changes are two *sources* with a share each, so that it can still disable a key
+//! while its cryptographic requests are throttled.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,9 +20,11 @@ use crate::record::UserIdentity;
 
 /// A heavy source can save up this many stored bytes: about a thousand ordinary records.
 const BURST_BYTES: f64 = 131_072.0;
-/// All sources of an account are heavy once they have written this many times the room, so that many
-/// principals can't use it up together.
+/// An account is heavy once it has written this many times the room.
 const ACCOUNT_FACTOR: f64 = 3.0;
+/// The principals of a heavy account get only this part of the room, so that many of them can't use
+/// it up together.
+const PART_IN_HEAVY_ACCOUNT: f64 = 0.125;
 const DIVISION_INTERVAL: Duration = Duration::from_secs(1);
 /// The status names a refused account for this long.
 const REFUSAL_MEMORY: Duration = Duration::from_mins(1);
@@ -93,9 +97,10 @@ impl Throttle {
         let Some(shares) = shares.as_mut() else { return };
         let bytes = f64::from(length) / shares.shrinkage;
         shares.room -= bytes; // until the budget measures it again
+        let principal = (source.account, source.principal.clone());
         *shares.written_by_account.entry(source.account).or_default() += bytes;
+        *shares.written.entry(principal).or_default() += bytes;
         let (bucket, is_heavy) = shares.bucket(source, now);
-        bucket.written += bytes;
         if is_heavy {
             bucket.credit -= bytes;
         }
@@ -122,15 +127,14 @@ struct Shares {
     shrinkage: f64,
     divided_at: Instant,
     buckets: BTreeMap<Source, Bucket>,
-    /// The sums of [`Bucket::written`].
+    /// What each principal has written lately. It fades over a day.
+    written: BTreeMap<(AccountId, String), f64>,
     written_by_account: BTreeMap<AccountId, f64>,
 }
 
 #[derive(Debug)]
 struct Bucket {
-    /// What the source has written lately. It fades over a day.
-    written: f64,
-    /// What it may still write while it is heavy. A record's size is known only afterwards, so this
+    /// What the source may still write while it is heavy. A record's size is known only afterwards, so this
     /// can be negative.
     credit: f64,
     refused_at: Option<Instant>,
@@ -149,8 +153,15 @@ impl Bucket {
 
 impl Shares {
     fn new(now: Instant) -> Self {
-        let (buckets, written_by_account) = (BTreeMap::new(), BTreeMap::new());
-        Self { room: 0.0, rate: 0.0, shrinkage: 1.0, divided_at: now, buckets, written_by_account }
+        Self {
+            room: 0.0,
+            rate: 0.0,
+            shrinkage: 1.0,
+            divided_at: now,
+            buckets: BTreeMap::new(),
+            written: BTreeMap::new(),
+            written_by_account: BTreeMap::new(),
+        }
     }
 
     /// Returns the bucket of `source`, and whether the source is heavy.
@@ -161,22 +172,28 @@ impl Shares {
             self.fade(elapsed);
             self.divided_at = now;
         }
-        let of_account = self.written_by_account.get(&source.account).copied().unwrap_or_default();
-        let new = Bucket { written: 0.0, credit: BURST_BYTES, refused_at: None };
-        let bucket = self.buckets.entry(source).or_insert(new);
-        let is_heavy = bucket.written > self.room || of_account > ACCOUNT_FACTOR * self.room;
-        (bucket, is_heavy)
+        let is_heavy = self.is_heavy(&source);
+        let new = Bucket { credit: BURST_BYTES, refused_at: None };
+        (self.buckets.entry(source).or_insert(new), is_heavy)
+    }
+
+    fn is_heavy(&self, Source { account, principal, .. }: &Source) -> bool {
+        let written = self.written.get(&(*account, principal.clone())).copied().unwrap_or_default();
+        let of_account = self.written_by_account.get(account).copied().unwrap_or_default();
+        let is_account_heavy = of_account > ACCOUNT_FACTOR * self.room;
+        written > if is_account_heavy { self.room * PART_IN_HEAVY_ACCOUNT } else { self.room }
     }
 
     fn fade(&mut self, elapsed: Duration) {
         let kept = (-elapsed.div_duration_f64(DAY)).exp();
         self.written_by_account.clear();
-        self.buckets.retain(|source, bucket| {
-            bucket.written *= kept;
-            *self.written_by_account.entry(source.account).or_default() += bucket.written;
-            // Otherwise, the bucket is as good as new.
-            bucket.written >= 1.0 || bucket.need() >= 1.0
+        self.written.retain(|(account, _), written| {
+            *written *= kept;
+            *self.written_by_account.entry(*account).or_default() += *written;
+            *written >= 1.0
         });
+        // A full bucket is the same as none.
+        self.buckets.retain(|_, bucket| bucket.need() >= 1.0);
     }
 
     /// Divides `bytes` among the accounts, and each account's part among its sources.
@@ -256,11 +273,11 @@ mod tests {
                 count + 1
             }) / 2
         };
-        let sources = [(1, "a"), (1, "b"), (1, "c"), (2, "a")];
-        assert_eq!(
-            sources.map(|(account, name)| mebibytes(source(account, name, true))),
-            [40, 20, 0, 10]
-        );
+        assert_eq!(mebibytes(source(1, "a", true)), 40);
+        assert_eq!(mebibytes(source(1, "a", false)), 0, "its changes get no second half");
+        assert_eq!(mebibytes(source(1, "b", true)), 19);
+        assert_eq!(mebibytes(source(1, "c", true)), 2, "the account is heavy");
+        assert_eq!(mebibytes(source(2, "a", true)), 9);
     }
 
     #[test]
