@@ -36,9 +36,12 @@ use crate::node::NodeContext;
 
 /// The most uses in one command or message. Each takes about 50 bytes.
 const BATCH_MAX: usize = 1_000;
-/// The shortest and the longest time between two looks at the uses in memory.
-const FLUSH_PAUSE: Duration = Duration::from_secs(1);
+/// The shortest and the longest time between two looks at the uses in memory. Until a use is sent,
+/// it is lost with the node's disk.
+const FLUSH_PAUSE: Duration = Duration::from_millis(20);
 const FLUSH_INTERVAL: Duration = Duration::from_secs(10);
+/// The pause if the leader can't store uses now.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Tracks the uses of access keys and roles on one node. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -102,11 +105,13 @@ impl CredentialUsage {
             if self.node.state().use_tracking().is_some() {
                 let _ = tokio::time::timeout(FLUSH_INTERVAL, self.pending.urgent.notified()).await;
                 let due = self.pending.take_due(&self.node.state(), self.node.now());
-                if !self.send(&due).await {
-                    self.pending.urgent.notify_one();
+                if self.send(&due).await {
+                    tokio::time::sleep(FLUSH_PAUSE).await;
+                    continue;
                 }
+                self.pending.urgent.notify_one();
             }
-            tokio::time::sleep(paced(FLUSH_PAUSE)).await;
+            tokio::time::sleep(paced(RETRY_PAUSE)).await;
         }
     }
 
