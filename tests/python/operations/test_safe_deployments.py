@@ -204,3 +204,10 @@ def test_a_sealed_region_and_a_foreign_root_key_are_no_all_clear(
         meridian("deployment", "seal", f"--directory={tmp_path}/other", given)
         own.file("root.key").write_bytes((tmp_path / f"other/ca/{REGION}/root.key").read_bytes())
         own.await_output("has another key, so a restart would fail")
+
+
+def test_sealing_passes_over_no_region(tmp_path: pathlib.Path, passphrase: pathlib.Path) -> None:
+    files = tmp_path / "D"
+    init(files, [REGION, EU], TEST)
+    (files / "ca" / EU).rename(tmp_path / "away")
+    meridian("deployment", "seal", f"--directory={files}", f"--passphrase-file={passphrase}", fails="is missing")

@@ -120,7 +120,8 @@ def test_git_adds_only_the_users_files(tmp_path: pathlib.Path) -> None:
 def test_the_users_copies_and_ignore_rules_survive(tmp_path: pathlib.Path) -> None:
     files, passphrase = tmp_path / "D", tmp_path / "passphrase"
     node = f"{REGION}/node-1"
-    names = ["ca/ca.key.new", "ca/ca.key.old", f"ca/{REGION}/root.key.old", f"{node}/meridian.toml.old"]
+    names = ["ca/ca.key.new", "ca/ca.key.old", f"ca/{REGION}/root.key.old"]
+    names += [f"{node}/region.key.old", f"{node}/meridian.toml.old"]
     for name in [*names, "ca/.gitignore"]:
         write(files / name)
     passphrase.write_text("the passphrase of this test")

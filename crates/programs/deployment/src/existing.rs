@@ -66,6 +66,13 @@ pub(crate) fn check(directory: &Path, regions: &[Region]) -> Result<()> {
 /// Returns a Region that has nodes, unless one of `regions` has. The new Regions would be linked with
 /// none of the existing ones, and have an identity home of their own.
 fn unlisted_cluster(directory: &Path, regions: &[Region]) -> Result<Option<Region>> {
+    let existing = regions_with_nodes(directory)?;
+    let is_linked = existing.iter().any(|region| regions.contains(region));
+    Ok(existing.into_iter().next().filter(|_| !is_linked))
+}
+
+/// Returns the Regions that have a node's configuration.
+pub(crate) fn regions_with_nodes(directory: &Path) -> Result<Vec<Region>> {
     let folders = if directory.is_dir() { folders(directory)? } else { Vec::new() };
     let mut existing = Vec::new();
     for region in folders.iter().filter_map(|it| it.file_name()?.to_str()?.parse::<Region>().ok()) {
@@ -73,8 +80,7 @@ fn unlisted_cluster(directory: &Path, regions: &[Region]) -> Result<Option<Regio
             existing.push(region);
         }
     }
-    let is_linked = existing.iter().any(|region| regions.contains(region));
-    Ok(existing.into_iter().next().filter(|_| !is_linked))
+    Ok(existing)
 }
 
 /// Returns the folders of a Region that have a node's configuration.

@@ -4,7 +4,6 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use meridian_crypto::passphrase::is_sealed_by_passphrase;
-use meridian_crypto::sealed_region_key::is_sealed_region_key;
 use meridian_crypto::{RootKey, SecretBytes};
 use meridian_model::Region;
 use meridian_pki::tls::{CertifiedPem, ClusterCa};
@@ -110,7 +109,8 @@ pub(crate) fn sealed_key(
 pub fn remove_plaintext_region_keys(node: &Path) -> Result<()> {
     let former: Vec<PathBuf> = former_versions(&node.join("region.key")).collect();
     for file in former.iter().rev() {
-        if !is_sealed_region_key(&read_bytes(file)?) {
+        // Anything else under such a name is sealed, or belongs to the user.
+        if read_bytes(file)?.starts_with(b"-----BEGIN PRIVATE KEY-----") {
             std::fs::remove_file(file).map_err(FileError::during("removing", file))?;
         }
     }

@@ -12,6 +12,7 @@ use meridian_seals::{SealFile, Unlock};
 use meridian_system::private_files::{FileError, read_text, replace};
 
 use crate::error::{DeploymentError, Result};
+use crate::existing::{node_folders, regions_with_nodes};
 use crate::folder::folders;
 use crate::region_files::{PENDING_ROOT_KEY, SEALED_REGION_KEY, remove_plaintext_region_keys};
 
@@ -75,6 +76,13 @@ impl SealChoice {
 /// # Errors
 /// If a file cannot be read or written, or a node has another root key than its Region.
 pub fn seal_root_keys(directory: &Path, passphrase: &SecretBytes) -> Result<Vec<Region>> {
+    // Otherwise this would pass over the plaintext copies on that Region's nodes.
+    for region in regions_with_nodes(directory)? {
+        let missing = originals(directory, &region).join(ROOT_KEY);
+        if !missing.exists() && has_plaintext_copy(directory, &region)? {
+            return Err(DeploymentError::OriginalMissing { region, missing });
+        }
+    }
     let mut planned = Vec::new();
     for region in regions_with_root_key(directory)? {
         planned.extend(Sealing::plan(directory, region, passphrase)?);
@@ -149,6 +157,12 @@ fn folders_with_root_key(parent: &Path) -> Result<Vec<PathBuf>> {
     let mut found = if parent.is_dir() { folders(parent)? } else { Vec::new() };
     found.retain(|folder| folder.join(ROOT_KEY).exists());
     Ok(found)
+}
+
+fn has_plaintext_copy(directory: &Path, region: &Region) -> Result<bool> {
+    let is_clear =
+        |node: &PathBuf| SealFile::read(&node.join(ROOT_KEY)).is_ok_and(|it| it.is_clear());
+    Ok(node_folders(directory, region)?.iter().any(is_clear))
 }
 
 fn regions_with_root_key(directory: &Path) -> Result<Vec<Region>> {
