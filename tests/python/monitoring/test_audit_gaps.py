@@ -185,7 +185,7 @@ def test_a_stopped_node_has_lost_the_end_of_its_trail(tmp_path: pathlib.Path) ->
 
 def test_a_restore_notices_a_missing_file_in_the_middle(tmp_path: pathlib.Path) -> None:
     with deployed(tmp_path, start=False) as own:
-        own.configure("[audit]\nfile_bytes_max = 1048576")
+        own.configure("[audit]\nfile_bytes_max = 1048576\ncompress = false")
         own.start(1)
         kms, key_id = own.kms(), own.message()["KeyId"]
         backup = own.backup("backup")

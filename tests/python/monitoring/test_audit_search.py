@@ -522,7 +522,7 @@ def test_shipped_files_are_a_verifiable_trail(tmp_path: pathlib.Path, compress: 
 def test_retention_waits_for_a_bucket_that_is_down(tmp_path: pathlib.Path) -> None:
     with Bucket() as bucket, deployed(tmp_path, start=False) as own:
         bucket.is_down = True
-        settings = f"retention_bytes_max = {2 * FILE_BYTES}\n{bucket.section(own)}"
+        settings = f"compress = false\nretention_bytes_max = {2 * FILE_BYTES}\n{bucket.section(own)}"
         folder = start_with_small_files(own, settings)
         uses, trail = fill_files(own, 5), node_client(own, "cloudtrail")
         files = closed_files(folder)

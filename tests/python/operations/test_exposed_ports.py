@@ -73,14 +73,19 @@ def get(url, path, **headers):
     return exchange(url + path, "GET", headers=headers).status
 
 
-def test_a_rebound_page_gets_nothing(url):
+def test_a_rebound_page_gets_nothing(url, request):
+    is_production_gateway = request.node.callspec.params["url"] == "gateway"
     for host in PUBLIC_NAMES:
         assert list_keys(url, host, Origin=f"http://{host}") == 403
         assert list_keys(url, host, Origin="null") == 403
-        for path in ("/cluster-id", "/faults", "/console/", "/healthz?Action=ListStacks"):
+        for path in ("/cluster-id", "/faults", "/console/"):
             assert get(url, path, Host=host, **DISGUISED_BROWSER) == 403
-        for header in ("Authorization", "X-Meridian-Question", "X-Amz-Target"):
-            assert get(url, "/healthz", Host=host, **DISGUISED_BROWSER, **{header: "any"}) == 403
+        # A production gateway answers this path by itself, and passes nothing on.
+        health = exchange(f"{url}/healthz", "GET").text
+        calls = [("", {name: "any"}) for name in ("Authorization", "X-Meridian-Question", "X-Amz-Target")]
+        for query, headers in [("?Action=ListStacks", {}), *calls]:
+            answer = exchange(f"{url}/healthz{query}", "GET", headers=DISGUISED_BROWSER | headers | {"Host": host})
+            assert answer.status == 403 or (is_production_gateway and answer.text == health)
 
 
 def test_a_website_cannot_call_through_the_real_address(url):

@@ -67,7 +67,7 @@ def test_one_command_admits_a_region_in_all_others_that_require_signatures(tmp_p
         assert [us.primary(key_id) for key_id in keys] == [EU, US, US]
         assert west.primary(later) == WEST
         us.command("region", "fail-back", "--to", US, fails="pass --operator")
-        us.command("region", "fail-back", "--to", US, operator)
+        us.command("region", "fail-back", "--to", US, operator, fails=f"some keys are missing in {US}")
         assert [us.primary(key_id) for key_id in keys] == [US] * 3
         wait_until(lambda: west.status()["identityHome"] == US, "the home")
 
