@@ -27,8 +27,10 @@ impl Monitoring {
             // A node without data knows no members yet.
             let is_complete =
                 !statements.is_empty() && statements.iter().all(|it| it.sightings.is_some());
+            // A search may be noting the same loss, and only one of the two can replace the file.
+            let mut is_checked = self.local.is_disk_checked.lock().await;
             if self.note_losses(statements).await.is_ok() && is_complete {
-                *self.local.is_disk_checked.lock().await = true;
+                *is_checked = true;
                 return;
             }
         }
