@@ -108,8 +108,8 @@ pub fn replace_keeping_old(file: &Path, content: &[u8]) -> Result<(), FileError>
     rename_durably(&new, file)
 }
 
-/// Returns the existing files among `file.old`, `file.1.old`, `file.2.old` and so on, up to the first
-/// missing one.
+/// Returns the existing files among `file.old`, `file.1.old`, `file.2.old` and so on, up to the
+/// first missing one.
 pub fn former_versions(file: &Path) -> impl Iterator<Item = PathBuf> {
     let all = (0..usize::MAX).map(|number| former_version(file, number));
     all.take_while(|path| path.symlink_metadata().is_ok())

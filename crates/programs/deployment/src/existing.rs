@@ -63,8 +63,8 @@ pub(crate) fn check(directory: &Path, regions: &[Region]) -> Result<()> {
     }
 }
 
-/// Returns a Region that has nodes, unless one of `regions` has. The new Regions would be linked with
-/// none of the existing ones, and have an identity home of their own.
+/// Returns a Region that has nodes, unless one of `regions` has. The new Regions would be linked
+/// with none of the existing ones, and have an identity home of their own.
 fn unlisted_cluster(directory: &Path, regions: &[Region]) -> Result<Option<Region>> {
     let existing = regions_with_nodes(directory)?;
     let is_linked = existing.iter().any(|region| regions.contains(region));

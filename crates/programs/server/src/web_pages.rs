@@ -101,8 +101,8 @@ fn may_be_from_browser(parts: &Parts) -> bool {
         || headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"))
 }
 
-/// Health checkers often pose as browsers. The path isn't enough to tell, because a gateway routes a
-/// call by its signature, its query and its headers, whatever its path is.
+/// Health checkers often pose as browsers. The path isn't enough to tell, because a gateway routes
+/// a call by its signature, its query and its headers, whatever its path is.
 fn is_health_check(Parts { uri, headers, .. }: &Parts) -> bool {
     let makes_a_call = |name: &HeaderName| {
         name == AUTHORIZATION

@@ -82,8 +82,8 @@ impl Trail {
     }
 }
 
-/// Notes that earlier records may be lost, for a node that restores its Region. The witnesses may be
-/// gone too, so this is skipped only if the node has kept its trail, and `knows_other_trails`.
+/// Notes that earlier records may be lost, for a node that restores its Region. The witnesses may
+/// be gone too, so this is skipped only if the node has kept its trail, and `knows_other_trails`.
 ///
 /// # Errors
 /// If the directory can't be used.

@@ -208,8 +208,8 @@ impl Maintenance {
         if oldest.is_some() {
             self.notice.update(plan);
         }
-        // Once the dropping has begun, it needs no more attention while the shipping keeps up. A file
-        // that is stuck brings the notice back a day before it could be dropped.
+        // Once the dropping has begun, it needs no more attention while the shipping keeps up. A
+        // file that is stuck brings the notice back a day before it could be dropped.
         let is_stuck = |file: &TrailFile| !file.is_shipped && age_of(file) >= SHIPPING_TIME_MAX;
         let has_begun = oldest.is_some_and(|file| file.is_shipped && file.extent.first > 1);
         let is_routine = has_begun && !closed(files).iter().any(is_stuck);

@@ -5,8 +5,8 @@
 //! the principal is *heavy*, and shares a sustainable rate with the other heavy ones: evenly among
 //! their accounts, and then within each account.
 //!
-//! Its reads and its changes are two *sources* with a share each, so that it can still disable a key
-//! while its cryptographic requests are throttled.
+//! Its reads and its changes are two *sources* with a share each, so that it can still disable a
+//! key while its cryptographic requests are throttled.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -134,8 +134,8 @@ struct Shares {
 
 #[derive(Debug)]
 struct Bucket {
-    /// What the source may still write while it is heavy. A record's size is known only afterwards, so this
-    /// can be negative.
+    /// What the source may still write while it is heavy. A record's size is known only afterwards,
+    /// so this can be negative.
     credit: f64,
     refused_at: Option<Instant>,
 }
@@ -237,8 +237,9 @@ mod tests {
         Source { account, principal: principal.to_owned(), is_read_only }
     }
 
-    /// Lets each source try its number of records per second for 1,000 s, with no room and a rate of
-    /// 100 per second. Returns the share of each source's attempts that was admitted, in percent.
+    /// Lets each source try its number of records per second for 1,000 s, with no room and a rate
+    /// of 100 per second. Returns the share of each source's attempts that was admitted, in
+    /// percent.
     fn admitted(sources: &[(Source, u32)]) -> Vec<u32> {
         let (throttle, start) = (Throttle::default(), Instant::now());
         throttle.set(Some(Pressure { room: 0, bytes_per_day: 12_500 * DAY.as_secs() }), 8.0, start);

@@ -259,8 +259,9 @@ impl Trail {
         self.shared.throttle.is_on()
     }
 
-    /// Returns whether a caller in `account` is within its share of the trail. Must be called before
-    /// a request changes anything, with the `read_only` of its record. A refusal isn't recorded.
+    /// Returns whether a caller in `account` is within its share of the trail. Must be called
+    /// before a request changes anything, with the `read_only` of its record. A refusal isn't
+    /// recorded.
     #[must_use]
     pub fn admits(&self, identity: &UserIdentity<'_>, account: AccountId, read_only: bool) -> bool {
         self.shared.throttle.admits(Source::of(identity, account, read_only), Instant::now())

@@ -79,7 +79,8 @@ impl Packer {
     pub(super) fn compress(&self, file: &TrailFile, priority: Priority) -> io::Result<Option<u64>> {
         self.run(priority, |proceed| {
             let proceed = || {
-                // This can take minutes on a busy machine. The next round reports a lasting failure.
+                // This can take minutes on a busy machine. The next round reports a lasting
+                // failure.
                 let _ = self.indexer.follow(proceed);
                 // Nobody knows beforehand how much the file will shrink.
                 if Space::of(&self.directory)?.is_some_and(Space::is_nearly_exhausted) {

@@ -1,7 +1,8 @@
 //! The first uses that the leader hasn't confirmed, in a file that outlives a crash of the process.
 //! Without it, an access key that was used once could look unused for good.
 //!
-//! The file has one JSON line for each use. It isn't synced, like the last second of the audit trail.
+//! The file has one JSON line for each use. It isn't synced, like the last second of the audit
+//! trail.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
