@@ -1,6 +1,5 @@
 //! Access keys of this Region for the verification of signatures, and new sessions.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use meridian_aws_protocol::documents::Protocol;
@@ -49,8 +48,8 @@ impl CredentialStore for Authenticator {
 }
 
 impl Authenticator {
-    pub(crate) fn new(node: NodeContext, folder: &Path) -> Self {
-        let usage = CredentialUsage::new(node.clone(), folder);
+    pub(crate) fn new(node: NodeContext) -> Self {
+        let usage = CredentialUsage::new(node.clone());
         Self { node, cache: Arc::new(CredentialCache::new()), usage }
     }
 

@@ -94,7 +94,7 @@ impl Services {
             NodeContext::new(config, configuration, group, ring, clock, files.trail, key_workers);
         let remembered = files.removal.exclusion(&node.group().name().region);
         node.change_exclusion(|exclusion| *exclusion = remembered);
-        let authenticator = Authenticator::new(node.clone(), &files.monitoring);
+        let authenticator = Authenticator::new(node.clone());
         let iam = Iam::new(node.clone(), authenticator.clone());
         let monitoring = Arc::new(Monitoring::new(
             node.clone(),

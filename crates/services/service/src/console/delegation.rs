@@ -42,6 +42,7 @@ impl ConsoleBackend {
             self.node.require_in_service()?;
             self.node.check_trail()?;
             self.node.admit_record(&context.caller, action.is_read_only)?;
+            self.iam.await_first_use(&context.caller).await?;
             self.node.await_current_state().await?;
             let parts = context.signed.as_ref().ok_or_else(ServiceError::internal)?.parts()?;
             let session = self.allow_action(&context, &action).and_then(|()| {

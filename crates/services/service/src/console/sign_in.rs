@@ -65,6 +65,10 @@ impl ConsoleBackend {
             let key = key.map_err(|fault| SignInError::Credentials(uniform(fault)))?;
             let session = if key.secret.is_same(given.secret) {
                 self.authenticator.note_use(&key.caller, "signin");
+                // Without a leader, the session can do nothing that needs permissions.
+                if self.node.is_fresh() {
+                    let _without_leader = self.iam.await_first_use(&key.caller).await;
+                }
                 let token = session_token.and_then(|token| STANDARD.decode(token).ok());
                 let source =
                     Source::Credentials(access_key_id.to_owned(), token, digest(&key.secret));

@@ -3,45 +3,46 @@
 //! | module | content |
 //! |---|---|
 //! | [`pending`] | the uses in this node's memory, and when they are sent to the leader |
-//! | [`journal`] | the first uses among them, in a file |
 //! | [`regions`] | the exchange of uses between the leaders of the Regions |
 //! | [`last_use`] | what IAM reports, given the uses that may be missing |
 //!
 //! Each Region stores the uses of all Regions, so no request waits for another Region, and the uses
 //! in a lost Region stay known.
+//!
+//! Always true: a credential that looks idle gets nothing done until the leader has stored its use.
+//! So a node that fails can make the last use look older by [`IDLE_TIME`] at most.
 
-mod journal;
 pub(crate) mod last_use;
 mod pending;
 mod regions;
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_identity::{Caller, CallerKind};
-use meridian_model::ServiceError;
+use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::Op;
 use meridian_state::records::credential_usage::{
     CREDENTIAL_USAGE_FORMAT, Credential, CredentialUse, UsageChange,
 };
 use meridian_state::records::identities::RoleRecord;
-use meridian_system::pace::paced;
+use tokio::time::{MissedTickBehavior, timeout, timeout_at};
 
 use crate::audit_context::AuditContext;
 use crate::changes::commit::{Committed, Rejected};
 use crate::changes::plan::{CommittedChange, LeaderReply};
 use crate::credential_usage::pending::PendingUses;
-use crate::node::NodeContext;
+use crate::freshness::cut_off;
+use crate::node::{NodeContext, OnStale, read_deadline};
 
 /// The most uses in one command or message. Each takes about 50 bytes.
 const BATCH_MAX: usize = 1_000;
-/// The shortest and the longest time between two looks at the uses in memory. Until a use is sent,
-/// it is lost with the node's disk.
-const FLUSH_PAUSE: Duration = Duration::from_millis(20);
+/// A credential looks idle if its last stored use is older than this.
+const IDLE_TIME: Duration = Duration::from_hours(1);
+/// The interval at which a node sends the uses that aren't urgent.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(10);
-/// The pause if the leader can't store uses now.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// The pause after an attempt without a response, unless a new leader ends it.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// Tracks the uses of access keys and roles on one node. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -51,36 +52,53 @@ pub(crate) struct CredentialUsage {
 }
 
 impl CredentialUsage {
-    pub(crate) fn new(node: NodeContext, folder: &Path) -> Self {
-        let pending = PendingUses::new(node.group().name().region.clone(), folder);
+    pub(crate) fn new(node: NodeContext) -> Self {
+        let pending = PendingUses::new(node.group().name().region.clone());
         Self { node, pending: Arc::new(pending) }
     }
 
     /// Notes that `caller` has proved its identity to `service`, whatever becomes of the request.
     pub(crate) fn note(&self, caller: &Caller, service: &'static str) {
-        if caller.is_configured() {
-            return;
+        if let Some(tracked) = Tracked::of(caller) {
+            self.pending.note(tracked.id(), || tracked.credential(), service, self.node.now());
         }
-        match &caller.kind {
-            CallerKind::AssumedRole { .. } => {
-                let id = caller.entity_id().unwrap_or_default();
-                let role = || id.parse().ok().map(Credential::Role);
-                self.pending.note(id, role, service, self.node.now());
-            }
-            // As on AWS, a user's temporary credentials don't count for the key that got them.
-            CallerKind::Root | CallerKind::IamUser { .. }
-                if caller.session.is_none() && caller.service_call.is_none() =>
-            {
-                let id = &caller.access_key_id;
-                let key = || id.parse().ok().map(Credential::AccessKey);
-                self.pending.note(id, key, service, self.node.now());
-            }
-            CallerKind::Root
-            | CallerKind::IamUser { .. }
-            | CallerKind::FederatedUser { .. }
-            | CallerKind::Service { .. }
-            | CallerKind::WebIdentity(_) => {}
+    }
+
+    /// Waits until the leader has stored the use that [`Self::note`] has noted, if the caller's
+    /// credential looks idle without it.
+    ///
+    /// # Errors
+    /// If this node has lost its leader. The error has `code`.
+    pub(crate) async fn await_first_use(
+        &self,
+        caller: &Caller,
+        code: ErrorCode,
+    ) -> Result<(), ServiceError> {
+        let Some(id) = Tracked::of(caller).map(Tracked::id) else { return Ok(()) };
+        let Some(used) = self.pending.urgent_use(id) else { return Ok(()) };
+        // With `serve`, the operator has chosen that no request waits for a leader.
+        if self.node.config().on_stale == OnStale::Serve || !self.looks_idle_without(&used) {
+            return Ok(());
         }
+        self.node.refuse_if_diverged(code)?;
+        // Boxed, because this rare wait would otherwise enlarge the future of every request.
+        if Box::pin(timeout_at(read_deadline(), self.pending.await_response(id))).await.is_ok() {
+            return Ok(());
+        }
+        // A leader that is only slow to write must not keep anyone from using keys.
+        if self.node.is_fresh() {
+            self.pending.settle(&[used]);
+            return Ok(());
+        }
+        Err(cut_off(code))
+    }
+
+    fn looks_idle_without(&self, used: &CredentialUse) -> bool {
+        let state = self.node.state();
+        let known = state.credential_use(&used.credential);
+        // Without tracking, IAM reports every last use as unknown.
+        state.use_tracking().is_some()
+            && known.is_none_or(|known| used.at.since(known.at) > IDLE_TIME)
     }
 
     /// Notes that someone has assumed a role.
@@ -100,41 +118,58 @@ impl CredentialUsage {
 
     /// Sends the noted uses to the leader, until the future is dropped.
     pub(crate) async fn run_flush(&self) {
+        let mut flushes = tokio::time::interval(FLUSH_INTERVAL);
+        flushes.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            // Until then, the leader may be a version that doesn't know the message.
-            if self.node.state().use_tracking().is_some() {
-                let _ = tokio::time::timeout(FLUSH_INTERVAL, self.pending.urgent.notified()).await;
-                let due = self.pending.take_due(&self.node.state(), self.node.now());
-                if self.send(&due).await {
-                    tokio::time::sleep(FLUSH_PAUSE).await;
-                    continue;
+            tokio::select! {
+                () = self.pending.has_urgent.notified() => self.send_urgent().await,
+                _ = flushes.tick() => {
+                    // Without a response, they are due again next time.
+                    self.send(&self.pending.take_due(&self.node.state(), self.node.now())).await;
                 }
-                self.pending.urgent.notify_one();
             }
-            tokio::time::sleep(paced(RETRY_PAUSE)).await;
+        }
+    }
+
+    /// Sends the urgent uses until a leader has responded.
+    async fn send_urgent(&self) {
+        let mut leadership = self.node.group().leadership();
+        loop {
+            leadership.mark_unchanged();
+            if self.send(&self.pending.urgent_uses()).await {
+                return;
+            }
+            if let Ok(Err(_stopped)) = timeout(RETRY_PAUSE, leadership.changed()).await {
+                return;
+            }
         }
     }
 
     /// Sends all uses that aren't stored yet, before an orderly shutdown.
     pub(crate) async fn flush_all(&self) {
-        let state = self.node.state();
-        if state.use_tracking().is_some() {
-            self.send(&self.pending.unstored(&state)).await;
-        }
+        self.send(&self.pending.unstored(&self.node.state())).await;
     }
 
-    /// Sends uses to the leader, and returns whether it has stored them all.
+    /// Sends uses to the leader, and returns whether it has responded to them all.
     async fn send(&self, uses: &[CredentialUse]) -> bool {
+        // Until then, the leader may be a version that doesn't know the message.
+        if self.node.state().use_tracking().is_none() {
+            return false;
+        }
         for batch in uses.chunks(BATCH_MAX) {
             let reply = if self.node.is_leader() {
                 Ok(self.record(batch.to_vec()).await)
             } else {
                 self.node.forward_credential_uses(batch).await
             };
-            if !matches!(reply, Ok(LeaderReply::Done(_))) {
-                return false;
+            match reply {
+                Ok(LeaderReply::Done(_)) => self.pending.settle(batch),
+                // Keys stay usable while the disks are full.
+                Ok(LeaderReply::Refused(error, _)) if error == ServiceError::disks_full() => {
+                    self.pending.settle(batch);
+                }
+                Ok(_) | Err(_) => return false,
             }
-            self.pending.journal.confirm(batch);
         }
         true
     }
@@ -158,6 +193,44 @@ impl CredentialUsage {
 
     async fn commit(&self, change: UsageChange) -> Result<Committed, Rejected> {
         self.node.commit(Op::CredentialUsage(change)).await
+    }
+}
+
+/// The ID of a credential whose uses are tracked.
+#[derive(Clone, Copy, Debug)]
+enum Tracked<'a> {
+    AccessKey(&'a str),
+    Role(&'a str),
+}
+
+impl<'a> Tracked<'a> {
+    fn of(caller: &'a Caller) -> Option<Self> {
+        if caller.is_configured() {
+            return None;
+        }
+        match &caller.kind {
+            CallerKind::AssumedRole { .. } => caller.entity_id().map(Self::Role),
+            // As on AWS, a user's temporary credentials don't count for the key that got them.
+            CallerKind::Root | CallerKind::IamUser { .. } => {
+                let is_direct = caller.session.is_none() && caller.service_call.is_none();
+                is_direct.then_some(Self::AccessKey(&caller.access_key_id))
+            }
+            CallerKind::FederatedUser { .. }
+            | CallerKind::Service { .. }
+            | CallerKind::WebIdentity(_) => None,
+        }
+    }
+
+    const fn id(self) -> &'a str {
+        let (Self::AccessKey(id) | Self::Role(id)) = self;
+        id
+    }
+
+    fn credential(self) -> Option<Credential> {
+        match self {
+            Self::AccessKey(id) => id.parse().ok().map(Credential::AccessKey),
+            Self::Role(id) => id.parse().ok().map(Credential::Role),
+        }
     }
 }
 

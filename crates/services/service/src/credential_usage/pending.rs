@@ -1,19 +1,16 @@
 //! The uses of access keys and roles in a node's memory. It has one entry for each that is in use.
 //!
-//! The first use with each service goes into the [`Journal`], and to the leader at once. Further
-//! ones wait for the end of a [`SPAN`], so a busy access key adds little to the Raft log.
+//! The first use with each service goes to the leader at once. Further ones wait for the end of a
+//! [`SPAN`], so a busy access key adds little to the Raft log.
 
-use std::collections::HashMap;
-use std::path::Path;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use meridian_model::{Region, Timestamp};
 use meridian_state::RegionState;
 use meridian_state::records::credential_usage::{Credential, CredentialUse};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::Notify;
-
-use crate::credential_usage::journal::Journal;
+use tokio::sync::{Notify, watch};
 
 const SPAN: Duration = Duration::from_mins(1);
 /// The number of parts of the table. Each has its own lock.
@@ -48,16 +45,20 @@ impl Entry {
 pub(super) struct PendingUses {
     region: Region,
     shards: [Mutex<Shard>; SHARDS],
-    pub(super) journal: Journal,
-    /// Notified when a use should be sent at once.
-    pub(super) urgent: Notify,
+    /// The uses to send at once, by the credential's ID. They stay until the leader has responded.
+    urgent: watch::Sender<BTreeMap<Box<str>, CredentialUse>>,
+    /// Notified when `urgent` gets a use.
+    pub(super) has_urgent: Notify,
 }
 
 impl PendingUses {
-    pub(super) fn new(region: Region, folder: &Path) -> Self {
-        let urgent = Notify::new();
-        urgent.notify_one(); // for the uses that an earlier process has left
-        Self { region, shards: Default::default(), journal: Journal::load(folder), urgent }
+    pub(super) fn new(region: Region) -> Self {
+        Self {
+            region,
+            shards: Default::default(),
+            urgent: watch::Sender::default(),
+            has_urgent: Notify::new(),
+        }
     }
 
     /// Notes a use of the credential with this ID. Repeated uses allocate nothing.
@@ -68,9 +69,10 @@ impl PendingUses {
         service: &'static str,
         at: Timestamp,
     ) {
+        // The lock is held to the end, so a concurrent request finds the use in `urgent`.
         let mut shard = self.shard(id);
         let last = (at, service);
-        if let Some(entry) = shard.get_mut(id) {
+        let used = if let Some(entry) = shard.get_mut(id) {
             entry.last = last;
             if entry.is_span_over(at) {
                 entry.span_start = at;
@@ -80,18 +82,46 @@ impl PendingUses {
                 return;
             }
             entry.services.push(service);
-            self.journal.add(entry.last_use(&self.region));
-        } else if let Some(credential) = credential() {
+            entry.last_use(&self.region)
+        } else {
+            let Some(credential) = credential() else { return };
             let entry = Entry { credential, last, span_start: at, services: vec![service] };
-            self.journal.add(entry.last_use(&self.region));
+            let used = entry.last_use(&self.region);
             shard.insert(id.into(), entry);
-        }
-        self.urgent.notify_one();
+            used
+        };
+        self.urgent.send_modify(|urgent| drop(urgent.insert(id.into(), used)));
+        self.has_urgent.notify_one();
     }
 
-    /// Returns the uses to send now, and forgets the idle credentials whose use `state` has.
+    /// Returns the use of this credential that is on its way to the leader.
+    pub(super) fn urgent_use(&self, id: &str) -> Option<CredentialUse> {
+        self.urgent.borrow().get(id).cloned()
+    }
+
+    /// Waits until the leader has responded to the use of this credential.
+    pub(super) async fn await_response(&self, id: &str) {
+        let mut changes = self.urgent.subscribe();
+        // `self` has the sender, so the channel stays open.
+        let _ = changes.wait_for(|urgent| !urgent.contains_key(id)).await;
+    }
+
+    /// Ends the wait for these uses. Those that the leader hasn't stored are due after their span.
+    pub(super) fn settle(&self, sent: &[CredentialUse]) {
+        let sent: BTreeMap<_, _> = sent.iter().map(|used| (&used.credential, used)).collect();
+        self.urgent.send_modify(|urgent| {
+            urgent.retain(|_, used| sent.get(&used.credential) != Some(&&*used));
+        });
+    }
+
+    /// Returns the uses to send at once.
+    pub(super) fn urgent_uses(&self) -> Vec<CredentialUse> {
+        self.urgent.borrow().values().cloned().collect()
+    }
+
+    /// Returns the uses whose span is over, and forgets the idle credentials whose use `state` has.
     pub(super) fn take_due(&self, state: &RegionState, now: Timestamp) -> Vec<CredentialUse> {
-        let mut due = self.journal.unconfirmed();
+        let mut due = Vec::new();
         for shard in &self.shards {
             shard.lock().retain(|_, entry| {
                 if !entry.is_span_over(now) {
@@ -108,7 +138,7 @@ impl PendingUses {
 
     /// Returns all uses that `state` lacks, due or not.
     pub(super) fn unstored(&self, state: &RegionState) -> Vec<CredentialUse> {
-        let mut all = self.journal.unconfirmed();
+        let mut all = Vec::new();
         for shard in &self.shards {
             all.extend(shard.lock().values().map(|entry| entry.last_use(&self.region)));
         }

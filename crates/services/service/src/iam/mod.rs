@@ -51,7 +51,7 @@ use futures::FutureExt;
 use meridian_aws_protocol::query::{
     ActionOutput, Form, IamCall, IamRequest, QueryCall, QueryCode, QueryError,
 };
-use meridian_identity::CallContext;
+use meridian_identity::{CallContext, Caller};
 use meridian_model::{ErrorCode, ServiceError};
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::{Op, RegionState};
@@ -141,8 +141,10 @@ impl Iam {
         }
         let mut audit_context = AuditContext::default();
         let refused = call.as_ref().ok().and_then(|call| check_query(&context.caller, call).err());
+        let stored = self.await_first_use(&context.caller).await;
         let outcome = match call {
             Ok(_) if let Some(refusal) = refused => Err(refusal),
+            Ok(_) if let Err(error) = stored => Err(error.into()),
             Ok(QueryCall::Iam(_)) if lacks_mfa_for_iam(&context.caller) => Err(not_for_iam()),
             Ok(QueryCall::Iam(call)) if call.is_read_only() => {
                 let read = self.read_identities(context, call, &mut audit_context);
@@ -159,6 +161,11 @@ impl Iam {
             self.record_query(context, service, form, &outcome).await?;
         }
         outcome
+    }
+
+    /// Keeps a caller waiting whose credential would otherwise look unused if this node failed.
+    pub(crate) async fn await_first_use(&self, caller: &Caller) -> Result<(), ServiceError> {
+        self.authenticator.usage.await_first_use(caller, ErrorCode::ServiceUnavailable).await
     }
 
     async fn read_identities(

@@ -127,7 +127,8 @@ impl Monitoring {
             service.node.require_in_service()?;
             service.node.check_trail()?;
             service.node.admit_record(&context.caller, call.operation.work != Work::Change)?;
-            let outcome = match check_direct(&context.caller, call.operation.name) {
+            let stored = service.iam.await_first_use(&context.caller).await;
+            let outcome = match check_direct(&context.caller, call.operation.name).and(stored) {
                 Ok(()) if call.operation.work == Work::Change => {
                     execute(&executor, &context, &call).await
                 }

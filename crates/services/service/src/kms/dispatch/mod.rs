@@ -142,6 +142,8 @@ impl Kms {
         self.node.require_in_service()?;
         self.node.check_trail()?;
         service_calls::check_operation(&context.caller, request.operation())?;
+        let code = stale_error_code(request.operation());
+        self.authenticator.usage.await_first_use(&context.caller, code).await?;
         if self.needs_managed_key(context, request) {
             self.change_keys(context, request, audit_context).await?;
         }
