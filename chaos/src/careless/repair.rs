@@ -46,7 +46,8 @@ impl Careless {
         for command in [&["admit", "--yes"][..], &["fail-back", "--to", REGIONS[0]]] {
             let command = [&["region"], command].concat();
             let run = async || {
-                let done = cluster.run_at(HEALTHY, &command).inspect_err(|it| println!("{it}"));
+                let done =
+                    cluster.run_at(HEALTHY, &command).inspect_err(|error| println!("{error}"));
                 // Keys that an old backup lacks keep their primary in the healthy Region.
                 let is_final = |error: String| error.contains("some keys are missing in");
                 done.err().map(|error| error.to_string()).is_none_or(is_final).then_some(())

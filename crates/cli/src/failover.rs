@@ -109,7 +109,7 @@ impl EnableArguments {
         let started = Instant::now();
         loop {
             let status = place.call(GetStatus).await?;
-            let is_protected = status.failover.as_ref().is_some_and(|it| it.is_protected);
+            let is_protected = status.failover.as_ref().is_some_and(|plan| plan.is_protected);
             if is_protected || started.elapsed() > PAIRING_TIME {
                 return Ok(answer(show(status)?, is_protected));
             }

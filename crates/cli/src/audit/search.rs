@@ -159,8 +159,9 @@ impl Arguments {
         if let Some(end) = found.gaps.values().map(|gap| gap.before).max() {
             let _ = write!(
                 message,
-                ". That happens when a node gets a new disk or leaves the Region, when its trail is \
-                 full, or when its files are deleted. Pass --since {} to search only the time after that",
+                ". That happens when a node gets a new disk or leaves the Region, when its \
+                 trail is full, or when its files are deleted. Pass --since {} to search only \
+                 the time after that",
                 iso_seconds(end)
             );
         }

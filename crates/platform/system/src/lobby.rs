@@ -73,8 +73,9 @@ impl Lobby {
 
 fn take_speaker(silent: &mut VecDeque<Newcomer>, context: &mut Context<'_>) -> Poll<Newcomer> {
     // Readiness isn't enough: tokio assumes that a new connection is readable.
-    let has_spoken =
-        |it: &Newcomer| it.stream.poll_peek(context, &mut ReadBuf::new(&mut [0])).is_ready();
+    let has_spoken = |newcomer: &Newcomer| {
+        newcomer.stream.poll_peek(context, &mut ReadBuf::new(&mut [0])).is_ready()
+    };
     let index = silent.iter().position(has_spoken);
     index.and_then(|index| silent.remove(index)).map_or(Poll::Pending, Poll::Ready)
 }

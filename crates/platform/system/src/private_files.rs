@@ -235,7 +235,7 @@ mod tests {
         replace(&file, b"third").unwrap();
         assert_eq!(read_text(&file).unwrap(), "third");
         replace_keeping_old(&file, b"fourth").unwrap();
-        let former: Vec<_> = former_versions(&file).map(|it| read_text(&it).unwrap()).collect();
+        let former: Vec<_> = former_versions(&file).map(|path| read_text(&path).unwrap()).collect();
         assert_eq!(former, ["third", "first"]);
         assert_eq!(fs::read_dir(temp.path()).unwrap().count(), 3);
     }

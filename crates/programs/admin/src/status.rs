@@ -91,8 +91,9 @@ pub async fn cluster_statuses(
 }
 
 async fn peer_status(relayed: &AdminClient, link: &Link) -> RegionResult<RegionStatus> {
-    let asking =
-        async { relayed.call(Some(&link.peer), GetStatus).await.map_err(|it| it.to_string()) };
+    let asking = async {
+        relayed.call(Some(&link.peer), GetStatus).await.map_err(|error| error.to_string())
+    };
     let answer = if link.outgoing.connected || link.incoming.connected {
         asking.await
     } else {

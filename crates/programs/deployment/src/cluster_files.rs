@@ -162,7 +162,7 @@ impl ClusterInit {
             Some(members) => {
                 layout.new_regions.contains(&name.region) || !members.contains_key(&name.node.0)
             }
-            None => failover.as_ref().is_some_and(|it| it.witness_addresses.is_empty()),
+            None => failover.as_ref().is_some_and(|settings| settings.witness_addresses.is_empty()),
         };
         let new: Vec<_> = self.names_with_files(layout).into_iter().filter(is_new).collect();
         if address.is_none() && new.iter().any(takes_pattern) {
@@ -193,7 +193,8 @@ impl ClusterInit {
 
     /// Returns all nodes that have files after this run, including those of the witness.
     fn names_with_files(&self, layout: &Layout) -> Vec<NodeName> {
-        let mut names: Vec<_> = layout.failover.witness.iter().map(|(it, _)| it.clone()).collect();
+        let mut names: Vec<_> =
+            layout.failover.witness.iter().map(|(name, _)| name.clone()).collect();
         for region in &self.regions {
             let nodes = self.nodes_with_files(region, layout).into_keys();
             names.extend(nodes.map(|node| NodeName { region: region.clone(), node: NodeId(node) }));

@@ -75,7 +75,9 @@ fn unlisted_cluster(directory: &Path, regions: &[Region]) -> Result<Option<Regio
 pub(crate) fn regions_with_nodes(directory: &Path) -> Result<Vec<Region>> {
     let folders = if directory.is_dir() { folders(directory)? } else { Vec::new() };
     let mut existing = Vec::new();
-    for region in folders.iter().filter_map(|it| it.file_name()?.to_str()?.parse::<Region>().ok()) {
+    for region in
+        folders.iter().filter_map(|folder| folder.file_name()?.to_str()?.parse::<Region>().ok())
+    {
         if !node_folders(directory, &region)?.is_empty() {
             existing.push(region);
         }

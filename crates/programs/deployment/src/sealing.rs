@@ -59,7 +59,7 @@ impl SealChoice {
                 let existing = existing_root_keys(directory)?;
                 // A test deployment may have been sealed since, and a file may have changed.
                 let is_sealed = !existing.iter().all(SealFile::is_clear);
-                match passphrase.as_ref().filter(|it| opens_any(&existing, it)) {
+                match passphrase.as_ref().filter(|recorded| opens_any(&existing, recorded)) {
                     Some(passphrase) => Ok(Some(passphrase)),
                     None if is_sealed => Err(DeploymentError::PassphraseNeeded),
                     None if *is_test_deployment => Ok(None),
@@ -119,7 +119,8 @@ impl Sealing {
         };
         let root_key = clear.open(&Unlock::Automatic)?;
         // The file that would be overwritten may be the last copy of another root key.
-        if let Some((path, _)) = copies.iter().find(|(_, it)| !holds(it, &root_key, passphrase)) {
+        if let Some((path, _)) = copies.iter().find(|(_, copy)| !holds(copy, &root_key, passphrase))
+        {
             return Err(DeploymentError::DifferentRootKeys(path.clone(), clear_path.clone()));
         }
         // Without this, the disk of a node would still be enough to act as the Region.
@@ -161,7 +162,7 @@ fn folders_with_root_key(parent: &Path) -> Result<Vec<PathBuf>> {
 
 fn has_plaintext_copy(directory: &Path, region: &Region) -> Result<bool> {
     let is_clear =
-        |node: &PathBuf| SealFile::read(&node.join(ROOT_KEY)).is_ok_and(|it| it.is_clear());
+        |node: &PathBuf| SealFile::read(&node.join(ROOT_KEY)).is_ok_and(|copy| copy.is_clear());
     Ok(node_folders(directory, region)?.iter().any(is_clear))
 }
 

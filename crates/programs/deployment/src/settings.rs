@@ -106,7 +106,8 @@ impl Settings {
             |node: &NodeFolder| node.address == expand(DEFAULT_ADDRESS, &node.name);
         let accounts = nodes.iter().flat_map(|node| &node.console.cluster_accounts);
         let administrators = nodes.iter().filter_map(|node| node.administrator.as_ref());
-        let account = administrators.map(|it| &it.account).chain(accounts).next().copied();
+        let account =
+            administrators.map(|section| &section.account).chain(accounts).next().copied();
         let sizes = nodes.iter().map(|node| node.members.len() as u64).filter(|size| *size > 0);
         let defaults = Self::default();
         Ok(Self {

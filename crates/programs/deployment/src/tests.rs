@@ -59,11 +59,11 @@ fn invalid_settings_create_nothing() {
         settings.run().unwrap_err()
     };
     assert!(matches!(refusal(|it| it.regions.clear()), DeploymentError::NoRegion));
-    assert!(matches!(refusal(|it| it.settings.nodes_per_region = 0), DeploymentError::NoNodes));
+    assert!(matches!(refusal(|plan| plan.settings.nodes_per_region = 0), DeploymentError::NoNodes));
     assert!(matches!(refusal(|it| it.regions.push(east())), DeploymentError::RegionTwice(_)));
-    let error = refusal(|it| it.settings.address = Some("host".into()));
+    let error = refusal(|plan| plan.settings.address = Some("host".into()));
     assert!(matches!(error, DeploymentError::InvalidAddress { .. }));
-    let error = refusal(|it| it.settings.address = Some("node-{node}:7700".into()));
+    let error = refusal(|plan| plan.settings.address = Some("node-{node}:7700".into()));
     assert!(matches!(error, DeploymentError::SharedAddress(_)));
     let error = refusal(|it| it.api_names.push("host:443".into()));
     assert!(matches!(error, DeploymentError::InvalidApiName(_)));

@@ -97,7 +97,8 @@ impl Seats {
     /// that has the most. Among equals, it's the one that has been idle longest.
     fn evict(&self, only: Option<IpAddr>) -> bool {
         let mut occupants = self.by_network.lock();
-        let networks = occupants.iter().filter(|(it, _)| only.is_none_or(|only| only == **it));
+        let networks =
+            occupants.iter().filter(|(network, _)| only.is_none_or(|only| only == **network));
         let candidates = networks.flat_map(|(network, own)| {
             own.iter().filter_map(move |(id, Occupant { activity, .. })| {
                 let idle_time = activity.idle_time().filter(|time| *time >= self.idle_time_min)?;

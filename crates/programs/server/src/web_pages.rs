@@ -106,7 +106,7 @@ fn may_be_from_browser(parts: &Parts) -> bool {
 fn is_health_check(Parts { uri, headers, .. }: &Parts) -> bool {
     let makes_a_call = |name: &HeaderName| {
         name == AUTHORIZATION
-            || ["x-amz", "x-meridian"].iter().any(|it| name.as_str().starts_with(it))
+            || ["x-amz", "x-meridian"].iter().any(|prefix| name.as_str().starts_with(prefix))
     };
     matches!(uri.path(), "/healthz" | "/readyz")
         && uri.query().is_none()

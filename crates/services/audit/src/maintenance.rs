@@ -158,13 +158,14 @@ impl Maintenance {
             }
         };
         self.incompressible
-            .retain(|first| files.first().is_some_and(|it| it.extent.first <= *first));
+            .retain(|first| files.first().is_some_and(|oldest| oldest.extent.first <= *first));
         let bytes: u64 = files.iter().map(|file| file.bytes + file.companion_bytes).sum();
         self.shared.counts.trail_bytes.set(i64::try_from(bytes).unwrap_or(i64::MAX));
 
         let stored: Vec<Stored> = files.iter().map(|file| self.stored(file)).collect();
-        let disk =
-            space.filter(|_| self.config.fits_disk).map(|it| it.disk(self.config.free_bytes_min));
+        let disk = space
+            .filter(|_| self.config.fits_disk)
+            .map(|space| space.disk(self.config.free_bytes_min));
         let plan = disk.map(|disk| self.budget.plan(&stored, disk));
         if let Some(plan) = &plan {
             self.follow_plan(plan, &files);

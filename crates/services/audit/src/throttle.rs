@@ -109,7 +109,7 @@ impl Throttle {
     /// Returns the account that was refused last, if that was recently.
     pub(crate) fn refused_account(&self, now: Instant) -> Option<AccountId> {
         let shares = self.shares();
-        let refused = shares.as_ref()?.buckets.iter().filter(|(_, it)| it.is_refused(now));
+        let refused = shares.as_ref()?.buckets.iter().filter(|(_, bucket)| bucket.is_refused(now));
         refused.max_by_key(|(_, bucket)| bucket.refused_at).map(|(source, _)| source.account)
     }
 
@@ -202,10 +202,13 @@ impl Shares {
         for (source, bucket) in &mut self.buckets {
             accounts.entry(source.account).or_default().push(bucket);
         }
-        let need = |buckets: &[&mut Bucket]| buckets.iter().map(|it| it.need()).sum::<f64>();
-        let per_account = fair_share(bytes, accounts.values().map(|it| need(it)).collect());
+        let need =
+            |buckets: &[&mut Bucket]| buckets.iter().map(|bucket| bucket.need()).sum::<f64>();
+        let per_account =
+            fair_share(bytes, accounts.values().map(|buckets| need(buckets)).collect());
         for buckets in accounts.into_values() {
-            let per_source = fair_share(per_account, buckets.iter().map(|it| it.need()).collect());
+            let per_source =
+                fair_share(per_account, buckets.iter().map(|bucket| bucket.need()).collect());
             for bucket in buckets {
                 bucket.credit += bucket.need().min(per_source);
             }
@@ -283,7 +286,8 @@ mod tests {
 
     #[test]
     fn many_principals_do_not_enlarge_the_share_of_their_account() {
-        let mut sources = ["a", "b", "c", "d", "e"].map(|it| (source(1, it, true), 100)).to_vec();
+        let mut sources =
+            ["a", "b", "c", "d", "e"].map(|name| (source(1, name, true), 100)).to_vec();
         sources.push((source(2, "a", true), 50));
         assert_eq!(admitted(&sources), [11, 11, 11, 11, 11, 100]);
     }

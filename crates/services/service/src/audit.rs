@@ -114,8 +114,9 @@ impl NodeContext {
         if !trail.is_throttling() || trail.admits(&identity(caller), caller.account, read_only) {
             return Ok(());
         }
-        let message = "Rate exceeded. The audit trail has no room for more of your requests at this \
-                       rate. Reduce the frequency of your calls, or ask an operator for a larger disk.";
+        let message = "Rate exceeded. The audit trail has no room for more of your requests \
+                       at this rate. Reduce the frequency of your calls, or ask an operator for \
+                       a larger disk.";
         Err(ServiceError::new(ErrorCode::Throttling, message))
     }
 }

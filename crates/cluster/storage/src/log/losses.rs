@@ -69,8 +69,9 @@ impl LogFiles {
     pub(crate) fn is_stored(&self, log: &RaftLog<Records>, listing: &Listing) -> bool {
         let stat = log.stat();
         let chunks = stat.closed_chunks.iter().chain([&stat.open_chunk]);
-        let extents: Vec<Extent> =
-            chunks.map(|it| Extent { start: it.global_start, end: it.global_end }).collect();
+        let extents: Vec<Extent> = chunks
+            .map(|chunk| Extent { start: chunk.global_start, end: chunk.global_end })
+            .collect();
         let mut own_files = self.own_files.lock();
         // The log doesn't reveal its descriptors. If a file is replaced before it is first listed,
         // it doesn't get the next record, and its length gives it away.

@@ -198,7 +198,8 @@ impl Snapshots {
 
     fn finished_files(&self) -> Vec<PathBuf> {
         let entries = std::fs::read_dir(&self.0.folder).into_iter().flatten().flatten();
-        let is_finished = |path: &PathBuf| path.extension().is_none_or(|it| it != TEMPORARY);
+        let is_finished =
+            |path: &PathBuf| path.extension().is_none_or(|suffix| suffix != TEMPORARY);
         entries.map(|entry| entry.path()).filter(is_finished).collect()
     }
 

@@ -66,7 +66,8 @@ fn commands_and_rows_are_read_and_written() {
         UsageChange::Silent(region("us-west-2")),
         UsageChange::Forget(region("us-west-1")),
     ];
-    let commands = changes.map(|it| Command { at: home.now(), op: Op::CredentialUsage(it) });
+    let commands =
+        changes.map(|change| Command { at: home.now(), op: Op::CredentialUsage(change) });
     assert_commands(&commands, include_str!("../golden/credential-usage-commands-v16.hex"));
 
     for command in commands {

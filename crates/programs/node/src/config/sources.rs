@@ -74,8 +74,9 @@ fn without_secrets(path: &[String], value: Value) -> Value {
 /// contain a token. Returns `None` for other strings.
 fn url_without_secrets(url: &str) -> Option<String> {
     let (scheme, rest) = url.split_once("://")?;
-    let rest =
-        rest.rsplit_once('@').map_or_else(|| rest.to_owned(), |(_, it)| format!("{HIDDEN}@{it}"));
+    let rest = rest
+        .rsplit_once('@')
+        .map_or_else(|| rest.to_owned(), |(_, host)| format!("{HIDDEN}@{host}"));
     Some(match rest.split_once('?') {
         Some((place, _)) => format!("{scheme}://{place}?{HIDDEN}"),
         None => format!("{scheme}://{rest}"),

@@ -142,7 +142,7 @@ pub(super) fn check_plain_http(config: &NodeConfig) -> Result<()> {
     if api.tls_certificate.is_some() || api.danger_allow_plain_http || is_for_tests {
         return Ok(());
     }
-    for address in config.vpc_endpoints.iter().map(|it| it.listen).chain([api.listen]) {
+    for address in config.vpc_endpoints.iter().map(|endpoint| endpoint.listen).chain([api.listen]) {
         ensure!(
             address.ip().to_canonical().is_loopback(),
             "other machines can reach {address}, and without a certificate, plaintexts and data \

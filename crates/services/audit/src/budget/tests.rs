@@ -31,7 +31,8 @@ fn a_flood_that_obeys_the_rate_never_outgrows_the_limit() {
             files.drain(..count_droppable(&files, plan.limit));
             assert!(size(&files) <= plan.limit && plan.limit <= 50 * GIB);
             let wanted = random.u64(..plan.limit / 5);
-            let bytes = plan.pressure.map_or(wanted, |it| wanted.min(it.bytes_per_day / 24));
+            let bytes =
+                plan.pressure.map_or(wanted, |pressure| wanted.min(pressure.bytes_per_day / 24));
             for file in &mut files {
                 file.age += HOUR;
             }

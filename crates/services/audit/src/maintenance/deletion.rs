@@ -103,8 +103,8 @@ impl Deleter {
         let originals = list_files(&self.config.directory).map_err(at(&self.config.directory))?;
         let originals: BTreeSet<u64> = originals
             .iter()
-            .filter(|it| !is_compressed(it))
-            .filter_map(|it| first_sequence(it))
+            .filter(|path| !is_compressed(path))
+            .filter_map(|path| first_sequence(path))
             .collect();
         self.remove_files(|first, rest| {
             rest.ends_with(UNFINISHED)

@@ -38,8 +38,9 @@ pub(super) fn survey(
 ) -> io::Result<Vec<TrailFile>> {
     let mut files: BTreeMap<u64, TrailFile> = BTreeMap::new();
     // In this order, the uncompressed form of a file comes before the compressed one.
-    let (mut parts, companions): (Vec<_>, Vec<_>) =
-        numbered_paths(directory)?.into_iter().partition(|(_, it)| first_sequence(it).is_some());
+    let (mut parts, companions): (Vec<_>, Vec<_>) = numbered_paths(directory)?
+        .into_iter()
+        .partition(|(_, path)| first_sequence(path).is_some());
     parts.retain(|(first, _)| *first <= current);
     for (first, path) in parts.into_iter().chain(companions) {
         let metadata = match path.metadata() {

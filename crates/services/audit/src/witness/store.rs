@@ -130,8 +130,10 @@ impl WitnessStore {
             let last_seen = path.metadata()?.modified()?.duration_since(SystemTime::UNIX_EPOCH);
             let gone_at = last_seen.unwrap_or_default() + silence_max + REPORT_DELAY_MAX;
             let gone_at = Timestamp::from_millis(gone_at.as_secs().saturating_mul(1_000));
-            let seen_empty =
-                read(&path)?.into_iter().next().filter(|it| it.report.head.sequence == 0);
+            let seen_empty = read(&path)?
+                .into_iter()
+                .next()
+                .filter(|sighting| sighting.report.head.sequence == 0);
             let began_at = seen_empty.map(|seen| {
                 Timestamp::from_millis(
                     seen.at.as_millis().saturating_sub(REPORT_DELAY_MAX.as_secs() * 1_000),

@@ -108,7 +108,8 @@ impl Files {
 
     /// Returns the size that they may reach.
     pub(super) fn bytes_max(&self) -> u64 {
-        let disk = rustix::fs::statvfs(&self.0).map(|it| it.f_blocks.saturating_mul(it.f_frsize));
+        let disk =
+            rustix::fs::statvfs(&self.0).map(|disk| disk.f_blocks.saturating_mul(disk.f_frsize));
         (disk.unwrap_or(u64::MAX) / DISK_DIVISOR).clamp(BYTES_MAX_LOWEST, BYTES_MAX_HIGHEST)
     }
 

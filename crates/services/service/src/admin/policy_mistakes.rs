@@ -32,7 +32,8 @@ pub(super) fn check_control_policy(
     let policy = Policy::parse(document, PolicyKind::Managed)?;
     let mut mistakes = unknown_actions(document);
     let keys = keys_without_value(identities, &policy);
-    mistakes.extend(keys.into_iter().filter(|(supply, _)| is_mistake(*supply)).map(|(_, it)| it));
+    mistakes
+        .extend(keys.into_iter().filter(|(supply, _)| is_mistake(*supply)).map(|(_, text)| text));
     if mistakes.is_empty() && denies_only_other_services(document) {
         mistakes.push("it denies only actions of services that Meridian doesn't have".to_owned());
     }

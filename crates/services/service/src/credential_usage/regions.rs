@@ -76,8 +76,9 @@ impl CredentialUsage {
     }
 
     async fn forget_former_regions(&self, state: &RegionState) {
-        let known = state.use_tracking().into_iter().flat_map(|it| it.contacts.keys());
-        let former: Vec<Region> = known.filter(|it| !state.is_region(it)).cloned().collect();
+        let known = state.use_tracking().into_iter().flat_map(|tracking| tracking.contacts.keys());
+        let former: Vec<Region> =
+            known.filter(|region| !state.is_region(region)).cloned().collect();
         for region in former {
             drop(self.commit(UsageChange::Forget(region)).await); // the next round retries
         }

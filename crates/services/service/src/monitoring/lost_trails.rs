@@ -25,8 +25,8 @@ impl Monitoring {
             tokio::time::sleep(paced(Duration::from_secs(seconds))).await;
             let statements = self.collect_statements(self.node.group().name()).await;
             // A node without data knows no members yet.
-            let is_complete =
-                !statements.is_empty() && statements.iter().all(|it| it.sightings.is_some());
+            let is_complete = !statements.is_empty()
+                && statements.iter().all(|statement| statement.sightings.is_some());
             // A search may be noting the same loss, and only one of the two can replace the file.
             let mut is_checked = self.local.is_disk_checked.lock().await;
             if self.note_losses(statements).await.is_ok() && is_complete {
@@ -42,7 +42,7 @@ impl Monitoring {
         if !*is_checked {
             let own = self.node.group().name();
             let statements = statements_of(&own.region, Some(self.member_sightings(own).await));
-            let has_answer = statements.iter().any(|it| it.sightings.is_some());
+            let has_answer = statements.iter().any(|statement| statement.sightings.is_some());
             self.note_losses(statements).await?;
             *is_checked = has_answer;
         }

@@ -44,7 +44,7 @@ impl Index {
         let newest = index.reports.keys().next_back().map_or(0, |(minute, _)| *minute);
         let recent = index.heads().filter(|(head, _)| head.minute + ACTIVE_MINUTES >= newest);
         for (minute, content) in
-            recent.map(|(it, content)| (it.minute, content.clone())).collect::<Vec<_>>()
+            recent.map(|(head, content)| (head.minute, content.clone())).collect::<Vec<_>>()
         {
             index.touch(&content.cells(&mut reader), minute);
         }
@@ -200,7 +200,7 @@ impl Index {
         let day = Some(head.minute / MINUTES_PER_DAY);
         let known = cells.keys().filter_map(|id| self.series.get(id));
         let new: Vec<&Series> =
-            known.filter(|it| it.stored_day != day).map(|it| &*it.series).collect();
+            known.filter(|known| known.stored_day != day).map(|known| &*known.series).collect();
         if !new.is_empty() {
             files.append(Head { revision: 0, ..head }, &new)?;
         }

@@ -114,7 +114,8 @@ impl MetricStore {
             Content::Memory(..) => None,
         });
         let series = index.series.iter();
-        let series = series.map(|(id, it)| (*id, (Arc::clone(&it.series), it.series.is_detail())));
+        let series =
+            series.map(|(id, known)| (*id, (Arc::clone(&known.series), known.series.is_detail())));
         Stored { reports: reports.collect(), series: series.collect(), watched }
     }
 

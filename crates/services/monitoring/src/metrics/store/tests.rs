@@ -276,7 +276,7 @@ fn a_dropped_series_is_unknown_and_a_watched_one_is_never_dropped() {
     watched.add(key(2).id(), NOW);
     store.watch(watched);
     let all = (0..ACTIVE_SERIES_MAX + 2).map(|number| of_key("111122223333", number));
-    let optional = |it: Series| Sample { is_optional: true, ..it.at(NOW, Cell::events(1)) };
+    let optional = |series: Series| Sample { is_optional: true, ..series.at(NOW, Cell::events(1)) };
     store.add(all.map(optional).collect());
     let answers = [0, 1, 2].map(|number| query(&store, key(number), NOW));
     assert_eq!(answers, [(0.0, false), (1.0, true), (0.0, true)]);

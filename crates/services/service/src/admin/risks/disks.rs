@@ -26,7 +26,8 @@ pub(super) fn audit_space(situation: &Situation<'_>) -> Option<String> {
             limit.unwrap_or_default() >> 20
         )
     });
-    let throttling = situation.facts().find_map(|(_, facts)| facts.throttled_account).map(|account| {
+    let throttled = situation.facts().find_map(|(_, facts)| facts.throttled_account);
+    let throttling = throttled.map(|account| {
         format!(
             "account {account} is being throttled, because its requests would push the last day's \
              records out of the audit trail; find the caller with `meridian audit search --account \
