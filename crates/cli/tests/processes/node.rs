@@ -83,7 +83,8 @@ fn a_rolling_restart_loses_nothing_and_complains_of_nothing() {
     }
     let described = deployment.client(2).call("DescribeKey", &json!({"KeyId": key}));
     assert_eq!(described["KeyMetadata"]["Description"], "3");
-    for node in nodes.into_iter().flatten() {
+    // Dropping a node would kill it, which gives the others a reason to complain.
+    for node in nodes.iter().flatten() {
         assert_eq!(node.complaints(EXPECTED), Vec::<String>::new());
     }
 }
