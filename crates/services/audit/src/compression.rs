@@ -18,6 +18,10 @@ use crate::files::{GZIP, sync_directory, with_suffix};
 use crate::index::{Index, Proceed};
 use crate::source::Source;
 
+/// Compression competes with requests on a busy node. The default level takes nearly twice as long,
+/// and makes a trail only 7% smaller.
+const LEVEL: Compression = Compression::new(2);
+
 /// Replaces the closed file `source` by a compressed one with the same modification time, and
 /// stores its `index` with the places of the members. Returns the length of the compressed file.
 pub(crate) fn compress(
@@ -58,7 +62,7 @@ fn write_members(
         source.read(block, &mut content)?;
         block.member =
             Member { file_offset: file.stream_position()?, content_offset: block.start.offset };
-        let mut encoder = GzEncoder::new(&file, Compression::default());
+        let mut encoder = GzEncoder::new(&file, LEVEL);
         encoder.write_all(&content)?;
         encoder.finish()?;
     }
