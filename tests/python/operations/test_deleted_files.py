@@ -127,6 +127,17 @@ def test_a_stop_right_after_the_deletion_repairs_first(tmp_path):
         own.assert_decrypts(message)
 
 
+def test_a_stop_that_cannot_repair_is_no_success(tmp_path):
+    with deployed(tmp_path) as own:
+        own.message()
+        with frozen(own):
+            shutil.rmtree(own.file("data/raft"))
+            own.file("data/raft").write_text("in the way")
+            own.processes[1].send_signal(signal.SIGTERM)
+        assert own.processes.pop(1).wait(60) == 1
+        assert "keep the other nodes running" in own.log()
+
+
 def test_an_old_copy_of_the_log_is_set_aside_and_not_used(tmp_path):
     with deployed(tmp_path) as own:
         raft, old = own.file("data/raft"), tmp_path / "old"
@@ -200,6 +211,9 @@ def test_missing_certificates_and_configuration_are_a_risk(tmp_path):
         for file in (key, secret, authority, configuration):
             file.symlink_to(tmp_path / file.name)
         wait_until(lambda: "could not restart" not in risks(own), "the end of the risk")
+
+        authority.write_text("not a certificate")
+        wait_until(lambda: "gone: a valid certificate or key" in risks(own), "the risk of a damaged file")
 
 
 def test_a_witness_repairs_its_log_and_reports_a_missing_key(tmp_path):

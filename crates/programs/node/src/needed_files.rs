@@ -13,6 +13,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::config::{ConfigError, NodeConfig, WitnessConfig};
+use crate::{node, witness};
 
 /// A crash between a deletion and its repair loses the node's data, so this is short.
 const DATA_INTERVAL: Duration = Duration::from_millis(250);
@@ -39,6 +40,17 @@ impl ConfigFile {
         match self {
             Self::Node(path) => NodeConfig::load(path).map(NodeConfig::into_needed_files),
             Self::Witness(path) => WitnessConfig::load(path).map(WitnessConfig::into_needed_files),
+        }
+    }
+
+    /// Returns whether a start would accept the certificates and their keys.
+    fn has_usable_certificates(&self) -> bool {
+        match self {
+            Self::Node(path) => NodeConfig::load(path)
+                .is_ok_and(|config| node::certificate_results(&config).iter().all(Result::is_ok)),
+            Self::Witness(path) => {
+                WitnessConfig::load(path).is_ok_and(|config| witness::has_credentials(&config))
+            }
         }
     }
 }
@@ -70,10 +82,21 @@ pub(crate) async fn keep_data(group: &Group, data_dir: &Path, report: impl Fn(bo
     }
 }
 
+/// Fails if the node has stopped without its Raft data, so that a rolling restart ends here.
+pub(crate) fn check_after_stop(group: &Group) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        !group.has_lost_files(),
+        "the node has stopped without its Raft data; keep the other nodes running until this one \
+         has caught up again"
+    );
+    Ok(())
+}
+
 /// Reports which of the configured files a start wouldn't find, until the future is dropped.
 pub(crate) async fn watch_configuration(file: ConfigFile, report: impl Fn(Vec<String>)) {
-    let mut watch = ConfigWatch { file, version: None, is_valid: true, named: BTreeSet::new() };
-    let (mut suspected, mut reported) = (BTreeSet::new(), Vec::new());
+    let mut watch = ConfigWatch::new(file);
+    let mut suspected = BTreeSet::new();
+    let mut reported = Vec::new();
     loop {
         let Ok(looked) = spawn_blocking(move || (watch.missing(), watch)).await else { return };
         let missing;
@@ -104,26 +127,59 @@ fn log_change(missing: &[String]) {
 /// that the process runs with.
 struct ConfigWatch {
     file: ConfigFile,
-    /// The inode of the file that was read last, and the time of its last change.
-    version: Option<(u64, i64, i64)>,
+    /// The version of the file that was read last.
+    version: Option<Version>,
     is_valid: bool,
     /// The files that the last valid configuration names.
     named: BTreeSet<PathBuf>,
+    /// The versions of those files with which the certificates were last usable.
+    usable_versions: Vec<Option<Version>>,
 }
 
 impl ConfigWatch {
+    const fn new(file: ConfigFile) -> Self {
+        Self {
+            file,
+            version: None,
+            is_valid: true,
+            named: BTreeSet::new(),
+            usable_versions: Vec::new(),
+        }
+    }
+
     fn missing(&mut self) -> BTreeSet<String> {
         let path = self.file.path();
-        let version =
-            std::fs::metadata(path).ok().map(|it| (it.ino(), it.ctime(), it.ctime_nsec()));
+        let version = version_of(path);
         if version != self.version || !self.is_valid {
             self.is_valid = self.file.needed_files().map(|named| self.named = named).is_ok();
             self.version = version;
         }
-        let invalid = || (!self.is_valid).then(|| format!("{} (invalid)", path.display()));
+        let invalid = (!self.is_valid).then(|| format!("{} (invalid)", path.display()));
         let named = self.named.iter().filter_map(|file| loss_of(file));
-        named.chain(loss_of(path).or_else(invalid)).collect()
+        let mut missing: BTreeSet<String> = named.chain(loss_of(path).or(invalid)).collect();
+        if missing.is_empty() && !self.has_usable_certificates() {
+            missing.insert("a valid certificate or key (see `meridian config check`)".to_owned());
+        }
+        missing
     }
+
+    /// Reads private keys only after a file has changed.
+    fn has_usable_certificates(&mut self) -> bool {
+        let versions: Vec<_> = self.named.iter().map(|file| version_of(file)).collect();
+        let is_usable = versions == self.usable_versions || self.file.has_usable_certificates();
+        if is_usable {
+            self.usable_versions = versions;
+        }
+        is_usable
+    }
+}
+
+/// The inode of a file, and the time of its last change.
+pub(crate) type Version = (u64, i64, i64);
+
+pub(crate) fn version_of(path: &Path) -> Option<Version> {
+    let found = std::fs::metadata(path).ok()?;
+    Some((found.ino(), found.ctime(), found.ctime_nsec()))
 }
 
 /// Names the file if a start couldn't read anything from it. Follows symbolic links.

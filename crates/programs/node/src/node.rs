@@ -34,6 +34,7 @@ mod process;
 mod setup;
 mod sockets;
 
+pub(crate) use check::certificate_results;
 pub use check::file_mistakes;
 pub use process::{Ending, Termination, run};
 pub(crate) use setup::credentials;

@@ -1,7 +1,6 @@
 //! The slots in the node's file of the root key, for the risks in the status. Operators replace the
 //! file while the node runs.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,13 +10,11 @@ use meridian_seals::{SealFile, SealingKms};
 use meridian_system::pace::paced;
 
 use crate::admin_handlers::NodeAdministrator;
+use crate::needed_files::{Version, version_of};
 
 const INTERVAL: Duration = Duration::from_secs(2);
 /// A KMS that has not shown that it is another cluster is asked again after so many intervals.
 const INTERVALS_UNTIL_RECHECK: u32 = 15;
-
-/// The inode of a file, and the time of its last change.
-type Version = (u64, i64, i64);
 
 /// A version of the file, and what was found in it.
 struct Examined {
@@ -77,11 +74,6 @@ fn examine(
             Examined { version, facts: facts_of(file.as_ref(), cluster), tokens, age: 0 }
         }
     }
-}
-
-fn version_of(path: &Path) -> Option<Version> {
-    let found = std::fs::metadata(path).ok()?;
-    Some((found.ino(), found.ctime(), found.ctime_nsec()))
 }
 
 fn facts_of(file: Option<&SealFile>, cluster: &SealingKms) -> SlotFacts {

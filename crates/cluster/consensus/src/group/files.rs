@@ -1,6 +1,7 @@
 //! The repair of this node's files after something else has deleted, replaced or truncated them.
 
 use std::io;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use meridian_storage::Repair;
@@ -58,7 +59,14 @@ impl Group {
                 node = %self.name(), %error,
                 "this node is stopping without its Raft data, which could not be written again"
             );
+            self.0.has_lost_files.store(true, Ordering::Relaxed);
         }
         snapshots::repair(self.core()).await;
+    }
+
+    /// Returns whether this node has stopped without the files that its next start needs.
+    #[must_use]
+    pub fn has_lost_files(&self) -> bool {
+        self.0.has_lost_files.load(Ordering::Relaxed)
     }
 }

@@ -33,6 +33,7 @@ mod transfer;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -136,6 +137,7 @@ struct Inner {
     leadership: watch::Receiver<Leadership>,
     stop: CancellationToken,
     tasks: OnceLock<Vec<JoinHandle<()>>>,
+    has_lost_files: AtomicBool,
 }
 
 impl fmt::Debug for Group {
@@ -232,6 +234,7 @@ impl Group {
             leadership,
             stop,
             tasks: OnceLock::from(tasks),
+            has_lost_files: AtomicBool::new(false),
             engine,
             core,
         }));

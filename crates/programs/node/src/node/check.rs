@@ -20,10 +20,6 @@ pub async fn file_mistakes(config: &NodeConfig) -> Vec<String> {
     let mut issuers = config.openid_issuers.clone();
     issuers.retain(|issuer| issuer.keys_file.is_some());
     let results = [
-        certificates::read(config).map(drop),
-        config.peer_tls().map(drop),
-        check_region_identity(config),
-        tls_for_clients(config).map(drop).context("[api]"),
         check_plain_http(config).context("[api]"),
         SealFile::read(config.seal.path()).map(drop).context("[seal]"),
         config.seal.passphrase_file().map(seal::read_passphrase).transpose().map(drop),
@@ -40,8 +36,19 @@ pub async fn file_mistakes(config: &NodeConfig) -> Vec<String> {
         EnvFilter::try_new(&config.log.filter).map(drop).context("[log] filter"),
     ];
     let endpoints = config.vpc_endpoints.iter().map(|section| vpc_endpoint(section).map(drop));
-    let errors = results.into_iter().chain(endpoints).filter_map(Result::err);
+    let all = certificate_results(config).into_iter().chain(results).chain(endpoints);
+    let errors = all.filter_map(Result::err);
     errors.map(|error| format!("{error:#}")).collect()
+}
+
+/// Reads each certificate and its key, as a start would.
+pub(crate) fn certificate_results(config: &NodeConfig) -> [Result<()>; 4] {
+    [
+        certificates::read(config).map(drop),
+        config.peer_tls().map(drop),
+        check_region_identity(config),
+        tls_for_clients(config).map(drop).context("[api]"),
+    ]
 }
 
 fn check_region_identity(config: &NodeConfig) -> Result<()> {

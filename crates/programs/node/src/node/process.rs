@@ -28,7 +28,7 @@ use crate::config::NodeConfig;
 use crate::disk_probes;
 use crate::first_administrator;
 use crate::maintenance::Maintenance;
-use crate::needed_files::ConfigFile;
+use crate::needed_files::{self, ConfigFile};
 use crate::node::sockets::Port;
 use crate::process_gauges::{self, ProcessGauges};
 use crate::reloading::Reloader;
@@ -75,6 +75,9 @@ async fn serve(
     let metrics = Metrics::new();
     let certificates = CertificateWatch::new(certificates::read(&config)?);
     let (tls, api_certificate) = tls_for_clients(&config)?.unzip();
+    if tls.is_none() {
+        tracing::warn!("the API listener uses plain HTTP; see [api] tls_certificate");
+    }
     let sockets = ClientSockets::bind(&config).await?;
     let vpc_endpoints = sockets.vpc_endpoints();
     let admin = AdminSockets::bind(&config).await?;
@@ -139,6 +142,7 @@ async fn serve(
     let stopped = administrator.stopping.run_until_cancelled(running).await;
     stop.cancel();
     shut_down(serving, node, key_workers).await;
+    needed_files::check_after_stop(&administrator.group)?;
     let Some(failure) = stopped else { return Ok(administrator.ending()) };
     failure.map_or(Ok(Ending::Stopped), |why| Err(anyhow!("the node stopped unexpectedly: {why}")))
 }
@@ -168,7 +172,6 @@ pub(super) fn tls_for_clients(
     if let (Some(certificate), Some(key)) = (&config.api.tls_certificate, &config.api.tls_key) {
         return ApiCertificate::load(certificate, key).map(Some);
     }
-    tracing::warn!("the API listener uses plain HTTP; see [api] tls_certificate");
     Ok(None)
 }
 

@@ -45,6 +45,11 @@ impl Credentials {
 
 const CERTIFICATES: &str = "the certificates in [tls]";
 
+/// Returns whether a start would accept the certificates and their keys.
+pub(crate) fn has_credentials(config: &WitnessConfig) -> bool {
+    Credentials::read(config).is_ok()
+}
+
 /// Returns the reasons why the witness couldn't start with its files. Changes nothing, so the
 /// witness may be running.
 #[must_use]

@@ -15,6 +15,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 pub use files::file_mistakes;
+pub(crate) use files::has_credentials;
 use meridian_audit::Trail;
 use meridian_consensus::{Group, GroupConfig, NodeFacts, PeerListener, PeerServer, Timing};
 use meridian_failover::{DedicatedWitness, Witness};

@@ -18,7 +18,7 @@ use super::{WitnessNode, WitnessSetup};
 use crate::certificates::CertificateWatch;
 use crate::config::{WitnessConfig, changed_settings};
 use crate::disk_probes;
-use crate::needed_files::ConfigFile;
+use crate::needed_files::{self, ConfigFile};
 use crate::node::{Termination, raft_timing};
 
 /// Runs a node of a witness until a signal stops it.
@@ -69,7 +69,9 @@ async fn serve(config: WitnessConfig) -> Result<()> {
             Some(()) = hangups.recv() => reloader.run_logged(),
         }
     };
+    let group = node.group.clone();
     node.shutdown().await;
+    needed_files::check_after_stop(&group)?;
     failure.map_or(Ok(()), |why| bail!("the witness stopped unexpectedly: {why}"))
 }
 
