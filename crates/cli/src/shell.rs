@@ -3,10 +3,14 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
+use meridian_system::private_files::ownership::check_report_file;
 use serde_json::json;
 
 use crate::command_line::tree;
 use crate::output::Output;
+
+/// Every generated man page begins with this definition.
+const GENERATED_PAGE: &str = r".ie \n(.g .ds Aq \(aq";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct CompletionArguments {
@@ -33,9 +37,19 @@ impl CompletionArguments {
 impl ManPageArguments {
     pub(crate) fn run(self) -> Result<Output> {
         let shown = self.directory.display().to_string();
+        self.check_pages(&tree(), "meridian")?;
         std::fs::create_dir_all(&self.directory)
             .and_then(|()| clap_mangen::generate_to(tree(), &self.directory))
             .with_context(|| format!("writing to {shown}"))?;
         Output::new(&json!({"directory": shown}), "")
+    }
+
+    /// Checks that the pages of `command` and its subcommands would replace only generated ones.
+    fn check_pages(&self, command: &clap::Command, name: &str) -> Result<()> {
+        check_report_file(&self.directory.join(format!("{name}.1")), &[GENERATED_PAGE])?;
+        for subcommand in command.get_subcommands() {
+            self.check_pages(subcommand, &format!("{name}-{}", subcommand.get_name()))?;
+        }
+        Ok(())
     }
 }

@@ -92,6 +92,7 @@ def test_other_commands_stop_at_a_file_in_their_way(tmp_path: pathlib.Path) -> N
         ("ann/operator.key", ["deployment", "add-operator", "ann", f"--directory={tmp_path}/D", f"--out={tmp_path}/ann"]),
         ("D/gateway/api.pem", [*INIT, "--gateway-name=other.test", f"--directory={tmp_path}/D"]),
         ("pod/root.key", ["kubernetes", "unpack", f"--secret={tmp_path}", "--pod=kms-1", f"--directory={tmp_path}/pod"]),
+        ("man/meridian-node-unseal.1", ["man-pages", tmp_path / "man"]),
         ("notes.md", ["conformance", "--list", f"--out={tmp_path}/notes.md"]),
         ("index.html", ["bench", "throughput", nowhere, f"--report={tmp_path}/index.html"]),
         ("package.json", ["bench", "replication", nowhere, f"--out={tmp_path}/package.json"]),
@@ -113,8 +114,26 @@ def test_git_adds_only_the_users_files(tmp_path: pathlib.Path) -> None:
     meridian("deployment", "renew-certificates", directory)
     meridian("deployment", "add-operator", "ann", directory, f"--out={tmp_path}/ann")
     seal(own, "add", "shamir", "--threshold=2", "--shares=3", f"--out={tmp_path}/shares")
-    assert added_by_git(tmp_path) == sorted([*names, "ann/ca.pem"])
+    meridian("backup", "create-recovery-key", tmp_path / "shares/new [1].key")
+    assert added_by_git(tmp_path) == sorted([*names, "ann/ca.pem", "shares/new [1].pub"])
     assert [file.read_text() for file in files] == [MINE] * len(files)
+
+
+def test_no_secret_is_written_behind_a_linked_ignore_file(tmp_path: pathlib.Path) -> None:
+    rules = write(tmp_path / "rules")
+    (tmp_path / ".gitignore").symlink_to(rules)
+    meridian("backup", "create-recovery-key", tmp_path / "recovery.key", fails="refusing to replace")
+    assert rules.read_text() == MINE
+    assert not (tmp_path / "recovery.key").exists()
+
+
+def test_man_pages_replace_their_own(tmp_path: pathlib.Path) -> None:
+    meridian("man-pages", tmp_path)
+    page = tmp_path / "meridian.1"
+    text = page.read_text()
+    page.write_text(text + "from an older version")
+    meridian("man-pages", tmp_path)
+    assert page.read_text() == text
 
 
 def test_the_users_copies_and_ignore_rules_survive(tmp_path: pathlib.Path) -> None:

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use meridian_backup::key_files;
+use meridian_system::private_files::ownership::list_file_as_generated;
 use meridian_system::private_files::{draft_of, read_bytes};
 
 use crate::error::{DeploymentError, Result};
@@ -29,6 +30,7 @@ pub fn create_recovery_key(file: &Path) -> Result<PathBuf> {
     require_absent(&beside)?;
     if !is_interrupted(file, &beside) {
         require_absent(file)?;
+        list_file_as_generated(file)?;
         let (private, public) = key_files::generate()?;
         write_draft(&beside, public.as_bytes())?;
         create(file, private.as_bytes())?;

@@ -54,12 +54,33 @@ pub fn list_as_generated(folder: &Path, names: &[&str]) -> Result<(), FileError>
     if added.is_empty() {
         return Ok(());
     }
+    // Git doesn't follow this link, and its target may be any file.
+    if file.is_symlink() {
+        return Err(foreign(&file));
+    }
     let append = || {
         let mut list = File::options().append(true).create(true).mode(PRIVATE).open(&file)?;
         list.write_all(added.as_bytes())?;
         list.sync_all()
     };
     append().map_err(FileError::during("writing", &file))
+}
+
+/// Lists a secret whose name the user has chosen.
+///
+/// # Errors
+/// Names the file or folder.
+pub fn list_file_as_generated(file: &Path) -> Result<(), FileError> {
+    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
+    let mut pattern = String::new();
+    for character in file.file_name().unwrap_or_default().to_string_lossy().chars() {
+        match character {
+            '*' | '?' | '[' | '\\' | ' ' => pattern.extend(['\\', character]),
+            '\n' | '\r' => pattern.push('?'),
+            _ => pattern.push(character),
+        }
+    }
+    list_as_generated(folder.unwrap_or(Path::new(".")), &[&pattern])
 }
 
 /// Checks that `file` is absent, empty, a device or pipe, or an earlier report: one that contains
