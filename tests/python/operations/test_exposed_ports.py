@@ -91,8 +91,9 @@ def test_a_rebound_page_gets_nothing(url, request):
 def test_a_website_cannot_call_through_the_real_address(url):
     host = url.removeprefix("http://")
     assert list_keys(url, host, Origin="https://example.com") == 403
-    image = exchange(f"{url}/?Action=CreateUser", "GET", headers=DISGUISED_BROWSER | {"Sec-Fetch-Site": "cross-site"})
-    assert (image.status, "test cluster" in image.text) == (403, True)
+    for call in ("/?Action=CreateUser", "/111122223333/queue?Action=PurgeQueue"):
+        image = exchange(url + call, "GET", headers=DISGUISED_BROWSER | {"Sec-Fetch-Site": "cross-site"})
+        assert (image.status, "test cluster" in image.text) == (403, True)
 
 
 def test_programs_use_any_name_and_browsers_private_ones(url):

@@ -558,10 +558,12 @@ pub fn is_query(parts: &Parts) -> bool {
     let Parts { method, uri, headers, .. } = parts;
     let is_form =
         || headers.get(CONTENT_TYPE).is_some_and(|value| value.as_bytes().starts_with(FORM));
-    let names_action = || {
-        uri.query().is_some_and(|query| query.split('&').any(|part| part.starts_with("Action=")))
-    };
-    !headers.contains_key(TARGET) && (is_form() || method == Method::GET || names_action())
+    !headers.contains_key(TARGET) && (is_form() || method == Method::GET || names_action(uri))
+}
+
+/// Returns whether a URL is a call in the query protocol. Services such as SQS allow any path.
+pub(crate) fn names_action(uri: &http::Uri) -> bool {
+    uri.query().is_some_and(|query| query.split('&').any(|part| part.starts_with("Action=")))
 }
 
 fn http_date(time: Timestamp) -> HeaderValue {

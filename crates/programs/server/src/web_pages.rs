@@ -15,7 +15,7 @@ use http::uri::Authority;
 use http::{HeaderName, HeaderValue, Method, StatusCode, Uri};
 
 use crate::answer::{Answer, PLAIN, document};
-use crate::api::is_call;
+use crate::api::{is_call, names_action};
 
 /// Top-level domains in which nobody can register a name on the internet.
 const PRIVATE_DOMAINS: [&str; 6] = ["localhost", "internal", "local", "test", "svc", "home.arpa"];
@@ -73,7 +73,9 @@ impl AllowedPages {
         let is_allowed = match parts.headers.get(ORIGIN) {
             Some(origin) => self.contains(origin, host.as_ref()),
             // An image or a link names no origin, and its URL can be a presigned call.
-            None => !is_call(parts) || is_from_user_or_own_page(parts),
+            None => {
+                !(is_call(parts) || names_action(&parts.uri)) || is_from_user_or_own_page(parts)
+            }
         };
         if is_allowed { Ok(()) } else { Err(Refusal::ForeignPage) }
     }
