@@ -181,6 +181,7 @@ async fn require_serving(client: &AdminClient, region: &Region) -> Result<(), St
 #[must_use]
 pub fn outage(status: &RegionStatus) -> Option<&'static str> {
     let mut reports = status.nodes.iter().filter_map(|node| node.report.as_ref());
+    let leader = status.nodes.iter().find(|member| Some(member.node) == status.leader);
     if status.leader.is_none() {
         Some("it has no leader")
     } else if status.recovery.is_superseded {
@@ -189,6 +190,8 @@ pub fn outage(status: &RegionStatus) -> Option<&'static str> {
         Some("it was removed from the cluster")
     } else if reports.all(|node| node.is_sealed || node.cannot_record || node.has_diverged) {
         Some("its nodes are sealed, or can't use their data or audit trails")
+    } else if leader.and_then(|node| node.report.as_ref()).is_some_and(|node| node.is_sealed) {
+        Some("its leader is sealed")
     } else {
         None
     }
