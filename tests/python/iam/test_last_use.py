@@ -1,13 +1,10 @@
 """An access key or role looks unused only if it is, whichever Region is asked."""
 
-import contextlib
 import csv
 import datetime
 import io
 import json
 import time
-
-import botocore.exceptions
 
 import aws_clients
 from aws_clients import session_key
@@ -138,19 +135,23 @@ def test_a_use_outlives_its_node_and_repeated_ones_are_not_written(tmp_path):
         assert await_use(iam, key, "sts", own.region) == date
 
 
-def test_a_use_that_never_reached_a_leader_outlives_a_crash(tmp_path):
+def test_a_first_use_is_served_only_if_it_would_outlive_the_disk(tmp_path):
     with deployed(tmp_path, nodes=3) as own:
         iam = own.node_client("iam")
         iam.create_user(UserName="alice")
-        key = session_key(iam.create_access_key(UserName="alice")["AccessKey"])
-        assert last_use(own.node_client("iam", 3), key) == NEVER
-        own.kill(1, 2)
-        # The signature counts, whether or not the node can still serve the request.
-        with contextlib.suppress(botocore.exceptions.ClientError):
-            aws_clients.client(own.url(3), own.region, key, "sts").get_caller_identity()
-        own.kill(3)
-        own.start(1, 2, 3)
-        await_use(iam, key, "sts", own.region)
+        keys = [session_key(iam.create_access_key(UserName="alice")["AccessKey"]) for _ in range(2)]
+        leader = own.status()["leader"]
+        node, other = (node for node in (1, 2, 3) if node != leader)
+        assert last_use(own.node_client("iam", node), keys[1]) == NEVER
+        served, refused = (aws_clients.client(own.url(node), own.region, key, "sts") for key in keys)
+
+        served.get_caller_identity()
+        # For another second, the node trusts its state although it has lost the others.
+        own.kill(leader, other)
+        assert error_of(refused.get_caller_identity) == "ServiceUnavailable"
+        own.lose(node)
+        own.start(leader, other)
+        assert last_use(own.node_client("iam", other), keys[0])["ServiceName"] == "sts"
 
 
 def test_a_console_sign_in_counts(tmp_path):
