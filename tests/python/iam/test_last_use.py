@@ -1,8 +1,10 @@
 """An access key or role looks unused only if it is, whichever Region is asked."""
 
+import concurrent.futures
 import csv
 import datetime
 import io
+import itertools
 import json
 import time
 
@@ -31,6 +33,11 @@ def await_use(iam, key, service, region):
         return (used["ServiceName"], used["Region"]) == (service, region) and used["LastUsedDate"]
 
     return wait_until(date, f"a use of {service} in {region}")
+
+
+def trusting(arn):
+    trust = {"Effect": "Allow", "Principal": {"AWS": arn}, "Action": "sts:AssumeRole"}
+    return json.dumps({"Version": "2012-10-17", "Statement": [trust]})
 
 
 def report(iam):
@@ -78,9 +85,7 @@ def test_uses_in_another_region_are_known_and_its_silence_is_not_taken_for_none(
     with linked(tmp_path) as (us, eu):
         iam = us.client("iam")
         used, idle = new_user(us, "used"), new_user(us, "idle")
-        admin = us.client("sts").get_caller_identity()["Arn"]
-        trust = {"Effect": "Allow", "Principal": {"AWS": admin}, "Action": "sts:AssumeRole"}
-        document = json.dumps({"Version": "2012-10-17", "Statement": [trust]})
+        document = trusting(us.client("sts").get_caller_identity()["Arn"])
         iam.create_role(RoleName="idle", AssumeRolePolicyDocument=document)
         arn = iam.create_role(RoleName="used", AssumeRolePolicyDocument=document)["Role"]["Arn"]
 
@@ -152,6 +157,21 @@ def test_a_first_use_is_served_only_if_it_would_outlive_the_disk(tmp_path):
         own.lose(node)
         own.start(leader, other)
         assert last_use(own.node_client("iam", other), keys[0])["ServiceName"] == "sts"
+
+
+def test_acknowledged_assumptions_outlive_a_crash(tmp_path):
+    with deployed(tmp_path, nodes=3) as own, concurrent.futures.ThreadPoolExecutor(8) as pool:
+        iam, sts = own.node_client("iam"), own.node_client("sts")
+        document = trusting(sts.get_caller_identity()["Arn"])
+        roles = [iam.create_role(RoleName=f"r{n}", AssumeRolePolicyDocument=document)["Role"] for n in range(8)]
+        calls = {pool.submit(sts.assume_role, RoleArn=role["Arn"], RoleSessionName="test"): role for role in roles}
+        list(itertools.islice(concurrent.futures.as_completed(calls), 4))
+        own.kill(1)
+        assumed = [role["RoleName"] for call, role in calls.items() if not call.exception()]
+        assert len(assumed) >= 4
+        own.start(1)
+        for name in assumed:
+            assert eventually(lambda name=name: iam.get_role(RoleName=name))["Role"]["RoleLastUsed"], name
 
 
 def test_a_console_sign_in_counts(tmp_path):

@@ -26,7 +26,8 @@ impl NodeContext {
         code: ErrorCode,
     ) -> Result<Arc<RegionState>, ServiceError> {
         if !self.may_use_state() {
-            self.catch_up_or(|| cut_off(code)).await?;
+            let message = "This node has lost contact with its Region. Try the request again.";
+            self.catch_up_or(|| ServiceError::new(code, message)).await?;
         }
         Ok(self.state())
     }
@@ -94,9 +95,4 @@ impl NodeContext {
                        requests. Run `meridian status` to see how to fix this.";
         Err(ServiceError::new(ErrorCode::KmsInternal, message))
     }
-}
-
-/// Returns the refusal of a node that can't reach a leader.
-pub(crate) fn cut_off(code: ErrorCode) -> ServiceError {
-    ServiceError::new(code, "This node has lost contact with its Region. Try the request again.")
 }

@@ -9,8 +9,9 @@
 //! Each Region stores the uses of all Regions, so no request waits for another Region, and the uses
 //! in a lost Region stay known.
 //!
-//! Always true: a credential that looks idle gets nothing done until the leader has stored its use.
-//! So a node that fails can make the last use look older by [`IDLE_TIME`] at most.
+//! Always true: a credential that looks idle gets nothing done until the leader has stored its use,
+//! unless most disks are full or `on_stale` is `serve`. So a node that fails can make the last use
+//! look older by [`IDLE_TIME`] at most.
 
 pub(crate) mod last_use;
 mod pending;
@@ -32,7 +33,6 @@ use crate::audit_context::AuditContext;
 use crate::changes::commit::{Committed, Rejected};
 use crate::changes::plan::{CommittedChange, LeaderReply};
 use crate::credential_usage::pending::PendingUses;
-use crate::freshness::cut_off;
 use crate::node::{NodeContext, OnStale, read_deadline};
 
 /// The most uses in one command or message. Each takes about 50 bytes.
@@ -43,6 +43,8 @@ const IDLE_TIME: Duration = Duration::from_hours(1);
 const FLUSH_INTERVAL: Duration = Duration::from_secs(10);
 /// The pause after an attempt without a response, unless a new leader ends it.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+const NOT_STORED: &str = "This node has lost contact with its Region, or the Region's disks are \
+                          too slow. Try the request again.";
 
 /// Tracks the uses of access keys and roles on one node. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -68,13 +70,26 @@ impl CredentialUsage {
     /// credential looks idle without it.
     ///
     /// # Errors
-    /// If this node has lost its leader. The error has `code`.
+    /// If that takes too long. The error has `code`.
     pub(crate) async fn await_first_use(
         &self,
         caller: &Caller,
         code: ErrorCode,
     ) -> Result<(), ServiceError> {
-        let Some(id) = Tracked::of(caller).map(Tracked::id) else { return Ok(()) };
+        match Tracked::of(caller) {
+            Some(tracked) => self.await_stored(tracked.id(), code).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Notes that someone has assumed a role, and waits like [`Self::await_first_use`].
+    pub(crate) async fn store_assumption(&self, role: &RoleRecord) -> Result<(), ServiceError> {
+        let credential = || Some(Credential::Role(role.id.clone()));
+        self.pending.note(role.id.as_str(), credential, "sts", self.node.now());
+        self.await_stored(role.id.as_str(), ErrorCode::ServiceUnavailable).await
+    }
+
+    async fn await_stored(&self, id: &str, code: ErrorCode) -> Result<(), ServiceError> {
         let Some(used) = self.pending.urgent_use(id) else { return Ok(()) };
         // With `serve`, the operator has chosen that no request waits for a leader.
         if self.node.config().on_stale == OnStale::Serve || !self.looks_idle_without(&used) {
@@ -82,15 +97,8 @@ impl CredentialUsage {
         }
         self.node.refuse_if_diverged(code)?;
         // Boxed, because this rare wait would otherwise enlarge the future of every request.
-        if Box::pin(timeout_at(read_deadline(), self.pending.await_response(id))).await.is_ok() {
-            return Ok(());
-        }
-        // A leader that is only slow to write must not keep anyone from using keys.
-        if self.node.is_fresh() {
-            self.pending.settle(&[used]);
-            return Ok(());
-        }
-        Err(cut_off(code))
+        let response = Box::pin(timeout_at(read_deadline(), self.pending.await_response(id)));
+        response.await.map_err(|_| ServiceError::new(code, NOT_STORED))
     }
 
     fn looks_idle_without(&self, used: &CredentialUse) -> bool {
@@ -99,12 +107,6 @@ impl CredentialUsage {
         // Without tracking, IAM reports every last use as unknown.
         state.use_tracking().is_some()
             && known.is_none_or(|known| used.at.since(known.at) > IDLE_TIME)
-    }
-
-    /// Notes that someone has assumed a role.
-    pub(crate) fn note_assumption(&self, role: &RoleRecord) {
-        let credential = || Some(Credential::Role(role.id.clone()));
-        self.pending.note(role.id.as_str(), credential, "sts", self.node.now());
     }
 
     /// Starts the tracking once every node can read its rows. Only the leader can do this.

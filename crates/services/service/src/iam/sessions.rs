@@ -37,6 +37,18 @@ const USER_SECONDS_DEFAULT: u32 = 43_200;
 /// Maximum duration of a session that is requested by a role session or a root user: one hour.
 const CHAINED_SECONDS_MAX: u32 = 3600;
 
+/// Returns the ARN of the role that a request assumes.
+fn assumed_role(request: &StsRequest) -> Option<&str> {
+    match request {
+        StsRequest::AssumeRole(request) => Some(&request.role_arn),
+        StsRequest::AssumeRoleWithWebIdentity(request) => Some(&request.role_arn),
+        StsRequest::GetAccessKeyInfo { .. }
+        | StsRequest::GetCallerIdentity
+        | StsRequest::GetFederationToken(_)
+        | StsRequest::GetSessionToken { .. } => None,
+    }
+}
+
 impl Iam {
     pub(super) async fn answer_sts(
         &self,
@@ -52,10 +64,18 @@ impl Iam {
         }
         self.node.await_current_state().await?;
         await_share().await.map_err(ServiceError::from)?;
-        let authority = self.authority(context)?;
-        let answer = self.answer_with(&authority, &call.request);
-        audit_context.is_unrecorded = authority.is_denied_by_endpoint_alone();
-        answer.map(Some)
+        let (members, state) = {
+            let authority = self.authority(context)?;
+            let answer = self.answer_with(&authority, &call.request);
+            audit_context.is_unrecorded = authority.is_denied_by_endpoint_alone();
+            (answer?, authority.state)
+        };
+        if let Some(arn) = assumed_role(&call.request)
+            && let Some(role) = find_role(&state, arn)?
+        {
+            self.authenticator.usage.store_assumption(role).await?;
+        }
+        Ok(Some(members))
     }
 
     fn answer_with(
@@ -146,7 +166,6 @@ impl Iam {
             holder,
             session,
         })?;
-        self.authenticator.usage.note_assumption(role);
         let (partition, account, name) = (state.partition(), role.account, &role.name);
         let arn = format!("arn:{partition}:sts::{account}:assumed-role/{name}/{session_name}");
         let assumed = Members::new()
