@@ -9,8 +9,8 @@ use serde_json::json;
 use crate::command_line::tree;
 use crate::output::Output;
 
-/// Every generated man page begins with this definition.
-const GENERATED_PAGE: &str = r".ie \n(.g .ds Aq \(aq";
+/// The second line of every generated man page, and the start of its title.
+const GENERATED_PAGE: &str = ".el .ds Aq '\n.TH meridian";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct CompletionArguments {

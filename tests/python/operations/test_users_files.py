@@ -134,6 +134,9 @@ def test_man_pages_replace_their_own(tmp_path: pathlib.Path) -> None:
     page.write_text(text + "from an older version")
     meridian("man-pages", tmp_path)
     assert page.read_text() == text
+    # Other generators begin their pages in the same way.
+    page.write_text(text.replace(".TH meridian", ".TH MERIDIAN"))
+    meridian("man-pages", tmp_path, fails="refusing to replace")
 
 
 def test_the_users_copies_and_ignore_rules_survive(tmp_path: pathlib.Path) -> None:

@@ -45,6 +45,10 @@ pub fn private_folder(folder: &Path) -> Result<(), FileError> {
         return Ok(());
     }
     fs::create_dir_all(folder).map_err(FileError::during("creating the directory", folder))?;
+    // A path such as `new/..` leads to a folder that existed before.
+    if folder.file_name().is_none() {
+        return Ok(());
+    }
     fs::set_permissions(folder, Permissions::from_mode(PRIVATE_FOLDER))
         .map_err(FileError::during("setting the permissions of the directory", folder))
 }

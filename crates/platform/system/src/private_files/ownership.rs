@@ -76,7 +76,7 @@ pub fn list_file_as_generated(file: &Path) -> Result<(), FileError> {
     for character in file.file_name().unwrap_or_default().to_string_lossy().chars() {
         match character {
             '*' | '?' | '[' | '\\' | ' ' => pattern.extend(['\\', character]),
-            '\n' | '\r' => pattern.push('?'),
+            '\n' | '\r' | char::REPLACEMENT_CHARACTER => pattern.push('*'),
             _ => pattern.push(character),
         }
     }
