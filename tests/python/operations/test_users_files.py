@@ -26,7 +26,7 @@ def write(file: pathlib.Path) -> pathlib.Path:
 def added_by_git(folder: pathlib.Path) -> list[str]:
     subprocess.run(["git", "init", "--quiet"], cwd=folder, check=True)
     command = ["git", "-c", "core.excludesFile=/dev/null", "ls-files", "--others", "--exclude-standard"]
-    return subprocess.check_output(command, cwd=folder, text=True).split()
+    return subprocess.check_output(command, cwd=folder, text=True).splitlines()
 
 
 def dev_at(port: int, data: pathlib.Path) -> list[str]:
