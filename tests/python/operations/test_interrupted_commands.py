@@ -104,7 +104,7 @@ def test_new_operators_and_recovery_keys_can_be_retried(tmp_path: pathlib.Path) 
             ["deployment", "add-operator", "ann", f"--directory={own.files}", "--out={}"],
             [".gitignore", "ca.pem", "operator.key", "operator.pem"],
         ),
-        ("recovery", ["backup", "create-recovery-key", "{}/new.key"], ["new.key", "new.pub"]),
+        ("recovery", ["backup", "create-recovery-key", "{}/new.key"], [".gitignore", "new.key", "new.pub"]),
     ):
         out = tmp_path / name / "out"
         out.mkdir(parents=True)
