@@ -238,7 +238,8 @@ def check_witnesses(own, directory):
     wait_until(lambda: witnessed(1) and witnessed(2) > min(shipped), "witnessed heads")
     command = block(PAGE, "sh", "export_cloudtrail.py", "--witnesses")
     command = command.replace("--connect node-2:7650 --operator D/admin", own.socket(2))
-    command = command.replace("15m", f"{datetime.datetime.now(datetime.UTC):%FT%TZ}")
+    # The heads may have been witnessed within this very second.
+    command = command.replace("15m", f"{datetime.datetime.now(datetime.UTC):%FT%T.%fZ}")
     assert "other nodes have witnessed" in shell(command, directory, fails=True)
     shutil.rmtree(directory / "shipped")
     for node in (1, 2):
