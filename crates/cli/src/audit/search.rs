@@ -48,6 +48,9 @@ pub(crate) struct Arguments {
     /// End of the time range. A date without a time means 00:00 UTC on that day.
     #[arg(long, value_name = "TIME", value_parser = moment)]
     until: Option<Timestamp>,
+    /// Only calls that change something, such as CreateKey or DeleteAccessKey.
+    #[arg(long)]
+    changes: bool,
     /// Include actions by operators and nodes.
     #[arg(long)]
     internal: bool,
@@ -97,6 +100,7 @@ impl Arguments {
             self.operation.clone().map(operation),
             self.error.clone().map(error),
             self.request_id.clone().map(Term::RequestId),
+            self.changes.then_some(Term::ReadOnly(false)),
         ];
         Filter {
             account: self.account,

@@ -57,7 +57,7 @@ impl Arguments {
         progress("Verifying the records");
         let Self { audit_trail, start, head, .. } = self;
         // Read first, because a running node moves it forward.
-        let noted = meridian_audit::noted_end(audit_trail, None);
+        let noted = meridian_audit::noted_end(audit_trail);
         let mut differs = false;
         let verified = meridian_audit::verify_from(audit_trail, *start, *head, |line| {
             differs |=

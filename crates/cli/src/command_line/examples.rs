@@ -18,7 +18,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("node seal", ""),
     ("node reload", ""),
     ("node restore", "us-east-1.backup --config meridian.toml --recovery-key recovery.key"),
-    ("node recover", "--config meridian.toml --audit-trail /var/lib/meridian/audit"),
+    ("node recover", "--config meridian.toml"),
     ("node recover", "--config /etc/meridian/meridian.toml --restart"),
     ("node reset", "--config meridian.toml"),
     ("witness", "--config /etc/meridian/witness.toml"),

@@ -45,8 +45,8 @@ enum Command {
     Reload(RegionConnection),
     /// Restore a lost Region from a backup, on a stopped node.
     ///
-    /// Changes made after the backup are lost unless another Region has them. Changes that revoked
-    /// access are replayed from the audit trails. Restore only one node in the Region.
+    /// Changes made after the backup are lost unless another Region has them. Restore only one
+    /// node in the Region.
     Restore(Box<RestoreArguments>),
     /// Rebuild a Region from a surviving node after most of its nodes are lost.
     ///

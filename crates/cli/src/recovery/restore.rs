@@ -10,7 +10,7 @@ use meridian_api_types::admin::calls;
 use meridian_model::Region;
 use meridian_node::config::NodeConfig;
 use meridian_node::maintenance::Maintenance;
-use meridian_recovery::{NewGroup, OtherCopy, Preview, Started, Trails};
+use meridian_recovery::{NewGroup, OtherCopy, Preview, Started};
 use meridian_system::error_text::with_causes;
 use meridian_system::pace::poll_pause;
 use serde::Serialize;
@@ -58,13 +58,6 @@ struct NodeArguments {
     /// Node configuration file.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Directory containing the audit trail from another node in the Region. Pass one for each
-    /// node. Changes that revoked access are replayed, and all other changes are listed.
-    #[arg(long, value_name = "DIR")]
-    audit_trail: Vec<PathBuf>,
-    /// Don't replay changes from this node's own audit trail.
-    #[arg(long)]
-    ignore_own_trail: bool,
     /// Permanently remove the named Region from the cluster. Required for each Region that is
     /// missing from `[[peer_regions]]`. Changes that exist only in that Region are lost.
     #[arg(long, value_name = "REGION")]
@@ -120,15 +113,6 @@ impl NodeArguments {
 
     /// Either the file or the data is outdated, and only the operator knows which.
     fn check_left_out_regions(&self, preview: &Preview) -> Result<()> {
-        for region in preview.later_removals.keys() {
-            ensure!(
-                self.leave_out.contains(region),
-                "the audit trail shows that {region} was removed later, and continuing would let \
-                 it back in. Pass --leave-out {region}, and make sure that [[peer_regions]] \
-                 doesn't list it. If you have since added a new Region with that name, first read \
-                 \"Using the name again\" in the manual"
-            );
-        }
         for region in &preview.left_out_regions {
             ensure!(
                 self.leave_out.contains(region),
@@ -139,26 +123,13 @@ impl NodeArguments {
         }
         Ok(())
     }
-
-    fn trails(&self, config: &NodeConfig) -> Trails {
-        let own = meridian_recovery::own_trail(config).directory;
-        Trails {
-            given: self.audit_trail.clone(),
-            own: (!self.ignore_own_trail).then_some(own),
-            data_dir: Some(config.node.data_dir.clone()),
-        }
-    }
 }
 
 pub(crate) async fn restore(arguments: &RestoreArguments, console: Console) -> Result<Output> {
     let config = arguments.node.load_config()?;
     let request = arguments.source.request(&arguments.file)?;
-    let mut trails = arguments.node.trails(&config);
     let is_new_cluster = request.is_new_cluster;
-    if is_new_cluster {
-        trails.own = None; // that of another cluster than the backup's
-    }
-    let group = NewGroup::restore(&config, request, arguments.replace_data, &trails).await?;
+    let group = NewGroup::restore(&config, request, arguments.replace_data).await?;
     if !is_new_cluster {
         arguments.node.check_left_out_regions(group.preview())?;
     }
@@ -184,7 +155,7 @@ pub(crate) async fn recover(arguments: &RecoverArguments, console: Console) -> R
         pause(&client, &config).await?;
     }
     progress("Reading this node's data");
-    let group = NewGroup::recover(&config, &node.trails(&config)).await?;
+    let group = NewGroup::recover(&config).await?;
     node.check_left_out_regions(group.preview())?;
     Box::pin(start(group, node, &config, *restart, console)).await
 }
@@ -242,8 +213,7 @@ async fn start(
     let preview = &group.preview().clone();
     let planned = Report { node: config.node.id, preview, started: None };
     let approved = group.check_approvals(&arguments.approvals.approval);
-    let plan =
-        text::plan(preview, !config.peer_regions.is_empty()) + &text::asked_addresses(preview);
+    let plan = text::plan(preview) + &text::asked_addresses(preview);
     if arguments.dry_run {
         let output = Output::new(&planned, plan + "Nothing was changed.\n")?;
         return Ok(match approved {

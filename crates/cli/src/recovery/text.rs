@@ -1,10 +1,10 @@
-//! Backups and plans as text. Texts from backups and trails are not trusted, so they are escaped.
+//! Backups and plans as text. Texts from backups are not trusted, so they are escaped.
 
 use std::fmt::Write as _;
 
 use meridian_backup::{Header, Summary};
 use meridian_model::Timestamp;
-use meridian_recovery::{Losses, OtherBackups, Preview};
+use meridian_recovery::{OtherBackups, Preview};
 use meridian_system::time_text::date_and_time;
 
 /// Returns the description of a backup.
@@ -45,11 +45,15 @@ pub(super) fn source(preview: &Preview) -> String {
 }
 
 /// Returns the whole plan of a restore or recovery.
-pub(super) fn plan(preview: &Preview, has_other_regions: bool) -> String {
-    let since = date_and_time(Timestamp::from_millis(preview.complete_until_ms));
-    let mut text = format!("{}\nChanges after {since} may be missing.\n", source(preview));
-    text += &losses(&preview.losses);
-    text += &access_keys(&preview.losses, has_other_regions);
+pub(super) fn plan(preview: &Preview) -> String {
+    let mut text = source(preview) + "\nLost changes:\n";
+    for change in &preview.lost_changes {
+        let _ = writeln!(text, "- {change}");
+    }
+    text.push_str(
+        "Once the Region is running, redo the changes that you need. The status shows a risk until \
+         you run `meridian region acknowledge`.\n",
+    );
     text += &other_regions(preview);
     if preview.pending_deletions > 0 {
         let count = preview.pending_deletions;
@@ -100,99 +104,4 @@ pub(super) fn asked_addresses(preview: &Preview) -> String {
          this restore will stop it and undo its changes since the backup.\n",
         addresses.join(", ").escape_debug()
     )
-}
-
-fn losses(losses: &Losses) -> String {
-    let mut text = String::new();
-    if losses.has_other_history {
-        text.push_str(
-            "Warning: this Region has had a second history, so earlier changes may be missing too. \
-             Those changes are listed, but never replayed. If a disk was rolled back, audit \
-             records were lost with it, and the list may be incomplete. Keep a copy of every \
-             node's data.\n",
-        );
-    }
-    if !losses.repeated.is_empty() {
-        text.push_str("Replayed from the audit trails:\n");
-        for effect in &losses.repeated {
-            let _ = writeln!(text, "- {effect}");
-        }
-    }
-    if !losses.missing_changes.is_empty() {
-        text.push_str("Not replayed (make these changes again if you need them):\n");
-        for change in &losses.missing_changes {
-            let _ = writeln!(text, "- {change}");
-        }
-    }
-    if let Some(problem) = &losses.own_trail_problem {
-        let _ = writeln!(text, "This node's audit trail couldn't be read: {problem}");
-    }
-    let nodes: Vec<String> = losses.nodes_without_trail.iter().map(u64::to_string).collect();
-    if !nodes.is_empty() {
-        let _ = writeln!(
-            text,
-            "Nodes without a complete audit trail for this period: {}. Their trails are missing or \
-             damaged, or don't cover the whole period. If you have a more complete copy, pass it \
-             with --audit-trail. Any change that isn't in a trail will be undone, including \
-             revocations. Because such a change may have cancelled a deletion, keys that were \
-             scheduled for deletion are disabled instead.",
-            nodes.join(", ")
-        );
-    } else if text.is_empty() {
-        text.push_str("The audit trails from all nodes show no missing changes.\n");
-    }
-    text
-}
-
-fn access_keys(losses: &Losses, has_other_regions: bool) -> String {
-    let mut text = String::new();
-    if has_other_regions && !losses.revoked_access_keys.is_empty() {
-        let _ = writeln!(
-            text,
-            "Access key deletions will reach the other Regions, but deactivations may not. Check \
-             these access keys in the new identity home: {}",
-            losses.revoked_access_keys.join(", ")
-        );
-    }
-    for owner in &losses.without_access_key {
-        let _ = writeln!(
-            text,
-            "Warning: {owner} will have no active access key. If no other administrator has one, \
-             add one under [[credentials]] in the nodes' configuration."
-        );
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use meridian_recovery::MissingChange;
-
-    use super::*;
-
-    #[test]
-    fn only_complete_trails_give_the_all_clear() {
-        assert_eq!(
-            losses(&Losses::default()),
-            "The audit trails from all nodes show no missing changes.\n"
-        );
-        let text = losses(&Losses { nodes_without_trail: [2, 3].into(), ..Losses::default() });
-        assert!(
-            text.starts_with("Nodes without a complete audit trail for this period: 2, 3."),
-            "{text}"
-        );
-    }
-
-    #[test]
-    fn text_from_a_trail_stays_on_its_line() {
-        let change = MissingChange {
-            time: "T".to_owned(),
-            name: "CreateUser".to_owned(),
-            is_certain: true,
-            resources: Vec::new(),
-            objects: [("userName", "a\n\u{1b}b".to_owned())].into(),
-        };
-        let text = losses(&Losses { missing_changes: vec![change], ..Losses::default() });
-        assert!(text.ends_with("- T CreateUser userName=a\\n\\u{1b}b\n"), "{text}");
-    }
 }

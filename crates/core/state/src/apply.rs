@@ -1,12 +1,12 @@
 //! Application of a command: a rule decides on the current state, then the changes are committed,
 //! which cannot fail.
 
-use meridian_model::{Region, ServiceError, Timestamp};
+use meridian_model::{Region, Timestamp};
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::records::command::{COMMAND_FORMAT, Command, Op};
 use crate::records::groups::Tenure;
-use crate::records::recovery::{Repetition, RestorePlan};
+use crate::records::recovery::RestorePlan;
 use crate::records::rows::{Change, Meta, Row, RowChange, row_checksum};
 use crate::records::signed_promotions::Role;
 use crate::rules::identities::sending::{self, News};
@@ -16,7 +16,7 @@ use crate::rules::key_sets::{
 use crate::rules::{
     aliases, clock, conversion, credential_usage, deletion, domain_keys, grants, groups,
     identities, import, key_stores, keys, managed_keys, monitoring, plans, policies, quorum,
-    recovery, removal, repetition, rotation, schedule, tags, usage,
+    recovery, removal, rotation, schedule, tags, usage,
 };
 use crate::tables::region_state::RegionState;
 
@@ -154,8 +154,8 @@ pub fn convert(state: &mut RegionState, now: Timestamp) {
     apply(state, &Command { at: now, op: Op::RaiseFormat(COMMAND_FORMAT) });
 }
 
-/// Notes how far the links had got in a backup, or in a surviving node. Call it before [`repeat`]
-/// and any other change, whose messages no Region has got.
+/// Notes how far the links had got in a backup, or in a surviving node. Call it before any
+/// change, whose messages no Region has got.
 pub fn prepare_restore(state: &mut RegionState) {
     let mut draft = Draft::new(state, state.clock());
     conversion::prepare_restore(&mut draft);
@@ -174,34 +174,20 @@ pub fn restore(state: &mut RegionState, plan: RestorePlan) {
 }
 
 /// Records that an operator has removed a Region that [`restore`] is about to leave out.
-/// `began_at` names any removed data that the audit trails know of.
-pub fn record_removal(
-    state: &mut RegionState,
-    region: &Region,
-    began_at: &[Timestamp],
-    now: Timestamp,
-) {
-    state.commit(Change::Put(Row::Removal(state.removal_for(region, began_at, now))));
+pub fn record_removal(state: &mut RegionState, region: &Region, now: Timestamp) {
+    state.commit(Change::Put(Row::Removal(state.removal_for(region, now))));
     state.commit(Change::Put(Row::FormerRegion(region.clone())));
 }
 
-/// Repeats a later change in the state of a backup, before [`restore`]. Returns whether the state
-/// has changed.
-///
-/// # Errors
-/// If the state of the key does not allow the change.
-pub fn repeat(
-    state: &mut RegionState,
-    repetition: &Repetition,
-    now: Timestamp,
-) -> Result<bool, ServiceError> {
+/// Revokes the session keys, which a removed Region may have, before [`restore`]. The identity home
+/// makes a new one.
+pub fn revoke_session_keys(state: &mut RegionState, now: Timestamp) {
     let mut draft = Draft::new(state, now);
-    repetition::repeat(&mut draft, repetition)?;
-    let is_changed = !draft.changes.is_empty();
+    let names = identities::revocations::session_keys_until_now(&draft);
+    identities::revocations::add_to_backup(&mut draft, None, names);
     for change in draft.changes {
         state.commit(change);
     }
-    Ok(is_changed)
 }
 
 fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {

@@ -25,7 +25,8 @@ pub mod rules;
 pub mod tables;
 
 pub use apply::{
-    Applied, apply, apply_blank, convert, prepare_restore, record_removal, repeat, restore,
+    Applied, apply, apply_blank, convert, prepare_restore, record_removal, restore,
+    revoke_session_keys,
 };
 pub use draft::{CommandResult, Outcome};
 pub use records::command::{Command, DecodeError, Op};
@@ -36,6 +37,5 @@ pub use records::keys::{AliasRecord, KeyRecord, MaterialRecord, MultiRegion, Rep
 pub use records::links::{LinkCursor, OutboxRow};
 pub use records::rows::{IdentityRow, RowChange};
 pub use records::usage::UsageRecord;
-pub use rules::repetition::is_forgotten;
 pub use tables::identities::IdentityTable;
 pub use tables::region_state::RegionState;

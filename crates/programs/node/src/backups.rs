@@ -68,14 +68,8 @@ impl NodeAdministrator {
     }
 
     /// A restore brings back the recovery key of its backup, which operators may have retired since.
-    /// The root key therefore isn't backed up while a file or an audit trail points to another key.
+    /// The root key therefore isn't backed up while a file points to another key.
     fn require_undisputed_recipient(&self, state: &RegionState) -> Result<()> {
-        let is_replacement = |change: &str| change.split(' ').nth(1) == Some("SetRecoveryKey");
-        ensure!(
-            !state.missing_changes().any(|(_, change)| is_replacement(change)),
-            "a restore may have brought back a replaced recovery key; before you back up the root \
-             key, run `meridian backup set-recovery-key` and `meridian region acknowledge`"
-        );
         ensure!(
             state.takes_recovery_key_from_files()
                 || (state.recovery_recipient().is_some() && !self.has_new_key_file(state)),

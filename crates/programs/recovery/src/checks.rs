@@ -137,19 +137,6 @@ pub enum Refusal {
         /// The Region.
         region: Region,
     },
-    /// This folder has no audit trail.
-    #[error(
-        "{0} contains no audit trail; a node's trail is usually in `audit` in its data directory"
-    )]
-    NoTrail(PathBuf),
-    /// A trail belongs to another Region.
-    #[error("{folder} is the audit trail of {}, which is in another Region", node.escape_debug())]
-    OtherTrail {
-        /// Its folder.
-        folder: PathBuf,
-        /// Its node.
-        node: String,
-    },
     /// The file for an exported key exists.
     #[error("{0} already exists")]
     Exists(PathBuf),

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use meridian_audit::changes::REMOVED_DATA;
 use meridian_audit::{Trail, TrailConfig};
 use meridian_consensus::probe;
 use meridian_model::{Clock, NodeId, NodeName, Region};
@@ -16,10 +15,9 @@ use serde::Serialize;
 
 use crate::checks::{self, Running};
 use crate::error::{RecoveryError, Result};
-use crate::losses::REMOVAL_EVENT;
 use crate::owner::KeptOwner;
 use crate::plan::{CheckedBackup, Plan, Source, check_origin};
-use crate::{Approved, BackupRequest, Preview, Refusal, Trails};
+use crate::{Approved, BackupRequest, Preview, Refusal};
 
 /// A plan for a stopped node, whose data folder stays locked.
 pub struct NewGroup<'a> {
@@ -47,7 +45,6 @@ impl<'a> NewGroup<'a> {
         config: &'a NodeConfig,
         request: BackupRequest<'_>,
         may_replace_data: bool,
-        trails: &Trails,
     ) -> Result<Self> {
         check_origin(&request, config)?;
         let node = LockedNode::lock(config)?;
@@ -57,14 +54,14 @@ impl<'a> NewGroup<'a> {
         let store = config.backup.store();
         let backup = CheckedBackup::open(request, Some(&config.seal), store, has_data).await?;
         let (source, _) = backup.into_source()?;
-        Ok(Self { config, plan: Plan::new(source, Some(config), trails)?, node })
+        Ok(Self { config, plan: Plan::new(source, Some(config)), node })
     }
 
     /// Plans the recovery of a Region from the data of this node.
     ///
     /// # Errors
     /// If a check fails, or a file cannot be read.
-    pub async fn recover(config: &'a NodeConfig, trails: &Trails) -> Result<Self> {
+    pub async fn recover(config: &'a NodeConfig) -> Result<Self> {
         let node = LockedNode::lock(config)?;
         let survivor = node.read(config).await?.ok_or(Refusal::NoData)?;
         if let Some(root_key) = seal::open_if_clear(&config.seal) {
@@ -80,7 +77,7 @@ impl<'a> NewGroup<'a> {
             checks::majority_is_lost(&voters, survivor.last, &running)?;
         }
         let source = Source::of_survivor(survivor, config.node.id);
-        Ok(Self { config, plan: Plan::new(source, Some(config), trails)?, node })
+        Ok(Self { config, plan: Plan::new(source, Some(config)), node })
     }
 
     /// Removes `region` from the cluster for good. The configuration must not list that Region.
@@ -107,11 +104,9 @@ impl<'a> NewGroup<'a> {
     ///
     /// # Errors
     /// If the disk is full, for example. The former data is then unchanged.
-    pub async fn start(self, approved: Approved) -> Result<Started> {
+    pub async fn start(self, mut approved: Approved) -> Result<Started> {
         let Self { config, plan, node } = self;
         let event = if plan.preview.backup.is_some() { "RestoreRegion" } else { "RecoverRegion" };
-        let mut approved =
-            approved.with("repeatedChanges", plan.preview.losses.repeated.len().into());
         // A node that has kept its data still has the witnessed heads of the other nodes' trails.
         let is_alone = config.members.len() == 1 && plan.preview.expected_nodes.is_empty();
         meridian_audit::note_restore(
@@ -120,17 +115,12 @@ impl<'a> NewGroup<'a> {
         )
         .map_err(|error| RecoveryError::Audit(error.into()))?;
         approved.record(own_trail(config), event).await?;
-        let log_index = plan.log_index;
-        let removed = plan.removed.clone();
-        let state = plan.into_state(SystemClock.now());
-        // Another restore of the same backup must find these removals.
-        for region in &removed {
-            let began_at = state.last_removed_data(region).unwrap_or_default();
-            approved = approved
-                .with("lost", region.as_str().into())
-                .with(REMOVED_DATA, began_at.as_millis().into());
-            approved.record(own_trail(config), REMOVAL_EVENT).await?;
+        for region in &plan.removed {
+            approved = approved.with("lost", region.as_str().into());
+            approved.record(own_trail(config), "RemoveRegion").await?;
         }
+        let log_index = plan.log_index;
+        let state = plan.into_state(SystemClock.now());
         let former_data = node.data.start_group(&state, log_index, &config.peer.advertise).await?;
         node.owner.restore()?;
         // Incarnations count seconds, and the next restore of this node needs a later one.
@@ -184,8 +174,7 @@ pub(crate) async fn running(config: &NodeConfig, survivor: Option<&Survivor>) ->
 }
 
 /// Returns the settings of the node's audit trail.
-#[must_use]
-pub fn own_trail(config: &NodeConfig) -> TrailConfig {
+fn own_trail(config: &NodeConfig) -> TrailConfig {
     let name = NodeName { region: config.node.region.clone(), node: NodeId(config.node.id) };
     config.audit.trail(&name, &config.node.data_dir)
 }

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `checks` | the reasons to refuse, as pure functions |
 //! | `opening` | a backup, and the keys that open it |
-//! | `losses`, `repetitions` | the changes that the data lacks, and those that are repeated |
+//! | `period` | the period whose changes the data may lack |
 //! | `plan` | the state from which the new group starts |
 //! | `oversight` | approvals and audit records |
 //! | `execute`, `owner` | the new group on a stopped node; the owner of its files |
@@ -25,20 +25,18 @@ mod drill;
 mod error;
 mod execute;
 mod export;
-mod losses;
 mod opening;
 mod oversight;
 mod owner;
+mod period;
 mod plan;
-mod repetitions;
 mod reset;
 
 pub use checks::{OtherCopy, Refusal};
 pub use drill::{Drill, Drilled};
 pub use error::{Cause, RecoveryError};
-pub use execute::{NewGroup, Started, is_in_use, own_trail};
+pub use execute::{NewGroup, Started, is_in_use};
 pub use export::{Export, export_key};
-pub use losses::{Losses, MissingChange, Trails};
 pub use opening::{BackupFile, Keys, SealOpener};
 pub use oversight::Approved;
 pub use plan::{BackupRequest, OtherBackups, Preview};

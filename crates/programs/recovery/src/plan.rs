@@ -5,21 +5,23 @@ use std::time::Duration;
 
 use meridian_backup::{Contents, Header, Store, StoreError, Stored, Summary, names};
 use meridian_crypto::{RootKey, WrappedDomainKey};
-use meridian_model::{Region, Timestamp};
+use meridian_model::{Clock, Region, Timestamp};
 use meridian_node::config::{NodeConfig, SealSection};
 use meridian_state::RegionState;
 use meridian_state::records::command::{Command, Op};
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::plans::Terms;
 use meridian_state::records::quorum::Action;
-use meridian_state::records::recovery::{Repetition, RestorePlan};
-use meridian_storage::Survivor;
+use meridian_state::records::recovery::RestorePlan;
+use meridian_storage::{DivergenceMark, Survivor};
+use meridian_system::SystemClock;
 use meridian_system::error_text::with_causes;
 use serde::Serialize;
 
 use crate::checks::{self, Place};
 use crate::error::{RecoveryError, Result};
-use crate::{BackupFile, Keys, Losses, Trails};
+use crate::period::MissingPeriod;
+use crate::{BackupFile, Keys};
 
 /// The store of backups may be lost together with the Region.
 const STORE_TIME_MAX: Duration = Duration::from_secs(10);
@@ -52,9 +54,9 @@ pub struct Preview {
     pub keys: usize,
     /// Later changes may be missing. Milliseconds since 1970.
     pub complete_until_ms: u64,
-    /// These changes, as far as they are known.
-    #[serde(flatten)]
-    pub losses: Losses,
+    /// What the status lists until an operator acknowledges it. The first entry names the period
+    /// whose changes may be missing.
+    pub lost_changes: Vec<String>,
     /// The number of keys that are scheduled for deletion.
     pub pending_deletions: usize,
     /// The number of operators who must approve.
@@ -67,10 +69,6 @@ pub struct Preview {
     /// The configured Regions that stay out of the cluster, because an operator has removed them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removed_regions: Vec<Region>,
-    /// The Regions whose removal is in an audit trail, but not in the data, with the times at which
-    /// their own data began.
-    #[serde(skip)]
-    pub later_removals: BTreeMap<Region, Vec<Timestamp>>,
     /// The plan for automatic failover that the Region will resume.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resumed_plan: Option<Terms>,
@@ -148,7 +146,7 @@ impl CheckedBackup {
         let Contents { summary, state, root_key, .. } = contents;
         let source = Source {
             state,
-            nodes: BTreeSet::from([summary.header.node]),
+            lost_changes: Vec::new(),
             voters: BTreeMap::new(),
             log_index: summary.header.log_index,
             complete_until: Timestamp::from_millis(summary.header.at_ms),
@@ -187,8 +185,8 @@ pub(crate) struct Source {
     /// `None` for the data of the node.
     backup: Option<(Summary, OtherBackups)>,
     state: RegionState,
-    /// The nodes that the data shows to have been members.
-    nodes: BTreeSet<u64>,
+    /// Descriptions of changes that the data is known to lack.
+    lost_changes: Vec<String>,
     /// The addresses of the voters. A backup has none, because they may be gone for long.
     voters: BTreeMap<u64, String>,
     log_index: u64,
@@ -202,7 +200,7 @@ impl Source {
     pub(crate) fn of_survivor(survivor: Survivor, node: u64) -> Self {
         Self {
             backup: None,
-            nodes: survivor.voters.keys().copied().collect(),
+            lost_changes: Vec::new(),
             voters: survivor
                 .voters
                 .into_iter()
@@ -236,24 +234,26 @@ pub(crate) struct Plan {
 
 impl Plan {
     /// Plans a group for the node with `config`. A drill may have none.
-    pub(crate) fn new(
-        source: Source,
-        config: Option<&NodeConfig>,
-        trails: &Trails,
-    ) -> Result<Self> {
+    pub(crate) fn new(source: Source, config: Option<&NodeConfig>) -> Self {
         let Source {
             backup,
             mut state,
-            mut nodes,
+            mut lost_changes,
             voters,
             log_index,
             complete_until,
             domain_keys,
             action,
         } = source;
-        nodes.extend(config.iter().flat_map(|config| &config.members).map(|member| member.id));
         meridian_state::prepare_restore(&mut state);
-        let losses = Losses::find_and_repeat(trails, nodes, &mut state, complete_until, log_index)?;
+        let has_second_history = state.data_losses().next().is_some()
+            || config.is_some_and(|config| DivergenceMark::read(&config.node.data_dir).is_set());
+        let period = MissingPeriod {
+            region: state.region(),
+            start: (!has_second_history).then_some(complete_until),
+            end: SystemClock.now().max(complete_until),
+        };
+        lost_changes.insert(0, period.to_string());
         let (backup, other_backups) = backup.unzip();
         let pending = state.keys().filter(|key| key.deletion.is_some());
         let peers = config.iter().flat_map(|config| &config.peer_regions);
@@ -271,8 +271,7 @@ impl Plan {
             other_backups: other_backups.unwrap_or_default(),
             keys: state.total_keys(),
             complete_until_ms: complete_until.as_millis(),
-            later_removals: losses.removals_missing_from(&state),
-            losses,
+            lost_changes,
             pending_deletions: pending.count(),
             approvals_needed: state.quorum_for(&action),
             expected_nodes: config.map(|config| expected_nodes(config, voters)).unwrap_or_default(),
@@ -285,7 +284,7 @@ impl Plan {
         let hours = config.map_or(DEFAULT_GRACE_HOURS, |it| it.consistency.deletion_grace_hours);
         let grace = Duration::from_hours(hours);
         let node = config.map_or(1, |config| config.node.id);
-        Ok(Self {
+        Self {
             preview,
             action,
             log_index,
@@ -295,7 +294,7 @@ impl Plan {
             node,
             grace,
             removed: BTreeSet::new(),
-        })
+        }
     }
 
     /// Removes `region` from the cluster for good, even if the data doesn't know that Region.
@@ -311,7 +310,7 @@ impl Plan {
         let Self { preview, mut state, domain_keys, peers, node, grace, removed, .. } = self;
         let complete_until = Timestamp::from_millis(preview.complete_until_ms);
         let deletions_held_until = now.plus(grace);
-        let mut missing_changes = preview.losses.descriptions();
+        let mut missing_changes = preview.lost_changes;
         missing_changes.extend(preview.left_out_regions.iter().map(|region| {
             format!("{region} was left out of the cluster, because [[peer_regions]] lacked it")
         }));
@@ -334,12 +333,10 @@ impl Plan {
             meridian_state::apply(&mut state, &command);
         }
         for region in &removed {
-            let began_at = preview.later_removals.get(region).map_or(&[][..], Vec::as_slice);
-            meridian_state::record_removal(&mut state, region, began_at, now);
+            meridian_state::record_removal(&mut state, region, now);
         }
         if state.unfinished_removal().is_some() {
-            meridian_state::repeat(&mut state, &Repetition::EndSessions, now)
-                .expect("no rule refuses the end of sessions");
+            meridian_state::revoke_session_keys(&mut state, now);
         }
         meridian_state::restore(&mut state, plan);
         meridian_state::convert(&mut state, now);

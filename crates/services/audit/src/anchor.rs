@@ -20,12 +20,9 @@ use crate::verify::node_of;
 pub const ANCHOR_FILE: &str = "AUDIT_HEAD";
 
 /// Returns a position that the trail in `directory` is known to have reached, according to the
-/// anchor in `data_dir`. Without `data_dir`, looks beside the directory, where it is by default.
+/// anchor beside the directory, where it is by default.
 #[must_use]
-pub fn noted_end(directory: &Path, data_dir: Option<&Path>) -> Option<Head> {
-    if let Some(data_dir) = data_dir {
-        return noted_in(data_dir, directory);
-    }
+pub fn noted_end(directory: &Path) -> Option<Head> {
     // The directory may be a link to another disk, or be reached through one.
     let spellings = [std::path::absolute(directory), directory.canonicalize()];
     spellings.iter().flatten().find_map(|directory| noted_in(directory.parent()?, directory))

@@ -13,7 +13,6 @@ mod anchor;
 mod blocks;
 mod budget;
 mod chain;
-pub mod changes;
 mod compression;
 mod elements;
 mod fields;

@@ -1,10 +1,9 @@
 //! Rows about backups and restores.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use meridian_crypto::WrappedDomainKey;
-use meridian_model::{AccessKeyId, AccountId, GrantId, KeyId, Region, Timestamp};
+use meridian_model::{Region, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// The version of the encodings that introduced backups, restores and quorums.
@@ -87,55 +86,6 @@ pub struct RestorePlan {
     pub expected_nodes: BTreeMap<u64, String>,
     /// Descriptions of the changes that the new group lacks.
     pub missing_changes: Vec<String>,
-}
-
-/// A change that a backup lacks, and that its restore repeats: the input of [`crate::repeat`].
-/// None of them gives anybody more access.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Repetition {
-    /// Schedules the deletion of a key, also of a protected one.
-    DeleteKey(KeyId),
-    /// Cancels the deletion of a key, which stays disabled.
-    CancelDeletion(KeyId),
-    /// Disables a key.
-    DisableKey(KeyId),
-    /// Removes a grant.
-    EndGrant(KeyId, GrantId),
-    /// Deletes an access key. The account is the one that the audit record names.
-    DeleteAccessKey(Option<AccountId>, AccessKeyId),
-    /// Deactivates an access key. The account is the one that the audit record names.
-    DeactivateAccessKey(Option<AccountId>, AccessKeyId),
-    /// Removes the keys of session tokens. The home of identities makes a new one.
-    EndSessions,
-    /// Refuses the session tokens that were issued until this time, in this Region.
-    EndSessionsHere(Timestamp),
-    /// Sets the quorum of operators, unless it is higher.
-    RaiseQuorum(u8),
-    /// Makes the deletion of a key need approval.
-    ProtectKey(KeyId),
-}
-
-impl fmt::Display for Repetition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::DeleteKey(key_id) => write!(f, "the key {key_id} is pending deletion"),
-            Self::CancelDeletion(key_id) => {
-                write!(f, "the key {key_id} is disabled, and no longer pending deletion")
-            }
-            Self::DisableKey(key_id) => write!(f, "the key {key_id} is disabled"),
-            Self::EndGrant(key_id, grant_id) => {
-                write!(f, "the grant {grant_id} on {key_id} is revoked")
-            }
-            Self::DeleteAccessKey(_, id) => write!(f, "the access key {id} is deleted"),
-            Self::DeactivateAccessKey(_, id) => write!(f, "the access key {id} is inactive"),
-            Self::EndSessions => f.write_str("all temporary credentials are invalid"),
-            Self::EndSessionsHere(_) => {
-                f.write_str("this Region refuses the sessions that were ended")
-            }
-            Self::RaiseQuorum(size) => write!(f, "irreversible actions need {size} approvals"),
-            Self::ProtectKey(key_id) => write!(f, "the key {key_id} is protected"),
-        }
-    }
 }
 
 /// The newest backup of a Region.

@@ -64,7 +64,7 @@ pub(crate) fn prepare_restore(draft: &mut Draft<'_>) {
         return;
     }
     // The rows travel only once all Regions agree on the home, and revocations must not wait.
-    revocations::repeat(draft, None, queued_revocations(state));
+    revocations::add_to_backup(draft, None, queued_revocations(state));
 
     // After a restore, a link's numbers jump ahead although the data is no newer. So the row from an
     // earlier restore stays until that Region has admitted this one.

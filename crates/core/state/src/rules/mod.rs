@@ -23,7 +23,6 @@ pub(crate) mod policies;
 pub(crate) mod quorum;
 pub(crate) mod recovery;
 pub(crate) mod removal;
-pub(crate) mod repetition;
 pub(crate) mod rotation;
 pub(crate) mod schedule;
 pub(crate) mod tags;

@@ -36,7 +36,7 @@ use crate::tables::region_state::RegionState;
 use crate::tables::rotation::is_replica;
 
 /// The longest waiting period of a deletion.
-pub(super) const WINDOW_DAYS: u32 = 30;
+const WINDOW_DAYS: u32 = 30;
 /// Characters in the description of a missing change.
 const DESCRIPTION_MAX: usize = 2_000;
 /// So many fingerprints of former recovery keys fit into a row.
@@ -134,7 +134,7 @@ fn expect_nodes(draft: &mut Draft<'_>, nodes: BTreeMap<u64, String>) {
 fn list_missing(draft: &mut Draft<'_>, mut changes: Vec<String>) {
     if changes.len() > MISSING_CHANGES {
         let more = changes.split_off(MISSING_CHANGES).len();
-        changes.push(format!("{more} further changes; see the audit trails"));
+        changes.push(format!("{more} further changes"));
     }
     let first = draft.state.missing_changes().last().map_or(1, |(number, _)| number + 1);
     for (number, text) in (first..).zip(changes) {

@@ -80,7 +80,7 @@ fn forget(draft: &mut Draft<'_>, region: &Region, known: Option<&Arc<ClusterRegi
     draft.changes.extend(rows.into_iter().map(Change::Delete));
     groups::remove(draft, region);
     if state.format() >= OWNERSHIP_FORMAT {
-        let removal = Removal { is_finished: true, ..state.removal_for(region, &[], draft.now) };
+        let removal = Removal { is_finished: true, ..state.removal_for(region, draft.now) };
         draft.put(Row::Removal(removal));
         revocations::revoke_session_keys_of(draft, region);
     }

@@ -245,26 +245,6 @@ impl RegionState {
         self.has_removed(removed) && (lacks_report || may_be_listed)
     }
 
-    /// Returns when the data of the last removed Region with this name began, if that is known.
-    #[must_use]
-    pub fn last_removed_data(&self, region: &Region) -> Option<Timestamp> {
-        self.tables.removals.get(region)?.began_at.last().copied()
-    }
-
-    /// Returns whether restoring this state would undo a later removal of `region`, whose data
-    /// began at this time.
-    #[must_use]
-    pub fn would_undo_removal(&self, region: &Region, began_at: Option<Timestamp>) -> bool {
-        match (self.peer_group(region), began_at) {
-            (Some(linked), Some(removed)) => linked.group.began_at <= removed,
-            // If the name was reused, a restore of an older backup has repeated the first removal.
-            (Some(_), None) => !self.tables.removals.contains_key(region),
-            (None, _) => {
-                self.removal_of(region).is_none() || self.last_removed_data(region) < began_at
-            }
-        }
-    }
-
     /// Returns whether every Region with this name that this one has met was removed.
     #[must_use]
     pub fn knows_only_removed_data(&self, region: &Region) -> bool {
@@ -289,19 +269,12 @@ impl RegionState {
         identities.regions().filter(|_| is_waiting).map(|known| &known.home)
     }
 
-    /// Returns the row that begins the removal of the Region that is called `region` now, and of
-    /// those with that name whose data began at the times in `others`.
-    pub(crate) fn removal_for(
-        &self,
-        region: &Region,
-        others: &[Timestamp],
-        now: Timestamp,
-    ) -> Removal {
+    /// Returns the row that begins the removal of the Region that is called `region` now.
+    pub(crate) fn removal_for(&self, region: &Region, now: Timestamp) -> Removal {
         let earlier = self.tables.removals.get(region);
         let linked = self.peer_group(region).map(|signed| signed.group.began_at);
-        let is_known = linked.is_some() || !others.is_empty() || self.removal_of(region).is_some();
-        let began_at =
-            earlier.into_iter().flat_map(|row| &row.began_at).chain(others).copied().chain(linked);
+        let is_known = linked.is_some() || self.removal_of(region).is_some();
+        let began_at = earlier.into_iter().flat_map(|row| &row.began_at).copied().chain(linked);
         Removal {
             region: region.clone(),
             began_at: began_at.collect(),

@@ -19,7 +19,7 @@ use node::Sample;
 
 use crate::error::{Cause, RecoveryError, Result};
 use crate::plan::{CheckedBackup, Plan, check_origin};
-use crate::{BackupRequest, Preview, Trails};
+use crate::{BackupRequest, Preview};
 
 const SAMPLES_MAX: usize = 100;
 
@@ -59,7 +59,7 @@ impl Drill {
             backup.contents.check_materials().map_err(RecoveryError::Material)?;
         let samples = samples(&backup.contents).map_err(RecoveryError::Drill)?;
         let (source, root_key) = backup.into_source()?;
-        let plan = Plan::new(source, config, &Trails::default())?;
+        let plan = Plan::new(source, config);
         Ok(Self { plan, root_key, material_versions, samples })
     }
 

@@ -38,7 +38,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_api_types::admin::{Administration, Leader, Operator, Response};
-use meridian_audit::changes::REMOVED_DATA;
 use meridian_audit::{JsonText, UserIdentity};
 use meridian_consensus::{Effects, TransferError};
 use meridian_crypto::TransportPublicKey;
@@ -384,14 +383,7 @@ impl Admin {
         request: &Administration,
         error: Option<&ServiceError>,
     ) -> Result<(), ServiceError> {
-        let mut parameters = request.audited_parameters();
-        if let Administration::RemoveRegion { lost } = request
-            && let Some(parameters) = &mut parameters
-        {
-            let began_at = self.node.state().last_removed_data(lost).unwrap_or_default();
-            parameters[REMOVED_DATA] = began_at.as_millis().into();
-        }
-        let parameters = parameters.as_ref().map(JsonText::from_value);
+        let parameters = request.audited_parameters().as_ref().map(JsonText::from_value);
         self.record_operator(
             operator,
             request.event_name(),

@@ -156,6 +156,7 @@ impl Admin {
             is_restored: state.last_restore().is_some(),
             nodes_of_other_groups: self.node.group().nodes_of_other_groups(),
             missing_changes: state.missing_changes().len(),
+            first_missing_change: state.missing_changes().next().map(|(_, text)| text.clone()),
             disputes: state.disputes().cloned().collect(),
             removed_primary: state.removed_primary().cloned(),
             removed_replica: state.removed_replica().cloned(),

@@ -1,19 +1,19 @@
 //! The audit records of a node whose state differs from its leader's.
 //!
-//! A rolled-back disk also loses its audit records, so these may be the only sign for a later
-//! recovery that the Region had a second history.
+//! A rolled-back disk also loses its audit records, so these may be the only sign for an
+//! operator that the Region had a second history.
 
 use std::time::Duration;
 
-use meridian_audit::changes::DIVERGENCE;
 use meridian_audit::{AuditRecord, UserIdentity};
 use tokio::time::Instant;
 
 use crate::audit::{EVENT_SOURCE, operators_account, own_record};
 use crate::scheduler::Scheduler;
 
+const DIVERGENCE: &str = "DetectDivergence";
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// The record is written again, because a recovery looks only at recent files at first.
+/// The record is written again, so that a search of the last hours finds it.
 const RECORD_INTERVAL: Duration = Duration::from_hours(1);
 
 impl Scheduler {

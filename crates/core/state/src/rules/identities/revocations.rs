@@ -70,29 +70,20 @@ pub(crate) fn session_keys_until_now(draft: &Draft<'_>) -> Vec<AccessKeyId> {
 
 /// Adds revocations to a backup. The other Regions get them when they admit the restored one.
 /// `account` owns those whose access key is newer than the backup.
-pub(crate) fn repeat(
+pub(crate) fn add_to_backup(
     draft: &mut Draft<'_>,
     account: Option<AccountId>,
     names: impl IntoIterator<Item = AccessKeyId>,
 ) {
     let has_owners = draft.state.format() >= OWNERSHIP_FORMAT;
     let owner = account.filter(|_| has_owners).map(RevocationOwner::Account);
-    let repeated = dated(names, draft.now);
-    keep(draft, owner, &repeated);
+    let added = dated(names, draft.now);
+    keep(draft, owner, &added);
     // They come in no order, so a full list may already be too new for them.
-    enforce_new(draft, &repeated);
+    enforce_new(draft, &added);
 }
 
-/// Keeps an access key inactive in every copy, unless it has been activated since.
-pub(crate) fn repeat_deactivation(
-    draft: &mut Draft<'_>,
-    account: Option<AccountId>,
-    key: &AccessKeyId,
-) {
-    repeat(draft, account, [deactivation(draft, key)]);
-}
-
-/// The same for a change that is made now. All other Regions get it.
+/// Keeps an access key inactive in every copy, unless it is activated later.
 pub(super) fn deactivate(draft: &mut Draft<'_>, key: &AccessKeyId) {
     revoke(draft, [deactivation(draft, key)]);
 }
@@ -103,7 +94,7 @@ fn deactivation(draft: &Draft<'_>, key: &AccessKeyId) -> AccessKeyId {
     StatusMark { at, status: AccessKeyStatus::Inactive }.name(key)
 }
 
-/// Lifts the key's deactivations until now, including those that a restore has yet to repeat.
+/// Lifts the key's deactivations until now, including those that haven't arrived yet.
 pub(super) fn lift_deactivations(draft: &mut Draft<'_>, key: &AccessKeyId) {
     let last = draft.state.revocation_table().last_mark(key);
     let at = last.map_or(draft.now, |last| last.at.plus(Duration::from_millis(1)).max(draft.now));

@@ -22,6 +22,8 @@ pub(in crate::admin) struct Findings {
     pub(in crate::admin) is_restored: bool,
     pub(in crate::admin) nodes_of_other_groups: BTreeMap<NodeId, OtherGroup>,
     pub(in crate::admin) missing_changes: usize,
+    /// The oldest of those entries. Each restore begins its entries with the period that it lacks.
+    pub(in crate::admin) first_missing_change: Option<String>,
     pub(in crate::admin) disputes: Vec<Dispute>,
     /// A Region outside the cluster that is still the primary of a key.
     pub(in crate::admin) removed_primary: Option<Region>,
@@ -106,11 +108,14 @@ impl Findings {
     }
 
     pub(super) fn missing_changes(&self) -> Option<String> {
-        (self.missing_changes > 0).then(|| {
-            "the listed changes were lost in a restore; redo those that are still missing, and run \
-             `meridian region acknowledge`"
-                .to_owned()
-        })
+        let first = self.first_missing_change.as_ref()?;
+        let others = match self.missing_changes {
+            0 | 1 => String::new(),
+            count => format!(" `meridian region lost-changes` lists {} more.", count - 1),
+        };
+        Some(format!(
+            "{first}.{others} Redo the changes that you need, and run `meridian region acknowledge`"
+        ))
     }
 
     pub(super) fn two_primaries(&self) -> Option<String> {
