@@ -12,7 +12,6 @@ use meridian_state::records::groups::Standing;
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::identity_changes::{Entity, NewSessionKey, NewUser, Tagged};
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
-use meridian_state::records::recovery::Repetition;
 use meridian_state::records::signed_promotions::Role;
 use meridian_state::tables::plans::Acknowledgement;
 use meridian_state::{Command, IdentityChange, Op, RegionState};
@@ -59,7 +58,7 @@ impl World {
             (0..2, Some(name), _) => self.delete_user(at, name),
             (2..5, Some(name), _) => self.tag_user(at, name),
             (0..6, ..) => drop(self.create_user(at)),
-            (6..9, _, Some(id)) => self.deactivate(at, id),
+            (6..9, _, Some(id)) => self.deactivate(at, &id),
             (9..11, ..) => self.replace_session_keys(at),
             (11..15, ..) => {
                 self.hand_over_home(at, other);
@@ -107,23 +106,19 @@ impl World {
         self.change_identities(at, &what, IdentityChange::DeleteEntity(user));
     }
 
-    pub(crate) fn deactivate(&mut self, at: usize, id: AccessKeyId) {
+    pub(crate) fn deactivate(&mut self, at: usize, id: &AccessKeyId) {
         let change = IdentityChange::UpdateAccessKey {
             account: account(),
             user: None,
             id: id.clone(),
             status: AccessKeyStatus::Inactive,
         };
-        if self.change_identities(at, &format!("deactivates {id}"), change) {
-            self.trails.push((at, Repetition::DeactivateAccessKey(Some(account()), id)));
-        }
+        self.change_identities(at, &format!("deactivates {id}"), change);
     }
 
     pub(crate) fn replace_session_keys(&mut self, at: usize) {
         let what = format!("switches to session key {:x}", self.ledger.changes);
-        if self.change_identities(at, &what, new_session_key(self.ledger.changes)) {
-            self.trails.push((at, Repetition::EndSessions));
-        }
+        self.change_identities(at, &what, new_session_key(self.ledger.changes));
     }
 
     pub(crate) fn configure_home(&mut self, at: usize, home: usize) {

@@ -70,7 +70,7 @@ fn a_restored_primary_takes_the_newest_copy() {
             world.back_up(US);
             let period = change_period(&mut world, US);
             world.exchange(US, healthy, 64).unwrap();
-            world.restore(world.backups.len() - 1, false, 0);
+            world.restore(world.backups.len() - 1, 0);
             world.finish().unwrap();
             assert_eq!(first_key(&world, US).period, period);
             assert_eq!(world.primaries(world.keys[0]), [US]);
@@ -100,7 +100,7 @@ fn the_most_recent_promotion_of_a_key_wins() {
 fn a_replica_lost_in_a_restore_starts_no_countdown() {
     for mut world in clusters(2) {
         world.schedule_deletion(US, world.keys[0]);
-        world.restore(EU, false, 0);
+        world.restore(EU, 0);
         world.finish().unwrap();
         assert_eq!(first_key(&world, US).key.state, KeyState::Disabled);
         assert_eq!(losses(&world, US), [LostChangeKind::Deletion(WINDOW_DAYS)]);
@@ -115,7 +115,7 @@ fn a_replica_lost_before_its_primary_heard_of_it_starts_no_countdown() {
     world.exchange(US, EU, 64).unwrap();
     assert_eq!(first_key(&world, EU).key.state, KeyState::Enabled);
     world.schedule_deletion(US, world.keys[0]);
-    world.restore(EU, false, 0);
+    world.restore(EU, 0);
     world.finish().unwrap();
     assert_ne!(first_key(&world, US).key.state, KeyState::PendingDeletion);
 }
@@ -166,7 +166,7 @@ fn a_restore_does_not_revive_a_deletion_that_a_lost_replica_has_cancelled() {
         world.schedule_deletion(US, world.keys[0]);
         world.back_up(US);
         for backup in [EU, world.backups.len() - 1] {
-            world.restore(backup, false, 0);
+            world.restore(backup, 0);
             world.admit_and_settle(AP).unwrap();
             assert_eq!(first_key(&world, US).key.state, KeyState::Disabled);
         }
@@ -189,7 +189,7 @@ fn upgrade_and_restore(world: &mut World) {
     world.settle().unwrap();
     world.all().for_each(|at| world.upgrade(at));
     world.settle().unwrap();
-    world.restore(3, false, 0);
+    world.restore(3, 0);
 }
 
 #[test]
@@ -260,7 +260,7 @@ fn a_restored_primary_takes_the_period_from_a_replica_that_is_being_created() {
     world.replicate(US, world.keys[0], EU);
     world.exchange(US, EU, 1).unwrap();
     assert_eq!(first_key(&world, EU).key.state, KeyState::Creating);
-    world.restore(2, false, 0);
+    world.restore(2, 0);
     world.finish().unwrap();
     assert_eq!(first_key(&world, US).period, period);
 }
@@ -319,7 +319,7 @@ fn a_restored_primary_follows_a_successor_that_moves_on_while_key_material_is_fe
         world.hand_over(US, key_id, EU);
         world.settle().unwrap();
         let period = change_period(&mut world, EU);
-        world.restore(2, false, 0);
+        world.restore(2, 0);
         world.admit_everywhere();
         world.hand_over(EU, key_id, US);
         world.exchange(EU, US, u64::MAX).unwrap();
@@ -338,7 +338,7 @@ fn an_old_backup_of_a_replica_loses_the_tie_with_another_replica() {
     let period = change_period(&mut world, US);
     upgrade_and_restore(&mut world);
     for backup in [US, 4] {
-        world.restore(backup, false, 0);
+        world.restore(backup, 0);
     }
     world.finish().unwrap();
     assert_eq!(first_key(&world, EU).period, period);
@@ -354,7 +354,7 @@ fn a_primary_asks_again_for_the_answers_that_it_ignored_while_it_was_behind() {
     world.replicate(US, key_id, AP);
     world.rotate(US, key_id);
     world.exchange(US, AP, u64::MAX).unwrap();
-    world.restore(3, false, 0);
+    world.restore(3, 0);
     world.admit_everywhere();
     world.exchange(AP, US, u64::MAX).unwrap();
     world.await_answers(US, &[EU]);
@@ -374,14 +374,14 @@ fn a_key_whose_deletion_is_cancelled_waits_for_the_imports_of_its_new_copy() {
     world.all().for_each(|to| world.replicate(US, key_id, to));
     world.settle().unwrap();
     world.back_up(US);
-    world.restore(EU, false, 0);
+    world.restore(EU, 0);
     world.import_new(US, key_id);
     world.admit_and_settle(US).unwrap();
     world.import_missing(AP, key_id);
     world.settle().unwrap();
     world.rotate(US, key_id);
     world.settle().unwrap();
-    world.restore(3, false, 0);
+    world.restore(3, 0);
     world.schedule_deletion(US, key_id);
     world.finish().unwrap();
     assert_eq!(first_key(&world, US).key.state, KeyState::PendingImport);
@@ -392,9 +392,9 @@ fn a_restored_primary_doubts_a_missing_replica_before_that_region_has_reported()
     for mut world in clusters(3) {
         world.schedule_deletion(US, world.keys[0]);
         world.back_up(US);
-        world.restore(EU, false, 0);
+        world.restore(EU, 0);
         world.admit_and_settle(AP).unwrap();
-        world.restore(3, false, 0);
+        world.restore(3, 0);
         world.admit(AP, US);
         world.exchange(AP, US, u64::MAX).unwrap();
         assert_eq!(first_key(&world, US).key.state, KeyState::Disabled);
@@ -424,8 +424,8 @@ fn two_old_backups_that_meet_first_do_not_outrank_a_running_region() {
     let period = change_period(&mut world, US);
     world.all().for_each(|at| world.upgrade(at));
     world.settle().unwrap();
-    world.restore(3, false, 0);
-    world.restore(EU, false, 0);
+    world.restore(3, 0);
+    world.restore(EU, 0);
     world.admit_everywhere();
     world.await_answers(US, &[EU]);
     world.finish().unwrap();
@@ -441,7 +441,7 @@ fn a_restore_gives_a_waiting_primary_the_longest_waiting_period() {
         assert!(world.commit(US, Op::CancelKeyDeletion(key_id)));
         world.schedule_deletion(EU, key_id);
         world.let_days_pass(8);
-        world.restore(2, false, 0);
+        world.restore(2, 0);
         world.finish().unwrap();
         world.let_days_pass(29);
         assert_eq!(first_key(&world, US).key.state, KeyState::PendingDeletion);
@@ -465,8 +465,8 @@ fn restore_two_old_backups(older: usize, change: fn(&mut World, KeyId)) -> (Worl
     world.back_up(1 - older);
     world.finish().unwrap();
 
-    world.restore(2, false, 0);
-    world.restore(3, false, 0);
+    world.restore(2, 0);
+    world.restore(3, 0);
     world.all().for_each(|at| world.admit(at, 1 - at));
     world.finish().unwrap();
     (world, key_id)

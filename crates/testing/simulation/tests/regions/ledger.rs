@@ -24,7 +24,7 @@
 //! These risks return if restores bring such a copy back, and no copy remembers the agreement.
 //!
 //! Some changes are *final*, and no Region may drop them even if they are at risk: a deletion under
-//! a record, and a deactivation under a record that a restore has repeated in that Region.
+//! a record.
 //!
 //! Deleting a row overwrites all other changes to it. A Region has a deletion only if it saw the
 //! row disappear. For session keys only the retirement counts, since that takes access away.
@@ -36,7 +36,6 @@ use meridian_model::Timestamp;
 use meridian_state::RegionState;
 use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
-use meridian_state::records::recovery::Repetition;
 
 use crate::lineage::{Lineage, revived_risks};
 use crate::users::account;
@@ -96,8 +95,6 @@ pub(crate) struct Notes {
     deleted_without_record: BTreeSet<String>,
     /// The backups from which this copy descends.
     backups: BTreeSet<usize>,
-    /// What a restore has repeated from the audit trail, until the Regions agree.
-    repeated: BTreeSet<Fact>,
     listed: u64,
     /// The ledger's number of reconciliations when this copy last agreed with the others.
     reconciliations: usize,
@@ -107,15 +104,6 @@ pub(crate) struct Notes {
 }
 
 impl Notes {
-    /// Notes a change that a restore has just repeated.
-    pub(crate) fn repeat(&mut self, change: &Repetition, state: &RegionState) {
-        self.read_change(state);
-        if let Repetition::DeactivateAccessKey(_, id) = change {
-            // The access key may arrive only later.
-            self.repeated.insert(Fact { row: id.to_string(), event: Event::Deactivated });
-        }
-    }
-
     fn has(&self, fact: &Fact) -> bool {
         self.visible.contains(fact) || self.deleted.contains(&fact.row)
     }
@@ -254,8 +242,7 @@ impl Ledger {
             if is_back && !is_listed && cause.had_record {
                 self.violations.push(format!("{region} brings {} back silently", fact.row));
             }
-            let is_final = fact.event == Event::Deleted
-                || (is_reactivated && self.copies[at].repeated.contains(&fact));
+            let is_final = fact.event == Event::Deleted;
             let Some(entry) = self.entries.get_mut(&fact) else { continue };
             let is_earlier_change = fact.event == Event::Deleted
                 && self.copies[at].deleted_without_record.remove(&fact.row);
@@ -320,10 +307,6 @@ impl Ledger {
                 dropped.push(fact.clone());
             }
         }
-        let arrived = notes.visible.difference(&before).map(|fact| fact.with(Event::Deactivated));
-        dropped.extend(
-            arrived.filter(|fact| notes.repeated.contains(fact) && !notes.visible.contains(fact)),
-        );
         let back = notes.visible.difference(&before).filter(|fact| notes.deleted.remove(&fact.row));
         dropped.extend(back.map(|fact| fact.with(Event::Deleted)));
         self.copies[at] = notes;
@@ -379,7 +362,6 @@ impl Ledger {
         self.reconciliations += usize::from(self.is_forced());
         self.divergence = Divergence::None;
         for notes in &mut self.copies {
-            notes.repeated.clear();
             notes.lineage = Lineage::agreed(self.reconciliations);
             notes.close_race_until = self.close_race_until;
             notes.reconciliations = self.reconciliations;

@@ -74,7 +74,7 @@ fn a_new_primary_collects_the_rotations_of_the_former_one() {
     world.back_up(EU);
     world.rotate(US, key_id);
     world.settle().unwrap();
-    world.restore(3, false, 0);
+    world.restore(3, 0);
     world.recover(US, 0);
     world.recover(AP, 0);
     world.promote_keys(EU, &[key_id], &[]);
@@ -89,7 +89,7 @@ fn a_replica_that_lacks_key_material_does_not_hold_up_a_restored_primary() {
     world.rotate(US, key_id);
     world.replicate(US, key_id, AP);
     world.exchange(US, AP, 1).unwrap();
-    world.restore(3, false, 0);
+    world.restore(3, 0);
     world.finish().unwrap();
     assert_eq!(rows(&world, US).on_demand, 0);
     assert_eq!(rows(&world, AP).key.state, KeyState::Enabled);
@@ -128,7 +128,7 @@ fn a_rotation_survives_if_one_region_has_its_record_and_another_its_key_material
     world.replicate(US, key_id, AP);
     world.exchange(US, EU, 1).unwrap();
     world.exchange(US, AP, 1).unwrap();
-    world.restore(0, false, 0);
+    world.restore(0, 0);
     world.finish().unwrap();
     assert_eq!(rows(&world, EU).key.current_material, version);
 }
@@ -201,7 +201,7 @@ fn the_switch_tells_a_restored_replica_about_a_first_import_that_it_missed() {
     world.settle().unwrap();
     world.rotate(US, key_id);
     world.settle().unwrap();
-    world.restore(2, false, 0);
+    world.restore(2, 0);
     world.admit_and_settle(EU).unwrap();
     world.import_missing(US, key_id);
     world.settle().unwrap();
@@ -224,13 +224,13 @@ fn a_restored_primary_asks_again_when_the_region_with_the_newest_copy_is_restore
     world.answer_requests();
     let version = rows(&world, US).pending;
     world.await_answers(US, &[AP]);
-    world.restore(3, false, 0);
+    world.restore(3, 0);
     world.admit_everywhere();
     // The primary hears of the rotation, but only eu-west-1 gets its key material.
     world.settle_links(&[(EU, US), (AP, US)]).unwrap();
     world.await_answers(EU, &[AP]);
 
-    world.restore(AP, false, 0);
+    world.restore(AP, 0);
     world.admit(US, AP);
     world.await_answers(US, &[AP]);
     assert!(!world.set_period(US, key_id));
@@ -242,7 +242,7 @@ fn a_restored_primary_asks_again_when_the_region_with_the_newest_copy_is_restore
 fn old_nodes_cannot_say_that_a_replica_in_their_successor_was_deleted() {
     let (mut world, key_id) = cluster(World::create_key);
     let old_nodes = world.save(AP);
-    world.restore(AP, false, 0);
+    world.restore(AP, 0);
     world.admit(US, AP);
     world.replicate(US, key_id, AP);
     world.settle().unwrap();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use meridian_fuzz_support::Seed;
 use meridian_model::{KeyId, Partition};
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
-use meridian_state::records::recovery::{Repetition, RestorePlan};
+use meridian_state::records::recovery::RestorePlan;
 use meridian_state::records::signed_promotions::{OperatorSignature, Role, SignedPromotion};
 use meridian_state::{Command, Op, RegionState};
 
@@ -70,42 +70,25 @@ impl World {
         let state = self.groups[at].clone();
         let notes = self.ledger.notes(at);
         let key_notes = self.key_ledger.notes(at);
-        Saved { at, state, notes, key_notes, trail_len: self.trails.len() }
+        Saved { at, state, notes, key_notes }
     }
 
     fn restore_any_backup(&mut self, at: usize, seed: &mut Seed) {
         let own = (0..self.backups.len()).filter(|number| self.backups[*number].at == at);
         let number = choose(seed, own).unwrap();
-        self.restore(number, seed.below(2) == 0, seed.below(3));
+        self.restore(number, seed.below(3));
     }
 
-    pub(crate) fn restore(&mut self, number: usize, has_trail: bool, node: u64) {
-        let mut backup = self.backups[number].clone();
+    pub(crate) fn restore(&mut self, number: usize, node: u64) {
+        let backup = self.backups[number].clone();
         let at = backup.at;
         if backup.state.format() < self.formats[at] {
             self.reached.insert("a backup in the old format is restored after the upgrade");
         }
-        if has_trail {
-            self.repeat_trail(&mut backup);
-        }
         let is_abandoned = self.ledger.is_abandoned(number);
-        let trail = if has_trail { " and its trail" } else { "" };
-        self.begin_group(backup, &format!("is restored from backup {number}{trail}"), node);
+        self.begin_group(backup, &format!("is restored from backup {number}"), node);
         if is_abandoned {
             self.ledger.diverge(at);
-        }
-    }
-
-    fn repeat_trail(&mut self, backup: &mut Saved) {
-        let later = self.trails[backup.trail_len..].iter();
-        for (_, change) in later.filter(|(region, _)| *region == backup.at) {
-            if meridian_state::repeat(&mut backup.state, change, self.time(backup.at)).unwrap() {
-                self.reached.insert("a restore repeats a change");
-            }
-            backup.notes.repeat(change, &backup.state);
-            if let Repetition::DeleteAccessKey(_, id) = change {
-                assert!(backup.state.is_revoked(id), "a restore undoes a revocation in its trail");
-            }
         }
     }
 
@@ -157,7 +140,7 @@ impl World {
         let state = RegionState::new(self.region(at), Partition::Aws);
         let notes = Notes::default();
         let key_notes = BTreeMap::new();
-        self.replace_group(Saved { at, state, notes, key_notes, trail_len: 0 }, "starts empty");
+        self.replace_group(Saved { at, state, notes, key_notes }, "starts empty");
     }
 
     fn start_old_nodes(&mut self, at: usize, seed: &mut Seed) {

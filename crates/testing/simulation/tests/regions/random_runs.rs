@@ -14,7 +14,6 @@ const EXPECTED: &[&str] = &[
     "a lost key change is listed",
     "the status asks for a promotion",
     "a lost identity change is listed",
-    "a restore repeats a change",
     "a backup in the old format is restored after the upgrade",
     "a group stops",
     "a Region is admitted",

@@ -8,7 +8,6 @@ use meridian_state::records::identity_changes::{Entity, NewGroup};
 use meridian_state::records::identity_transfers::{HomeView, Purpose, Report, Transfer};
 use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::records::ownership::{Groups, OWNERSHIP_FORMAT, Owner};
-use meridian_state::records::recovery::Repetition;
 use meridian_state::{IdentityChange, Op};
 
 use crate::clocks::{Fault, NODES};
@@ -46,7 +45,7 @@ fn delete_first_user(world: &mut World, at: usize) {
 
 /// Deactivates the access key, replaces the session keys and creates a user.
 pub(crate) fn work(world: &mut World, at: usize) {
-    world.deactivate(at, access_key(world, at).0);
+    world.deactivate(at, &access_key(world, at).0);
     world.replace_session_keys(at);
     assert!(world.create_user(at));
     world.answer_requests();
@@ -80,7 +79,7 @@ fn a_lagging_region_never_overwrites_a_healthy_one() {
             work(&mut world, US);
             world.exchange(US, healthy, 64).unwrap();
             world.back_up(US);
-            world.restore(backup, false, 0);
+            world.restore(backup, 0);
             assert_eq!(finish_with_rows_of(&mut world, healthy), [0, 0, 0]);
         }
     }
@@ -168,7 +167,7 @@ fn an_interrupted_transfer_changes_nothing() {
     for delivered in 0..16 {
         let mut world = cluster(2, false);
         let before = facts_of(&world.groups[EU]);
-        world.deactivate(US, access_key(&world, US).0);
+        world.deactivate(US, &access_key(&world, US).0);
         assert!(world.create_user(US) && world.create_user(US));
         world.answer_requests();
         let trim = Op::TrimOutbox { to: world.region(EU), through: u64::MAX };
@@ -246,72 +245,10 @@ fn revocations_arrive_before_the_copy_that_shows_them() {
         world.exchange(US, EU, delivered).unwrap();
         let users = |world: &World| world.groups[EU].identities().users(account(), None).count();
         let seen = users(&world);
-        world.restore(3, false, 0);
+        world.restore(3, 0);
         assert!(world.promote_home(AP, &[]));
         world.finish().unwrap();
         assert_eq!(users(&world), seen);
-    }
-}
-
-#[test]
-fn a_repeated_deactivation_survives_under_any_home() {
-    for (home, requires_signatures) in [(US, false), (EU, false), (US, true), (EU, true)] {
-        // Backup 0 lacks the access key.
-        for backup in [0, 3] {
-            let mut world = cluster(3, requires_signatures);
-            world.back_up(US);
-            world.deactivate(US, access_key(&world, US).0);
-            world.restore(backup, true, 0);
-            assert!(home == US || world.promote_home(home, &[]));
-            world.finish().unwrap();
-            assert_eq!(access_key(&world, AP).1, AccessKeyStatus::Inactive);
-            assert!(world.groups.iter().all(|state| state.lost_identities().next().is_none()));
-        }
-    }
-}
-
-#[test]
-fn only_a_later_activation_lifts_a_repeated_deactivation() {
-    for (is_later, status) in [(true, AccessKeyStatus::Active), (false, AccessKeyStatus::Inactive)]
-    {
-        let mut world = cluster(2, false);
-        let (id, _) = access_key(&world, US);
-        let activate = Op::Identity(Box::new(IdentityChange::UpdateAccessKey {
-            account: account(),
-            user: None,
-            id: id.clone(),
-            status: AccessKeyStatus::Active,
-        }));
-        let deactivation = Repetition::DeactivateAccessKey(Some(account()), id);
-        meridian_state::repeat(&mut world.backups[0].state, &deactivation, world.now).unwrap();
-        if is_later {
-            wait(&mut world);
-        }
-        assert!(world.promote_home(EU, &[]) && world.commit(EU, activate.clone()));
-        world.restore(0, false, 0);
-        world.finish().unwrap();
-        assert_eq!(access_key(&world, US).1, status);
-
-        assert!(world.commit(EU, activate));
-        world.settle().unwrap();
-        assert_eq!(access_key(&world, US).1, AccessKeyStatus::Active);
-    }
-}
-
-#[test]
-fn a_repeated_renewal_retires_only_the_older_session_keys() {
-    for has_arrived in [false, true] {
-        let mut world = cluster(2, false);
-        world.replace_session_keys(US); // the backup lacks this key
-        world.settle().unwrap();
-        wait(&mut world);
-        world.replace_session_keys(US);
-        if has_arrived {
-            world.settle().unwrap();
-        }
-        world.restore(0, true, 0);
-        world.finish().unwrap();
-        assert_eq!(world.groups[EU].identities().session_keys().count(), usize::from(has_arrived));
     }
 }
 
@@ -335,7 +272,7 @@ fn an_old_backup_of_a_former_home_lists_nothing() {
         assert!(world.hand_over_home(US, EU));
         world.settle().unwrap();
         upgrade(&mut world);
-        world.restore(0, false, 0);
+        world.restore(0, 0);
         wait(&mut world);
         assert!(world.create_user(EU));
         assert_eq!(finish_with_rows_of(&mut world, EU), [0, 0]);
@@ -348,26 +285,15 @@ fn revocations_also_precede_a_copy_without_a_record() {
         let mut world = old_cluster(false);
         upgrade(&mut world);
         world.replace_session_keys(US);
-        world.restore(1, false, 0);
-        world.restore(0, true, 0);
+        world.restore(1, 0);
+        // A restore that leaves a Region out revokes the session keys in its data.
+        meridian_state::revoke_session_keys(&mut world.backups[0].state, world.now);
+        world.restore(0, 0);
         world.admit_everywhere();
         world.exchange(US, EU, delivered).unwrap();
-        world.restore(0, false, 0);
+        world.restore(0, 0);
         assert_eq!(finish_with_rows_of(&mut world, EU), [0, 0]);
     }
-}
-
-#[test]
-fn a_repeated_renewal_also_ends_sessions_where_the_clock_is_behind() {
-    let mut world = cluster(2, false);
-    world.replace_session_keys(US);
-    world.settle().unwrap();
-    wait(&mut world);
-    world.replace_session_keys(US);
-    world.set_clocks(EU, NODES, Fault::Behind(Duration::from_hours(1)));
-    world.restore(0, true, 0);
-    world.admit_and_settle(US).unwrap();
-    assert_eq!(world.groups[EU].identities().session_keys().count(), 0);
 }
 
 #[test]
@@ -377,7 +303,7 @@ fn an_admission_promotes_nothing_while_a_region_does_not_answer() {
     world.settle().unwrap();
     assert!(world.create_user(US));
     world.exchange(US, AP, u64::MAX).unwrap();
-    world.restore(0, false, 0);
+    world.restore(0, 0);
     world.admit(AP, US);
     world.settle_links(&[(US, AP), (AP, US)]).unwrap();
     world.cuts.insert((EU, AP));
@@ -393,8 +319,8 @@ fn an_access_key_that_only_the_newer_of_two_old_backups_has_is_listed() {
     world.settle().unwrap();
     world.back_up(EU);
     upgrade(&mut world);
-    world.restore(0, false, 0);
-    world.restore(2, false, 0);
+    world.restore(0, 0);
+    world.restore(2, 0);
     assert_eq!(finish_with_rows_of(&mut world, US), [0, 1]);
 }
 
@@ -403,7 +329,7 @@ fn promoting_an_old_backup_lists_the_users_from_before_the_first_record() {
     let mut world = old_cluster(false);
     assert!(world.create_user(US));
     upgrade(&mut world);
-    world.restore(EU, false, 0);
+    world.restore(EU, 0);
     world.recover(US, 0);
     assert!(world.promote_home(EU, &[]));
     assert_eq!(finish_with_rows_of(&mut world, EU), [1, 0]);
@@ -431,7 +357,7 @@ fn a_secret_that_is_revoked_before_it_is_sent_arrives_as_a_revocation() {
     while world.groups[AP].identity_record() != world.groups[EU].identity_record() {
         assert!(world.exchange(US, AP, 1).unwrap());
     }
-    world.restore(US, false, 0);
+    world.restore(US, 0);
     world.finish().unwrap();
     assert_eq!(world.groups[EU].identities().session_keys().count(), 0);
 }
@@ -439,7 +365,7 @@ fn a_secret_that_is_revoked_before_it_is_sent_arrives_as_a_revocation() {
 #[test]
 fn a_promotion_without_changes_leaves_nothing_to_list() {
     let mut world = cluster(3, false);
-    world.restore(AP, false, 0);
+    world.restore(AP, 0);
     assert!(world.promote_home(EU, &[]));
     world.admit(EU, AP);
     world.await_answers(EU, &[AP]);
@@ -463,8 +389,8 @@ fn one_admission_settles_two_backups_from_different_homes() {
     }
     work(&mut world, US);
     world.settle().unwrap();
-    world.restore(3, false, 0);
-    world.restore(4, false, 0);
+    world.restore(3, 0);
+    world.restore(4, 0);
     world.admit_and_settle(EU).unwrap();
     assert_eq!(access_key(&world, AP).1, AccessKeyStatus::Inactive);
     assert!(!world.shows_risk());
@@ -475,12 +401,12 @@ fn an_access_key_that_the_older_of_two_old_backups_reactivates_is_listed() {
     let mut world = old_cluster(false);
     world.create_access_key(US);
     world.back_up(US);
-    world.deactivate(US, access_key(&world, US).0);
+    world.deactivate(US, &access_key(&world, US).0);
     world.settle().unwrap();
     world.back_up(EU);
     upgrade(&mut world);
-    world.restore(2, false, 0);
-    world.restore(3, false, 0);
+    world.restore(2, 0);
+    world.restore(3, 0);
     assert_eq!(finish_with_rows_of(&mut world, US), [0, 1]);
 }
 
@@ -500,11 +426,11 @@ fn a_region_takes_no_rank_whose_secret_its_sender_has_lost() {
 #[test]
 fn a_late_message_of_one_restore_is_not_taken_for_that_of_another() {
     let mut world = World::of(Kind::Careless, 2, false);
-    world.restore(0, false, 0);
+    world.restore(0, 0);
     world.admit(1, 0);
     world.exchange(1, 0, u64::MAX).unwrap();
     let late = world.next_envelope(0, 1).unwrap();
-    world.restore(0, false, 1);
+    world.restore(0, 1);
     world.admit(1, 0);
     let cursor = world.groups[1].cursor(&world.region(0));
     world.apply_envelope(1, late);
@@ -556,7 +482,7 @@ fn an_old_backup_of_a_former_home_accepts_no_change_during_its_admission() {
     let mut world = old_cluster(false);
     assert!(world.promote_home(EU, &[]));
     upgrade(&mut world);
-    world.restore(US, false, 0);
+    world.restore(US, 0);
     world.admit(EU, US);
     world.recover(EU, 0);
     world.admit(US, EU);

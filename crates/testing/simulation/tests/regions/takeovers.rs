@@ -197,7 +197,7 @@ fn a_takeover_survives_the_restore_of_its_standby() {
         world.back_up(STANDBY);
         world.replace(OWNER);
         world.exchange(STANDBY, THIRD, u64::MAX).unwrap();
-        world.restore(world.backups.len() - 1, false, 0);
+        world.restore(world.backups.len() - 1, 0);
         world.admit(OWNER, STANDBY);
         world.await_answers(OWNER, &[STANDBY]);
         assert!(!world.set_period(OWNER, key_id), "the third Region hasn't reported");
@@ -273,7 +273,7 @@ fn a_home_stops_when_a_third_region_reports_the_takeover_of_its_restored_standby
     let mut world = paired(0, true);
     world.replace(OWNER);
     world.await_answers(STANDBY, &[THIRD]);
-    world.restore(STANDBY, false, 0);
+    world.restore(STANDBY, 0);
     world.admit_everywhere();
     world.settle().unwrap();
     assert!(!world.create_user(OWNER));

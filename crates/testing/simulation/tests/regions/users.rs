@@ -11,7 +11,6 @@ use meridian_state::records::command::{
     CreateKey, NewMaterial, ReserveReplica, RotateKey, UpdatePrimaryRegion,
 };
 use meridian_state::records::identity_changes::NewAccessKey;
-use meridian_state::records::recovery::Repetition;
 use meridian_state::{IdentityChange, Op};
 
 use crate::world::{Feature, World, choose};
@@ -159,11 +158,10 @@ impl World {
         let Some(id) = choose(seed, keys.map(|key| key.id.clone())) else { return };
         let change =
             IdentityChange::DeleteAccessKey { account: account(), user: None, id: id.clone() };
-        if self.request(at, &format!("deletes {id}"), Op::Identity(Box::new(change))) {
-            self.trails.push((at, Repetition::DeleteAccessKey(Some(account()), id)));
-            if !self.groups[at].identities().is_home(&self.region(at)) {
-                self.reached.insert("an access key is deleted outside of the home");
-            }
+        if self.request(at, &format!("deletes {id}"), Op::Identity(Box::new(change)))
+            && !self.groups[at].identities().is_home(&self.region(at))
+        {
+            self.reached.insert("an access key is deleted outside of the home");
         }
     }
 }

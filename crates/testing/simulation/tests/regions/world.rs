@@ -9,7 +9,6 @@ use meridian_state::apply::apply_observed;
 use meridian_state::records::command::COMMAND_FORMAT;
 use meridian_state::records::groups::GroupId;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
-use meridian_state::records::recovery::Repetition;
 use meridian_state::records::rows::{self, Row, RowId};
 use meridian_state::{Command, IdentityChange, Op, RegionState};
 
@@ -80,8 +79,6 @@ pub(crate) struct Saved {
     pub(crate) state: RegionState,
     pub(crate) notes: Notes,
     pub(crate) key_notes: BTreeMap<KeyId, key_ledger::Notes>,
-    /// The length of the audit trails at that time.
-    pub(crate) trail_len: usize,
 }
 
 #[derive(Clone)]
@@ -105,8 +102,6 @@ pub(crate) struct World {
     /// The keys that have had a rotation period from the start, and whose rotation no user has
     /// turned off yet. Only for these can the ledger tell that change from the initial state.
     pub(crate) always_rotating: BTreeSet<KeyId>,
-    /// The changes that a restore can repeat, each with the Region whose audit trail has it.
-    pub(crate) trails: Vec<(usize, Repetition)>,
     pub(crate) ledger: Ledger,
     pub(crate) key_ledger: KeyLedger,
     /// The newest storage format that each Region's nodes support.
@@ -175,7 +170,6 @@ impl World {
             keys: Vec::new(),
             imported: BTreeSet::new(),
             always_rotating: BTreeSet::new(),
-            trails: Vec::new(),
             ledger: Ledger::new(regions),
             key_ledger: KeyLedger::default(),
             formats: vec![COMMAND_FORMAT; regions],

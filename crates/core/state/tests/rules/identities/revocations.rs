@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use meridian_model::{EntityKind, Timestamp};
 use meridian_state::records::command::COMMAND_FORMAT;
-use meridian_state::records::identities::AccessKeyStatus;
 use meridian_state::records::identity_changes::{Membership, NewSessionKey};
 use meridian_state::records::messages::{Delivered, Message};
-use meridian_state::records::recovery::Repetition;
 use meridian_state::records::revocations::Revocation;
 use meridian_state::{IdentityChange, Op};
 
@@ -101,18 +99,6 @@ fn a_late_deletion_takes_effect_although_the_lists_are_full() {
         assert!(home.state.identities().access_key(deletion.id.as_str()).is_none());
         assert!(home.state.revocations().any(|kept| kept.id == deletion.id));
     }
-}
-
-#[test]
-fn a_repeated_deactivation_takes_effect_although_the_list_is_full() {
-    let mut home = home_with_two_accounts(COMMAND_FORMAT);
-    let deactivated_at = home.now();
-    let newer = flood(&mut home, 2);
-    deliver(&mut home, 1, newer);
-    let deactivation = Repetition::DeactivateAccessKey(Some(account()), access_key_id(1));
-    assert_eq!(meridian_state::repeat(&mut home.state, &deactivation, deactivated_at), Ok(true));
-    let key = home.state.identities().access_key(access_key_id(1).as_str()).unwrap();
-    assert_eq!(key.status, AccessKeyStatus::Inactive);
 }
 
 fn one_revocation_of_each_kind(at: Timestamp) -> Vec<Revocation> {
