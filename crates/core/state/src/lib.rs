@@ -37,5 +37,6 @@ pub use records::keys::{AliasRecord, KeyRecord, MaterialRecord, MultiRegion, Rep
 pub use records::links::{LinkCursor, OutboxRow};
 pub use records::rows::{IdentityRow, RowChange};
 pub use records::usage::UsageRecord;
+pub use rules::later::{Later, keep_later};
 pub use tables::identities::IdentityTable;
 pub use tables::region_state::RegionState;

@@ -16,6 +16,7 @@ pub mod key_sets;
 pub mod key_states;
 pub(crate) mod key_stores;
 pub(crate) mod keys;
+pub(crate) mod later;
 pub mod managed_keys;
 pub(crate) mod monitoring;
 pub mod plans;

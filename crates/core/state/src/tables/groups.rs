@@ -209,6 +209,14 @@ impl RegionState {
         self.tables.removals.get(region).filter(|_| self.has_removed(region))
     }
 
+    /// Returns whether this state has recorded the same removal, finished or not.
+    pub(crate) fn knows_removal(&self, removal: &Removal) -> bool {
+        self.tables.removals.get(&removal.region).is_some_and(|known| {
+            known.began_at.is_superset(&removal.began_at)
+                && known.began_before >= removal.began_before
+        })
+    }
+
     pub(crate) fn has_removals(&self) -> bool {
         !self.tables.removals.is_empty()
     }

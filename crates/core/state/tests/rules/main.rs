@@ -29,6 +29,7 @@ mod import;
 mod interleavings;
 mod key_states;
 mod key_stores;
+mod later;
 mod managed_keys;
 mod monitoring;
 mod multi_region;

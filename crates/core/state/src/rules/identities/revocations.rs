@@ -75,12 +75,19 @@ pub(crate) fn add_to_backup(
     account: Option<AccountId>,
     names: impl IntoIterator<Item = AccessKeyId>,
 ) {
+    keep_in_backup(draft, account.map(RevocationOwner::Account), &dated(names, draft.now));
+}
+
+/// The same for revocations that have their times already.
+pub(crate) fn keep_in_backup(
+    draft: &mut Draft<'_>,
+    owner: Option<RevocationOwner>,
+    revocations: &[Revocation],
+) {
     let has_owners = draft.state.format() >= OWNERSHIP_FORMAT;
-    let owner = account.filter(|_| has_owners).map(RevocationOwner::Account);
-    let added = dated(names, draft.now);
-    keep(draft, owner, &added);
+    keep(draft, owner.filter(|_| has_owners), revocations);
     // They come in no order, so a full list may already be too new for them.
-    enforce_new(draft, &added);
+    enforce_new(draft, revocations);
 }
 
 /// Keeps an access key inactive in every copy, unless it is activated later.
@@ -88,7 +95,8 @@ pub(super) fn deactivate(draft: &mut Draft<'_>, key: &AccessKeyId) {
     revoke(draft, [deactivation(draft, key)]);
 }
 
-fn deactivation(draft: &Draft<'_>, key: &AccessKeyId) -> AccessKeyId {
+/// Returns the name of a revocation that deactivates `key` now.
+pub(crate) fn deactivation(draft: &Draft<'_>, key: &AccessKeyId) -> AccessKeyId {
     let last = draft.state.revocation_table().last_mark(key);
     let at = last.map_or(draft.now, |last| last.at.max(draft.now));
     StatusMark { at, status: AccessKeyStatus::Inactive }.name(key)
