@@ -11,6 +11,7 @@
 //! | layer | contents |
 //! |---|---|
 //! | [`replicator`] | the links of one node: start, status, shutdown, changes of Regions |
+//! | [`backup_calls`] | calls to the nodes that keep this Region's continuous backup |
 //! | `send` | the sending side: sessions, maintenance of the outbox, lag, requests |
 //! | `receive` | the receiving side: handshake, sessions, answers |
 //! | `link` | what both sides share: settings, connections, [`status`], [`metrics`] |
@@ -24,6 +25,7 @@
 //! Always true: material leaves a Region only sealed to a key that the other Region signed for this
 //! session; a message is applied exactly once and in order, or not at all.
 
+pub mod backup_calls;
 pub mod envelope;
 mod link;
 pub mod local;

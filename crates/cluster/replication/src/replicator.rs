@@ -14,6 +14,7 @@ use meridian_pki::{
 use meridian_state::records::signed_promotions::SignedPromotion;
 use tokio::sync::watch;
 
+use crate::backup_calls::{BackupCaller, BackupHandler, BackupServer, HandlerSlot};
 pub use crate::link::config::ReplicatorConfig;
 use crate::link::context::{Credentials, LeaderHint, Link, LinkContext, WitnessNodes};
 use crate::link::dialer::{InvalidAddress, PeerAddress, PeerNodes};
@@ -33,6 +34,7 @@ pub struct Replicator {
     site: Arc<LinkContext>,
     /// Locked while links are added, removed or connected to new addresses.
     changing: Arc<tokio::sync::Mutex<()>>,
+    backup_handler: HandlerSlot,
 }
 
 /// Result of a change of the configured Regions.
@@ -59,7 +61,7 @@ impl Replicator {
         let site = Arc::new(LinkContext::new(config, local, keeper, ask_handler));
         site.metrics.sites.add(&site);
         replace_links(&site, &peers)?;
-        Ok(Self { site, changing: Arc::default() })
+        Ok(Self { site, changing: Arc::default(), backup_handler: Arc::default() })
     }
 
     /// Replaces the configured Regions by `peers`. An entry for this Region is ignored.
@@ -121,6 +123,45 @@ impl Replicator {
             .max_decoding_message_size(
                 wire::ASK_BYTES_MAX + crate::link::dialer::ASK_OVERHEAD_BYTES,
             )
+    }
+
+    /// Returns the gRPC service for the backups of other Regions. It refuses all calls until
+    /// [`Self::keep_backups`].
+    #[must_use]
+    pub fn backup_service(&self) -> wire::backups_server::BackupsServer<BackupServer> {
+        BackupServer::service(Arc::clone(&self.site), Arc::clone(&self.backup_handler))
+    }
+
+    /// Makes `handler` answer the backup calls of other Regions.
+    pub fn keep_backups(&self, handler: Box<dyn BackupHandler>) {
+        self.backup_handler.get_or_init(|| handler);
+    }
+
+    /// Returns the current nodes of another Region, each with its newest address.
+    #[must_use]
+    pub fn nodes_of(&self, region: &Region) -> Vec<PeerAddress> {
+        let Some(link) = self.site.link(region) else { return Vec::new() };
+        let state = self.site.local.state();
+        let members = state.peer_members(region).filter(|members| !members.is_empty());
+        let is_member = |known: &&PeerAddress| {
+            members.is_none_or(|members| members.contains_key(&known.node.0))
+        };
+        let nodes = self.site.nodes_of(&link);
+        let current = nodes.addresses().iter().filter(is_member);
+        let newest: BTreeMap<_, _> = current.map(|known| (known.node, known.clone())).collect();
+        newest.into_values().collect()
+    }
+
+    /// Returns a client for backup calls to one node of another Region.
+    ///
+    /// # Errors
+    /// If the address is not valid.
+    pub fn backup_caller(
+        &self,
+        region: &Region,
+        node: &PeerAddress,
+    ) -> Result<BackupCaller, InvalidAddress> {
+        BackupCaller::new(&self.site.tls, region, node, Arc::clone(&self.site.gate))
     }
 
     /// Sends a request to the leader of another Region, where the registered [`AskHandler`] handles

@@ -62,6 +62,7 @@ pub use admin::{Admin, BackupSource, Monitor, OperatorEvent};
 pub use audit::EVENT_SOURCE;
 pub use authenticator::Authenticator;
 pub use authorization::simulation::simulate;
+pub use changes::backup::BackupStreams;
 pub use configuration::{
     BACKUP_RETENTION, Configuration, REQUIRE_APPROVALS, SettingDigests, setting_digest,
 };

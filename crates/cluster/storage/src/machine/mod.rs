@@ -8,6 +8,7 @@
 //! Always true: a state is published before the results of its entries are returned.
 
 pub(crate) mod checksum;
+pub(crate) mod feed;
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -32,6 +33,7 @@ use crate::image::panic_text;
 use crate::image::writer::ImageWriter;
 use crate::log::growth::LogGrowth;
 use crate::machine::checksum::Checksums;
+use crate::machine::feed::Feed;
 use crate::raft_types::{
     Entry, LeaderId, LogId, Response, SnapshotMeta, StoredMembership, TypeConfig,
 };
@@ -60,6 +62,7 @@ struct Published {
     applied: watch::Sender<u64>,
     snapshot_now: AtomicBool,
     checksums: Checksums,
+    feed: Feed,
 }
 
 impl StateReader {
@@ -82,6 +85,12 @@ impl StateReader {
         &self.0.checksums
     }
 
+    /// Returns the rows that the newest entries have changed.
+    #[must_use]
+    pub fn feed(&self) -> &Feed {
+        &self.0.feed
+    }
+
     /// Makes the engine's next request for a snapshot succeed, regardless of how little has
     /// changed.
     pub fn force_snapshot(&self) {
@@ -90,7 +99,8 @@ impl StateReader {
 
     fn publish(&self, state: &RegionState, index: u64) {
         let state = Arc::new(state.clone());
-        *self.0.state.write() = state;
+        *self.0.state.write() = Arc::clone(&state);
+        self.0.feed.publish(state);
         self.0.applied.send_replace(index);
     }
 }
@@ -125,8 +135,10 @@ struct Batch {
 
 impl StateMachine {
     pub(crate) fn new(state: RegionState, position: Position, stores: Stores) -> Self {
+        let shared = Arc::new(state.clone());
         let published = Published {
-            state: RwLock::new(Arc::new(state.clone())),
+            feed: Feed::new(Arc::clone(&shared), position.index()),
+            state: RwLock::new(shared),
             applied: watch::Sender::new(position.index()),
             snapshot_now: AtomicBool::new(false),
             checksums: Checksums::new(stores.disk.clone()),
@@ -162,6 +174,8 @@ impl StateMachine {
         self.position.applied = Some(id);
         let checksum_change = applied.as_ref().map_or(0, |applied| applied.checksum_change);
         self.reader.0.checksums.applied(&self.state, id.index, checksum_change);
+        let changes = applied.as_ref().map_or(&[][..], |applied| &applied.changes);
+        self.reader.0.feed.record(&self.state, id.index, changes);
         batch.entries += 1;
         let Some(applied) = applied else { return Ok(Response(None)) };
         batch.changes.extend(applied.changes);
@@ -267,6 +281,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.state = state;
         self.position = position;
         self.reader.0.checksums.loaded(&self.state, self.position.index());
+        self.reader.0.feed.restart(&self.state, self.position.index());
         self.reader.publish(&self.state, self.position.index());
         self.stores.image.reset(self.state.clone(), self.position.clone()).await;
         Ok(())

@@ -251,6 +251,15 @@ pub fn read_rows(
     }
 }
 
+/// Like [`read_rows`], but returns the id and value of each row without decoding them.
+///
+/// # Errors
+/// Those of [`read_rows`].
+pub fn read_encoded_rows(input: impl Read) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
+    let mut rows = RowReader::new(input)?;
+    std::iter::from_fn(|| rows.next_row().transpose()).collect()
+}
+
 struct BlockWriter<W: Write> {
     out: W,
     block: Vec<u8>,

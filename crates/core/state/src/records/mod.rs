@@ -30,6 +30,7 @@ pub mod resync;
 pub mod revocations;
 pub mod rows;
 pub mod signed_promotions;
+pub mod survival;
 pub(crate) mod table_list;
 pub mod timeline;
 pub mod usage;

@@ -24,6 +24,16 @@ impl RegionState {
         self.last_restore().map(|restore| restore.incarnation).unwrap_or_default()
     }
 
+    /// Returns a number by which this Raft group outranks those that it has replaced, whether by a
+    /// restore or because an operator has resumed it. It is 0 for a group that has replaced none.
+    #[must_use]
+    pub fn rank_among_groups(&self) -> u64 {
+        let doubled = |incarnation: Incarnation| 2 * u64::from(incarnation.0);
+        let dismissed = self.tables.successor.filter(|successor| successor.is_dismissed);
+        let resumed = dismissed.map_or(0, |successor| doubled(successor.group.incarnation) + 1);
+        doubled(self.incarnation()).max(resumed)
+    }
+
     /// Returns the newest backup of this incarnation.
     #[must_use]
     pub fn last_backup(&self) -> Option<LastBackup> {

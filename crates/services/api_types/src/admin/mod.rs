@@ -11,6 +11,7 @@
 
 mod accounts;
 mod administration;
+mod backups;
 pub mod calls;
 mod failover;
 mod listed;
@@ -27,6 +28,7 @@ mod status;
 
 pub use accounts::{AccountStatus, ControlPolicy, CreateAccount, ManageAccounts, NewAccount};
 pub use administration::{Administration, Operator};
+pub use backups::{BackupDestination, ContinuousBackup};
 pub use calls::AdminCall;
 pub use failover::{
     IdentityHome, IdentityStatus, KeySetProgress, LostIdentity, LostKeyChange, PromotedKey,

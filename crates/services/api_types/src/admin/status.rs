@@ -343,6 +343,9 @@ pub struct RecoveryStatus {
     pub last_backup_at_ms: Option<u64>,
     /// The node that wrote it.
     pub last_backup_by: Option<u64>,
+    /// What would be lost right now. `None` without a leader, and in `meridian dev`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub continuous: Option<super::ContinuousBackup>,
     /// Changes between this time and the restore may be missing.
     pub restored_until_ms: Option<u64>,
     /// The end of each link in the restored data of an identity home without a record.

@@ -65,6 +65,7 @@ pub(super) fn recovery_status(state: &RegionState, node: &NodeContext) -> Recove
     RecoveryStatus {
         last_backup_at_ms: backup.map(|backup| backup.at.as_millis()),
         last_backup_by: backup.map(|backup| backup.node),
+        continuous: node.continuous_backup(),
         restored_until_ms: restore.map(|restore| restore.complete_until.as_millis()),
         sent_before_restore: state.sent_before_restore().cloned().collect(),
         ticket: restore.map(|restore| restore.incarnation.ticket(state.region())),

@@ -51,12 +51,17 @@ pub(crate) fn depends_on_state(refusal: &ServiceError) -> bool {
 }
 
 impl NodeContext {
-    /// Proposes one command and waits until this node has applied it.
+    /// Proposes one command and waits until this node has applied it. If the command must survive
+    /// the loss of the Region, it also waits for a backup destination.
     pub(crate) async fn commit(&self, op: Op) -> Result<Committed, Rejected> {
         let command = Command { at: self.now(), op };
         match self.group().propose(&command).await {
             Ok(committed) => {
-                Ok(Committed { log_index: committed.log_index, result: committed.outcome? })
+                let result = committed.outcome?;
+                if command.op.must_survive() {
+                    self.await_backup(committed.log_index).await?;
+                }
+                Ok(Committed { log_index: committed.log_index, result })
             }
             Err(ProposeError::NotLeader { .. }) => Err(Rejected::NotLeader),
             Err(ProposeError::TooLong { bytes }) => {

@@ -49,6 +49,9 @@ pub(crate) enum RegionRequest {
         /// Owner of the multi-Region keys.
         account: AccountId,
     },
+    /// Waits until the continuous backup of the receiving Region has everything that it has
+    /// applied.
+    AwaitBackup,
 }
 
 impl RegionRequest {
@@ -56,7 +59,7 @@ impl RegionRequest {
     pub(crate) fn call(&self) -> Option<&ForwardedCall> {
         match self {
             Self::CreateReplica { call, .. } | Self::BecomePrimary { call, .. } => Some(call),
-            Self::MultiRegionRole { .. } => None,
+            Self::MultiRegionRole { .. } | Self::AwaitBackup => None,
         }
     }
 }

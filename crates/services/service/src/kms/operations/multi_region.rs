@@ -36,6 +36,8 @@ use crate::kms::operations::policies;
 
 /// Maximum time for the creation of the replica. After that, the client has to repeat the request.
 const CREATION_DEADLINE: Duration = Duration::from_secs(6);
+/// The other Region waits for its backup for at most a second.
+const BACKUP_DEADLINE: Duration = Duration::from_millis(1_500);
 
 impl Kms {
     /// `ReplicateKey`. Returns after the other Region has created the replica, in the state
@@ -95,6 +97,7 @@ impl Kms {
         let create = async {
             let committed = self.node.commit(Op::ReserveReplica(reserve)).await?;
             self.await_replica(key.key_id, &region).await?;
+            self.await_backups_of_replica(&region).await?;
             Ok(committed)
         };
         let committed = self.node.confirmed(Role::Primary(key.key_id), create).await?;
@@ -106,6 +109,18 @@ impl Kms {
             replica_tags: Some(request.tags.clone()).filter(|tags| !tags.is_empty()),
         };
         Ok((Response::from(response), committed.log_index))
+    }
+
+    /// Waits until a restore of either Region would still know the new replica.
+    async fn await_backups_of_replica(&self, region: &Region) -> Result<(), ServiceError> {
+        if self.node.backup_streams().is_none() {
+            return Ok(());
+        }
+        let there = self.node.send_to_region(region, &RegionRequest::AwaitBackup, None);
+        // The replica exists either way, and a Region that runs 0.4.0 refuses this request.
+        let there = tokio::time::timeout(BACKUP_DEADLINE, there);
+        let (here, _) = tokio::join!(self.node.await_backup(self.node.applied_index()), there);
+        here
     }
 
     /// Waits until the other Region has confirmed the replica, or has refused it.
@@ -151,6 +166,9 @@ impl Kms {
             Ok(RegionRequest::MultiRegionRole { account }) => {
                 self.iam.create_multi_region_role(account).await
             }
+            Ok(RegionRequest::AwaitBackup) => {
+                self.node.await_backup(self.node.applied_index()).await
+            }
             Err(error) => Err(error),
         };
         // Refusals are recorded only in the Region that received the request of the client, which
@@ -192,7 +210,7 @@ impl Kms {
                 // Without the client's signature, the other Region could name any caller.
                 return Err(ServiceError::internal());
             }
-            (RegionRequest::MultiRegionRole { .. }, _) => {}
+            (RegionRequest::MultiRegionRole { .. } | RegionRequest::AwaitBackup, _) => {}
         }
         Ok(question)
     }

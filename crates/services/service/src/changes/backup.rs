@@ -1,0 +1,48 @@
+//! Waiting for the continuous backup, which the program of a node provides.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use meridian_api_types::admin::ContinuousBackup;
+use meridian_model::ServiceError;
+
+use crate::node::NodeContext;
+
+/// The streams from a node to its backup destinations.
+pub trait BackupStreams: Send + Sync {
+    /// Waits, for at most a second, until a destination has the entry `index` on disk. Returns
+    /// false if one should have it, but doesn't.
+    fn store(&self, index: u64) -> BoxFuture<'_, bool>;
+
+    /// Waits, for at most a second, until a destination has every change so far.
+    fn settle(&self) -> BoxFuture<'_, ()>;
+
+    /// Returns what would be lost right now.
+    fn status(&self) -> ContinuousBackup;
+}
+
+impl NodeContext {
+    /// Returns once a backup has the entry `index`, or the status shows that none has.
+    pub(crate) async fn await_backup(&self, index: u64) -> Result<(), ServiceError> {
+        let Some(streams) = self.backup_streams() else { return Ok(()) };
+        // The next leader may well reach a destination, and would then show no risk.
+        if streams.store(index).await || self.is_leader() {
+            return Ok(());
+        }
+        Err(ServiceError::outcome_unknown())
+    }
+
+    /// Returns `None` if this node doesn't lead, or makes no continuous backups.
+    pub(crate) fn continuous_backup(&self) -> Option<ContinuousBackup> {
+        self.backup_streams().filter(|_| self.is_leader()).as_deref().map(BackupStreams::status)
+    }
+
+    pub(crate) fn backup_streams(&self) -> Option<Arc<dyn BackupStreams>> {
+        self.backup_slot().get()?.upgrade()
+    }
+
+    /// Makes changes wait for `streams`, for as long as the caller keeps them.
+    pub fn set_backup_streams(&self, streams: &Arc<dyn BackupStreams>) {
+        self.backup_slot().get_or_init(|| Arc::downgrade(streams));
+    }
+}
