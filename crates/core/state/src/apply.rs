@@ -226,6 +226,7 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
             rotation::enable(draft, *key_id, *period_days)
         }
         Op::DisableKeyRotation(key_id) => rotation::disable(draft, *key_id),
+        Op::PrepareRotation(rotate) => rotation::prepare(draft, rotate),
         Op::RotateKey(rotate) => rotation::rotate(draft, rotate),
         Op::UpdatePrimaryRegion(update) => {
             let role = Role::Primary(update.key_id);

@@ -158,13 +158,16 @@ impl KeyRing {
         self.open_material(state, &binding, &row.sealed)
     }
 
-    /// Generates a new version of the key material of a symmetric encryption key. The newest domain
-    /// key seals it.
+    /// Returns the next version of the key material of a symmetric encryption key: the one that an
+    /// unfinished rotation has prepared, or else a new one, which the newest domain key seals.
     pub(crate) fn new_version(
         &self,
         state: &RegionState,
         key: &KeyRecord,
     ) -> Result<NewMaterial, ServiceError> {
+        if let Some(prepared) = state.prepared_material(key.key_id) {
+            return Ok(NewMaterial { id: prepared.material_id, sealed: prepared.sealed.clone() });
+        }
         let material = KeyMaterial::generate_symmetric(state.partition())
             .map_err(log_internal("generating key material"))?;
         self.new_material(state, key.account, key.key_id, &material)

@@ -40,7 +40,9 @@ impl Op {
         match self {
             Self::ReserveReplica(reserve) => SharedProperty(reserve.key_id),
             Self::UpdatePrimaryRegion(update) => SharedProperty(update.key_id),
-            Self::RotateKey(rotate) => SharedProperty(rotate.key_id),
+            Self::RotateKey(rotate) | Self::PrepareRotation(rotate) => {
+                SharedProperty(rotate.key_id)
+            }
             Self::EnableKeyRotation { key_id, .. } | Self::DisableKeyRotation(key_id) => {
                 SharedProperty(*key_id)
             }

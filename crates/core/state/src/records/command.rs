@@ -289,6 +289,9 @@ pub enum Op {
     ApplyMessageOf(GroupId, Arrival),
     /// Changes what is known about the last uses of access keys and roles.
     CredentialUsage(UsageChange),
+    /// Checks a rotation and stores its material, so that a backup has it before anything is
+    /// encrypted with it. [`Self::RotateKey`] follows.
+    PrepareRotation(RotateKey),
 }
 
 /// A message that has arrived from another Region.
@@ -374,6 +377,7 @@ impl Op {
             Self::AskForIdentityReports | Self::AskForKeySets(_) => OWNERSHIP_FORMAT,
             Self::ApplyMessageOf(_, arrival) => arrival.message.format().max(OWNERSHIP_FORMAT),
             Self::CredentialUsage(_) => CREDENTIAL_USAGE_FORMAT,
+            Self::PrepareRotation(_) => CONVERTED_FORMAT,
         }
     }
 

@@ -22,6 +22,7 @@ impl Op {
             Self::CreateKey(_)
             | Self::CreateManagedKey(_)
             | Self::ImportMaterial(_)
+            | Self::PrepareRotation(_)
             | Self::RotateKey(_)
             | Self::KeyStore(_)
             | Self::CancelKeyDeletion(_)

@@ -349,6 +349,10 @@ macro_rules! region_tables {
             100 CredentialUse((u64, Arc<CredentialUse>)), version |_| 16,
                 id (credential: Credential) = |row| row.1.credential.clone(),
                 in credential_uses: OrdMap<Credential, (u64, Arc<CredentialUse>)>;
+            /// New material for a key's next rotation. It waits here until a backup has it.
+            120 PreparedMaterial(Arc<MaterialRecord>), version |_| 16,
+                id (key_id: KeyId) = |row| row.key_id,
+                in prepared_materials: OrdMap<KeyId, Arc<MaterialRecord>>;
         }
     };
 }

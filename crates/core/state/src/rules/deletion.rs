@@ -53,6 +53,7 @@ pub(crate) fn delete(draft: &mut Draft<'_>, key_id: KeyId) {
         draft.state.versions_of(key_id).map(|row| RowId::Version(key_id, row.material_id));
     let mut rows: Vec<RowId> = aliases.chain(materials).chain(versions).collect();
     rows.extend(draft.state.rotation(key_id).map(|_| RowId::Rotation(key_id)));
+    rows.extend(draft.state.prepared_material(key_id).map(|_| RowId::PreparedMaterial(key_id)));
     rows.extend(draft.state.tags(key_id).map(|_| RowId::Tags(key_id)));
     rows.extend(draft.state.policy(key_id).map(|_| RowId::Policy(key_id)));
     rows.extend(

@@ -31,7 +31,7 @@ use crate::records::signed_promotions::Role;
 use crate::rules::identities::{receiving, revocations};
 use crate::rules::key_sets::losses::give_up_deletion;
 use crate::rules::key_sets::{resync, survey};
-use crate::rules::{clock, credential_usage, deletion, groups, plans};
+use crate::rules::{clock, credential_usage, deletion, groups, plans, rotation};
 use crate::tables::region_state::RegionState;
 use crate::tables::rotation::is_replica;
 
@@ -88,6 +88,7 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
     groups::forget_lineage(draft);
     plans::restore(draft);
     credential_usage::restore(draft);
+    rotation::keep_prepared(draft);
     survey::begin(draft, Doubt::Restored);
     expect_nodes(draft, plan.expected_nodes);
     list_missing(draft, plan.missing_changes);

@@ -4,6 +4,8 @@
 //! encrypts. The part of the rotation that concerns other Regions of a set is in
 //! [`crate::rules::key_sets::primary`].
 //!
+//! A leader [prepares](prepare) each rotation, and waits for a backup destination before it rotates.
+//!
 //! Always true: a key rotates only while it is enabled, and only to a version that every Region of
 //! its set has.
 
@@ -16,12 +18,13 @@ use meridian_model::{
 
 use crate::draft::{CommandResult, Draft, Outcome};
 use crate::quotas::{ON_DEMAND_ROTATIONS, ROTATION_CONFLICT};
-use crate::records::command::RotateKey;
+use crate::records::command::{NewMaterial, RotateKey};
 use crate::records::keys::{
-    AutomaticRotation, KeyRecord, PendingRotation, Rotated, RotationRecord, VersionRecord,
+    AutomaticRotation, KeyRecord, MaterialRecord, PendingRotation, Rotated, RotationRecord,
+    VersionRecord,
 };
 use crate::records::messages::{Message, RotatedKey};
-use crate::records::rows::Row;
+use crate::records::rows::{Change, Row, RowId};
 use crate::rules::key_sets::sending::{send_pending, share, share_period_choice};
 use crate::rules::key_states::Requirement;
 use crate::tables::region_state::RegionState;
@@ -59,6 +62,58 @@ pub(crate) fn disable(draft: &mut Draft<'_>, key_id: KeyId) -> Outcome {
     Ok(CommandResult::Key(Arc::clone(key)))
 }
 
+/// Stores the material of a rotation where nothing uses it yet. Imported material is stored already.
+pub(crate) fn prepare(draft: &mut Draft<'_>, rotate: &RotateKey) -> Outcome {
+    let key_id = rotate.key_id;
+    match rotate.kind {
+        RotationType::Automatic => drop(draft.key(key_id)?),
+        RotationType::OnDemand => drop(rotatable_on_demand(draft, key_id)?),
+    }
+    let Some(material) = &rotate.material else { return Ok(CommandResult::Nothing) };
+    require_unused(draft, key_id, material)?;
+    match draft.state.prepared_material(key_id) {
+        Some(prepared) if prepared.material_id == material.id => {}
+        // Another request may be about to rotate to that material, so it has to stay.
+        Some(_) => return Err(ServiceError::rotation_in_progress()),
+        None => draft.put(Row::PreparedMaterial(Arc::new(MaterialRecord {
+            key_id,
+            material_id: material.id,
+            created_at: draft.now,
+            sealed: material.sealed.clone(),
+        }))),
+    }
+    Ok(CommandResult::Nothing)
+}
+
+/// Two requests can find the same prepared material, but only one may rotate to it.
+fn require_unused(
+    draft: &Draft<'_>,
+    key_id: KeyId,
+    material: &NewMaterial,
+) -> Result<(), ServiceError> {
+    let state = draft.state;
+    if state.has_rules_of_format_16() && state.material(key_id, material.id).is_some() {
+        return Err(ServiceError::rotation_in_progress());
+    }
+    Ok(())
+}
+
+fn add_version(draft: &mut Draft<'_>, key_id: KeyId, material: &NewMaterial) {
+    draft.put_material(key_id, material);
+    if draft.state.prepared_material(key_id).is_some_and(|row| row.material_id == material.id) {
+        draft.changes.push(Change::Delete(RowId::PreparedMaterial(key_id)));
+    }
+}
+
+/// Makes prepared material decrypt in a restored Region. The rotation may have followed after the
+/// end of the backup.
+pub(crate) fn keep_prepared(draft: &mut Draft<'_>) {
+    for prepared in draft.state.prepared_materials() {
+        draft.put(Row::Material(Arc::clone(prepared)));
+        draft.changes.push(Change::Delete(RowId::PreparedMaterial(prepared.key_id)));
+    }
+}
+
 /// Rotates a key, automatically or on demand.
 pub(crate) fn rotate(draft: &mut Draft<'_>, rotate: &RotateKey) -> Outcome {
     match rotate.kind {
@@ -80,17 +135,17 @@ fn rotate_if_due(draft: &mut Draft<'_>, rotate: &RotateKey) -> CommandResult {
     };
     let next = draft.now.plus(days(automatic.period_days));
     rotation.automatic = Some(AutomaticRotation { next, ..automatic });
-    draft.put_material(key.key_id, material);
+    add_version(draft, key.key_id, material);
     begin(draft, key, rotation, material.id, RotationType::Automatic)
 }
 
 fn rotate_on_demand(draft: &mut Draft<'_>, rotate: &RotateKey) -> Outcome {
-    let key = rotatable(draft, rotate.key_id, Kinds::GeneratedOrImported)?;
+    let key = rotatable_on_demand(draft, rotate.key_id)?;
     let mut rotation = rotation_of(draft.state, rotate.key_id);
-    check_on_demand(draft, key, &rotation)?;
     let material_id = match (&rotate.material, key.origin) {
         (Some(material), OriginType::AwsKms) => {
-            draft.put_material(key.key_id, material);
+            require_unused(draft, key.key_id, material)?;
+            add_version(draft, key.key_id, material);
             material.id
         }
         _ => pending_imported_version(draft, key, &rotation)?,
@@ -99,13 +154,14 @@ fn rotate_on_demand(draft: &mut Draft<'_>, rotate: &RotateKey) -> Outcome {
     Ok(begin(draft, key, rotation, material_id, RotationType::OnDemand))
 }
 
-/// Checks that the key can be rotated on demand now. The checks are the same for generated and
+/// Returns the key if it can be rotated on demand now. The checks are the same for generated and
 /// imported material.
-fn check_on_demand(
-    draft: &Draft<'_>,
-    key: &KeyRecord,
-    rotation: &RotationRecord,
-) -> Result<(), ServiceError> {
+fn rotatable_on_demand<'a>(
+    draft: &Draft<'a>,
+    key_id: KeyId,
+) -> Result<&'a Arc<KeyRecord>, ServiceError> {
+    let key = rotatable(draft, key_id, Kinds::GeneratedOrImported)?;
+    let rotation = rotation_of(draft.state, key_id);
     let is_under_way = rotation.pending.as_ref().is_some_and(|pending| pending.started.is_some());
     let is_near =
         |automatic: AutomaticRotation| automatic.next.since(draft.now) <= ROTATION_CONFLICT;
@@ -118,7 +174,7 @@ fn check_on_demand(
     if rotation.on_demand >= ON_DEMAND_ROTATIONS {
         return Err(ServiceError::on_demand_rotation_quota(draft.state.key_arn(key)));
     }
-    Ok(())
+    Ok(key)
 }
 
 /// Returns the imported version that waits for a rotation, if every Region of the set has it.

@@ -1,9 +1,23 @@
 //! Queries for the rotation of a key.
 
+use std::sync::Arc;
+
 use meridian_model::{KeyId, MultiRegionKeyType, Region};
 
-use crate::records::keys::{KeyRecord, RotationRecord};
+use crate::records::keys::{KeyRecord, MaterialRecord, RotationRecord};
 use crate::tables::region_state::RegionState;
+
+impl RegionState {
+    /// Returns the material that the next rotation of a key must use, if one was prepared.
+    #[must_use]
+    pub fn prepared_material(&self, key_id: KeyId) -> Option<&Arc<MaterialRecord>> {
+        self.tables.prepared_materials.get(&key_id)
+    }
+
+    pub(crate) fn prepared_materials(&self) -> impl Iterator<Item = &Arc<MaterialRecord>> {
+        self.tables.prepared_materials.values()
+    }
+}
 
 /// Returns the rotation settings of a key, or empty ones if the key has no such row.
 pub(crate) fn rotation_of(state: &RegionState, key_id: KeyId) -> RotationRecord {

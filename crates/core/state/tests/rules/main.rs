@@ -34,6 +34,7 @@ mod managed_keys;
 mod monitoring;
 mod multi_region;
 mod old_logs;
+mod prepared_rotations;
 mod primary_region;
 mod providers;
 mod quorum;

@@ -23,7 +23,7 @@ pub(crate) fn plan(name: &str, now: Timestamp) -> RestorePlan {
     }
 }
 
-fn restore(world: &mut World, name: &str, mut backup: RegionState) {
+pub(crate) fn restore(world: &mut World, name: &str, mut backup: RegionState) {
     meridian_state::restore(&mut backup, plan(name, world.now));
     world.regions.insert(region(name), backup);
     world.cut(name);
@@ -42,7 +42,7 @@ fn promote_and_admit(world: &mut World, at: &str, restored: &str) {
     }
 }
 
-fn admit_everywhere(world: &mut World, restored: &str) {
+pub(crate) fn admit_everywhere(world: &mut World, restored: &str) {
     for at in REGIONS.into_iter().filter(|at| *at != restored) {
         world.settle();
         promote_and_admit(world, at, restored);

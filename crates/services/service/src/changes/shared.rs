@@ -20,7 +20,7 @@ impl NodeContext {
     /// Commits the command of a client or an operator, and waits for the standby if it is shared.
     pub(crate) async fn commit_shared(&self, op: Op) -> Result<Committed, Rejected> {
         let state = self.state();
-        let Some(role) = state.shared_role(&op) else { return self.commit(op).await };
+        let Some(role) = state.shared_role(&op) else { return self.commit_prepared(op).await };
         if matches!(&op, Op::Identity(it) if matches!(**it, IdentityChange::DeleteAccessKey { .. }))
         {
             let committed = self.commit(op).await?;
@@ -28,7 +28,20 @@ impl NodeContext {
             let _is_confirmed = Box::pin(self.failover()?.confirm(state.ticket(role))).await;
             return Ok(committed);
         }
-        Box::pin(self.confirmed(role, self.commit(op))).await
+        Box::pin(self.confirmed(role, self.commit_prepared(op))).await
+    }
+
+    /// Commits a command. All clients encrypt with a rotation's material at once, so a backup
+    /// destination gets that material first.
+    pub(crate) async fn commit_prepared(&self, op: Op) -> Result<Committed, Rejected> {
+        if let Op::RotateKey(rotate) = &op {
+            let preparation = Op::PrepareRotation(rotate.clone());
+            // There are no continuous backups until all nodes are upgraded.
+            if preparation.format() <= self.state().format() {
+                Box::pin(self.commit(preparation)).await?;
+            }
+        }
+        self.commit(op).await
     }
 
     /// Makes a change of `role`, and returns its result after the confirmation.

@@ -6,9 +6,8 @@ use std::time::Duration;
 use meridian_model::Timestamp;
 use meridian_state::RegionState;
 use meridian_state::records::command::COMMAND_FORMAT;
-use meridian_state::tables::schedule::Due;
 
-use crate::scheduler::Scheduler;
+use crate::scheduler::{Scheduler, rotations};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -40,6 +39,5 @@ impl Scheduler {
 }
 
 fn has_due_work(state: &RegionState, time: Timestamp) -> bool {
-    let is_rotation = |due| matches!(due, Due::Rotation(key_id) if !state.may_be_outdated(key_id));
-    state.is_tick_due(time) || state.due(time).any(is_rotation)
+    state.is_tick_due(time) || rotations::due_keys(state, time).next().is_some()
 }

@@ -10,14 +10,14 @@ mod greetings;
 mod immediate;
 mod membership;
 pub(crate) mod plans;
+mod rotations;
 
 use futures::future::BoxFuture;
 use meridian_monitoring::Plan;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_model::{Region, RotationType, ServiceError};
-use meridian_state::records::command::RotateKey;
+use meridian_model::{Region, ServiceError};
 use meridian_state::records::groups::GroupChange;
 use meridian_state::records::identities::ClusterRegions;
 use meridian_state::records::identity_changes::IdentityChange;
@@ -25,7 +25,6 @@ use meridian_state::records::messages::Message;
 use meridian_state::records::plans::PlanMessage;
 use meridian_state::records::quorum::{Action, QuorumChange};
 use meridian_state::rules::clock::IDLE_MAX;
-use meridian_state::tables::schedule::Due;
 use meridian_state::{Op, OutboxRow};
 use meridian_system::pace::poll_pause;
 use tokio::sync::{Notify, watch};
@@ -47,9 +46,6 @@ use crate::scheduler::plans::record_plan_event;
 /// schedule index.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// Maximum number of rotations per round. The next round continues with the others.
-const ROTATIONS_PER_ROUND: usize = 50;
-
 /// Maximum number of events that are published per round.
 const EVENTS_PER_ROUND: usize = 100;
 
@@ -65,6 +61,8 @@ pub struct Scheduler {
     removal_file: Arc<RemovalFile>,
     /// Starts a round of scheduled work before its time.
     wakeup: Notify,
+    /// Starts a round of automatic rotations.
+    rotations_due: Notify,
 }
 
 impl Scheduler {
@@ -86,6 +84,7 @@ impl Scheduler {
             admin,
             removal_file,
             wakeup: Notify::new(),
+            rotations_due: Notify::new(),
         }
     }
 
@@ -95,6 +94,7 @@ impl Scheduler {
         Box::pin(async move {
             tokio::join!(
                 self.run_due_work(),
+                self.run_rotations(),
                 self.kms.run_usage_flush(),
                 self.authenticator.usage.run_flush(),
                 self.authenticator.usage.run_exchange(),
@@ -187,26 +187,10 @@ impl Scheduler {
         if state.is_tick_due(now) || is_idle {
             self.node.commit(Op::Tick).await?;
         }
-        self.rotate_due_keys().await?;
-        self.publish_events().await
-    }
-
-    /// Rotates the keys that are due. New material is generated here and proposed in sealed form.
-    /// If a key is not due any more when the command is committed, it does not change.
-    async fn rotate_due_keys(&self) -> Result<(), Rejected> {
-        let state = self.node.state();
-        let due = state.due(self.node.now()).filter_map(|due| match due {
-            Due::Rotation(key_id) if !state.may_be_outdated(key_id) => state.key(key_id),
-            _ => None,
-        });
-        for key in due.take(ROTATIONS_PER_ROUND) {
-            let material = Some(self.node.ring()?.new_version(&self.node.state(), key)?);
-            let kind = RotationType::Automatic;
-            self.node
-                .commit(Op::RotateKey(RotateKey { key_id: key.key_id, kind, material }))
-                .await?;
+        if rotations::due_keys(&self.node.state(), now).next().is_some() {
+            self.rotations_due.notify_one();
         }
-        Ok(())
+        self.publish_events().await
     }
 
     /// Stores the Regions that the configuration adds, and the first home of identities.

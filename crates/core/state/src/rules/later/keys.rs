@@ -52,7 +52,7 @@ impl LaterKeys {
                 key.first_seen.get_or_insert(self.moment);
                 key.record = Some(Arc::clone(record));
             }
-            Row::Material(material) => {
+            Row::Material(material) | Row::PreparedMaterial(material) => {
                 let key = self.key(material.key_id);
                 key.materials.insert(material.material_id, Arc::clone(material));
             }
