@@ -178,32 +178,9 @@ def test_a_stopped_node_has_lost_the_end_of_its_trail(tmp_path: pathlib.Path) ->
         meridian("audit", "verify", trail, fails="which the node recorded")
         own.file("data/audit").symlink_to(own.file("data/audit").rename(tmp_path / "other-disk"))
         meridian("audit", "verify", trail, fails="which the node recorded")
-        assert "Nodes without a complete audit trail" in own.restore(backup, "--replace-data")
+        own.restore(backup, "--replace-data")
         own.start(1)
         assert wait_until(lambda: risk(own), "the risk") and gaps(own)
-
-
-def test_a_restore_notices_a_missing_file_in_the_middle(tmp_path: pathlib.Path) -> None:
-    with deployed(tmp_path, start=False) as own:
-        own.configure("[audit]\nfile_bytes_max = 1048576\ncompress = false")
-        own.start(1)
-        kms, key_id = own.kms(), own.message()["KeyId"]
-        backup = own.backup("backup")
-
-        def fill_open_file() -> pathlib.Path:
-            file = open_file(own)
-            while open_file(own) == file:
-                kms.encrypt(KeyId=key_id, Plaintext=b"a", EncryptionContext={"a": "b" * 6_000})
-            return file
-
-        fill_open_file()
-        middle = fill_open_file()
-        kms.list_keys()
-        stop(own.processes.pop(1), tmp_path / "nodes.log")
-        warning = "Nodes without a complete audit trail"
-        assert warning not in own.restore(backup, "--replace-data", "--dry-run")
-        middle.unlink()
-        assert warning in own.restore(backup, "--replace-data", "--dry-run")
 
 
 def test_deleting_the_open_file_frees_a_full_disk(tmp_path: pathlib.Path) -> None:

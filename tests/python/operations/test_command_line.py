@@ -124,17 +124,9 @@ def test_commands_for_a_deployment_give_json(tmp_path):
         own.kill(1)
         trail = f"--audit-trail={own.file('data/audit')}"
         assert value("audit", "verify", trail)["records"] > 0
-        restored = value(
-            "node",
-            "restore",
-            file,
-            own.config(),
-            own.recovery_key,
-            "--replace-data",
-            "--yes",
-            trail,
-        )
-        assert (restored["backup"]["checksum"], restored["missingChanges"]) == (checksum, [])
+        restore = ["node", "restore", file, own.config(), own.recovery_key, "--replace-data"]
+        restored = value(*restore, "--yes")
+        assert (restored["backup"]["checksum"], len(restored["lostChanges"])) == (checksum, 1)
         own.start(1)
         assert own.status()["recovery"]["ticket"] == restored["ticket"]
 

@@ -70,13 +70,14 @@ def test_a_lagging_region_overwrites_nothing_in_an_admission(tmp_path, admin, he
         plan = eu.command("region", "admit", "--dry-run")
         assert f"{WEST} has a newer copy of 2 keys" in plan
         assert f"{US} is missing the primary for 1 key" in plan
-        assert f"missing in {US} until you call ReplicateKey for them:\n  {new}\n" in plan
+        assert f"{US} is missing 1 key." in plan
         assert "may lose" not in plan
         eu.command("region", "admit", "--yes", f"--operator={eu.files}/admin")
         for region in (eu, west):
             assert [region.primary(old), region.primary(new)] == [US, heir]
             assert [period(region, old), period(region, new), lost(region)] == [100, 100, []]
         assert period(us, old) == 100
+        assert f"the key {new} is missing here" in us.command("region", "lost-changes")
 
 
 def test_a_promotion_fetches_the_newest_copy(tmp_path):

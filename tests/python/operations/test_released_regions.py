@@ -230,8 +230,7 @@ def test_a_recovered_home_delivers_queued_revocations_while_a_region_is_missing(
     name = "0.4.0-queued"
     known = known_of(name)
     with killed_afterwards(unpacked(tmp_path, name, [US, EU, WEST])) as (us, eu, _):
-        # The audit trail would repeat the revocations, but a restore often has none.
-        meridian("node", "recover", us.config(), "--yes", "--ignore-own-trail")
+        meridian("node", "recover", us.config(), "--yes")
         for region in (us, eu):
             region.spawn()
         for region in (us, eu):

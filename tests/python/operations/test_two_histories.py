@@ -1,12 +1,10 @@
 """Recovery of a Region whose nodes have acknowledged changes in two different histories."""
 
-import json
 import shutil
 
 import pytest
 from botocore.exceptions import ClientError, EndpointConnectionError
 
-from local_cluster import await_later_second
 from own_deployment import OwnDeployment, deployed, eventually, meridian, run
 from processes import wait_until
 
@@ -42,7 +40,7 @@ def tells_operators_of_its_divergence(own, node, key_arn):
     return all(DIVERGED in result.stdout + result.stderr for result in results)
 
 
-def test_a_recovery_lists_the_earlier_changes_of_the_other_history(tmp_path):
+def test_a_recovery_of_a_diverged_node_points_to_the_changes_of_the_other_history(tmp_path):
     with deployed(tmp_path, 3) as own:
         shared = [own.message(node)["KeyId"] for node in (1, 2, 3)]
         own.kill(1, 2, 3)
@@ -58,16 +56,8 @@ def test_a_recovery_lists_the_earlier_changes_of_the_other_history(tmp_path):
         roll_back(own.file("data", 1), tmp_path / "image")
         own.start(1, 2)
         kept = own.message(2)["KeyId"]
-        await_later_second()
         newest = own.message(2)
         own.kill(1, 2)
-
-        trails = [f"--audit-trail={own.file('data/audit', node)}" for node in (1, 3)]
-        recover = ["node", "recover", own.config(2), *trails]
-        plan = json.loads(meridian(*recover, "--dry-run", "--json"))
-        missing = [(change["name"], *change["resources"]) for change in plan["missingChanges"]]
-        assert {("CreateKey", lost), ("DisableKey", shared[0])} <= set(missing)
-        assert not {("CreateKey", key) for key in [*shared, kept]} & set(missing)
 
         for node in (1, 2, 3):
             own.spawn(node)
@@ -82,47 +72,13 @@ def test_a_recovery_lists_the_earlier_changes_of_the_other_history(tmp_path):
             "a node that records its divergence and tells clients and operators",
         )
         own.kill(1, 2, 3)
-        assert "this Region has had a second history" in meridian(*recover, "--yes")
+        diverged = next(node for node in (1, 2, 3) if own.file("data/DIVERGED", node).exists())
+        plan = meridian("node", "recover", own.config(diverged), "--dry-run")
+        assert "this Region has had a second history" in plan and "--since" not in plan
+        assert lost in trail_text(own, 3) and "DisableKey" in trail_text(own, 3)
+        meridian("node", "recover", own.config(2), "--yes")
         own.start(2)
         own.assert_decrypts(newest, 2)
-        own.await_output(f"DisableKey {shared[0]}", 2)
-
-
-def test_a_recovery_lists_what_the_former_nodes_acknowledged_after_the_last_one(tmp_path):
-    with deployed(tmp_path, 3) as own:
-        key = own.message(2)["KeyId"]
-        eventually(lambda: own.kms(1).describe_key(KeyId=key))
-        own.kill(1, 2, 3)
-        meridian("node", "recover", own.config(1), "--yes")
-        await_later_second()
-        own.start(2, 3)
-        eventually(lambda: own.kms(2).disable_key(KeyId=key))
-        own.kill(2, 3)
-        own.start(1)
-        await_later_second()
-        own.message(1)
-        backup = own.backup("backup")
-        own.kill(1)
-        trail = f"--audit-trail={own.file('data/audit', 2)}"
-        plan = own.restore(backup, "--replace-data", trail)
-        assert f"DisableKey {key}" in plan
-        assert f"CreateKey {key}" not in plan
-
-
-def test_elections_are_no_second_history(tmp_path):
-    with deployed(tmp_path, 3) as own:
-        kept = []
-        for _ in range(2):
-            kept += [own.message(node)["KeyId"] for node in (1, 2, 3)]
-            own.kill(1, 2, 3)
-            own.start(1, 2, 3)
-        await_later_second()
-        own.message(2)
-        own.kill(1, 2, 3)
-        trails = [f"--audit-trail={own.file('data/audit', node)}" for node in (1, 3)]
-        plan = meridian("node", "recover", own.config(2), *trails, "--dry-run")
-        assert "second history" not in plan
-        assert not [key for key in kept if key in plan]
 
 
 def test_an_empty_node_does_not_report_that_all_policies_are_valid(tmp_path):

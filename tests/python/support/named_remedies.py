@@ -30,6 +30,10 @@ def execute(command: str, region: OwnRegion, trusted: OwnRegion) -> None:
             region.start(1)
         case ["audit", "verify", option, "DIRECTORY"]:
             meridian("audit", "verify", option, region.file("data/audit"), fails="")
+        case ["audit", "search", *options]:
+            run("audit", "search", *options, region.socket())  # a lost disk makes it incomplete
+        case ["region", "lost-changes"]:
+            run("region", "lost-changes", region.socket())  # so does a link that is down
         case ["region", "admit"]:
             done = run("region", "admit", "--yes", region.socket())
             assert done.returncode == 0 or CONFLICT in done.stderr, done.stderr

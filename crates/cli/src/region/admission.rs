@@ -195,11 +195,10 @@ fn describe_missing_keys(comparison: &KeyComparison) -> String {
     for (region, keys) in &comparison.missing_keys {
         let _ = writeln!(
             text,
-            "These keys are missing in {region} until you call ReplicateKey for them:"
+            "{region} is missing {}. After the admission, `meridian region lost-changes` names \
+             them there.",
+            counted(keys.len(), "key")
         );
-        for key_id in keys {
-            let _ = writeln!(text, "  {key_id}");
-        }
     }
     text
 }

@@ -4,8 +4,7 @@ use std::fmt::Write as _;
 
 use meridian_admin::LostChanges;
 use meridian_api_types::admin::{
-    CertificateStatus, Link, Listed, LostIdentity, LostKeyChange, NodeStatus, RegionStatus,
-    TakenOver,
+    CertificateStatus, Link, Listed, Loss, NodeStatus, RegionStatus, TakenOver,
 };
 use meridian_model::{Region, Timestamp};
 use meridian_state::Epoch;
@@ -37,7 +36,7 @@ pub(super) fn of(status: &RegionStatus, now: Timestamp) -> String {
         link(&mut text, one);
     }
     operations(&mut text, status);
-    losses(&mut text, &status.lost_changes, &status.lost_identities);
+    losses(&mut text, &status.losses());
     for (primary, count) in &status.replicas_of {
         let _ = writeln!(text, "  replica keys whose primary is in {primary}: {count}");
     }
@@ -49,9 +48,9 @@ pub(super) fn of(status: &RegionStatus, now: Timestamp) -> String {
 /// Returns the changes that a Region has lost.
 pub(crate) fn lost_changes(lost: &LostChanges) -> String {
     let mut text = String::new();
-    losses(&mut text, &lost.lost_changes, &lost.lost_identities);
+    losses(&mut text, &lost.changes);
     if text.is_empty() {
-        text = format!("{} hasn't lost any shared changes so far.\n", lost.region);
+        text = format!("{} hasn't lost any changes so far.\n", lost.region);
     }
     if !lost.not_heard_from.is_empty() {
         let _ = writeln!(
@@ -133,12 +132,8 @@ fn operations(text: &mut String, status: &RegionStatus) {
     });
 }
 
-fn losses(text: &mut String, keys: &Listed<LostKeyChange>, identities: &Listed<LostIdentity>) {
-    listed(text, "shared changes lost in forced failovers", keys, |lost| {
-        format!("{} (epoch {}): {}", lost.key_id, Epoch(lost.epoch), lost.what)
-    });
-    let what = "IAM changes that were undone";
-    listed(text, what, identities, |lost| format!("{}: {}", lost.identity, lost.what));
+fn losses(text: &mut String, losses: &Listed<Loss>) {
+    listed(text, "lost changes", losses, Loss::to_string);
 }
 
 /// Adds restores, approvals and risks.
@@ -147,18 +142,8 @@ fn safety(text: &mut String, status: &RegionStatus) {
     if let Some((until, ticket)) = recovery.restored_until_ms.zip(recovery.ticket.as_ref()) {
         let _ = writeln!(text, "  restored to its state as of {}, ticket {ticket}", time(until));
     }
-    listed(text, "changes lost in a restore", &recovery.missing_changes, |change| {
-        change.description.clone()
-    });
     for node in &recovery.expected_nodes {
         let _ = writeln!(text, "  node {node} will join when you start it without data");
-    }
-    for (region, keys) in &recovery.missing_replicas {
-        let _ = writeln!(
-            text,
-            "  keys missing in {region} (call ReplicateKey here to fix this): {}",
-            keys.join(", ")
-        );
     }
     for (region, TakenOver { keys, identities }) in &recovery.taken_over {
         let home = if *identities { " and the identity home" } else { "" };

@@ -296,7 +296,7 @@ fn a_replica_is_promoted_and_the_lost_primary_is_fenced_when_it_comes_back() {
     });
     assert_eq!(lost.decrypt(&survivor.encrypt(&key, "after")), "after");
     let everything = operate(&["status"]);
-    assert!(everything.contains("shared changes lost in forced failovers: 1"), "{everything}");
+    assert!(everything.contains("lost changes: 1"), "{everything}");
     for (region, event) in
         [("eu-west-1", "PromoteMultiRegionKey"), ("us-east-1", "LoseMultiRegionKeyChange")]
     {

@@ -5,8 +5,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use meridian_api_types::admin::calls::{GetKeySetStatus, GetNodeStatus, GetStatus, ListRegions};
 use meridian_api_types::admin::{
-    AdminCall, KeyAccess, KeySetStatus, Link, Listed, LostIdentity, LostKeyChange, RegionStatus,
-    Replica, readiness_gaps,
+    AdminCall, KeyAccess, KeySetStatus, Link, Listed, Loss, LostIdentity, LostKeyChange,
+    RegionStatus, Replica, readiness_gaps,
 };
 use meridian_model::{KeyState, Region};
 use serde::Serialize;
@@ -33,15 +33,17 @@ pub enum RegionResult<T> {
     },
 }
 
-/// The changes of a Region that forced failovers have lost, the newest first.
+/// The changes that a Region has lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LostChanges {
     /// The Region.
     pub region: Region,
-    /// Changes of shared key properties.
+    /// All of them.
+    pub changes: Listed<Loss>,
+    /// Those of shared key properties, with more details and the newest first.
     pub lost_changes: Listed<LostKeyChange>,
-    /// Changes of identities.
+    /// The same for identities.
     pub lost_identities: Listed<LostIdentity>,
     /// The Regions from which no link is connected. They can know of more lost changes.
     pub not_heard_from: Vec<Region>,
@@ -55,6 +57,7 @@ impl LostChanges {
         Self {
             not_heard_from: silent.map(|link| link.peer.clone()).collect(),
             region: status.region.clone(),
+            changes: status.losses(),
             lost_changes: status.lost_changes.clone(),
             lost_identities: status.lost_identities.clone(),
         }

@@ -143,6 +143,20 @@ fn list_missing(draft: &mut Draft<'_>, mut changes: Vec<String>) {
     }
 }
 
+/// Lists a multi-Region key that this Region had, but that is newer than its restored data.
+pub(crate) fn list_missing_key(draft: &mut Draft<'_>, key_id: KeyId) {
+    let state = draft.state;
+    let subject = if state.missing_changes().len() < MISSING_CHANGES {
+        format!("the key {key_id} is")
+    } else {
+        "further keys are".to_owned()
+    };
+    let text = format!("{subject} missing here until you call ReplicateKey in the primary Region");
+    if state.has_rules_of_format_16() && state.missing_changes().all(|(_, known)| *known != text) {
+        list_missing(draft, vec![text]);
+    }
+}
+
 pub(crate) fn acknowledge_missing(draft: &mut Draft<'_>, through: u64) -> CommandResult {
     let numbers = draft.state.missing_changes().map(|(number, _)| *number);
     let rows = numbers.take_while(|number| *number <= through).map(RowId::MissingChange);

@@ -301,3 +301,16 @@ fn imported_key_material_that_has_encrypted_outlives_its_undone_rotation() {
     assert_eq!((world.currents(), world.versions()), (vec![1, 1], vec![2, 1]));
     assert_eq!(world.state(EU).link_health(&region(US)).differing_keys, 0);
 }
+
+#[test]
+fn a_restored_region_lists_the_replica_that_its_backup_lacks() {
+    let mut world = World::with_set(&[US, SOUTH]);
+    let backup = world.state(EU).clone();
+    world.replicate(US, EU).unwrap();
+    world.settle();
+    restore(&mut world, EU, backup);
+    admit_everywhere(&mut world, EU);
+    let listed: Vec<&String> = world.state(EU).missing_changes().map(|(_, text)| text).collect();
+    assert_eq!(listed.len(), 1, "{listed:?}");
+    assert!(listed[0].starts_with(&format!("the key {} is missing here", world.key_id)));
+}

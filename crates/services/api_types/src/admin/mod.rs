@@ -15,6 +15,7 @@ mod backups;
 pub mod calls;
 mod failover;
 mod listed;
+mod losses;
 mod monitoring;
 mod node_status;
 mod passphrase;
@@ -35,6 +36,7 @@ pub use failover::{
     PromotedKeys, PromotedPage, Removal, SIGNED_ROLES_MAX, SignedRole, SignedRoles, Signing,
 };
 pub use listed::{LISTED_MAX, Listed};
+pub use losses::Loss;
 pub use monitoring::{
     AskWitnesses, AuditPage, ManageQuotas, PendingQuota, QuotaStatus, Quotas, SearchAudit,
     Testimony,

@@ -9,7 +9,7 @@ use meridian_model::{Region, Timestamp};
 
 use super::health::{self, Flow, roles};
 use super::survey::{Seen, Survey};
-use super::{names, replication, sentence};
+use super::{names, sentence};
 use crate::context::{ACTION, DISMISS, Dismissed, RequestContext};
 use crate::page::Page;
 use crate::ui::{self, Tone, format};
@@ -291,7 +291,9 @@ fn of_links<'a>(survey: &'a Survey, from: &'a Region) -> impl Iterator<Item = Pr
 
 /// Returns the warning about lost changes: the newest one, whose it is, and why it was lost.
 fn lost_changes(status: &RegionStatus, now: Timestamp) -> Option<Problem> {
-    let newest = replication::lost(status).max_by_key(|lost| lost.at_ms)?;
+    let newest = status.losses().first.into_iter().max_by_key(|lost| lost.at_ms)?;
+    // The others are from restores, and have a risk of their own.
+    let (at_ms, account, subject) = (newest.at_ms?, newest.account?, newest.subject?);
     let count = status.lost_changes.count + status.lost_identities.count;
     let region = &status.region;
     let message = format!(
@@ -300,12 +302,12 @@ fn lost_changes(status: &RegionStatus, now: Timestamp) -> Option<Problem> {
     );
     let remedy = format!(
         "{region} accepted them, but they never reached the Region that replaced it. The latest \
-         was in account {}, to `{}`: {}. Redo the changes that you still need.",
-        newest.account, newest.subject, newest.what
+         was in account {account}, to `{subject}`: {}. Redo the changes that you still need.",
+        newest.what
     );
-    let code = Some(Dismissed::code(&format!("lost changes {region} {count} {}", newest.at_ms)));
+    let code = Some(Dismissed::code(&format!("lost changes {region} {count} {at_ms}")));
     let problem = Problem { code, ..Problem::new(Tone::Warn, message, remedy, Next::LostChanges) };
-    (now.since(Timestamp::from_millis(newest.at_ms)) < LOSS_TIME).then_some(problem)
+    (now.since(Timestamp::from_millis(at_ms)) < LOSS_TIME).then_some(problem)
 }
 
 fn risks(status: &RegionStatus) -> Option<Problem> {

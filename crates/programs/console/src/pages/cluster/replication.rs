@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use maud::{Markup, html};
-use meridian_api_types::admin::RegionStatus;
+use meridian_api_types::admin::{Loss, RegionStatus};
 use meridian_model::{Region, Timestamp};
 
 use super::health::Flow;
@@ -30,7 +30,7 @@ pub(crate) async fn page(context: &RequestContext) -> Outcome {
             .note("not yet confirmed by other Regions")
             .with(pending_changes(&survey)))
         (Card::new("Lost changes", Width::Full)
-            .note("discarded by a forced promotion")
+            .note("in a restore or a forced promotion")
             .with(lost_changes(&survey)))
     };
     Ok(problems.page("Replication", markup).into())
@@ -134,45 +134,27 @@ fn pending_changes(survey: &Survey) -> Markup {
     }
 }
 
-/// A change that a forced promotion has overridden.
-pub(super) struct Lost<'a> {
-    region: &'a Region,
-    pub(super) at_ms: u64,
-    pub(super) account: &'a str,
-    pub(super) subject: &'a str,
-    pub(super) what: &'a str,
-}
-
-pub(super) fn lost(status: &RegionStatus) -> impl Iterator<Item = Lost<'_>> {
-    let keys = status.lost_changes.first.iter();
-    let keys = keys.map(|it| (it.at_ms, &it.account, &it.key_id, &it.what));
-    let identities = status.lost_identities.first.iter();
-    let identities = identities.map(|it| (it.at_ms, &it.account, &it.identity, &it.what));
-    let region = &status.region;
-    keys.chain(identities).map(move |(at_ms, account, subject, what)| Lost {
-        region,
-        at_ms,
-        account,
-        subject,
-        what,
-    })
-}
-
 fn lost_changes(survey: &Survey) -> Markup {
-    let total = survey.last().map(|it| it.lost_changes.count + it.lost_identities.count).sum();
-    let mut all: Vec<Lost<'_>> = survey.last().flat_map(lost).collect();
-    all.sort_by_key(|lost| Reverse(lost.at_ms));
+    let mut total = 0;
+    let mut all: Vec<(&Region, Loss)> = Vec::new();
+    for status in survey.last() {
+        let losses = status.losses();
+        total += losses.count;
+        all.extend(losses.first.into_iter().map(|lost| (&status.region, lost)));
+    }
+    // Those without a time are still waiting for an operator.
+    all.sort_by_key(|(_, lost)| Reverse(lost.at_ms.unwrap_or(u64::MAX)));
     let head = html! {
         th { "Detected" } th { "Region" } th { "Account" } th { "Key or identity" } th { "Change" }
     };
     let rows = html! {
-        @for lost in all.iter().take(ROWS_MAX) {
+        @for (region, lost) in all.iter().take(ROWS_MAX) {
             tr {
-                td { (format::time(Timestamp::from_millis(lost.at_ms))) }
-                td { (survey.label(lost.region)) }
-                td { (format::account(lost.account)) }
-                td { (ui::identifier(lost.subject, "the identifier")) }
-                td.wrap { (sentence(lost.what)) }
+                td { @if let Some(at) = lost.at_ms { (format::time(Timestamp::from_millis(at))) } }
+                td { (survey.label(region)) }
+                td { @if let Some(account) = &lost.account { (format::account(account)) } }
+                td { @if let Some(id) = &lost.subject { (ui::identifier(id, "the identifier")) } }
+                td.wrap { (sentence(&lost.what)) }
             }
         }
     };
