@@ -218,7 +218,7 @@ def test_scheduled_backups_in_a_folder(
     with deployed(tmp_path, start=False) as own:
         own.configure('[backup]\ndirectory = "backups"\ninterval = "1s"\nkeep = 1')
         meridian("config", "check", own.config(), fails="does not exist")
-        own.start(1)
+        own.start_anyway()
         own.message()
         own.await_output("risk: scheduled backups are failing on node 1: reading the directory")
         assert run("status", own.socket(), "--fail-on-risk").returncode == 3
@@ -262,7 +262,7 @@ def test_scheduled_backups_of_several_parts_in_a_bucket(
         )
         credentials = "[default]\naws_access_key_id = meridian\naws_secret_access_key = "
         own.file("s3").write_text(credentials + "wrong")
-        own.start(1)
+        own.start_anyway()
         kms = own.kms()
         for _ in range(230):
             kms.create_key(Description="€" * 8000)

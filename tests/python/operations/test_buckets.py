@@ -45,7 +45,7 @@ def start_with_bucket(
     own.file("s3").write_text(
         f"[default]\naws_access_key_id = {KEY.access_key}\naws_secret_access_key = {KEY.secret_key}"
     )
-    own.start(1)
+    own.start_anyway()  # some tests begin with backups in the bucket
 
 
 def await_backups(own: OwnDeployment, count: int) -> None:

@@ -147,7 +147,7 @@ def test_a_node_keeps_and_renews_its_session(
     with issuer_for(Sts, store, tmp_path) as sts, deployed(tmp_path, start=False) as own:
         sts.seconds = 4
         export(sts.environment() | {"RUST_LOG": "info,aws_sigv4=trace,meridian_client=trace"})
-        with_bucket(own, store.url).start(1)
+        with_bucket(own, store.url).start_anyway()
         wait_until(lambda: store.used_keys, "the first session")
         sts.replace_token()
         wait_until(lambda: len(set(store.used_keys)) > 1, "the second session")

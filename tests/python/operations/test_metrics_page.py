@@ -123,6 +123,7 @@ def nodes(tmp_path, hsms, monitoring):
     try:
         for region in nodes.values():
             region.spawn()
+            region.found_anyway()
         nodes[HOME].await_ready()
         nodes[OTHER].await_ready()
         yield nodes

@@ -153,6 +153,7 @@ def test_a_region_without_identities_cannot_be_promoted(tmp_path):
     _, eu = initialized(tmp_path, (US, EU), 1, "")
     eu.spawn(1)
     try:
+        eu.found_anyway()
         eu.await_conversion()
         for options in ([], ["--dry-run"]):
             promote(eu, *options, fails="has not received the identities")
@@ -190,7 +191,7 @@ def test_two_first_homes_refuse_changes_until_an_operator_chooses(tmp_path):
     us, eu = regions = initialized(tmp_path, (US, EU), 1, "")
     configure_home(eu, EU)
     try:
-        us.start(1)
+        us.start_anyway()
         promote(us, fails="would change nothing")
         eu.spawn(1)
         for region in regions:

@@ -406,7 +406,7 @@ def test_an_old_removal_does_not_stop_a_region_that_began_later(tmp_path):
     us, eu = initialized(tmp_path, (US, EU), 1, "")
     with contextlib.ExitStack() as running:
         running.callback(lambda: us.kill(*us.processes))
-        us.start(1)
+        us.start_anyway()
         former = remove_peer(us, EU)  # it has never run
         backup = us.backup("backup")
         add_again(us, EU, former)

@@ -135,7 +135,7 @@ def test_the_backups_of_a_region_that_started_empty_are_not_taken(tmp_path):
         own.lose(1)
         full = newest()
         await_later_second()
-        own.spawn(1)
+        own.start_anyway()
         await_backup(0)
         own.kill(1)
 

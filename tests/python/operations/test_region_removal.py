@@ -144,7 +144,7 @@ def test_an_old_backup_does_not_undo_a_removal_in_an_audit_trail(tmp_path):
 @pytest.mark.parametrize("first_backup", ["older", "newer"])
 def test_a_second_restore_remembers_that_the_first_one_left_a_region_out(tmp_path, first_backup):
     with unstarted(tmp_path, (US, EU)) as (us, eu):
-        us.start(1)
+        us.start_anyway()
         us.message()
         backups = {"older": us.backup("older")}
         eu.start(1)
@@ -161,7 +161,7 @@ def test_a_second_restore_remembers_that_the_first_one_left_a_region_out(tmp_pat
 @pytest.mark.parametrize("has_met_former", [False, True])
 def test_restores_spare_the_region_that_got_the_name(tmp_path, has_met_former):
     with unstarted(tmp_path, (US, EU)) as (us, eu):
-        us.start(1)
+        us.start_anyway()
         us.message()
         if has_met_former:
             eu.start(1)
@@ -194,7 +194,7 @@ def test_restores_spare_the_region_that_got_the_name(tmp_path, has_met_former):
 def test_the_status_spares_a_new_region_that_a_restored_one_has_never_met(tmp_path):
     with unstarted(tmp_path, (US, EU, WEST)) as (us, eu, west):
         for region in (us, west):
-            region.start(1)
+            region.start_anyway()
         new_session(west)
         backup = us.backup("backup")
         with_peer = {region: remove_peer(region, EU) for region in (west, us)}
@@ -259,7 +259,7 @@ def test_a_backup_from_the_middle_of_a_removal_revives_no_session(tmp_path):
 def test_a_region_that_has_never_met_the_removed_one_must_remove_it_too(tmp_path):
     with unstarted(tmp_path, (US, EU, WEST)) as (us, _, west):
         for region in (us, west):
-            region.start(1)
+            region.start_anyway()
         session = new_session(west)
         remove_peer(us, EU)
         us.await_links()

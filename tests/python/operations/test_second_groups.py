@@ -95,7 +95,9 @@ def test_a_region_that_starts_without_its_data_stops(tmp_path):
     with linked(tmp_path) as (us, eu):
         message, backup = us.message(), us.backup("backup")
         us.lose(1)
-        us.spawn(1)
+        eu.kill(1)
+        us.start_anyway()
+        eu.start(1)
         us.assert_stopped("the Region has started without its data")
         eu.await_output("is running without its data")
         eu.assert_decrypts(eu.message())

@@ -304,12 +304,13 @@ def test_a_region_is_restored_with_ten_commands_and_all_plans_resume(tmp_path, m
         cluster.await_protection()
         if disks == "empty":
             us.lose(*us.nodes)  # three commands stop the nodes, and three more start them
+        elif disks == "new":
+            us.lose(*us.nodes)
+            for node in us.nodes:
+                us.spawn(node)
+            us.await_output("this Region has lost its data")
+            us.kill(1)
         else:
-            if disks == "new":
-                us.lose(*us.nodes)
-                for node in us.nodes:
-                    us.spawn(node)
-                us.await_output("stop one node, run `meridian node reset --force --restart`")
             us.kill(1)
             for node in (2, 3):
                 with monkeypatch.context() as shell:

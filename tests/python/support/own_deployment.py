@@ -135,6 +135,20 @@ class OwnDeployment:
         for node in nodes:
             self.await_ready(node)
 
+    def found_anyway(self) -> None:
+        """Lets the empty node 1 found its Region, although that may have had data."""
+
+        def has_founded() -> bool:
+            return is_ready_at("127.0.9.1", self.port) or not run(*resume).returncode
+
+        resume = ("region", "resume", "--yes", self.socket())
+        wait_until(has_founded, "the empty Region")
+
+    def start_anyway(self) -> None:
+        self.spawn(1)
+        self.found_anyway()
+        self.await_ready(1)
+
     def await_ready(self, node: int = 1) -> None:
         log = self.folder / "nodes.log"
         await_start(self.processes[node], lambda: is_ready_at(f"127.0.9.{node}", self.port), log)

@@ -23,7 +23,7 @@ use crate::output::{Confirmation, Console, Output, progress};
 const STOP_TIME: Duration = Duration::from_mins(1);
 /// Number of election timeouts for which a running node must have no leader before its recovery.
 const ELECTIONS_TO_WATCH: u32 = 4;
-const NO_OTHER_NODE: &str = "The configuration lists no other nodes, so this node would start a \
+const NO_OTHER_NODE: &str = "The configuration lists no other nodes, so this node may start a \
                              new, empty Region. To join the existing Region, first list all its \
                              nodes under [[members]].";
 

@@ -55,9 +55,10 @@ pub(crate) enum Command {
         #[command(flatten)]
         place: RegionConnection,
     },
-    /// Resume nodes that stopped serving because other nodes appeared to have newer data.
+    /// Let nodes serve although they may not have their Region's data.
     ///
-    /// Use this only if restoring or recovering those other nodes was a mistake.
+    /// Use this if the nodes stopped because other nodes were restored or recovered by mistake. If
+    /// no node has data, this starts a new Region without keys.
     Resume {
         #[command(flatten)]
         confirmation: Confirmation,
@@ -139,6 +140,9 @@ impl Command {
 
 async fn resume(place: &RegionConnection, confirmation: Confirmation) -> Result<Output> {
     let status = place.call(calls::GetStatus).await?;
+    if status.leader.is_none() && status.identity_home.is_none() {
+        return start_empty(place, &status.region, confirmation).await;
+    }
     ensure!(
         status.recovery.is_superseded,
         "these nodes are already serving {}, so there is nothing to resume",
@@ -154,6 +158,20 @@ async fn resume(place: &RegionConnection, confirmation: Confirmation) -> Result<
                 follow its advice. Until then, these nodes won't receive revocations from other \
                 Regions.\n";
     Output::new(&json!({"resumed": status.region}), text)
+}
+
+async fn start_empty(
+    place: &RegionConnection,
+    region: &Region,
+    confirmation: Confirmation,
+) -> Result<Output> {
+    confirmation.require(&format!(
+        "{region} will start as a new Region, which can't decrypt anything that it has encrypted \
+         before. If it had keys that you need, run `meridian node restore` instead. Start it empty?"
+    ))?;
+    place.call(calls::Resume).await?;
+    let text = format!("{region} is starting without keys. Check `meridian status`.\n");
+    Output::new(&json!({"resumed": region}), text)
 }
 
 fn require_available(cluster: &ClusterSurvey, region: &Region) -> Result<()> {

@@ -74,6 +74,15 @@ impl TwoRegions {
         (process, client)
     }
 
+    /// Starts both Regions for the first time, which takes an answer from each other.
+    fn start_both(&self, home_data: &Path, lost_data: &Path) -> [(Process, Client); 2] {
+        let both = [self.launch(HOME, home_data), self.launch(LOST, lost_data)];
+        for (_, client) in &both {
+            client.call_until_done("ListKeys", &json!({}));
+        }
+        both
+    }
+
     fn launch(&self, region: &str, data: &Path) -> (Process, Client) {
         let address = SocketAddr::new(Self::host(region), self.peer_port + 1);
         let environment = BTreeMap::from([
@@ -119,8 +128,7 @@ fn a_region_is_removed_and_an_empty_one_of_its_name_joins() {
     let temp = tempfile::tempdir().expect("a temporary folder");
     let regions = TwoRegions::init(&temp.path().join("deployment"), &[]);
     let data = temp.path().join("home");
-    let (_home, here) = regions.start(HOME, &data);
-    let (lost, there) = regions.start(LOST, &temp.path().join("lost"));
+    let [(_home, here), (lost, there)] = regions.start_both(&data, &temp.path().join("lost"));
     let (own, of_own) = replicated_key(&here, &there);
     let (orphan, of_orphan) = replicated_key(&there, &here);
     lost.kill();
@@ -162,8 +170,7 @@ fn only_an_operators_signature_lets_a_region_take_over() {
         TwoRegions::init(&temp.path().join("deployment"), &["--require-signed-promotions"]);
     let data = temp.path().join("home");
     let lost_data = temp.path().join("lost");
-    let (mut home, here) = regions.start(HOME, &data);
-    let (mut lost, there) = regions.start(LOST, &lost_data);
+    let [(mut home, here), (mut lost, there)] = regions.start_both(&data, &lost_data);
     for process in [&mut home, &mut lost] {
         process.wait_stderr("forced failovers need an operator's signature");
     }
@@ -217,9 +224,11 @@ fn the_key_of_a_region_is_sealed_like_its_root_key() {
         let (process, client) = regions.launch(region, &data);
         wait_for("the admin socket exists", || data.join("admin.sock").exists().then_some(()));
         output_of(&[&["node", "unseal", "--socket", &socket(&data)], &given[..]].concat());
-        client.call_until_done("ListKeys", &json!({}));
         (process, client)
     });
+    for client in [&primary, &replica] {
+        client.call_until_done("ListKeys", &json!({}));
+    }
     let (key, ciphertext) = replicated_key(&primary, &replica);
     assert_eq!(replica.decrypt(&ciphertext), "before");
 

@@ -36,6 +36,7 @@ pub use clock::freshness;
 pub use group::barrier::Unavailable;
 pub use group::discovery::{PeerData, probe};
 pub use group::forward::{Effects, ForwardError, ForwardHandler};
+pub use group::founding::Founding;
 pub use group::membership::MembershipError;
 pub use group::raft_service::RaftService;
 pub use group::reports::{NodeFacts, NodeReport, SlotFacts};

@@ -50,7 +50,9 @@ pub use local::{
 pub use receive::receiver::LinkServer;
 pub use receive::witness::WitnessServer;
 pub use replicator::{PeersChanged, Replicator, ReplicatorConfig};
+pub use send::acquaintance::Acquaintance;
 pub use send::ask::AskError;
 pub use send::greeting::{Greeting, NoGreeting};
 pub use send::membership::Membership;
+pub use send::offline::call_offline;
 pub use send::set_lag::KeyLag;

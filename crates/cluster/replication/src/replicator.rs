@@ -11,6 +11,7 @@ use meridian_pki::{
     Authority, Certificates, Notary, RegionIdentity, ReloadError, SignedPromotionError,
     signed_promotions,
 };
+use meridian_state::records::groups::GroupId;
 use meridian_state::records::signed_promotions::SignedPromotion;
 use tokio::sync::watch;
 
@@ -21,6 +22,7 @@ use crate::link::dialer::{InvalidAddress, PeerAddress, PeerNodes};
 use crate::link::status::{IncomingStatus, LinkStatus, OutgoingStatus};
 use crate::local::{AskHandler, LocalRegion, MaterialResealer};
 use crate::receive::receiver::LinkServer;
+use crate::send::acquaintance::{self, Acquaintance};
 use crate::send::ask::{self, AskError};
 use crate::send::greeting::{self, Greeting, NoGreeting};
 use crate::send::membership::{self, Membership};
@@ -235,6 +237,19 @@ impl Replicator {
     pub async fn membership_in(&self, region: &Region) -> Membership {
         let Some(link) = self.site.link(region) else { return Membership::Unknown };
         membership::ask(&self.site, &link).await
+    }
+
+    /// Asks all nodes of another Region whether it has met this one. Can be called on any node,
+    /// even one without data.
+    pub async fn acquaintance_with(&self, region: &Region) -> Acquaintance {
+        let Some(link) = self.site.link(region) else { return Acquaintance::NeverMet };
+        acquaintance::ask(&self.site, &link).await
+    }
+
+    /// Returns the group of each node of another Region that responds, with or without a leader.
+    pub async fn running_groups_of(&self, region: &Region) -> Vec<GroupId> {
+        let Some(link) = self.site.link(region) else { return Vec::new() };
+        acquaintance::running_groups(&self.site, &link).await
     }
 
     /// Returns the Regions that this node has links with.

@@ -15,7 +15,7 @@ use openraft::storage::{RaftLogReader, RaftLogStorage, RaftStateMachine};
 
 use crate::folder::data_dir::{create_subfolder, sync_folder};
 use crate::folder::identity::{self, CheckedFolder, Lineage, Owner};
-use crate::folder::reset::{has_raft_data, move_aside};
+use crate::folder::reset::{has_only_waited, has_raft_data, move_aside};
 use crate::machine::apply_blank;
 use crate::raft_types::{Member, Membership, Payload, StoredMembership, Vote, log_id};
 use crate::{
@@ -69,10 +69,11 @@ impl StoppedNode {
         Ok(stopped)
     }
 
-    /// Returns whether the folder contains Raft data.
+    /// Returns whether the folder contains Raft data. The files of a node that has only waited for
+    /// a group don't count.
     #[must_use]
     pub fn has_data(&self) -> bool {
-        has_raft_data(self.dir.path())
+        has_raft_data(self.dir.path()) && !has_only_waited(self.dir.path())
     }
 
     /// Reads the state and the whole log.
@@ -99,6 +100,7 @@ impl StoppedNode {
         address: &str,
     ) -> Result<Option<PathBuf>, StorageError> {
         let path = self.dir.path();
+        let had_data = self.has_data();
         let draft = path.join(DRAFT);
         let _ = fs::remove_dir_all(&draft); // left by an interrupted run, if it exists
         if let Err(source) = self.write(&draft, state, index, address).await {
@@ -106,7 +108,7 @@ impl StoppedNode {
             return Err(StorageError::io("write", &draft, source));
         }
         rename(&draft, &path.join(READY), path)?;
-        let aside = complete(&self.dir)?;
+        let aside = complete(&self.dir)?.filter(|_| had_data);
         let deployment = Arc::clone(&self.deployment);
         let lineage = state.group().map(|group| Lineage { deployment, group });
         CheckedFolder { lineage, ..identity::check(path, &self.owner())? }.write()?;
@@ -211,6 +213,24 @@ fn rename(from: &Path, to: &Path, parent: &Path) -> Result<(), StorageError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_node_that_has_only_waited_has_no_data() {
+        let region: Region = "us-east-1".parse().unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let lock = || StoppedNode::lock(folder.path(), "test", &region, 1).unwrap();
+        let owner = lock().owner();
+        let open = || NodeStorage::open_node(folder.path(), &owner, Partition::Aws).unwrap();
+        for is_clean in [true, false, true] {
+            open().handle.close(is_clean).await;
+            assert!(!lock().has_data());
+        }
+        let mut storage = open();
+        storage.log.save_vote(&Vote::new(1, 1)).await.unwrap();
+        storage.handle.close(true).await;
+        drop(storage);
+        assert!(lock().has_data());
+    }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn an_exchange_that_ends_after_any_step_gives_the_old_or_the_new_group() {

@@ -25,7 +25,7 @@ pub fn fingerprint(key: &TransportPublicKey) -> String {
 
 /// The private key that opens backups. It is never on a node.
 #[derive(Debug)]
-pub struct RecoveryKey(TransportKeyPair);
+pub struct RecoveryKey(pub(crate) TransportKeyPair);
 
 impl RecoveryKey {
     /// Generates a key.

@@ -9,6 +9,7 @@
 //!
 //! | layer | contents |
 //! |---|---|
+//! | [`restore_proof`] | the proof that a restore has used the recovery key |
 //! | [`attestation`], [`backup`], [`import`] | responses for enclaves; keys of backups; import of material |
 //! | [`transport`] | material for another Region (HPKE with X-Wing), and [`region_identity`] |
 //! | `root_key` | the key [`hierarchy`]; seals by [`passphrase`] and [`slot_key`]; sealed secrets |
@@ -23,6 +24,7 @@ pub mod backup;
 pub mod import;
 mod keys;
 mod primitives;
+pub mod restore_proof;
 mod root_key;
 mod tokens;
 pub mod transport;

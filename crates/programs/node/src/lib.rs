@@ -10,6 +10,7 @@ pub mod console;
 mod disk_probes;
 pub mod endpoint;
 mod first_administrator;
+mod first_start;
 mod flag_gauge;
 pub mod logging;
 pub mod maintenance;

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use anyhow::{Context, Result, ensure};
 use futures::future::OptionFuture;
 use meridian_audit::Trail;
-use meridian_consensus::{Group, GroupConfig, NodeFacts, PeerListener, PeerServer, Timing};
+use meridian_consensus::{
+    Founding, Group, GroupConfig, NodeFacts, PeerListener, PeerServer, Timing,
+};
 use meridian_crypto::RootKey;
 use meridian_model::{Clock, NodeId, NodeName, Partition, Region};
 use meridian_pki::tls::{CertifiedPem, PeerTls};
@@ -25,6 +27,7 @@ use prometheus_client::registry::Registry;
 use tokio::task::JoinHandle;
 
 use crate::config::AuditSection;
+use crate::first_start;
 use crate::shipping::Shipping;
 use crate::version::version;
 
@@ -124,6 +127,12 @@ impl Node {
                 facts: NodeFacts {
                     version: version().to_owned(),
                     is_sealed: ring.is_none(),
+                    // The nodes of one process share a directory, and lose their data together.
+                    founding: if setup.configuration.is_for_all_nodes {
+                        Founding::Allowed
+                    } else {
+                        first_start::not_investigated()
+                    },
                     ..NodeFacts::default() // set later, once the files are read
                 },
                 faults: Arc::clone(&setup.gate),

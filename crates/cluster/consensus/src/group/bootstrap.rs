@@ -2,7 +2,8 @@
 //!
 //! The configured node with the lowest number forms the group, once, and only after every
 //! configured node has reported an empty log. A node that lost its disk therefore never forms a
-//! second group, but rejoins the first one (see [`super::rejoin`]).
+//! second group, but rejoins the first one (see [`super::rejoin`]). If all nodes have lost
+//! their disks, their reports keep it from forming one (see [`super::founding`]).
 //!
 //! The process of any node can end at any step of the bootstrap. Until the first leader is elected,
 //! the lowest node keeps repeating it: members that restart with an empty log must not vote, and
@@ -13,11 +14,12 @@ use std::time::Duration;
 
 use meridian_model::NodeId;
 use meridian_storage::raft_types::{LogId, Member, TypeConfig};
-use meridian_system::pace::poll_pause;
+use meridian_system::pace::{paced, poll_pause};
 use openraft::error::{Fatal, RaftError};
 use tokio::time::{Instant, sleep};
 
 use crate::group::core::{Core, Engine};
+use crate::group::founding::Founding;
 use crate::group::rejoin::found_group;
 use crate::proto::FormRequest;
 use crate::transport::peers::CallError;
@@ -26,6 +28,8 @@ use crate::transport::peers::CallError;
 const ANSWER: Duration = Duration::from_secs(1);
 /// The longest pause between two attempts.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
+/// At most first starts, the nodes have decided by then.
+const QUIET_TIME: Duration = Duration::from_secs(3);
 
 /// Forms the group if this is the lowest node.
 pub(crate) async fn run(core: Arc<Core>, engine: Engine) {
@@ -33,18 +37,31 @@ pub(crate) async fn run(core: Arc<Core>, engine: Engine) {
         return;
     }
     let started = Instant::now();
+    let mut logged = None;
     while let Ok(begun @ (Progress::Nothing | Progress::Alone)) = progress(&engine).await {
         let answers =
-            futures::future::join_all(others(&core).map(|node| is_new(&core, node))).await;
-        if answers.contains(&Some(false)) {
+            futures::future::join_all(others(&core).map(|node| core.describe(node))).await;
+        if answers.iter().flatten().any(|answer| answer.last.is_some()) {
             if begun == Progress::Nothing {
                 tracing::info!("the Raft group already exists; this node is rejoining it");
             }
             return;
         }
-        let are_all_new = answers.iter().all(|answer| *answer == Some(true));
-        if are_all_new && allow_others_to_vote(&core).await && begun == Progress::Nothing {
-            initialize(&core, &engine).await;
+        if answers.iter().all(Option::is_some) {
+            let own = core.reports.facts().founding;
+            let reported = answers.iter().flatten().map(|answer| &answer.founding);
+            // A group that is founded already must still get its first leader.
+            let obstacle = Founding::of_region(reported.chain([&own]))
+                .obstacle()
+                .filter(|_| begun == Progress::Nothing);
+            if let Some(text) = &obstacle {
+                if logged != obstacle && started.elapsed() >= paced(QUIET_TIME) {
+                    tracing::warn!("{text}");
+                    logged = obstacle;
+                }
+            } else if allow_others_to_vote(&core).await && begun == Progress::Nothing {
+                initialize(&core, &engine).await;
+            }
         }
         sleep(poll_pause(started.elapsed(), ASK_AGAIN)).await;
     }
@@ -80,10 +97,6 @@ pub(crate) async fn last_entry(engine: &Engine) -> Result<Option<LogId>, Fatal<T
 
 fn others(core: &Core) -> impl Iterator<Item = NodeId> {
     core.members.keys().copied().filter(|node| *node != core.name.node)
-}
-
-async fn is_new(core: &Core, node: NodeId) -> Option<bool> {
-    Some(core.describe(node).await?.last.is_none())
 }
 
 /// Allows all other members to vote. Returns whether all of them have confirmed it.

@@ -22,6 +22,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use crate::group::core::{Core, Engine};
+use crate::group::founding::Founding;
 use crate::group::reports::NodeReport;
 use crate::proto::{Address, DescribeReply};
 use crate::transport::group_name::{GroupName, OtherGroup, OwnGroup, relation};
@@ -62,6 +63,7 @@ pub(crate) struct Description {
     pub(crate) is_electable: bool,
     pub(crate) group: GroupName,
     pub(crate) generations: Generations,
+    pub(crate) founding: Founding,
 }
 
 impl Description {
@@ -80,6 +82,7 @@ impl Description {
             is_electable: reply.is_voter && report.may_be_candidate(),
             group: reply.group.map(GroupName::from_wire).unwrap_or_default(),
             generations: reply.generations.map(wire::generations_in).unwrap_or_default(),
+            founding: report.facts.founding,
         }
     }
 

@@ -12,6 +12,7 @@ mod errors;
 mod files;
 pub(crate) mod forward;
 pub(crate) mod forwarder;
+pub(crate) mod founding;
 mod generations;
 pub(crate) mod heartbeats;
 pub(crate) mod leader_tasks;

@@ -320,6 +320,7 @@ mod tests {
     use meridian_storage::raft_types::log_id;
 
     use super::*;
+    use crate::group::founding::Founding;
 
     /// Parses what the nodes 1, 2 and so on say. A number is the term of the vote and last entry.
     fn floor_from(nodes: &[&str]) -> Option<Floor> {
@@ -343,6 +344,7 @@ mod tests {
                 members: members.clone(),
                 loss,
                 is_electable: false,
+                founding: Founding::Allowed,
                 group: GroupName::default(),
                 generations: (1..=size)
                     .filter(|_| !text.ends_with("reverted"))

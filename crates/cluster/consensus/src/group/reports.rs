@@ -10,6 +10,7 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::group::founding::Founding;
 use crate::proto;
 use crate::transport::wire;
 
@@ -47,6 +48,8 @@ pub struct NodeFacts {
     pub recovery_key: Option<String>,
     /// The files that it needs for a restart, and that are gone.
     pub missing_files: Vec<String>,
+    /// Whether it may found a group, while it has no data.
+    pub founding: Founding,
 }
 
 impl NodeFacts {
@@ -154,6 +157,7 @@ impl NodeReport {
             backup_failure: self.facts.backup_failure.clone(),
             recovery_key: self.facts.recovery_key.clone(),
             missing_files: self.facts.missing_files.clone(),
+            founding: self.facts.founding.to_wire(),
         }
     }
 
@@ -179,6 +183,7 @@ impl NodeReport {
                 backup_failure: report.backup_failure,
                 recovery_key: report.recovery_key,
                 missing_files: report.missing_files,
+                founding: Founding::from_wire(report.founding),
             },
             format: u8::try_from(report.format).unwrap_or(u8::MAX),
             catching_up: Some(report.catching_up).filter(|reason| !reason.is_empty()),

@@ -101,7 +101,8 @@ impl LinkServer {
     }
 }
 
-fn no_link() -> Status {
+/// Callers recognize this refusal by its text.
+pub(crate) fn no_link() -> Status {
     Status::permission_denied("this Region has no link to the Region in the certificate")
 }
 

@@ -1,6 +1,6 @@
 //! Reset of a node whose Raft data is damaged or outdated, and other files that are set aside.
 
-use std::fs::DirBuilder;
+use std::fs::{DirBuilder, DirEntry};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -9,12 +9,15 @@ use time::OffsetDateTime;
 use time::macros::format_description;
 
 use crate::StorageError;
+use crate::folder::catch_up::{CatchUp, CatchUpReason};
 use crate::folder::data_dir::{DataDir, sync_folder};
 use crate::folder::{divergence, identity};
 
 /// The folders with the Raft data of a node. The log is moved first: a node without a log must
 /// catch up, even if the reset is interrupted and the other folders stay.
 const RAFT_DATA: [&str; 3] = ["raft", "snapshots", "state"];
+/// The size of a log file without a vote or an entry.
+const EMPTY_LOG_BYTES: u64 = 18;
 
 /// Resets a stopped node: moves its Raft log, snapshots and state image to another folder. When the
 /// node starts again, it copies all data from the other nodes of its Region, and votes only after
@@ -27,7 +30,7 @@ const RAFT_DATA: [&str; 3] = ["raft", "snapshots", "state"];
 ///
 /// Reset one node at a time and let it catch up before the next one, because a majority of the
 /// Region's nodes must keep its data. The only node of a Region has no other node to copy data
-/// from: it starts empty until the folders are moved back.
+/// from: it has none until the folders are moved back.
 ///
 /// # Errors
 /// [`StorageError::InUse`] while the node runs, [`StorageError::NoNode`] if the folder contains no
@@ -41,6 +44,24 @@ pub fn reset(path: &Path) -> Result<PathBuf, StorageError> {
 
 pub(crate) fn has_raft_data(path: &Path) -> bool {
     RAFT_DATA.iter().any(|name| path.join(name).is_dir())
+}
+
+/// Returns whether the node has run, but has never received or written any data. It opens none of
+/// the files, and returns false if in doubt.
+pub(crate) fn has_only_waited(path: &Path) -> bool {
+    let has_only = |folder: &str, is_empty: fn(&DirEntry) -> bool| {
+        let entries = std::fs::read_dir(path.join(folder));
+        entries
+            .is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(|file| is_empty(&file))))
+    };
+    let has_no_records = |file: &DirEntry| {
+        let is_log = file.file_name().to_string_lossy().contains(".wal");
+        !is_log || file.metadata().is_ok_and(|found| found.len() <= EMPTY_LOG_BYTES)
+    };
+    // A log that has lost its records also looks empty, but its node didn't start without any.
+    CatchUp::open(path, None).is_ok_and(|marker| marker.reason() == Some(CatchUpReason::Empty))
+        && has_only("raft", has_no_records)
+        && has_only("snapshots", |_| false)
 }
 
 pub(crate) fn move_aside(dir: &DataDir) -> Result<PathBuf, StorageError> {

@@ -84,5 +84,9 @@ pub(crate) const TRANSPORT_ENVELOPE_KEY: &[u8] = b"meridian transport envelope k
 pub(crate) const BACKUP_KEYS: &[u8] = b"meridian backup keys v1";
 /// Key derivation: the key under which a root key authenticates backups.
 pub(crate) const BACKUP_AUTHENTICATION: &[u8] = b"meridian backup authentication v1";
+/// Key derivation: the key from which a Region derives its challenges for restores.
+pub(crate) const RESTORE_CHALLENGE_KEY: &[u8] = b"meridian restore challenge key v1";
+/// HPKE info and associated data: a challenge for a restore, sealed to a recovery key.
+pub(crate) const RESTORE_CHALLENGE: &[u8] = b"meridian sealed restore challenge v1";
 /// Associated data: a root key sealed by the key of a slot.
 pub(crate) const SEAL_SLOT: &[u8] = b"meridian seal slot v1";

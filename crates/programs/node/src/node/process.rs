@@ -27,6 +27,7 @@ use crate::certificates::{self, CertificateWatch};
 use crate::config::NodeConfig;
 use crate::disk_probes;
 use crate::first_administrator;
+use crate::first_start;
 use crate::maintenance::Maintenance;
 use crate::needed_files::{self, ConfigFile};
 use crate::node::sockets::Port;
@@ -215,7 +216,8 @@ impl Termination {
 }
 
 /// Starts the background tasks of the process: reports about certificates, disks, slots and memory
-/// for secrets, scheduled backups, and the deletion of the first administrator's secret.
+/// for secrets, the check of a start without data, scheduled backups, and the deletion of the first
+/// administrator's secret.
 fn watch_process(
     metrics: &Metrics,
     node: &Node,
@@ -231,6 +233,8 @@ fn watch_process(
         registry.register_collector(Box::new(BackupGauge(node.group().clone())));
     });
     let mut reports = JoinSet::new();
+    let (group, links) = (node.group().clone(), node.replicator().clone());
+    reports.spawn(first_start::investigate(group, links, config.backup.store()));
     reports.spawn(certificates.clone().run(node.group().clone()));
     let (group, trail) = (node.group().clone(), node.trail.clone());
     reports.spawn(disk_probes::run(group, config.node.data_dir, trail, ConfigFile::Node(file)));

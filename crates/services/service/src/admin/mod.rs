@@ -7,6 +7,7 @@
 
 mod accounts;
 mod admission;
+mod empty_start;
 mod fail_back;
 mod failover;
 mod identity_home;
@@ -161,6 +162,9 @@ impl Admin {
         if let Administration::CheckPolicies = request {
             self.node.catch_up_or(no_leader).await?;
             return Ok(Response::PolicyCheck(self.check_policies().await?));
+        }
+        if matches!(request, Administration::Resume) && self.node.state().began_at().is_none() {
+            return self.start_empty().await;
         }
         if let Administration::Relay { to, request } = request {
             return self.relay(operator, to, request).await;

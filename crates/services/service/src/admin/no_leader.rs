@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_consensus::{NodeReport, Surveyed};
+use meridian_consensus::{Founding, NodeReport, Surveyed};
 use meridian_model::NodeId;
 
 use crate::admin::node_list;
@@ -61,7 +61,7 @@ pub(super) fn explain(
              current data"
         );
     }
-    without_majority(&answered, with(Surveyed::Silent))
+    without_majority(&answered, with(Surveyed::Silent), &founding(survey))
 }
 
 const NOT_A_VOTER: &str = "this node can't vote, because it was removed or is still being added. \
@@ -70,6 +70,13 @@ const NOT_A_VOTER: &str = "this node can't vote, because it was removed or is st
 const NO_DATA: &str = "no node has data. If the Region had data before, stop all nodes and run \
                        `meridian node restore` on one of them. A new, empty Region is created when \
                        the lowest-numbered node starts; restart that node if nothing happens";
+
+fn founding(survey: &BTreeMap<NodeId, Surveyed>) -> Founding {
+    Founding::of_region(survey.values().filter_map(|response| match response {
+        Surveyed::Answers { report, .. } => Some(&report.as_ref()?.facts.founding),
+        Surveyed::Silent | Surveyed::Refuses { .. } => None,
+    }))
+}
 
 fn voter(node: NodeId, format: u8, response: &Surveyed) -> Option<Voter> {
     let Surveyed::Answers { last, report } = response else { return None };
@@ -101,7 +108,7 @@ fn with_majority(answered: &[Voter], majority: usize) -> String {
     }
 }
 
-fn without_majority(answered: &[Voter], silent: Option<String>) -> String {
+fn without_majority(answered: &[Voter], silent: Option<String>, founding: &Founding) -> String {
     let with_data = answered.iter().filter(|voter| voter.last.is_some());
     let best = with_data.max_by_key(|voter| (voter.last, voter.may_vote)).map(|voter| voter.node);
     let behind = node_list(answered.iter().filter(|voter| !voter.may_vote).map(|voter| voter.node));
@@ -124,7 +131,7 @@ fn without_majority(answered: &[Voter], silent: Option<String>) -> String {
              run `meridian node recover` on node {best}",
             behind.unwrap_or_default()
         ),
-        (None, None) => NO_DATA.to_owned(),
+        (None, None) => founding.obstacle().unwrap_or_else(|| NO_DATA.to_owned()),
     }
 }
 
