@@ -104,8 +104,8 @@ def test_one_node_with_backups_stops_a_region_that_has_no_peers(tmp_path):
         own.await_output(LOST, 2)
         own.command("region", "resume", node=2, fails="--yes")
         assert "starting without keys" in own.command(*RESUME, node=2)
-        own.await_ready()
-        assert own.kms().list_keys()["Keys"] == []
+        wait_until(lambda: is_ready_at("127.0.9.1", own.port), "the empty Region")
+        assert own.status()["keys"] == 0
 
 
 def test_the_continuous_backup_alone_shows_that_a_region_existed(tmp_path):

@@ -135,7 +135,8 @@ def test_the_backups_of_a_region_that_started_empty_are_not_taken(tmp_path):
         own.lose(1)
         full = newest()
         await_later_second()
-        own.start_anyway()
+        own.spawn(1)
+        own.found_anyway()
         await_backup(0)
         own.kill(1)
 
