@@ -76,7 +76,7 @@ def prepare_files(operator):
         "deployment init --directory=other --regions=us-east-1 --nodes-per-region=1 "
         "--address=node-{node}.{region}:7700 --data-dir=data --account=111122223333 "
         f"--owner={os.getuid()}:{os.getgid()} --passphrase-file=passphrase --require-signed-promotions "
-        "--api-name=kms.example.com"
+        "--api-name=kms.example.com --backup-to=/mnt/backups"
     )
     operator.run(
         "deployment init --directory=plain --regions=us-east-1 --plain-http --danger-test-deployment"

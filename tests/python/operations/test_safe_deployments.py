@@ -1,4 +1,4 @@
-"""`deployment init` seals the root keys, records its arguments, and writes any text correctly."""
+"""`deployment init` seals the root keys, requires backups, records its arguments, and quotes text."""
 
 import json
 import pathlib
@@ -21,6 +21,7 @@ CUSTOM = [
     "--admin-listen=127.0.0.1:7650",
     "--require-signed-promotions",
     "--plain-http",
+    "--backup-to=/mnt/backups",
 ]
 
 
@@ -72,6 +73,74 @@ def has_plaintext_risk(own: OwnDeployment) -> bool:
 def test_a_new_deployment_needs_a_seal(tmp_path: pathlib.Path) -> None:
     assert "--passphrase-file" in init(tmp_path, [REGION], fails="root keys must be sealed")
     assert not any(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(
+    ("regions", "options", "error"),
+    [
+        ([REGION], [], "--backup-to /mnt/backups"),
+        ([REGION, EU], ["--backup-regions=none"], f"backups of {REGION}"),
+        ([REGION, EU], [f"--backup-regions={EU}"], f"backups of {EU}"),
+        ([REGION, EU], [f"--backup-regions={WEST}"], f"lists {WEST}"),
+        ([REGION, EU], ["--backup-regions="], "must be `none`"),
+        ([REGION], ["--backup-to=backups"], "absolute path"),
+        ([REGION], ["--backup-to=s3://bucket"], "bucket's URL"),
+        ([REGION], ["--backup-to=/var/lib/meridian/copies"], "inside the data directory"),
+        ([REGION], ["--backup-to=https://s3.test/"], "name in its path"),
+        ([REGION], ["--backup-to=https://bucket.s3.amazonaws.com/prefix"], "name in its path"),
+        ([REGION], ["--backup-to=https://s3.test/bucket?token=hush"], "?region=NAME"),
+        ([REGION], ["--backup-to=https://me:a/hush@s3.test/bucket"], "user name or password"),
+    ],
+)
+def test_a_new_deployment_needs_a_place_for_its_backups(
+    tmp_path: pathlib.Path, passphrase: pathlib.Path, regions: list[str], options: list[str], error: str
+) -> None:
+    assert "hush" not in init(tmp_path / "D", regions, f"--passphrase-file={passphrase}", *options, fails=error)
+    assert not (tmp_path / "D").exists()
+
+
+@pytest.mark.parametrize(
+    ("url", "endpoint", "region", "prefix"),
+    [
+        ("https://s3.eu-west-1.amazonaws.com/kms", "https://s3.eu-west-1.amazonaws.com", EU, ""),
+        ("https://s3.amazonaws.com/kms/", "https://s3.amazonaws.com", "us-east-1", ""),
+        ("http://s3.test:9000/kms/a/b?region=garage", "http://s3.test:9000", "garage", "a/b/"),
+    ],
+)
+def test_a_url_names_a_bucket(tmp_path: pathlib.Path, url: str, endpoint: str, region: str, prefix: str) -> None:
+    assert "s3.credentials" in init(tmp_path, [REGION], TEST, f"--backup-to={url}")
+    init(tmp_path, [REGION, EU])
+    bucket = {"endpoint": endpoint, "region": region, "bucket": "kms", "prefix": prefix}
+    for name in (REGION, EU):
+        assert settings(tmp_path, name)["backup"] == {"s3": bucket | {"credentials_file": "s3.credentials"}}
+    meridian("config", "check", tmp_path / EU / "node-1/meridian.toml", "--settings-only")
+
+
+def test_the_backup_flags_apply_to_existing_nodes(tmp_path: pathlib.Path, passphrase: pathlib.Path) -> None:
+    files, regions = tmp_path / "D", [REGION, EU]
+    init(files, [REGION], TEST)
+    forget_arguments(files)
+    init(files, [REGION], f"--passphrase-file={passphrase}")
+    init(files, regions)
+    assert "backup" not in settings(files, EU)
+    configuration = files / REGION / "node-1/meridian.toml"
+    configuration.write_text(configuration.read_text() + '\n[backup]\ndirectory = "/old"\nkeep = 3\n')
+
+    assert str(configuration) in init(files, regions, "--backup-regions=none")
+    assert settings(files, REGION)["backup"] == {"directory": "/old", "keep": 3, "regions": []}
+    # A new Region doesn't escape the choice, even if there is no record of it.
+    init(files, [*regions, WEST], fails=f"backups of {WEST}")
+    forget_arguments(files)
+    init(files, [*regions, WEST], f"--passphrase-file={passphrase}", fails=f"backups of {WEST}")
+
+    init(files, regions, "--backup-to=https://s3.test/kms", f"--backup-regions={EU}")
+    assert settings(files, REGION)["backup"].keys() == {"s3", "keep", "regions"}
+    init(files, regions, "--backup-to=/new")
+    assert settings(files, REGION)["backup"] == {"directory": "/new", "keep": 3, "regions": [EU]}
+    assert settings(files, EU)["backup"] == {"directory": "/new", "regions": []}
+    before = content(files)
+    assert str(configuration) not in init(files, regions, "--backup-to=/new")
+    assert content(files) == before
 
 
 def test_a_new_region_gets_the_recorded_arguments(tmp_path: pathlib.Path, passphrase: pathlib.Path) -> None:

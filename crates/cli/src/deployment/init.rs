@@ -4,11 +4,14 @@ use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf, absolute};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use clap::Args;
 use meridian_deployment::failover::{FailoverInit, WITNESS_FILE, parse_after};
 use meridian_deployment::quoting::shell_word;
-use meridian_deployment::{ClusterInit, Initialized, SealChoice, Settings, api_authority};
+use meridian_deployment::{
+    BUCKET_CREDENTIALS, BackupPlace, Backups, ClusterInit, Initialized, SealChoice, Settings,
+    api_authority,
+};
 use meridian_model::{AccountId, NodeName, Region};
 use meridian_node::seal::read_new_passphrase;
 use meridian_state::records::plans::Terms;
@@ -49,6 +52,16 @@ pub(crate) struct Arguments {
     /// its keys. Use this only for tests.
     #[arg(long, conflicts_with = "passphrase_file")]
     danger_test_deployment: bool,
+    /// Directory or S3-compatible bucket for the backups of all nodes, including existing ones. A
+    /// new Region needs this unless another Region stores its backups. Pass a path on the nodes,
+    /// `https://HOST/BUCKET[/PREFIX][?region=NAME]`, or `environment` if the nodes' environment
+    /// variables name the place.
+    #[arg(long, value_name = "PLACE")]
+    backup_to: Option<String>,
+    /// Comma-separated list of the Regions that may store other Regions' encrypted backups, or
+    /// `none`. Applies to existing nodes too. By default, each Region uses up to two others.
+    #[arg(long, value_name = "REGIONS")]
+    backup_regions: Option<String>,
     /// Require an operator's signature (`region promote --operator`) before a Region can take over
     /// another Region's keys or identities by force.
     #[arg(long)]
@@ -111,7 +124,23 @@ fn parse_owner(text: &str) -> Result<(u32, u32), String> {
     parsed.ok_or_else(|| "expected numeric IDs in the form UID:GID, such as 65532:65532".to_owned())
 }
 
+fn parse_backup_regions(list: &str) -> Result<Vec<Region>> {
+    if list == "none" {
+        return Ok(Vec::new());
+    }
+    let regions: Result<_, _> = list.split(',').map(str::parse).collect();
+    regions.ok().context("--backup-regions must be `none`, or Region names separated by commas")
+}
+
 impl Arguments {
+    /// Clap doesn't parse these, because its errors would quote a URL with its password.
+    fn backups(&self) -> Result<Backups> {
+        Ok(Backups {
+            to: self.backup_to.as_deref().map(str::parse).transpose()?,
+            regions: self.backup_regions.as_deref().map(parse_backup_regions).transpose()?,
+        })
+    }
+
     /// Returns the settings of earlier runs, overridden by the arguments that were given.
     fn settings(&self, former: Settings) -> Result<Settings> {
         let passphrase_file = self.passphrase_file.as_ref().map(absolute).transpose()?;
@@ -130,6 +159,7 @@ impl Arguments {
             admin_listen: self.admin_listen.or(former.admin_listen),
             plain_http: self.plain_http || (former.plain_http && !wants_https),
             failover: self.failover(former.failover),
+            backups: self.backups()?.or(former.backups),
         })
     }
 
@@ -169,6 +199,7 @@ pub(super) fn run(arguments: Arguments) -> Result<Output> {
     let cluster = ClusterInit {
         seal: arguments.seal(&settings)?,
         settings,
+        backup_changes: arguments.backups()?,
         directory: arguments.directory,
         regions: arguments.regions,
         api_names: arguments.api_names,
@@ -189,20 +220,48 @@ pub(super) fn run(arguments: Arguments) -> Result<Output> {
         text += "\nA passphrase seals the root keys, so run `meridian node unseal` after you start \
                  a node. Keep the passphrase safe: without it, you lose all keys.\n";
     }
+    text.extend(cluster.settings.backups.to.as_ref().and_then(preparation_text));
     text += &changes_text(&initialized);
     Output::new(&files, text + &failover_text(&initialized, &directory))
 }
 
-/// Names the existing configurations that have changed.
-fn changes_text(Initialized { changed_configurations, .. }: &Initialized) -> String {
-    if changed_configurations.is_empty() {
-        return String::new();
+/// Says what the nodes need before they can write their backups to `place`.
+fn preparation_text(place: &BackupPlace) -> Option<String> {
+    if let Some(directory) = place.directory() {
+        let directory = shell_word(directory);
+        return Some(format!(
+            "\nBackups go to {directory}. Mount it on every node, and let the node's user write \
+             to it.\n"
+        ));
     }
-    let mut text = "\nThese files now list the new Region or witness. Copy each to its node, and \
-                    run `meridian node reload` there:\n"
-        .to_owned();
-    for file in changed_configurations {
-        let _ = writeln!(text, "  {}", file.display());
+    place.is_bucket().then(|| {
+        format!(
+            "\nBackups go to the bucket. Put its access key into {BUCKET_CREDENTIALS} next to each \
+             node's configuration, in the format of ~/.aws/credentials.\n"
+        )
+    })
+}
+
+/// Names the existing configurations that have changed.
+fn changes_text(initialized: &Initialized) -> String {
+    let changes = [
+        (
+            "list the new Region or witness. Copy each to its node, and run `meridian node reload` \
+             there",
+            &initialized.changed_configurations,
+        ),
+        (
+            "have the new backup settings. Copy each to its node, and restart the nodes one at a \
+             time",
+            &initialized.redirected_backups,
+        ),
+    ];
+    let mut text = String::new();
+    for (change, files) in changes.iter().filter(|(_, files)| !files.is_empty()) {
+        let _ = writeln!(text, "\nThese files now {change}:");
+        for file in *files {
+            let _ = writeln!(text, "  {}", file.display());
+        }
     }
     text
 }

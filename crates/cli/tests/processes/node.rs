@@ -144,7 +144,8 @@ fn a_passphrase_opens_nodes_that_were_sealed_by_it() {
     let right = write("right", PASSPHRASE);
     let wrong = write("wrong", "something else");
     let short = write("short", "secret");
-    let init = ["--passphrase-file", &right];
+    let backups = text(temp.path());
+    let init = ["--passphrase-file", &right, "--backup-to", &backups];
     let deployment = Deployment::init_with(temp.path(), &init);
     assert_eq!(deployment.init_again(&[]).code, Some(0), "existing files need no passphrase");
     deployment.init_again(&["--passphrase-file", &wrong]).assert_refused(&["doesn't open"]);

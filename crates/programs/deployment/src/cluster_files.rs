@@ -2,7 +2,8 @@
 //! and the configuration of each node.
 //!
 //! Another run adds the missing files. It changes existing configurations only to list a new Region
-//! or witness in them, and existing root keys only to seal those that are in plaintext.
+//! or witness in them or to redirect their backups, and existing root keys only to seal those that
+//! are in plaintext.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -14,15 +15,17 @@ use meridian_crypto::random;
 use meridian_model::{NodeId, NodeName, Region};
 use meridian_pki::tls::ClusterCa;
 use meridian_system::private_files::{FileError, read_text, replace};
+use toml_edit::DocumentMut;
 
 use crate::addresses::{expand, is_host_and_port};
 use crate::api_authority::{self, ApiAuthority};
+use crate::backups::Backups;
 use crate::certificates::{cluster_id, issue_node, load_or_make_ca, load_or_make_pem};
 use crate::error::{DeploymentError, Result};
 use crate::failover::{FailoverLayout, WITNESS_FILE};
 use crate::folder::NodeFolder;
 use crate::generated::Generated;
-use crate::members::{CONFIGURATION, GroupList, Members};
+use crate::members::{CONFIGURATION, GroupList, Members, edit};
 use crate::new_files::{create, read_or_create};
 use crate::quoting::toml_string;
 use crate::recovery_key::load_or_make_recovery_key;
@@ -40,6 +43,8 @@ pub struct ClusterInit {
     pub regions: Vec<Region>,
     /// The choices for new nodes, which are recorded for later runs.
     pub settings: Settings,
+    /// The choices for backups that were made in this run. They apply to existing nodes too.
+    pub backup_changes: Backups,
     /// The protection of the root keys.
     pub seal: SealChoice,
     /// More hosts for the API certificates; `{region}` and `{node}` are replaced.
@@ -55,6 +60,8 @@ pub struct Initialized {
     pub files_to_copy: Vec<PathBuf>,
     /// The existing configurations in which a new Region or witness was listed.
     pub changed_configurations: BTreeSet<PathBuf>,
+    /// The existing configurations whose backups have another destination now.
+    pub redirected_backups: BTreeSet<PathBuf>,
     /// The existing Regions whose root keys were in plaintext, and are sealed now.
     pub sealed: Vec<Region>,
     /// The plans and the witness.
@@ -105,6 +112,7 @@ impl ClusterInit {
         self.check_settings_are_known(&layout)?;
         self.check_folders(&layout)?;
         let passphrase = self.seal.passphrase_for(&self.directory, &self.regions)?;
+        self.check_backups(&layout)?;
         let sealed = match &self.seal {
             SealChoice::Passphrase(given) => seal_root_keys(&self.directory, given)?,
             SealChoice::Plaintext | SealChoice::AsBefore { .. } => Vec::new(),
@@ -120,6 +128,7 @@ impl ClusterInit {
         let region_files = self.regions.iter().map(load).collect::<Result<Vec<_>>>()?;
         // Before its nodes get files, because a Region or witness is no longer new after that.
         let changed_configurations = self.list_new_groups(&layout)?;
+        let redirected_backups = self.redirect_backups()?;
         let mut files_to_copy = Vec::new();
         let mut needs_enabling = false;
         for (region, shared) in self.regions.iter().zip(&region_files) {
@@ -148,7 +157,45 @@ impl ClusterInit {
             gateway_files::write(&self.directory, &self.gateway_names)?;
             self.change_owner(&gateway_files::folder(&self.directory))?;
         }
-        Ok(Initialized { files_to_copy, changed_configurations, sealed, failover, needs_enabling })
+        Ok(Initialized {
+            files_to_copy,
+            changed_configurations,
+            redirected_backups,
+            sealed,
+            failover,
+            needs_enabling,
+        })
+    }
+
+    /// Checks that each new Region survives the loss of its disks. Existing Regions that don't are
+    /// left running, and their status shows a risk.
+    fn check_backups(&self, layout: &Layout) -> Result<()> {
+        let Settings { backups, data_dir, danger_test_deployment, .. } = &self.settings;
+        self.backup_changes.check(&self.regions, data_dir.as_deref())?;
+        if *danger_test_deployment {
+            return Ok(());
+        }
+        let mut new_regions = layout.new_regions.iter();
+        new_regions.try_for_each(|region| backups.require_destination(region, &self.regions))
+    }
+
+    /// Writes this run's choices for backups into the existing configurations. Returns those that
+    /// have changed.
+    fn redirect_backups(&self) -> Result<BTreeSet<PathBuf>> {
+        let mut changed = BTreeSet::new();
+        if self.backup_changes.is_empty() {
+            return Ok(changed);
+        }
+        for region in &self.regions {
+            for folder in existing::node_folders(&self.directory, region)? {
+                let has_changed = edit(&folder, |configuration| {
+                    self.backup_changes.write(configuration, region, &self.regions);
+                    Ok(())
+                })?;
+                changed.extend(has_changed.then(|| folder.join(CONFIGURATION)));
+            }
+        }
+        Ok(changed)
     }
 
     /// Checks that no new node would get a default in place of an unknown setting.
@@ -423,6 +470,7 @@ impl ClusterInit {
             let _ = write!(text, "\n[[members]]\nid = {id}\naddress = {}\n", toml_string(address));
         }
         text.push_str(&self.admin_section());
+        text.push_str(&self.backup_section(region));
         for other in self.regions.iter().filter(|other| *other != region) {
             let _ = write!(text, "\n[[peer_regions]]\nregion = \"{other}\"\nmembers = [\n");
             for (id, address) in &layout.members[other] {
@@ -450,6 +498,12 @@ impl ClusterInit {
         let approvals = require_signed_promotions.then(|| "require_approvals = true\n".to_owned());
         let settings: String = listen.into_iter().chain(approvals).collect();
         if settings.is_empty() { settings } else { format!("\n[admin]\n{settings}") }
+    }
+
+    fn backup_section(&self, region: &Region) -> String {
+        let mut section = DocumentMut::new();
+        self.settings.backups.write(&mut section, region, &self.regions);
+        if section.is_empty() { String::new() } else { format!("\n{section}") }
     }
 
     /// Returns whether `region` is the home Region of identities.

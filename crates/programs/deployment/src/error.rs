@@ -90,6 +90,23 @@ pub enum DeploymentError {
          will only hold test data, add --danger-test-deployment instead"
     )]
     NoSeal,
+    /// The backups of this new Region would never leave its own disks.
+    #[error(
+        "no other Region would store the backups of {0}, so it would lose all its keys with its \
+         disks. Add one of these to the command:\n\n  \
+         --backup-to /mnt/backups    (a directory on the nodes, mounted from another machine)\n  \
+         --backup-to https://s3.eu-west-1.amazonaws.com/BUCKET    (any S3-compatible bucket)"
+    )]
+    NoBackups(Region),
+    /// This Region would store backups, but is not part of the cluster.
+    #[error("--backup-regions lists {0}, but --regions doesn't")]
+    UnknownBackupRegion(Region),
+    /// The backups would be among the data that they protect.
+    #[error(
+        "--backup-to is inside the data directory, so the backups would be lost together with the \
+         data; choose a directory that is mounted from another machine"
+    )]
+    BackupsInDataDir,
     /// A new Region needs the seal of the existing ones, and its passphrase isn't available.
     #[error(
         "the existing root keys are sealed, so a new Region's must be too; pass the deployment's \

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use meridian_system::private_files::ownership::{check_names_are_free, list_as_generated};
 
+use crate::backups::BUCKET_CREDENTIALS;
 use crate::error::Result;
 use crate::failover::WITNESS_FILE;
 use crate::members::CONFIGURATION;
@@ -54,6 +55,7 @@ impl Generated {
         names: &[
             CONFIGURATION,
             WITNESS_FILE,
+            BUCKET_CREDENTIALS,
             "admin.secret",
             "api.key",
             "api.pem",

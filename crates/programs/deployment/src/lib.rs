@@ -6,13 +6,15 @@
 //! `addresses` for the hosts of nodes. `failover` adds plans and a witness. `new_files` creates
 //! files in one step, and `parse_errors` keeps their secrets out of error messages.
 //! `settings` records the arguments, `sealing` protects the root keys, `generated` keeps the user's
-//! own files from being replaced, and `quoting` writes the user's text.
+//! own files from being replaced, and `quoting` writes the user's text. `backups` says where the
+//! nodes send their backups.
 //!
 //! Always true: nothing is printed or asked, and no file is ever incomplete, and an interrupted
 //! command can be retried.
 
 pub mod addresses;
 pub mod api_authority;
+mod backups;
 pub mod certificates;
 mod cluster_files;
 mod error;
@@ -33,6 +35,7 @@ mod settings;
 #[cfg(test)]
 mod tests;
 
+pub use backups::{BUCKET_CREDENTIALS, BackupPlace, Backups, InvalidPlace};
 pub use cluster_files::{ClusterInit, Initialized};
 pub use error::{Cause, DeploymentError};
 pub use folder::{Deployment, NodeFolder};

@@ -11,6 +11,7 @@ use meridian_system::private_files::{FileError, read_bytes, read_text, replace_k
 use toml_edit::{DocumentMut, Item, Table, TomlError, value};
 
 use crate::api_authority::{self, ApiAuthority};
+use crate::backups::BUCKET_CREDENTIALS;
 use crate::certificates::issue_node;
 use crate::error::{DeploymentError, Result};
 use crate::folder::Deployment;
@@ -19,7 +20,8 @@ use crate::parse_errors::without_content;
 
 pub(crate) const CONFIGURATION: &str = "meridian.toml";
 /// The files that are the same on all nodes of a Region.
-const SHARED: [&str; 5] = ["ca.pem", "region.pem", "region.key", "root.key", "recovery.pub"];
+const SHARED: [&str; 6] =
+    ["ca.pem", "region.pem", "region.key", "root.key", "recovery.pub", BUCKET_CREDENTIALS];
 
 /// Peer addresses by the number of the node.
 pub type Members = BTreeMap<u64, String>;
@@ -49,6 +51,7 @@ impl GroupList {
             configuration[self.section] = Item::ArrayOfTables(groups);
             Ok(())
         })
+        .map(drop)
     }
 
     /// Updates the nodes of `group`. Returns false if the configuration doesn't list the group.
@@ -131,8 +134,12 @@ impl Deployment {
     }
 }
 
-/// Changes the configuration in `folder`. A retry leaves the file and its `.old` copy alone.
-fn edit(folder: &Path, change: impl FnOnce(&mut DocumentMut) -> Result<()>) -> Result<()> {
+/// Changes the configuration in `folder`, and returns whether it differs now. A retry leaves the
+/// file and its `.old` copy alone.
+pub(crate) fn edit(
+    folder: &Path,
+    change: impl FnOnce(&mut DocumentMut) -> Result<()>,
+) -> Result<bool> {
     let mut configuration = parse(folder)?;
     let before = configuration.to_string();
     change(&mut configuration)?;
@@ -140,7 +147,7 @@ fn edit(folder: &Path, change: impl FnOnce(&mut DocumentMut) -> Result<()>) -> R
     if after != before {
         replace_keeping_old(&folder.join(CONFIGURATION), after.as_bytes())?;
     }
-    Ok(())
+    Ok(after != before)
 }
 
 /// Returns the elements of a list, whether it is written with `[[...]]` or inline.

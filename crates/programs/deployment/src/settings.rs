@@ -11,13 +11,14 @@ use std::path::{Path, PathBuf};
 
 use figment::Figment;
 use figment::providers::{Format, Toml};
-use meridian_model::AccountId;
+use meridian_model::{AccountId, Region};
 use meridian_system::private_files::{FileError, replace};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use toml_edit::{Array, DocumentMut, Item, Table, value};
 
 use crate::addresses::expand;
+use crate::backups::Backups;
 use crate::error::{DeploymentError, Result};
 use crate::failover::FailoverInit;
 use crate::folder::{Deployment, NodeFolder};
@@ -58,6 +59,9 @@ pub struct Settings {
     pub plain_http: bool,
     /// The choices for automatic failover.
     pub failover: Option<FailoverInit>,
+    /// The choices for backups.
+    #[serde(default)]
+    pub backups: Backups,
 }
 
 impl Default for Settings {
@@ -74,6 +78,7 @@ impl Default for Settings {
             admin_listen: None,
             plain_http: false,
             failover: None,
+            backups: Backups::default(),
         }
     }
 }
@@ -124,6 +129,7 @@ impl Settings {
             admin_listen: common(nodes.iter().map(|node| node.admin.listen)),
             plain_http: nodes.iter().all(|node| node.api.tls_certificate.is_none()),
             failover: failover_of(deployment, &nodes)?,
+            backups: backups_of(&nodes),
         })
     }
 
@@ -150,6 +156,7 @@ impl Settings {
             admin_listen,
             plain_http,
             failover,
+            backups,
         } = self;
         let ids = |(user, group): (u32, u32)| Array::from_iter([user, group].map(i64::from));
         let plans = |FailoverInit { after_seconds, witness_addresses }: &FailoverInit| {
@@ -170,6 +177,7 @@ impl Settings {
             ("admin_listen", admin_listen.map(|address| value(address.to_string()))),
             ("plain_http", Some(value(*plain_http))),
             ("failover", failover.as_ref().map(plans)),
+            ("backups", backups.record()),
         ];
         let present = settings.into_iter().filter_map(|(name, item)| Some((name, item?)));
         present.collect::<Table>().into()
@@ -187,6 +195,12 @@ struct Configured {
     members: Vec<IgnoredAny>,
     administrator: Option<Administrator>,
     failover: Option<Plan>,
+    backup: Backup,
+}
+
+#[derive(Default, Deserialize)]
+struct Backup {
+    regions: Option<Vec<Region>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -241,6 +255,13 @@ fn separate_owner(deployment: &Deployment) -> Result<Option<(u32, u32)>> {
     };
     let of_nodes = owner(&deployment.nodes()[0].folder)?;
     Ok((of_nodes != owner(&deployment.authority_file("ca.pem"))?).then_some(of_nodes))
+}
+
+/// If the existing nodes limit the Regions that store their backups, new ones get the same limit.
+fn backups_of(nodes: &[Configured]) -> Backups {
+    let lists: Vec<_> = nodes.iter().filter_map(|node| node.backup.regions.as_ref()).collect();
+    let allowed: BTreeSet<_> = lists.iter().copied().flatten().cloned().collect();
+    Backups { to: None, regions: (!lists.is_empty()).then(|| allowed.into_iter().collect()) }
 }
 
 fn failover_of(deployment: &Deployment, nodes: &[Configured]) -> Result<Option<FailoverInit>> {

@@ -10,8 +10,8 @@ use meridian_seals::SealFile;
 use meridian_system::SystemClock;
 
 use crate::{
-    Cause, ClusterInit, Deployment, DeploymentError, Members, Renewal, RenewalStep, Renewed,
-    RootKeyOpener, SealChoice, Settings,
+    Backups, Cause, ClusterInit, Deployment, DeploymentError, Members, Renewal, RenewalStep,
+    Renewed, RootKeyOpener, SealChoice, Settings,
 };
 
 fn east() -> Region {
@@ -23,6 +23,7 @@ fn settings(directory: &Path) -> ClusterInit {
         directory: directory.to_owned(),
         regions: vec![east(), "eu-west-1".parse().unwrap()],
         settings: Settings { nodes_per_region: 2, ..Settings::default() },
+        backup_changes: Backups::default(),
         seal: SealChoice::Plaintext,
         api_names: Vec::new(),
         gateway_names: Vec::new(),
