@@ -29,7 +29,8 @@ MOUNT = f"--volume={PACKAGES}:/packages:ro"
 INSTALL = "dpkg --install /packages/*.deb"
 CONFIGURE = f"""
     meridian deployment init --directory /root/d --regions {US},{EU} --nodes-per-region 1 \\
-        --address '{{region}}:7700' --danger-test-deployment
+        --address '{{region}}:7700' --danger-test-deployment --backup-to /srv/backups
+    install --directory --owner=meridian /srv/backups
     printf '127.0.0.1 {US}\\n127.0.0.2 {EU}\\n' >> /etc/hosts
     sed -i s/0.0.0.0:7700/127.0.0.1:7700/ /root/d/{US}/node-1/meridian.toml
     sed -i 's/0.0.0.0:7700/127.0.0.2:7700/; s/:7600/:7601/; s|/var/lib/meridian|data|' \\
@@ -113,6 +114,7 @@ def test_the_debian_package_keeps_keys(debian: str, tmp_path: pathlib.Path) -> N
             us, client(f"https://{system.address(7601)}", EU, credentials, ca)
         )
 
+        system.await_success("sh", "-c", "find /srv/backups -type f -user meridian | grep -q .")
         process = system.shell("systemctl show --property=MainPID --value meridian")
         assert "Seccomp:\t2" in system.shell(f"cat /proc/{process}/status")
         assert "were kept" in system.shell(f"{INSTALL}; systemctl reload meridian")
