@@ -141,6 +141,19 @@ def forget_passphrase(own: Deployment) -> None:
     wait_until(lambda: "it is sealed" in own.run(status, check=False), "the sealed node")
 
 
+def test_a_region_that_lost_its_volumes_gets_its_newest_key_back(containers: Deployment, tmp_path: pathlib.Path) -> None:
+    """Nobody has configured or written a backup."""
+    own, kms = containers, containers.kms(US)
+    _, wipe, restore, _ = examples("Lost disks", "start/docker-compose.md")
+    key = kms.create_key()["KeyMetadata"]["KeyId"]
+    message = kms.encrypt(KeyId=key, Plaintext=b"kept")["CiphertextBlob"]
+    bash(own, tmp_path, wipe.replace("meridian_", f"{own.project}_"))
+    assert f"{own.project}_{US}-node-1-data" not in own.docker("volume", "ls")
+    bash(own, tmp_path, restore)
+    assert_recovered(own, [message])
+    wait_until(lambda: has_three_voters(own), "voters")
+
+
 def test_every_procedure(containers: Deployment, tmp_path: pathlib.Path) -> None:
     own, kms = containers, containers.kms(US)
     single, shared = (
