@@ -1,10 +1,12 @@
 #!/bin/sh
 # Generates the manifests in deploy/kubernetes from the Helm chart. An argument names another
-# output directory. The kustomization.yaml files aren't generated.
+# output directory, and further ones are options for Helm, such as -f values.yaml. The
+# kustomization.yaml files aren't generated.
 set -eu
 
 here=$(dirname "$0")
 output=${1:-$here/../kubernetes}
+[ $# -eq 0 ] || shift
 
 # Renders the chart with the given options. Removes the annotations that only Helm reads, and the
 # argument that the witness component would contradict.
@@ -39,10 +41,10 @@ metadata:
     pod-security.kubernetes.io/enforce: restricted
     pod-security.kubernetes.io/warn: restricted
 END
-    render --set='regions={us-east-1}' -s templates/init.yaml -s templates/network.yaml
+    render "$@" --set='regions={us-east-1}' -s templates/init.yaml -s templates/network.yaml
 }
 
-generate cluster.yaml cluster
-generate gateway.yaml render -s templates/gateway.yaml
-generate us-east-1/region.yaml render --set=region=us-east-1
-generate witness/witness.yaml render --set=region=witness,failover=witness
+generate cluster.yaml cluster "$@"
+generate gateway.yaml render "$@" -s templates/gateway.yaml
+generate us-east-1/region.yaml render "$@" --set=region=us-east-1
+generate witness/witness.yaml render "$@" --set=region=witness,failover=witness

@@ -96,7 +96,7 @@ spec:
             items: [{key: passphrase, path: passphrase}]
             defaultMode: 0440
 ---
-# Buckets, key stores, seals and identity providers need additional egress rules.
+# Other buckets, key stores, seals and identity providers need additional egress rules.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: meridian, namespace: "meridian"}

@@ -3,8 +3,9 @@
 import contextlib
 import datetime
 import json
+import pathlib
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import yaml
 
@@ -15,16 +16,21 @@ from support import ROOT, attempt, require
 
 CHART = ROOT / "deploy/helm/meridian"
 SEALED = {"passphraseSecret": PASSPHRASE_SECRET}
+# Nobody has the private half of this key.
+RECOVERY_KEY = (pathlib.Path(__file__).parent / "recovery.pub").read_text()
+BACKUP = {"existingClaim": "backups", "recoveryKey": RECOVERY_KEY}
+
+JobRunner = Callable[[Json], subprocess.CompletedProcess[str]]
 
 
 class Refused(Exception):
     """Helm failed. The message is its output, followed by that of its jobs."""
 
 
-def template(values: str) -> list[Json]:
+def template(values: str, *flags: str) -> list[Json]:
     require("helm")
     settings = [f"--set=passphraseSecret={PASSPHRASE_SECRET}", f"--set={values}"]
-    done = attempt("helm", "template", CHART, "--namespace=meridian", *settings)
+    done = attempt("helm", "template", CHART, "--namespace=meridian", *settings, *flags)
     if done.returncode != 0:
         raise Refused(done.stderr)
     return [it for it in yaml.safe_load_all(done.stdout) if it]
@@ -37,8 +43,9 @@ class Helm:
         require("helm")
         self.plane, self.image = plane, image
         self.values = plane.folder / "values.yaml"
-        self.values.write_text(json.dumps(SEALED | values))
+        self.values.write_text(json.dumps(SEALED | {"backup": BACKUP} | values))
         create_passphrase(plane)
+        create_claim(plane, BACKUP["existingClaim"])
 
     def apply(self, release: str, *values: str, flags: Sequence[str] = ()) -> str:
         """Installs or upgrades a release. Unless it's "meridian", its name is its `region`."""
@@ -48,31 +55,45 @@ class Helm:
 
     def run(self, *arguments: object) -> str:
         plane = self.plane
-        log = plane.folder / "helm.log"
-        log.write_text("")
         command = ["helm", plane.kubeconfig, f"--namespace={plane.namespace}", *arguments]
-        failures: list[str] = []
-        with running(log, *command) as helm:
-            wait_until(lambda: self.has_exited(helm, failures), command, 120)
-        output = log.read_text()
-        if helm.returncode != 0:
-            raise Refused(output + "".join(failures))
-        assert "warning" not in output.lower(), output
-        return output
+        return run_with_jobs(
+            plane, command, lambda job: run_job(plane, self.image, name=job["metadata"]["name"])
+        )
 
-    def has_exited(self, helm: subprocess.Popen[bytes], failures: list[str]) -> bool:
-        """Meanwhile runs new jobs, and collects the errors of those that fail."""
+
+def create_claim(plane: ControlPlane, name: str, **settings: object) -> None:
+    spec = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
+    claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}}
+    plane.namespaced("apply", "--filename=-", text=json.dumps(claim | {"spec": spec | settings}))
+
+
+def run_with_jobs(plane: ControlPlane, command: list[object], execute: JobRunner) -> str:
+    """Runs a command that calls Helm, and meanwhile has `execute` run each new job."""
+    log = plane.folder / "helm.log"
+    log.write_text("")
+    failures: list[str] = []
+
+    def has_exited() -> bool:
         with contextlib.suppress(subprocess.TimeoutExpired):
-            helm.wait(0.5)
+            process.wait(0.5)
             return True
-        for job in self.plane.get("jobs")["items"]:
+        for job in plane.get("jobs")["items"]:
             if not job["status"]:
-                name = job["metadata"]["name"]
-                done = run_job(self.plane, self.image, name=name)
+                done = execute(job)
+                print(done.stdout, done.stderr)
                 failures.append(done.stderr)
                 patch = f"--patch={json.dumps({'status': job_status(done.returncode == 0)})}"
-                self.plane.namespaced("patch", "job", name, "--subresource=status", patch)
+                name = job["metadata"]["name"]
+                plane.namespaced("patch", "job", name, "--subresource=status", patch)
         return False
+
+    with running(log, *command) as process:
+        wait_until(has_exited, command, 300)
+    output = log.read_text()
+    if process.returncode != 0:
+        raise Refused(output + "".join(failures))
+    assert "warning" not in output.lower(), output
+    return output
 
 
 def job_status(succeeded: bool) -> Json:

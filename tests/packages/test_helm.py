@@ -13,16 +13,24 @@ from botocore.client import BaseClient
 from botocore.exceptions import ClientError
 
 from control_plane import ControlPlane
-from helm import CHART, Helm, Refused, template
-from pods import PASSPHRASE, is_protected, mounted, pod_network, secrets, start_gateway, start_pods
+from helm import CHART, RECOVERY_KEY, Helm, Refused, create_claim, template
+from pods import (
+    PASSPHRASE,
+    client_of,
+    is_protected,
+    mounted,
+    pod_network,
+    secrets,
+    start_gateway,
+    start_pods,
+    start_regions,
+)
 from processes import wait_until
 from support import (
     EU,
     ROOT,
     US,
-    Container,
     assert_decrypts,
-    client,
     encrypt_here_decrypt_there,
     require,
     run,
@@ -31,6 +39,10 @@ from support import (
 THIRD = "us-west-2"
 RELEASES = ["meridian", US, EU, "witness"]
 OTHER_HOSTS = "multiCluster.nodeHost=n{node}.{region}.test"
+BUCKET = (
+    "backup.bucket.endpoint=https://s3.eu-west-1.amazonaws.com,backup.bucket.name=kms,"
+    "backup.bucket.credentialsSecret=bucket"
+)
 
 
 @pytest.fixture(scope="module")
@@ -56,13 +68,6 @@ def identities(plane: ControlPlane, kind: str) -> dict[str, str]:
     return {it["name"]: it["uid"] for it in found if "deletionTimestamp" not in it}
 
 
-def client_of(plane: ControlPlane, pod: Container, region: str) -> BaseClient:
-    admin = secrets(plane)["meridian-admin"]
-    ca = plane.folder / "api-ca.pem"
-    ca.write_bytes(admin["api-ca.pem"])
-    return client(f"https://{pod.address()}", region, admin["credentials"].decode(), ca)
-
-
 @pytest.mark.parametrize("region", ["", US, "witness"])
 def test_lint(region: str) -> None:
     require("helm")
@@ -86,6 +91,15 @@ def test_lint(region: str) -> None:
         (f"failover=witness,regions={{{US}}}", "regions"),
         ("nodes.env[0].name=MERIDIAN_NODE__DATA_DIR", "nodes.env.0.name"),
         (f"region={US},init.renewCertificates=true", "only in the shared release"),
+        ("backup.bucket.name=kms", "credentialsSecret"),
+        ("backup.bucket.endpoint=https://s3.test", "name"),
+        (f"{BUCKET},backup.bucket.endpoint=https://s3.test/kms", "endpoint"),
+        (f"{BUCKET},backup.existingClaim=backups", "not both"),
+        (f"backup.regions={{{THIRD}}}", f"backup.regions lists {THIRD}"),
+        ("backup.recoveryKey=meridian-recovery-key-1-00", "the file recovery.pub"),
+        (f"backup.recoveryKey={RECOVERY_KEY[:33]}", "the file recovery.pub"),
+        ("restore.recoveryKeySecret=key", "only in a Region's release"),
+        (f"region={US},restore.arguments={{--new-cluster}}", "needs restore.recoveryKeySecret"),
         ("multiCluster.nodeHost=node.test", "nodeHost"),
         (OTHER_HOSTS, "networks"),
         ("multiCluster.networks={10.0.0.0/8}", "networks"),
@@ -106,8 +120,8 @@ def test_impossible_values_are_refused(values: str, reason: str) -> None:
 def test_two_regions_keep_their_keys_when_they_are_reinstalled(helm: Helm, image: str) -> None:
     plane = helm.plane
     with pod_network() as network, contextlib.ExitStack() as stack:
-        start_pods(stack, plane, image, network, "witness")
-        nodes = {it: start_pods(stack, plane, image, network, it) for it in (US, EU)}
+        _, *started = start_regions(stack, plane, image, network, "witness", US, EU)
+        nodes = dict(zip((US, EU), started, strict=True))
         for node in nodes.values():
             node.await_success("/meridian", "status")
         ciphertext = encrypt_here_decrypt_there(*(client_of(plane, nodes[it], it) for it in nodes))
@@ -120,7 +134,7 @@ def test_two_regions_keep_their_keys_when_they_are_reinstalled(helm: Helm, image
         assert_decrypts(client_of(plane, gateway, EU), ciphertext)
 
     before = secrets(plane), identities(plane, "pvc")
-    assert len(before[1]) == 7
+    assert len(before[1]) == 8, "seven pods, and the backups"
     helm.run("uninstall", *RELEASES)
     wait_until(lambda: not identities(plane, "pods"), "the garbage collector")
     assert list(identities(plane, "services")) == ["meridian-nodes"]
@@ -130,7 +144,7 @@ def test_two_regions_keep_their_keys_when_they_are_reinstalled(helm: Helm, image
 
     # New containers with the same volumes.
     with pod_network() as network, contextlib.ExitStack() as stack:
-        node = start_pods(stack, plane, image, network, EU)
+        (node,) = start_regions(stack, plane, image, network, EU)
         assert_decrypts(client_of(plane, node, EU), ciphertext)
 
 
@@ -158,6 +172,11 @@ def test_upgrades_and_rollbacks_keep_pods_and_secrets(helm: Helm) -> None:
         ("meridian", f"regions={{{EU},{US}}}", f"must begin with {US}"),
         (US, "passphraseSecret=absent", "no such Secret"),
         (US, "passphraseSecret=", "must stay set"),
+        (US, "backup.recoveryKey=", "must stay set"),
+        (US, "backup.existingClaim=absent", "no such claim"),
+        (US, f"backup.existingClaim=data-meridian-{US}-1", "ReadWriteMany"),
+        (US, f"backup.existingClaim=,{BUCKET}", "no such Secret with the key `credentials`"),
+        (US, "restore.recoveryKeySecret=absent", "no such Secret with the key `recovery.key`"),
         (US, "region=", f'installed with region="{US}"'),
         ("meridian", "region=witness", 'installed with region=""'),
         ("second", "region=", 'current value is "meridian"'),
@@ -168,6 +187,45 @@ def test_upgrades_and_rollbacks_keep_pods_and_secrets(helm: Helm) -> None:
 def test_harmful_changes_are_refused(helm: Helm, release: str, values: str, reason: str) -> None:
     with pytest.raises(Refused, match=reason):
         helm.apply(release, values)
+
+
+def test_a_new_deployment_must_survive_its_namespace(plane: ControlPlane, image: str) -> None:
+    helm = Helm(plane.with_new_namespace("unprotected"), image, {})
+    storage = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "test"}
+    plane.kubectl(
+        "create", "--filename=-", text=json.dumps(storage | {"metadata": {"name": "own"}})
+    )
+    create_claim(helm.plane, "deleted", storageClassName="own")
+    spread = f"{OTHER_HOSTS},multiCluster.createKeys=true"
+    spread += ",gateway.enabled=false,networkPolicy.enabled=false,backup.existingClaim="
+    for values, reason in (
+        ("backup.existingClaim=", "no backup would be stored outside"),
+        (f"{spread},regions={{{US}}}", "no backup would be stored outside"),
+        (f"{spread},backup.regions={{{EU}}}", "no backup would be stored outside"),
+        ("backup.recoveryKey=", "the only key that opens your backups"),
+        ("backup.existingClaim=deleted", "reclaim policy Retain"),
+    ):
+        with pytest.raises(Refused, match=reason):
+            helm.apply("meridian", values)
+    assert secrets(helm.plane) == {}
+
+
+def test_the_backup_values_reach_the_nodes() -> None:
+    def settings(values: str) -> dict[str, object]:
+        (nodes,) = [it for it in template(f"region={US},{values}") if it["kind"] == "StatefulSet"]
+        variables = nodes["spec"]["template"]["spec"]["containers"][0]["env"]
+        names = {it["name"].partition("BACKUP__")[2]: it["value"] for it in variables}
+        return {name: json.loads(value) for name, value in names.items() if name}
+
+    # `helm upgrade --reuse-values` has neither section if an older chart has installed the release.
+    assert settings("backup=null,restore=null") == {}
+    assert settings(f"backup.regions={{{US},{EU}}}") == {"REGIONS": [EU]}
+    own_key = f"backup.recoveryKey={RECOVERY_KEY.strip()}"
+    assert settings(own_key)["WITH_ROOT_KEY"] is True
+    assert settings(f"{own_key},backup.withRootKey=false")["WITH_ROOT_KEY"] is False
+    assert (settings(BUCKET)["S3__BUCKET"], settings(BUCKET)["S3__REGION"]) == ("kms", EU)
+    policies = {it["metadata"]["name"]: it for it in template(BUCKET) if "Policy" in it["kind"]}
+    assert {"ports": [{"port": 443}]} in policies["meridian"]["spec"]["egress"]
 
 
 def test_lost_secrets_are_not_replaced(helm: Helm) -> None:
@@ -230,13 +288,14 @@ def test_a_new_region_and_new_certificates_keep_the_root_keys(plane: ControlPlan
 
 
 def test_a_passphrase_seals_an_existing_deployment(plane: ControlPlane, image: str) -> None:
-    values = {"regions": [US], "nodesPerRegion": 1}
+    """Also upgrades a Region that has no backups."""
+    values = {"regions": [US], "nodesPerRegion": 1, "backup": None}
     helm = Helm(plane.with_new_namespace("plaintext"), image, values)
     for release in ("meridian", US):
         helm.apply(release, "passphraseSecret=", "dangerTestDeployment=true")
         helm.apply(release, "passphraseSecret=")
     with pod_network() as network, contextlib.ExitStack() as stack:
-        kms = client_of(helm.plane, start_pods(stack, helm.plane, image, network, US), US)
+        kms = client_of(helm.plane, *start_regions(stack, helm.plane, image, network, US), US)
         key = wait_until(lambda: created_key(kms), "the administrator")
         ciphertext = kms.encrypt(KeyId=key, Plaintext=b"kept")["CiphertextBlob"]
 
@@ -247,7 +306,7 @@ def test_a_passphrase_seals_an_existing_deployment(plane: ControlPlane, image: s
     for name, key in (("meridian-ca", f"{US}__root.key"), (f"meridian-{US}", "node-1__root.key")):
         assert list(json.loads(secrets(helm.plane)[name][key])["slots"]) == ["passphrase"]
     with pod_network() as network, contextlib.ExitStack() as stack:
-        kms = client_of(helm.plane, start_pods(stack, helm.plane, image, network, US), US)
+        kms = client_of(helm.plane, *start_regions(stack, helm.plane, image, network, US), US)
         assert kms.decrypt(CiphertextBlob=ciphertext)["Plaintext"] == b"kept"
 
 
@@ -281,7 +340,7 @@ def test_regions_in_separate_clusters(plane: ControlPlane, image: str) -> None:
     page = (ROOT / "docs/operation/kubernetes.md").read_text()
     (text,) = re.findall(r"```yaml\n(multiCluster:.*?)```", page, re.DOTALL)
     text = text.replace(".meridian.svc.", ".svc.").replace(".example", ".test")
-    values = yaml.safe_load(text) | {"nodesPerRegion": 1}
+    values = yaml.safe_load(text) | {"nodesPerRegion": 1, "backup": {"recoveryKey": RECOVERY_KEY}}
     values["gateway"] = {"hosts": [f"meridian.{EU}.svc"]}  # Here, the namespaces' names differ.
     us, eu = (Helm(plane.with_new_namespace(it), image, values) for it in (US, EU))
     assert "NEW CA" in us.apply("meridian", "multiCluster.createKeys=true")

@@ -3,6 +3,7 @@
 With UPDATE_DOCS=1, the first test generates the manifests from the chart again.
 """
 
+import json
 import os
 import pathlib
 import re
@@ -13,7 +14,7 @@ import pytest
 import yaml
 
 from control_plane import ControlPlane, Json
-from helm import CHART, Helm, template
+from helm import BACKUP, CHART, Helm, template
 from pods import create_passphrase, run_job, secrets
 from support import EU, ROOT, US, require, run
 
@@ -65,10 +66,17 @@ def by_name(objects: list[Json]) -> dict[tuple[str, str], Json]:
     }
 
 
-def test_kustomize_and_helm_create_the_same_objects(tmp_path: pathlib.Path) -> None:
-    require("kubectl")
-    rendered = run("kubectl", "kustomize", with_witness(tmp_path / "manifests"))
-    releases = [template(f"failover=witness,region={it}") for it in ("", US, EU, "witness")]
+@pytest.mark.parametrize("values", [{}, {"backup": BACKUP}], ids=["default", "with backups"])
+def test_kustomize_and_helm_create_the_same_objects(tmp_path: pathlib.Path, values: Json) -> None:
+    require("kubectl", "helm")
+    manifests, file = with_witness(tmp_path / "manifests"), tmp_path / "values.yaml"
+    file.write_text(json.dumps(values))
+    run(ROOT / "deploy/helm/generate-manifests.sh", manifests, "-f", file)
+    rendered = run("kubectl", "kustomize", manifests)
+    releases = [
+        template(f"failover=witness,region={it}", f"--values={file}")
+        for it in ("", US, EU, "witness")
+    ]
     objects = [it for release in releases for it in release]
     kustomized = by_name(list(yaml.safe_load_all(rendered)))
     # kustomize adds an immutable label, which the chart keeps only where it already exists.
@@ -168,7 +176,7 @@ def test_helm_takes_over_an_installation(initialized: ControlPlane, image: str) 
     plane = initialized
     before = secrets(plane), plane.get(f"sts/meridian-{EU}")["metadata"]["uid"]
     plane.namespaced("delete", "job/meridian-init")
-    helm = Helm(plane, image, {"failover": "witness"})
+    helm = Helm(plane, image, {"failover": "witness", "backup": None})
     flags = ["--take-ownership"]
     if not run("helm", "version", "--short").startswith("v3."):
         flags.append("--server-side=false")

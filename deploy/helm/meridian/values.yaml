@@ -18,6 +18,40 @@ passphraseSecret: ""
 # Stores the root keys in plaintext, in place of passphraseSecret. Use this only for tests.
 dangerTestDeployment: false
 
+# Regions store each other's backups, but those are lost too if the Regions share a namespace and
+# it's deleted. A new deployment therefore needs recoveryKey, and either bucket or existingClaim.
+backup:
+  # The text of recovery.pub. Keep the private half outside the cluster. This creates both:
+  #   meridian backup create-recovery-key recovery.key
+  recoveryKey: ""
+  # An S3-compatible bucket.
+  bucket:
+    endpoint: ""  # such as https://s3.eu-west-1.amazonaws.com
+    # By default, the Region in an Amazon S3 endpoint, or else us-east-1.
+    region: ""
+    name: ""
+    prefix: ""
+    # The name of a Secret in this namespace. Its key `credentials` has the format of
+    # ~/.aws/credentials, and for HTTPS, its key `ca.pem` has the CAs to trust.
+    credentialsSecret: ""
+  # The name of a volume claim that all nodes share, in place of a bucket. Its volume needs the
+  # access mode ReadWriteMany and the reclaim policy Retain.
+  existingClaim: ""
+  # The Regions that may store other Regions' backups. [] keeps each Region's data out of the
+  # others. By default, each Region uses up to two others.
+  regions: null
+  # Includes the root key in backups, so that a restore needs no Secret. A backup and the private
+  # recovery key then open every key. By default, this is on if you have set recoveryKey.
+  withRootKey: null
+
+# Stops node 1 of this release's Region, and restores it from the newest backup. Pass these with
+# --set for a single upgrade. The next upgrade starts the node.
+restore:
+  # The name of a Secret in this namespace whose key `recovery.key` is the private recovery key.
+  recoveryKeySecret: ""
+  # Additional arguments for `meridian node restore`, such as --new-cluster or --dry-run.
+  arguments: []
+
 # manual:  an operator decides when another Region takes over.
 # witness: automatic failover, with a witness as the tie-breaker. Install it with region=witness.
 # regions: automatic failover between three or more Regions, which are each other's witnesses.
@@ -83,7 +117,10 @@ networkPolicy:
   # Clients besides the namespaces with the label meridian-client=true, for example:
   #   - ipBlock: {cidr: 192.0.2.0/24}
   clients: []
-  # Additional egress rules for the nodes: buckets, key stores, seals and identity providers.
+  # The addresses of backup.bucket, written like `clients`. If this is empty, the nodes may connect
+  # to the bucket's port on any host.
+  bucket: []
+  # Additional egress rules for the nodes: other buckets, key stores, seals and identity providers.
   egress: []
 
 # For Regions that run in different Kubernetes clusters.

@@ -121,7 +121,6 @@ readinessProbe:
 {{/* The volume claim of a StatefulSet. Takes the root context and a section's `storage`. */}}
 {{- define "meridian.claim" -}}
 {{- $root := first . -}}
-{{- $storage := last . -}}
 {{- $name := printf "meridian-%s" $root.Values.region -}}
 {{- $existing := lookup "apps/v1" "StatefulSet" $root.Release.Namespace $name -}}
 - metadata:
@@ -133,12 +132,16 @@ readinessProbe:
     {{- end }}
     {{- end }}
   spec:
-    accessModes: [ReadWriteOnce]
-    {{- with $storage.className }}
-    storageClassName: {{ quote . }}
-    {{- end }}
-    resources:
-      requests: {storage: {{ $storage.size }}}
+    {{- include "meridian.claimSpec" (last .) | nindent 4 }}
+{{- end }}
+
+{{- define "meridian.claimSpec" -}}
+accessModes: [ReadWriteOnce]
+{{- with .className }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources:
+  requests: {storage: {{ .size }}}
 {{- end }}
 
 {{/* Network policy peers for the pods in other Kubernetes clusters. */}}
@@ -146,4 +149,39 @@ readinessProbe:
 {{- range .Values.multiCluster.networks }}
         - ipBlock: {cidr: {{ quote . }}}
 {{- end }}
+{{- end }}
+
+{{/* What a node's container shares with the job that restores it: variables, mounts and volumes. */}}
+{{- define "meridian.nodeEnv" -}}
+{{- $gateways := list "meridian-gateways" }}
+{{- range .Values.multiCluster.gateways }}{{ $gateways = append $gateways (quote .) }}{{ end -}}
+# Use a subdirectory, because the node must own it and root owns the volume.
+- {name: MERIDIAN_NODE__DATA_DIR, value: /var/lib/meridian/data}
+- {name: MERIDIAN_API__TRUSTED_GATEWAYS, value: {{ printf "[%s]" (join ", " $gateways) | quote }}}
+{{- if .Values.passphraseSecret }}
+- {name: MERIDIAN_SEAL__KIND, value: passphrase}
+- {name: MERIDIAN_SEAL__PASSPHRASE_FILE, value: /seal/passphrase}
+{{- end }}
+{{- include "meridian.backupEnv" . }}
+{{ include "meridian.env" .Values.nodes }}
+{{- end }}
+
+{{- define "meridian.nodeMounts" -}}
+- {name: config, mountPath: /etc/meridian}
+- {name: data, mountPath: /var/lib/meridian}
+{{- if .Values.passphraseSecret }}
+{{ include "meridian.passphraseMount" . }}
+{{- end }}
+{{- include "meridian.backupMounts" . }}
+{{- end }}
+
+{{- define "meridian.nodeVolumes" -}}
+- name: secret
+  secret: {secretName: meridian-{{ .Values.region }}, defaultMode: 0440}
+- name: config
+  emptyDir: {medium: Memory, sizeLimit: 16Mi}
+{{- if .Values.passphraseSecret }}
+{{ include "meridian.passphraseVolume" . }}
+{{- end }}
+{{- include "meridian.backupVolumes" . }}
 {{- end }}

@@ -77,6 +77,9 @@ spec:
             {{- else if $.Values.dangerTestDeployment }}
             - --danger-test-deployment
             {{- end }}
+            {{- if include "meridian.hasBackupPlace" $ }}
+            - --backup-to=environment
+            {{- end }}
             - --regions=$(REGIONS)
             - --nodes-per-region={{ $.Values.nodesPerRegion }}
             - --address={{ include "meridian.hostPattern" $ }}:7700

@@ -17,7 +17,7 @@ spec:
     - {name: monitoring, port: 7900}
 {{- if .Values.networkPolicy.enabled }}
 ---
-# Buckets, key stores, seals and identity providers need additional egress rules.
+# Other buckets, key stores, seals and identity providers need additional egress rules.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: meridian, namespace: {{ quote .Release.Namespace }}}
@@ -52,6 +52,16 @@ spec:
         {{- include "meridian.otherClusters" . }}
       ports: [{port: 7700}]
     - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    {{- $bucket := (include "meridian.backup" . | fromJson).bucket }}
+    {{- if $bucket.name }}
+    {{- $port := regexFind ":[0-9]+/?$" $bucket.endpoint | trimAll ":/" }}
+    # The backup bucket. A network policy can't name a host.
+    - ports: [{port: {{ $port | default (hasPrefix "https:" $bucket.endpoint | ternary 443 80) }}}]
+      {{- with .Values.networkPolicy.bucket }}
+      to:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
     {{- with .Values.networkPolicy.egress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

@@ -2,8 +2,8 @@
 {{- $name := printf "meridian-%s" .Values.region }}
 {{- $metadata := printf "{name: %s, namespace: %q}" $name .Release.Namespace }}
 {{- $labels := printf "{app.kubernetes.io/name: meridian, app.kubernetes.io/instance: %s}" .Values.region }}
-{{- $gateways := list "meridian-gateways" }}
-{{- range .Values.multiCluster.gateways }}{{ $gateways = append $gateways (quote .) }}{{ end }}
+{{- /* During a restore, the job in restore.yaml has the volume of node 1. */}}
+{{- $stopped := (.Values.restore).recoveryKeySecret | empty | ternary 0 1 }}
 apiVersion: v1
 kind: Service
 metadata: {{ $metadata }}
@@ -25,9 +25,9 @@ kind: StatefulSet
 metadata: {{ $metadata }}
 spec:
   serviceName: meridian-nodes
-  replicas: {{ .Values.nodesPerRegion }}
+  replicas: {{ sub .Values.nodesPerRegion $stopped }}
   # The pod's ordinal is its node ID.
-  ordinals: {start: 1}
+  ordinals: {start: {{ add1 $stopped }}}
   # No node is ready until a majority is running.
   podManagementPolicy: Parallel
   # A rolling update of parallel pods deletes one even while another isn't ready, which costs the
@@ -40,6 +40,7 @@ spec:
   template:
     metadata:
       labels: {{ $labels }}
+      {{- include "meridian.recoveryKeyAnnotation" . }}
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 30
@@ -57,14 +58,7 @@ spec:
           image: {{ include "meridian.image" . }}
           args: [node, --config=/etc/meridian/meridian.toml]
           env:
-            # Use a subdirectory, because the node must own it and root owns the volume.
-            - {name: MERIDIAN_NODE__DATA_DIR, value: /var/lib/meridian/data}
-            - {name: MERIDIAN_API__TRUSTED_GATEWAYS, value: {{ printf "[%s]" (join ", " $gateways) | quote }}}
-            {{- if .Values.passphraseSecret }}
-            - {name: MERIDIAN_SEAL__KIND, value: passphrase}
-            - {name: MERIDIAN_SEAL__PASSPHRASE_FILE, value: /seal/passphrase}
-            {{- end }}
-            {{- include "meridian.env" .Values.nodes | nindent 12 }}
+            {{- include "meridian.nodeEnv" . | nindent 12 }}
           ports:
             - {name: api, containerPort: 7600}
             - {name: peer, containerPort: 7700}
@@ -78,19 +72,9 @@ spec:
             {{- toYaml .Values.nodes.resources | nindent 12 }}
           {{- include "meridian.containerSecurity" . | nindent 10 }}
           volumeMounts:
-            - {name: config, mountPath: /etc/meridian}
-            - {name: data, mountPath: /var/lib/meridian}
-            {{- if .Values.passphraseSecret }}
-            {{- include "meridian.passphraseMount" . | nindent 12 }}
-            {{- end }}
+            {{- include "meridian.nodeMounts" . | nindent 12 }}
       volumes:
-        - name: secret
-          secret: {secretName: {{ $name }}, defaultMode: 0440}
-        - name: config
-          emptyDir: {medium: Memory, sizeLimit: 16Mi}
-        {{- if .Values.passphraseSecret }}
-        {{- include "meridian.passphraseVolume" . | nindent 8 }}
-        {{- end }}
+        {{- include "meridian.nodeVolumes" . | nindent 8 }}
   volumeClaimTemplates:
     {{- include "meridian.claim" (list . .Values.nodes.storage) | nindent 4 }}
 {{- end }}

@@ -83,9 +83,9 @@ const MMDEBSTRAP: Tool = any_version(&["mmdebstrap"], &[Debian("mmdebstrap")]);
 pub(crate) fn of_package_tests() -> Vec<&'static Tool> {
     // For other users than root, mmdebstrap needs a program that only root can install.
     if rustix::process::geteuid().is_root() || is_on_machine("newuidmap") {
-        vec![&KUBERNETES, &HELM, &MMDEBSTRAP]
+        vec![&KUBERNETES, &HELM, &MINIO, &MMDEBSTRAP]
     } else {
-        vec![&KUBERNETES, &HELM]
+        vec![&KUBERNETES, &HELM, &MINIO]
     }
 }
 

@@ -1,0 +1,90 @@
+{{/*
+The section `backup` of the values, as JSON. `helm upgrade --reuse-values` leaves it out if the
+release was installed with a chart that didn't have it.
+*/}}
+{{- define "meridian.backup" -}}
+{{ mergeOverwrite (dict "bucket" dict) (.Values.backup | default dict) | toJson }}
+{{- end }}
+
+{{/* Not empty if the values name a bucket or a volume claim. */}}
+{{- define "meridian.hasBackupPlace" -}}
+{{- $backup := include "meridian.backup" . | fromJson -}}
+{{ or $backup.bucket.name $backup.existingClaim "" }}
+{{- end }}
+
+{{/*
+A node's backup settings. They are variables instead of lines in the Secrets, so that an upgrade or
+a rollback of the Region's release changes them together with the volumes that they refer to.
+*/}}
+{{- define "meridian.backupEnv" -}}
+{{- $backup := include "meridian.backup" . | fromJson }}
+{{- $settings := dict }}
+{{- if $backup.bucket.name }}
+  {{- $_ := set $settings "S3__ENDPOINT" $backup.bucket.endpoint }}
+  {{- $inEndpoint := regexFind "[a-z]+(-[a-z]+)+-[0-9]+[.]amazonaws" $backup.bucket.endpoint | trimSuffix ".amazonaws" }}
+  {{- $_ = set $settings "S3__REGION" (or $backup.bucket.region $inEndpoint "us-east-1") }}
+  {{- $_ = set $settings "S3__BUCKET" $backup.bucket.name }}
+  {{- $_ = set $settings "S3__PREFIX" ($backup.bucket.prefix | default "") }}
+  {{- $_ = set $settings "S3__CREDENTIALS_FILE" "/bucket/credentials" }}
+  {{- if hasPrefix "https:" $backup.bucket.endpoint }}
+    {{- $_ = set $settings "S3__CA" "/bucket/ca.pem" }}
+  {{- end }}
+{{- end }}
+{{- if $backup.existingClaim }}
+  {{- $_ := set $settings "DIRECTORY" "/backups" }}
+{{- end }}
+{{- if kindIs "slice" $backup.regions }}
+  {{- $_ := set $settings "REGIONS" (without $backup.regions .Values.region) }}
+{{- end }}
+{{- if $backup.recoveryKey }}
+  {{- $_ := set $settings "RECOVERY_KEY" "/recovery-public/recovery.pub" }}
+{{- end }}
+{{- if kindIs "bool" $backup.withRootKey }}
+  {{- $_ := set $settings "WITH_ROOT_KEY" $backup.withRootKey }}
+{{- else if $backup.recoveryKey }}
+  {{- $_ := set $settings "WITH_ROOT_KEY" true }}
+{{- end }}
+{{- /* As JSON, because a node would take a name such as 2027 for a number. */}}
+{{- range $name, $value := $settings }}
+- {name: MERIDIAN_BACKUP__{{ $name }}, value: {{ toJson $value | quote }}}
+{{- end }}
+{{- end }}
+
+{{/* The public recovery key, in the metadata of a pod template, from where a volume takes it. */}}
+{{- define "meridian.recoveryKeyAnnotation" -}}
+{{- with (.Values.backup).recoveryKey }}
+      annotations: {meridian-recovery-key: {{ nospace . | quote }}}
+{{- end }}
+{{- end }}
+
+{{- define "meridian.backupMounts" -}}
+{{- $backup := include "meridian.backup" . | fromJson }}
+{{- if $backup.bucket.name }}
+- {name: bucket, mountPath: /bucket, readOnly: true}
+{{- end }}
+{{- if $backup.existingClaim }}
+- {name: backups, mountPath: /backups}
+{{- end }}
+{{- if $backup.recoveryKey }}
+- {name: recovery-public, mountPath: /recovery-public, readOnly: true}
+{{- end }}
+{{- end }}
+
+{{- define "meridian.backupVolumes" -}}
+{{- $backup := include "meridian.backup" . | fromJson }}
+{{- if $backup.bucket.name }}
+- name: bucket
+  secret: {secretName: {{ quote $backup.bucket.credentialsSecret }}, defaultMode: 0440}
+{{- end }}
+{{- with $backup.existingClaim }}
+- name: backups
+  persistentVolumeClaim: {claimName: {{ quote . }}}
+{{- end }}
+{{- if $backup.recoveryKey }}
+- name: recovery-public
+  downwardAPI:
+    items:
+      - path: recovery.pub
+        fieldRef: {fieldPath: "metadata.annotations['meridian-recovery-key']"}
+{{- end }}
+{{- end }}
