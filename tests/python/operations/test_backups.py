@@ -56,10 +56,9 @@ def test_a_restore_has_everything_before_the_backup(tmp_path: pathlib.Path) -> N
         own.command("backup", "create", file, fails="already exists")
         own.restore(file, "--replace-data", fails="in use")
         own.kill(1)
-        report = own.restore(file, "--replace-data", f"--audit-trail={own.file('data/audit')}")
-        assert f"CreateKey {late['KeyId']}" in report
+        assert "may be missing" in own.restore(file, "--replace-data")
         own.start(1)
-        assert key_state(own.kms(), deleted) == "PendingDeletion"
+        assert key_state(own.kms(), deleted) == "Enabled"
         own.assert_decrypts(early)
         with refused("NotFoundException"):
             own.kms().describe_key(KeyId=late["KeyId"])

@@ -216,7 +216,7 @@ def test_a_restore_under_a_quorum_does_not_revive_a_replaced_recovery_key(tmp_pa
             places = [f"--operator={us.folder / name}", f"--out={tmp_path / name}"]
             meridian("approval", "sign", action, f"--region={US}", *places)
         approvals = [f"--approval={tmp_path / name}" for name in ("ann", "bob")]
-        assert "SetRecoveryKey" in us.restore(backup, "--replace-data", *approvals)
+        us.restore(backup, "--replace-data", *approvals)
         us.start(1)
 
         create = ["backup", "create", tmp_path / "backup", "--with-root-key"]

@@ -29,79 +29,45 @@ def approve(own, action, *options):
     meridian("approval", "sign", action, f"--operator={own.files}/admin", *options)
 
 
-def test_a_restore_repeats_revocations_from_its_own_trail(tmp_path):
+def test_a_restore_names_the_period_that_it_lacks_until_that_is_acknowledged(tmp_path):
     with deployed(tmp_path) as own:
         kms, iam = own.kms(), client(own, "iam")
-        disabled, kept, protected, deleted, granted = (own.message()["KeyId"] for _ in range(5))
-        user = iam.create_user(UserName="app")["User"]["Arn"]
-        gone, inactive = (
-            iam.create_access_key(UserName="app")["AccessKey"]["AccessKeyId"] for _ in range(2)
-        )
-        revoked, retired = (
-            kms.create_grant(KeyId=granted, GranteePrincipal=user, Operations=[operation])
-            for operation in ("Encrypt", "Decrypt")
-        )
-        token = eventually(client(own, "sts").get_session_token)["Credentials"]
-        session = [token[name] for name in ("AccessKeyId", "SecretAccessKey", "SessionToken")]
-        kms.schedule_key_deletion(KeyId=kept)
-        own.command("approval", "protect-key", deleted.split("/")[1])
+        disabled, kept = (own.message()["KeyId"] for _ in range(2))
+        iam.create_user(UserName="app")
+        gone = iam.create_access_key(UserName="app")["AccessKey"]["AccessKeyId"]
+        kms.schedule_key_deletion(KeyId=kept, PendingWindowInDays=7)
         backup = own.backup("backup")
 
         kms.disable_key(KeyId=disabled)
         kms.cancel_key_deletion(KeyId=kept)
-        kms.enable_key(KeyId=kept)
-        own.command("approval", "protect-key", protected.split("/")[1])
-        approve(own, f"delete-key:{deleted.split('/')[1]}", own.socket())
-        kms.schedule_key_deletion(KeyId=deleted)
-        kms.revoke_grant(KeyId=granted, GrantId=revoked["GrantId"])
-        kms.retire_grant(GrantToken=retired["GrantToken"])
         iam.delete_access_key(UserName="app", AccessKeyId=gone)
-        iam.update_access_key(UserName="app", AccessKeyId=inactive, Status="Inactive")
-        iam.create_user(UserName="late")
         own.command("region", "renew-session-keys")
-        approve(own, "set-quorum:1", own.socket())
-        own.command("approval", "set-quorum", 1)
         own.kill(1)
 
-        restore = ["node", "restore", backup, own.config(), own.recovery_key, "--replace-data"]
-        planned = run(*restore, "--dry-run", "--json")
-        plan = json.loads(planned.stdout)
-        assert (planned.returncode, "0 of 1 approvals" in planned.stderr) == (1, True)
-        assert (plan["nodesWithoutTrail"], "ticket" in plan) == ([], False)
-        missing = [(it["name"], it["resources"], it["objects"]) for it in plan["missingChanges"]]
-        assert ("CreateUser", [], {"userName": "late"}) in missing
-        assert ("EnableKey", [kept], {}) in missing
-        assert "Nodes without a complete audit trail for this period: 1." in meridian(
-            *restore, "--dry-run", "--ignore-own-trail"
-        )
+        planned = json.loads(own.restore(backup, "--replace-data", "--dry-run", "--json"))
+        assert (len(planned["lostChanges"]), "ticket" in planned) == (1, False)
         assert not list(own.file("data").glob("reset-*"))
-
-        action = f"restore:{plan['backup']['checksum']}"
-        approve(own, action, f"--region={REGION}", f"--out={tmp_path}/approval")
-        report = meridian(*restore, "--yes", f"--approval={tmp_path}/approval")
-        assert f"the access key {gone} is deleted" in report
+        (period,) = json.loads(own.restore(backup, "--replace-data", "--json"))["lostChanges"]
         own.start(1)
-        states = [key_state(kms, key) for key in (disabled, kept, deleted)]
-        assert states == ["Disabled", "Disabled", "PendingDeletion"]
-        assert kms.list_grants(KeyId=granted)["Grants"] == []
-        left = iam.list_access_keys(UserName="app")["AccessKeyMetadata"]
-        assert [(key["AccessKeyId"], key["Status"]) for key in left] == [(inactive, "Inactive")]
-        with refused("UnrecognizedClientException"):
-            client(own, "kms", session).list_keys()
-        eventually(client(own, "sts").get_session_token)
-        assert own.status()["quorum"]["size"] == 1
-        with refused("AccessDeniedException"):
-            kms.schedule_key_deletion(KeyId=protected)
+        metadata = kms.describe_key(KeyId=kept)["KeyMetadata"]
+        assert (metadata["DeletionDate"] - metadata["CreationDate"]).days == 30
+        assert [risk for risk in own.status()["risks"] if risk.startswith(period)]
+        assert period in own.command("region", "lost-changes")
+
+        search = run(*period.split("`")[1].split()[1:], "--json", own.socket())
+        found = {entry["record"]["eventName"] for entry in json.loads(search.stdout)["records"]}
+        assert {"DisableKey", "CancelKeyDeletion", "DeleteAccessKey", "RenewSessionKeys"} <= found
+        assert not {"Encrypt", "DescribeKey"} & found
+
+        own.command("region", "acknowledge", "--yes")
+        assert "may be missing" not in own.command("status")
 
 
 def test_the_configuration_lets_an_administrator_in_whose_new_access_key_is_lost(tmp_path):
     with deployed(tmp_path) as own:
-        message, backup, iam = own.message(), own.backup("backup"), client(own, "iam")
-        iam.create_access_key(UserName="admin")
-        iam.delete_access_key(UserName="admin", AccessKeyId=own.access_key[0])
+        message, backup = own.message(), own.backup("backup")
         own.kill(1)
-        report = own.restore(backup, "--replace-data")
-        assert "000000000000:user/admin will have no active access key" in report
+        own.restore(backup, "--replace-data")
         own.access_key = ["AKIAEMERGENCY0000001", "a secret only for this emergency"]
         own.configure(
             f'[[credentials]]\naccess_key_id = "{own.access_key[0]}"\naccount = "000000000000"\n'
@@ -230,12 +196,6 @@ def test_the_status_names_the_reason_why_there_is_no_leader(tmp_path):
         leader = own.status()["leader"]
         survivor, third = sorted({1, 2, 3} - {leader})
         own.assert_decrypts(message, survivor)
-        backup = own.backup("backup")
-        own.kms(third).disable_key(KeyId=message["KeyId"])
-        trail = own.file("data/audit", leader)
-        forwarded = '"eventName":"DisableKey","forwardedBy"'
-        wait_until(lambda: forwarded in next(trail.glob("*.jsonl")).read_text(), "the record")
-        shutil.copytree(trail, tmp_path / "trail")
         own.lose(third, leader)
         own.spawn(leader)
         own.await_output(f"from node {third}, and node {leader} must first copy the data", survivor)
@@ -244,9 +204,6 @@ def test_the_status_names_the_reason_why_there_is_no_leader(tmp_path):
 
         own.kill(survivor)
         meridian("node", "reset", own.config(survivor), fails="the last copy")
-        restore = ["node", "restore", backup, own.config(survivor), own.recovery_key, "--dry-run"]
-        plan = meridian(*restore, "--replace-data", f"--audit-trail={tmp_path}/trail")
-        assert f"DisableKey forwardedBy={REGION}/{third} (outcome unknown)" in plan
         meridian("node", "recover", own.config(survivor), "--yes")
         own.kill(leader, third)  # they would join at once
         own.start(survivor)

@@ -118,46 +118,6 @@ def test_a_restore_revokes_the_session_keys_of_a_region_that_it_leaves_out(tmp_p
         assert_finished([us, west], session)
 
 
-def test_an_old_backup_does_not_undo_a_removal_in_an_audit_trail(tmp_path):
-    with linked(tmp_path, nodes=3) as (us, eu):
-        session = new_session(eu)
-        eu.kill(*eu.nodes)
-        backup = us.backup("backup")
-        outdated = us.file("meridian.toml").read_text()
-        for node in us.nodes:
-            unlist_peer(us, EU, node)
-            us.command("node", "reload", node=node, fails="stays linked")
-        leader = wait_until(lambda: us.status()["leader"], "a leader")
-        follower = leader % 3 + 1
-        us.command("region", "remove", EU, "--yes", node=follower)
-        us.set_aside("former", *us.nodes)
-        us.file("meridian.toml").write_text(outdated)
-        for node in (leader, follower):
-            trail = f"--audit-trail={us.file('former/audit', node)}"
-            us.restore(backup, trail, fails=f"{EU} was removed later")
-        unlist_peer(us, EU)
-        us.restore(backup, trail, f"--leave-out={EU}")
-        us.start(1)
-        assert not us.accepts(session)
-
-
-@pytest.mark.parametrize("first_backup", ["older", "newer"])
-def test_a_second_restore_remembers_that_the_first_one_left_a_region_out(tmp_path, first_backup):
-    with unstarted(tmp_path, (US, EU)) as (us, eu):
-        us.start_anyway()
-        us.message()
-        backups = {"older": us.backup("older")}
-        eu.start(1)
-        us.await_links()
-        backups["newer"] = us.backup("newer")
-        outdated = us.file("meridian.toml").read_text()
-        us.lose(1)
-        unlist_peer(us, EU)
-        us.restore(backups[first_backup], f"--leave-out={EU}")
-        us.file("meridian.toml").write_text(outdated)
-        us.restore(backups["newer"], "--replace-data", fails=f"{EU} was removed later")
-
-
 @pytest.mark.parametrize("has_met_former", [False, True])
 def test_restores_spare_the_region_that_got_the_name(tmp_path, has_met_former):
     with unstarted(tmp_path, (US, EU)) as (us, eu):
@@ -173,7 +133,6 @@ def test_restores_spare_the_region_that_got_the_name(tmp_path, has_met_former):
         eu.start(1)
         us.await_links()
         message = eu.message()
-        newer = us.backup("newer")
 
         us.lose(1)
         unlist_peer(us, EU)
@@ -187,8 +146,6 @@ def test_restores_spare_the_region_that_got_the_name(tmp_path, has_met_former):
         eu.assert_decrypts(message)
         eventually(lambda: us.client("iam").create_user(UserName="new"))
         eventually(lambda: eu.client("iam").get_user(UserName="new"))
-        us.kill(1)
-        assert "RemoveRegion" in us.restore(newer, "--replace-data", "--dry-run")
 
 
 def test_the_status_spares_a_new_region_that_a_restored_one_has_never_met(tmp_path):
@@ -218,30 +175,6 @@ def test_the_status_spares_a_new_region_that_a_restored_one_has_never_met(tmp_pa
         wait_until(lambda: not pending_in(us), "the end of the risk")
         await_admission(us)
         eu.assert_decrypts(message)
-
-
-def test_a_restore_learns_which_data_was_removed_from_the_audit_trail(tmp_path):
-    with linked(tmp_path) as (us, eu):
-        us.message()
-        eu.lose(1)
-        with_peer = remove_peer(us, EU)
-        backup = us.backup("backup")
-        add_again(us, EU, with_peer)
-        eu.start(1)
-        us.await_links()
-        session = new_session(eu)
-        eu.kill(1)
-        remove_peer(us, EU)
-
-        us.kill(1)
-        us.restore(backup, "--replace-data", fails=f"{EU} was removed later")
-        us.restore(backup, "--replace-data", f"--leave-out={EU}")
-        us.start(1)
-        assert not us.accepts(session)
-        us.command("region", "remove", EU, "--yes")
-        add_again(us, EU, with_peer)
-        eu.spawn(1)
-        eu.await_output("so it isn't serving requests")
 
 
 def test_a_backup_from_the_middle_of_a_removal_revives_no_session(tmp_path):

@@ -27,6 +27,10 @@ DEV = "--socket=data/admin.sock"
 EAST = "--region=us-east-1"
 WEST = "--region=eu-west-1"
 
+# The changelog tells users to drop these, because nothing replays audit trails any more.
+REPLAY_FLAGS = {"--audit-trail", "--ignore-own-trail"}
+REMOVED_FLAGS = {"node restore": REPLAY_FLAGS, "node recover": REPLAY_FLAGS}
+
 
 def write(name, text):
     pathlib.Path(name).write_text(text)
@@ -48,7 +52,7 @@ def test_every_command_and_flag_of_the_last_release_exists():
         done = run(*command.split(), "--help")
         assert done.returncode == 0, done.stderr
         declared = re.findall(r"^ +(?:-\w, )?(--[a-z0-9-]+)", done.stdout, re.MULTILINE)
-        assert flags - set(declared) == set(), command
+        assert flags - set(declared) == REMOVED_FLAGS.get(command, set()), command
 
 
 def test_scripts_for_the_last_release_keep_working(tmp_path, monkeypatch):
@@ -357,11 +361,11 @@ def recover(operator, own: OwnDeployment, unlock):
     assert "allowed" in operator.run(f"{simulation} --action=kms:CreateKey")
     operator.run(f"node reset {config}", fails="the only node")
     operator.run(
-        f"node recover {config} --audit-trail={data}/audit --approval=export-key.json --yes",
+        f"node recover {config} --approval=export-key.json --yes",
         fails="a majority",
     )
     restore = (
-        f"node restore one.backup {config} --new-cluster --replace-data --audit-trail={data}/audit "
+        f"node restore one.backup {config} --new-cluster --replace-data "
         f"--yes {own.recovery_key} --root-key={own.file('root.key')} {unlock}"
     )
     assert "Start this node" in operator.run(f"{restore} {approval(operator, restore)}")

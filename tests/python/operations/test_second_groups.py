@@ -49,9 +49,9 @@ def test_a_restore_takes_five_steps_and_moves_no_role(tmp_path):
         assert "cannot be decoded" not in us.log() + eu.log()
         assert "Nothing to fail back" in us.command("region", "fail-back", "--to", US)
 
-        assert "its trail is incomplete" in us.command("status")
+        assert "may be missing" in us.command("status")
         us.command("region", "acknowledge", "--yes")
-        assert "lost in a restore" not in us.command("status")
+        assert "may be missing" not in us.command("status")
 
 
 def test_one_command_admits_a_region_in_all_others_that_require_signatures(tmp_path):

@@ -333,22 +333,6 @@ def test_a_region_is_restored_with_ten_commands_and_all_plans_resume(tmp_path, m
         lose_when_protected(cluster, key_id)
 
 
-def test_a_restore_lists_a_plan_that_is_newer_than_its_backup(tmp_path):
-    with planned(tmp_path, plans=False) as cluster:
-        us, _, west = cluster.regions
-        us.message()
-        backup = us.backup("backup")
-        enable(us, EU, west.region)
-        us.kill(1)
-        us.restore(backup, "--replace-data")
-        us.start(1)
-        us.command("region", "admit", "--yes")
-        status = us.command("status")
-        assert "EnableFailover" in status
-        assert "ChangeFailoverState" not in status
-        assert "risk: the listed changes were lost in a restore" in status
-
-
 def test_a_restore_does_not_promise_a_plan_whose_witness_it_leaves_out(tmp_path):
     with planned(tmp_path, plans=False) as cluster:
         us, _, west = cluster.regions

@@ -29,7 +29,7 @@ pub(crate) enum Command {
     /// changes it makes to these keys are lost when it reconnects. To see them, run `meridian
     /// region lost-changes` in that Region.
     Promote(promotion::Arguments),
-    /// List the shared changes that a Region lost in a promotion or admission.
+    /// List the changes that a Region lost in a restore, recovery or promotion.
     ///
     /// The command exits with 3 if the list may be incomplete, because a link is down.
     LostChanges(RegionConnection),

@@ -327,10 +327,6 @@ impl Admin {
             let identity =
                 UserIdentity { principal_id: Some(&operator.name), ..UserIdentity::default() };
             self.node.record_forwarded(from, request.event_name(), &identity, None);
-            if let Administration::RemoveRegion { .. } = request {
-                // A restore needs the details even if only this trail survives. A failure is logged.
-                let _ = self.record_administration(operator, request, None).await;
-            }
         }
         to_leader_reply(reply)
     }

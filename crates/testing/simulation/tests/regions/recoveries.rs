@@ -10,7 +10,6 @@ use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::records::ownership::{Groups, OWNERSHIP_FORMAT, Owner};
 use meridian_state::{IdentityChange, Op};
 
-use crate::clocks::{Fault, NODES};
 use crate::ledger::facts_of;
 use crate::users::account;
 use crate::world::{Kind, World};
@@ -287,8 +286,10 @@ fn revocations_also_precede_a_copy_without_a_record() {
         world.replace_session_keys(US);
         world.restore(1, 0);
         // A restore that leaves a Region out revokes the session keys in its data.
+        let backup = world.backups[0].state.clone();
         meridian_state::revoke_session_keys(&mut world.backups[0].state, world.now);
         world.restore(0, 0);
+        world.backups[0].state = backup;
         world.admit_everywhere();
         world.exchange(US, EU, delivered).unwrap();
         world.restore(0, 0);

@@ -1,17 +1,23 @@
 //! Rotation of keys over several years, also while a Region cannot be reached.
 
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use meridian_api_types::admin::ContinuousBackup;
 use meridian_model::shapes::{
     DescribeKeyRequest, DisableKeyRequest, EnableKeyRequest, EnableKeyRotationRequest,
     GetKeyRotationStatusRequest, GetKeyRotationStatusResponse, ListKeyRotationsRequest,
-    RotateKeyOnDemandRequest, RotationsListEntry,
+    RotateKeyOnDemandRequest, RotationsListEntry, ScheduleKeyDeletionRequest,
 };
 use meridian_model::time::days;
 use meridian_model::{
     Blob, ErrorCode, IncludeKeyMaterial, KeyId, KeyMaterialState, KeyState, Region, RotationType,
 };
+use meridian_service::BackupStreams;
 use meridian_state::RegionState;
 use meridian_testkit::waiting::assert_refused;
 use meridian_testkit::{Client, Cluster, Place, region};
+use tokio::sync::watch;
 
 const EAST: &str = "us-east-1";
 const WEST: &str = "us-west-2";
@@ -332,5 +338,68 @@ async fn a_new_replica_opens_what_was_encrypted_before_it_was_made() {
     }
     assert_eq!(current(&replica, key_id).await, current(&client, key_id).await);
     assert_eq!(rotations(&replica, key_id).await, rotations(&client, key_id).await);
+    cluster.shutdown().await;
+}
+
+/// A backup destination that stores nothing until its value is true.
+struct SlowBackup(watch::Receiver<bool>);
+
+impl BackupStreams for SlowBackup {
+    fn store(&self, _index: u64) -> BoxFuture<'_, bool> {
+        Box::pin(async { self.0.clone().wait_for(|is_stored| *is_stored).await.is_ok() })
+    }
+
+    fn settle(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
+    fn status(&self) -> ContinuousBackup {
+        ContinuousBackup::default()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rotations_wait_for_the_backup_together_and_hold_up_nothing_else() {
+    let cluster = Cluster::builder().nodes(1).start().await;
+    let region = cluster.regions()[0].clone();
+    let client = cluster.client(&region);
+    let mut keys: Vec<KeyId> = Vec::new();
+    for _ in 0..4 {
+        keys.push(client.create_key("").await.expect("created").key_id.parse().expect("a key ID"));
+    }
+    let (deleted, on_demand, rotated) = (keys[0], keys[1], &keys[1..]);
+    for key_id in &keys[2..] {
+        enable(&client, *key_id, Some(90)).await;
+    }
+    let (stores, is_stored) = watch::channel(true);
+    let backup: Arc<dyn BackupStreams> = Arc::new(SlowBackup(is_stored));
+    cluster.node(&cluster.nodes(&region)[0]).services().node.set_backup_streams(&backup);
+    cluster.clock().advance(days(80));
+    let deletion = ScheduleKeyDeletionRequest {
+        key_id: deleted.to_string(),
+        pending_window_in_days: Some(20),
+    };
+    client.call(deletion).await.expect("scheduled");
+
+    stores.send_replace(false);
+    cluster.clock().advance(days(11));
+    let while_waiting = async {
+        let are_prepared = |state: &RegionState| {
+            rotated.iter().all(|key_id| state.prepared_material(*key_id).is_some())
+        };
+        cluster.await_state(&region, "all rotations are prepared", are_prepared).await;
+        cluster.clock().advance(days(10));
+        let is_deleted = |state: &RegionState| state.key(deleted).is_none();
+        cluster.await_state(&region, "the deletion goes ahead", is_deleted).await;
+        for key_id in rotated {
+            assert_eq!(rotations(&client, *key_id).await.len(), 1);
+        }
+        stores.send_replace(true);
+    };
+    let request = RotateKeyOnDemandRequest { key_id: on_demand.to_string() };
+    tokio::join!(client.call(request), while_waiting).0.expect("rotated");
+    let are_rotated =
+        |state: &RegionState| rotated.iter().all(|key_id| versions(state, *key_id) == 2);
+    cluster.await_state(&region, "all keys are rotated", are_rotated).await;
     cluster.shutdown().await;
 }
