@@ -89,6 +89,7 @@ def test_the_debian_package_without_systemd(clean: Container) -> None:
     clean.shell(CONFIGURE)
     advice = [line for line in output.splitlines() if line.startswith("  ")]
     clean.spawn("\n".join(advice))
+    clean.spawn(f"meridian node --config /root/d/{EU}/node-1/meridian.toml")
     clean.await_success("meridian", "health")
 
 
