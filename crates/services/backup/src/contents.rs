@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use meridian_crypto::{
     DomainKey, DomainKeyId, KeyMaterial, MaterialBinding, RandomError, RootKey, WrappedDomainKey,
 };
-use meridian_state::{KeyRecord, MaterialRecord, RegionState};
+use meridian_model::Timestamp;
+use meridian_state::{KeyRecord, Later, MaterialRecord, RegionState};
 
 use crate::{ReadError, Summary};
 
@@ -34,6 +35,21 @@ impl Contents {
         let domain_keys =
             state.domain_keys().map(|wrapped| open(wrapped)).collect::<Result<_, _>>()?;
         Ok(Self { summary, state, root_key, domain_keys })
+    }
+
+    /// Adds what a restore to an earlier moment keeps of the `later` changes. Also returns
+    /// descriptions of that.
+    ///
+    /// # Errors
+    /// If a later domain key is damaged.
+    pub fn keep_later(
+        self,
+        later: Later,
+        now: Timestamp,
+    ) -> Result<(Self, Vec<String>), ReadError> {
+        let Self { summary, mut state, root_key, .. } = self;
+        let kept = meridian_state::keep_later(&mut state, later, now);
+        Ok((Self::new(summary, state, root_key)?, kept))
     }
 
     /// Opens one version of the material of a key.

@@ -34,6 +34,12 @@ impl Destination {
         Ok(Self(Kind::Stream(Stream::start(Box::new(output))?)))
     }
 
+    /// Returns false for a pipe, whose other end may not store anything.
+    #[must_use]
+    pub const fn is_file(&self) -> bool {
+        matches!(self.0, Kind::File(_))
+    }
+
     /// Appends bytes.
     ///
     /// # Errors

@@ -9,7 +9,11 @@
 //! | 32 bytes | HMAC under the root key of the SHA-256 of all earlier bytes |
 //! | 32 bytes | the checksum: SHA-256 of all earlier bytes |
 
+use meridian_crypto::backup::fingerprint;
+use meridian_crypto::{RootKey, TransportPublicKey};
 use meridian_model::{Partition, Region};
+use meridian_state::RegionState;
+use meridian_storage::Moment;
 use serde::{Deserialize, Serialize};
 
 pub(crate) const MAGIC: &[u8; 8] = b"MRD-BACK";
@@ -51,6 +55,46 @@ pub struct Header {
     /// do not have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incarnation: Option<u32>,
+}
+
+/// The node that writes backups.
+#[derive(Clone, Debug)]
+pub struct Author {
+    /// The name of its cluster.
+    pub cluster_id: String,
+    /// Its number.
+    pub node: u64,
+    /// The version of its program.
+    pub version: String,
+}
+
+impl Author {
+    /// Returns the header for a backup of `state`, which has everything up to `moment`.
+    #[must_use]
+    pub fn header(
+        &self,
+        state: &RegionState,
+        moment: Moment,
+        root_key: &RootKey,
+        recipient: &TransportPublicKey,
+        with_root_key: bool,
+    ) -> Header {
+        Header {
+            cluster_id: self.cluster_id.clone(),
+            region: state.region().clone(),
+            partition: state.partition(),
+            node: self.node,
+            version: self.version.clone(),
+            at_ms: moment.at_ms,
+            log_index: moment.index,
+            row_format: state.format(),
+            keys: state.total_keys(),
+            root_key: root_key.fingerprint(),
+            recovery_key: fingerprint(recipient),
+            has_root_key: with_root_key,
+            incarnation: Some(state.incarnation().0),
+        }
+    }
 }
 
 impl Header {

@@ -7,6 +7,7 @@
 //! | `contents` | the secrets in a backup, opened with the root key |
 //! | [`key_files`] | the text of recovery keys |
 //! | [`names`] | names of scheduled backups, and the decisions that depend on them |
+//! | [`chain`] | the continuous backup |
 //! | `store`, `bucket` | folders and S3 buckets |
 //! | `destination`, `new_file`, `stream` | a copy of a backup, in a file or a pipe |
 //!
@@ -14,6 +15,7 @@
 //! memory. No state is returned before the tag of the whole file is verified.
 
 mod bucket;
+pub mod chain;
 mod contents;
 mod destination;
 mod error;
@@ -32,7 +34,7 @@ pub use bucket::{Bucket, BucketSection};
 pub use contents::Contents;
 pub use destination::Destination;
 pub use error::{BucketError, Cause, KeyFileError, ReadError, StoreError, WriteError};
-pub use format::Header;
+pub use format::{Author, Header};
 pub use reader::{Backup, Summary};
 pub use store::{Store, Stored};
 pub use writer::{Parts, Writer};

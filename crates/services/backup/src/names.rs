@@ -70,6 +70,12 @@ impl Name {
         is_valid.then(|| Self { at, history: history.to_owned(), text: text.to_owned() })
     }
 
+    /// Returns whether this is a backup of the Raft group that has `state`.
+    #[must_use]
+    pub fn is_of(&self, state: &RegionState) -> bool {
+        history_of(state).is_some_and(|history| history == self.history)
+    }
+
     /// Returns whether this backup should be written, given the sorted names of the stored ones.
     #[must_use]
     pub fn is_due(&self, stored: &[Self], interval: Duration) -> bool {

@@ -1,12 +1,12 @@
 //! Reading a backup. All functions block the thread.
 
+use std::collections::BTreeMap;
 use std::io::{self, Cursor, Read};
 
 use meridian_crypto::backup::{ContentKey, RecoveryKey};
-use meridian_crypto::{RootKey, SealedEnvelope};
-use meridian_state::RegionState;
+use meridian_crypto::{RootKey, SealedEnvelope, Secret};
 use meridian_state::records::rows::ROW_FORMAT;
-use meridian_storage::read_rows;
+use meridian_storage::{Moment, read_encoded_rows, read_rows};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
@@ -88,20 +88,70 @@ impl<R: Read + Send> Backup<R> {
     /// # Errors
     /// If a key is wrong, or the backup is incomplete, modified or newer.
     pub fn open(
-        mut self,
+        self,
         recovery_key: &RecoveryKey,
         root_key: Option<RootKey>,
     ) -> Result<Contents, ReadError> {
+        let Header { region, partition, keys, .. } = self.header.clone();
+        let (summary, state, root_key) =
+            self.decrypt(recovery_key, root_key, |rows| read_rows(rows, &region, partition))?;
+        if state.total_keys() != keys {
+            return Err(ReadError::Modified);
+        }
+        Contents::new(summary, state, root_key)
+    }
+
+    /// Like [`Self::open`], but leaves the rows encoded, so that later changes can be applied.
+    pub(crate) fn open_encoded(
+        self,
+        recovery_key: &RecoveryKey,
+        root_key: Option<&RootKey>,
+    ) -> Result<EncodedContents, ReadError> {
+        let copy = |key: &RootKey| {
+            RootKey::from_seal(Secret::init(|copy| *copy = *key.expose_to_seal().expose()))
+        };
+        let (summary, rows, root_key) =
+            self.decrypt(recovery_key, root_key.map(copy), |rows| read_encoded_rows(rows))?;
+        Ok(EncodedContents { summary, rows: rows.into_iter().collect(), root_key })
+    }
+
+    /// Verifies that a node with `root_key` has written the backup, without decrypting it.
+    pub(crate) fn authenticate(mut self, root_key: &RootKey) -> Result<(), ReadError> {
+        while !self.frames.next()?.is_empty() {}
+        self.frames.finish(Some(root_key)).map(drop)
+    }
+
+    fn decrypt<T>(
+        mut self,
+        recovery_key: &RecoveryKey,
+        root_key: Option<RootKey>,
+        read: impl FnOnce(&mut Decrypted<'_, R>) -> io::Result<T>,
+    ) -> Result<(Summary, T, RootKey), ReadError> {
         self.accepts(recovery_key)?;
         let (key, included) =
             recovery_key.open(&self.keys, &self.header_text).map_err(|_| ReadError::Modified)?;
         let root_key = choose_root_key(&self.header, included, root_key)?;
-        let state = read_state(&mut self.frames, key, &self.header)?;
+        let frames = &mut self.frames;
+        let mut content =
+            Decrypted { frames, key: Some(key), chunk: Cursor::default(), failure: None };
+        let rows = read(&mut content);
+        let rows = content.failure.map_or_else(|| rows.map_err(ReadError::Rows), Err)?;
         let checksum = self.frames.finish(Some(&root_key))?;
-        if state.total_keys() != self.header.keys {
-            return Err(ReadError::Modified);
-        }
-        Contents::new(Summary { header: self.header, checksum }, state, root_key)
+        Ok((Summary { header: self.header, checksum }, rows, root_key))
+    }
+}
+
+/// An authentic backup whose rows are still encoded.
+pub(crate) struct EncodedContents {
+    pub(crate) summary: Summary,
+    pub(crate) rows: BTreeMap<Vec<u8>, Vec<u8>>,
+    pub(crate) root_key: RootKey,
+}
+
+impl EncodedContents {
+    pub(crate) fn is_at(&self, moment: Moment) -> bool {
+        let Header { log_index, at_ms, .. } = self.summary.header;
+        moment == Moment { index: log_index, at_ms }
     }
 }
 
@@ -125,16 +175,6 @@ fn choose_root_key(
         (None, Some(included)) => Ok(included),
         (None, None) => Err(ReadError::NoRootKey),
     }
-}
-
-fn read_state<R: Read + Send>(
-    frames: &mut Frames<R>,
-    key: ContentKey,
-    header: &Header,
-) -> Result<RegionState, ReadError> {
-    let mut content = Decrypted { frames, key: Some(key), chunk: Cursor::default(), failure: None };
-    let state = read_rows(&mut content, &header.region, header.partition);
-    content.failure.map_or_else(|| state.map_err(ReadError::Rows), Err)
 }
 
 struct Frames<R> {

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use meridian_model::{Region, Timestamp};
 use meridian_system::private_files::FileError;
-use sha2::{Digest, Sha256};
 use tokio::fs;
 use tokio::io::{AsyncReadExt, AsyncSeekExt};
 
@@ -43,7 +42,9 @@ impl Store {
     pub async fn list(&self, region: &Region) -> Result<Vec<Name>, StoreError> {
         let texts = match self {
             Self::Folder(folder) => files(folder).await?,
-            Self::Bucket(bucket) => bucket.list(region.as_str()).await?,
+            Self::Bucket(bucket) => {
+                bucket.list(region.as_str()).await?.into_iter().map(|(name, _)| name).collect()
+            }
         };
         let mut names: Vec<Name> =
             texts.iter().filter_map(|text| Name::parse(text, region)).collect();
@@ -106,13 +107,7 @@ impl Store {
         let unverified = |error| StoreError::Unverified(Box::new(error));
         match self {
             Self::Folder(folder) => put_file(folder, name, parts).await?,
-            Self::Bucket(bucket) => {
-                let sent = bucket.put(&name.text, parts).await?;
-                if self.digest(name).await.map_err(unverified)? != sent {
-                    self.remove(name).await.map_err(unverified)?;
-                    return Err(ReadError::Modified.into());
-                }
-            }
+            Self::Bucket(bucket) => bucket.put_verified(&name.text, parts).await?,
         }
         let stored = self.list(region).await.map_err(unverified)?;
         if stored.iter().any(|listed| listed.text == name.text) {
@@ -170,7 +165,11 @@ impl Store {
         }
     }
 
-    async fn header(&self, name: &Name) -> Result<Header, StoreError> {
+    /// Returns the header of a backup, which is not verified.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    pub async fn header(&self, name: &Name) -> Result<Header, StoreError> {
         let (head, _) = self.read(name, 0, HEAD_BYTES).await?;
         Ok(Backup::begin(&head[..])?.header().clone())
     }
@@ -190,13 +189,17 @@ impl Store {
         }
     }
 
-    async fn digest(&self, name: &Name) -> Result<[u8; 32], StoreError> {
-        let mut hash = Sha256::new();
+    /// Returns the bytes of a backup.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    pub async fn content(&self, name: &Name) -> Result<Vec<u8>, StoreError> {
+        let mut content = Vec::new();
         let mut download = Download { store: self, name, offset: Some(0) };
         while let Some(part) = download.next().await? {
-            hash.update(&part);
+            content.extend_from_slice(&part);
         }
-        Ok(hash.finalize().into())
+        Ok(content)
     }
 
     /// Returns about `length` bytes from `offset` on, and whether more may follow.

@@ -19,7 +19,7 @@ use sha2::{Digest, Sha256};
 
 use self::request::{BucketRequest, Target, Upload};
 pub use self::section::BucketSection;
-use crate::{BucketError, Cause, Parts, StoreError};
+use crate::{BucketError, Cause, Parts, ReadError, StoreError};
 
 /// The smallest part that S3 accepts. With [`PARTS_MAX`], a backup can have 48 GiB.
 pub(crate) const PART_BYTES: usize = 5 << 20;
@@ -54,8 +54,8 @@ impl Bucket {
         self.section.server().map(drop)
     }
 
-    /// Returns the names that begin with `start`.
-    pub(crate) async fn list(&self, start: &str) -> Result<Vec<String>, BucketError> {
+    /// Returns the name and size of each object whose name begins with `start`.
+    pub(crate) async fn list(&self, start: &str) -> Result<Vec<(String, u64)>, BucketError> {
         let prefix = self.section.full_prefix();
         let names = self.list_below(&prefix, start).await?;
         // Amazon S3 keeps a slash at the start of an object name. MinIO and SeaweedFS accept the
@@ -70,15 +70,19 @@ impl Bucket {
         }
     }
 
-    async fn list_below(&self, prefix: &str, start: &str) -> Result<Vec<String>, BucketError> {
+    async fn list_below(
+        &self,
+        prefix: &str,
+        start: &str,
+    ) -> Result<Vec<(String, u64)>, BucketError> {
         let wanted = format!("{prefix}{start}");
         let mut names = Vec::new();
         let mut token: Option<String> = None;
         for _ in 0..PAGES_MAX {
             let response = self.send(BucketRequest::list(&wanted, token.as_deref())).await?;
             let page = response::page(&response.body)?;
-            let own = page.objects.iter().filter_map(|object| object.strip_prefix(prefix));
-            names.extend(own.map(str::to_owned));
+            let own = |(name, size): (String, u64)| Some((name.strip_prefix(prefix)?.into(), size));
+            names.extend(page.objects.into_iter().filter_map(own));
             token = page.next;
             if token.is_none() {
                 return Ok(names);
@@ -88,7 +92,7 @@ impl Bucket {
     }
 
     /// Uploads a backup, and returns the SHA-256 of its bytes.
-    pub(crate) async fn put(&self, name: &str, parts: Parts) -> Result<[u8; 32], StoreError> {
+    async fn put(&self, name: &str, parts: Parts) -> Result<[u8; 32], StoreError> {
         let object = self.object(name);
         let response = self.send(BucketRequest::create_upload(&object)).await?;
         let upload = Upload { object, id: response::upload_id(&response.body)? };
@@ -105,13 +109,33 @@ impl Bucket {
     /// If the file or the bucket cannot be used.
     pub async fn put_file(&self, name: &str, file: std::fs::File) -> Result<bool, StoreError> {
         let sent = self.put(name, Parts::of_file(file)).await?;
-        let (mut stored, mut offset) = (Sha256::new(), 0);
+        Ok(self.digest(name).await? == sent)
+    }
+
+    /// Uploads a backup and reads it back. Removes it if the bucket returns something else.
+    pub(crate) async fn put_verified(&self, name: &str, parts: Parts) -> Result<(), StoreError> {
+        let unverified = |error: BucketError| StoreError::Unverified(Box::new(error.into()));
+        let sent = self.put(name, parts).await?;
+        if self.digest(name).await.map_err(unverified)? == sent {
+            return Ok(());
+        }
+        self.remove(name).await.map_err(unverified)?;
+        Err(ReadError::Modified.into())
+    }
+
+    /// Uploads a small object with one request. The bucket verifies its MD5.
+    pub(crate) async fn put_bytes(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
+        self.send(BucketRequest::write(&self.object(name), bytes)).await.map(drop)
+    }
+
+    async fn digest(&self, name: &str) -> Result<[u8; 32], BucketError> {
+        let (mut hash, mut offset) = (Sha256::new(), 0);
         loop {
             let (bytes, has_more) = self.get(name, offset, PART_BYTES).await?;
-            stored.update(&bytes);
+            hash.update(&bytes);
             offset += bytes.len();
             if !has_more {
-                return Ok(stored.finalize()[..] == sent);
+                return Ok(hash.finalize().into());
             }
         }
     }

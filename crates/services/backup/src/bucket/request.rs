@@ -60,6 +60,10 @@ impl BucketRequest {
         Self { range: Some(format!("bytes={first}-{last}")), ..Self::new(Method::GET, object, "") }
     }
 
+    pub(super) fn write(object: &str, body: Bytes) -> Self {
+        Self { body, ..Self::new(Method::PUT, object, "") }
+    }
+
     pub(super) fn remove(object: &str) -> Self {
         Self::new(Method::DELETE, object, "")
     }

@@ -28,12 +28,15 @@ struct Listing {
 #[serde(rename_all = "PascalCase")]
 struct Object {
     key: String,
+    #[serde(default)]
+    size: u64,
 }
 
 /// One page of a list.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Page {
-    pub(super) objects: Vec<String>,
+    /// The name and size of each object.
+    pub(super) objects: Vec<(String, u64)>,
     /// The token of the next page.
     pub(super) next: Option<String>,
 }
@@ -48,7 +51,10 @@ pub(super) fn page(body: &[u8]) -> Result<Page, BucketError> {
         Some(false) => None,
         None => token,
     };
-    Ok(Page { objects: listing.contents.into_iter().map(|object| object.key).collect(), next })
+    Ok(Page {
+        objects: listing.contents.into_iter().map(|object| (object.key, object.size)).collect(),
+        next,
+    })
 }
 
 pub(super) fn upload_id(body: &[u8]) -> Result<String, BucketError> {
@@ -91,7 +97,8 @@ mod tests {
             "xmlns='http://doc.s3.amazonaws.com/2006-03-01'",
             "",
         ] {
-            let expected = Page { objects: vec![" a+b&%20".into(), "c".into()], next: None };
+            let expected =
+                Page { objects: vec![(" a+b&%20".into(), 0), ("c".into(), 0)], next: None };
             assert_eq!(page(&listing(namespace, "")).unwrap(), expected);
         }
     }

@@ -1,0 +1,363 @@
+//! All streams of a node, and the changes that wait for one of them.
+//!
+//! Every stream sends its changes a few times a second. A waiting change urges only the quickest
+//! one, so the cost of a change doesn't grow with the number of places.
+//!
+//! Always true: a change stops waiting only if a place that counts has it on disk, or if no such
+//! place is prompt, which [`Streams::report`] then shows.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use meridian_storage::Mark;
+use meridian_system::error_text::with_causes;
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::origin::Origin;
+use super::place::{Place, PlaceError};
+use super::stream::Stream;
+
+/// A change waits for at most this time, and a place that takes longer isn't waited for.
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(1);
+/// A stream that is no longer needed has this time for its last changes.
+const RETIREMENT_TIME: Duration = Duration::from_secs(2);
+
+/// How well a place protects a Region, the best first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Shelter {
+    /// Another Region, or a bucket.
+    Elsewhere,
+    /// A directory on another disk, which may still be lost together with the machine.
+    OtherDisk,
+    /// The Region's own disks. Nothing waits for such a place, and it doesn't count.
+    None,
+}
+
+/// A place to which a node writes.
+#[derive(Clone, Debug)]
+pub struct Assignment {
+    /// The place.
+    pub place: Place,
+    /// How well it protects the Region.
+    pub shelter: Shelter,
+    /// True if its bases include the root key.
+    pub with_root_key: bool,
+    /// The leader, if this node only writes where the leader doesn't.
+    pub yields_to: Option<u64>,
+}
+
+/// The state of one stream.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Health {
+    /// It keeps up with the changes.
+    Current,
+    /// It keeps up, but can't write a new base or remove old files.
+    Cluttered(String),
+    /// It is slow, is still getting its first base, or has lost its connection.
+    Behind(String),
+    /// The place refuses files.
+    Refusing(String),
+}
+
+/// What the status shows about one stream.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    /// The description of the place.
+    pub place: String,
+    /// How well it protects the Region.
+    pub shelter: Shelter,
+    /// The state of the stream.
+    pub health: Health,
+    /// The last moment that a restore from the place is known to reach.
+    pub stored: Option<Mark>,
+}
+
+#[derive(Debug)]
+struct Progress {
+    place: String,
+    shelter: Shelter,
+    stored: Option<Mark>,
+    /// The time that the last segment took.
+    latency: Duration,
+    /// Since when the stream has been waiting for the place, or failing.
+    busy_since: Option<Instant>,
+    worked_at: Option<Instant>,
+    failure: Option<Health>,
+    chore_failure: Option<String>,
+    signals: Arc<Signals>,
+}
+
+#[derive(Debug, Default)]
+struct Signals {
+    urged: Notify,
+    is_retired: AtomicBool,
+    retired: Notify,
+}
+
+type Board = BTreeMap<u64, Progress>;
+
+impl Progress {
+    fn delay(&self) -> Duration {
+        self.busy_since.map_or(self.latency, |since| since.elapsed().max(self.latency))
+    }
+
+    fn is_prompt(&self) -> bool {
+        self.shelter != Shelter::None && self.delay() < WAIT_MAX
+    }
+
+    fn is_retired(&self) -> bool {
+        self.signals.is_retired.load(Ordering::Acquire)
+    }
+
+    fn health(&self) -> Health {
+        let behind = |text: &str| Health::Behind(text.to_owned());
+        match (&self.failure, self.stored, &self.chore_failure) {
+            (Some(failure), ..) => failure.clone(),
+            (None, None, _) => behind("it has no complete backup yet"),
+            _ if self.delay() >= WAIT_MAX => behind("it takes more than a second to respond"),
+            (None, Some(_), Some(failure)) => Health::Cluttered(failure.clone()),
+            (None, Some(_), None) => Health::Current,
+        }
+    }
+}
+
+/// What a waiting change does next.
+enum Step<'a> {
+    Done,
+    GiveUp,
+    Urge(&'a Progress),
+}
+
+/// A directory counts only while no better place is prompt. It would otherwise always win the race.
+fn next_step<'a>(board: &'a Board, has_it: &impl Fn(Mark) -> bool) -> Step<'a> {
+    let prompt = || board.values().filter(|stream| stream.is_prompt());
+    let best = prompt().map(|stream| stream.shelter).min().unwrap_or(Shelter::OtherDisk);
+    let mut counting = board.values().filter(|stream| stream.shelter <= best);
+    if counting.any(|stream| stream.stored.is_some_and(has_it)) {
+        return Step::Done;
+    }
+    let order = |stream: &&Progress| {
+        let is_idle = stream.is_retired() || stream.failure.is_some() || stream.stored.is_none();
+        (stream.shelter, is_idle, stream.delay())
+    };
+    prompt().min_by_key(order).map_or(Step::GiveUp, Step::Urge)
+}
+
+/// The streams of one node.
+#[derive(Debug)]
+pub struct Streams {
+    board: watch::Sender<Board>,
+    /// The number of each running stream, by the text that describes its work.
+    running: parking_lot::Mutex<BTreeMap<String, u64>>,
+    next_number: AtomicU64,
+    runtime: Handle,
+}
+
+impl Streams {
+    /// Returns no streams yet. They will run on `runtime`.
+    #[must_use]
+    pub fn new(runtime: Handle) -> Self {
+        let board = watch::Sender::default();
+        Self { board, running: parking_lot::Mutex::default(), next_number: 0.into(), runtime }
+    }
+
+    /// Makes `wanted` the running streams. One whose text is unchanged continues, and the others
+    /// are retired.
+    pub fn assign(&self, wanted: BTreeMap<String, (Origin, Assignment)>) {
+        let mut running = self.running.lock();
+        for (_, number) in running.extract_if(.., |text, _| !wanted.contains_key(text)) {
+            if let Some(Progress { signals, .. }) = self.board.borrow().get(&number) {
+                signals.is_retired.store(true, Ordering::Release);
+                signals.urged.notify_one();
+                signals.retired.notify_one();
+            }
+        }
+        for (text, (origin, assignment)) in wanted {
+            running.entry(text).or_insert_with(|| self.start(origin, assignment));
+        }
+    }
+
+    fn start(&self, origin: Origin, assignment: Assignment) -> u64 {
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        let signals = Arc::new(Signals::default());
+        let progress = Progress {
+            place: assignment.place.to_string(),
+            shelter: assignment.shelter,
+            stored: None,
+            latency: Duration::ZERO,
+            busy_since: Some(Instant::now()),
+            worked_at: None,
+            failure: None,
+            chore_failure: None,
+            signals: Arc::clone(&signals),
+        };
+        self.board.send_modify(|board| drop(board.insert(number, progress)));
+        let slot = Slot { board: self.board.clone(), number, signals: Arc::clone(&signals) };
+        self.runtime.spawn(async move {
+            let overdue = async {
+                signals.retired.notified().await;
+                tokio::time::sleep(RETIREMENT_TIME).await;
+            };
+            tokio::select! {
+                () = Box::pin(Stream { origin, assignment, slot }.run()) => {}
+                () = overdue => {}
+            }
+        });
+        number
+    }
+
+    /// Retires all streams, and waits briefly for those that work to send their last changes.
+    pub async fn finish(&self) {
+        self.assign(BTreeMap::new());
+        let is_done = |board: &Board| {
+            board.values().all(|stream| stream.stored.is_none() || stream.failure.is_some())
+        };
+        let _ = timeout(WAIT_MAX, self.board.subscribe().wait_for(is_done)).await;
+    }
+
+    /// Returns whether changes wait for any of the streams.
+    #[must_use]
+    pub fn has_shelter(&self) -> bool {
+        self.board.borrow().values().any(|stream| stream.shelter != Shelter::None)
+    }
+
+    /// Waits until a place has a mark that `has_it` accepts. Returns false if none does in time.
+    pub async fn await_stored(&self, has_it: impl Fn(Mark) -> bool) -> bool {
+        let deadline = Instant::now() + WAIT_MAX;
+        let mut board = self.board.subscribe();
+        loop {
+            let turns_slow_in = match next_step(&board.borrow_and_update(), &has_it) {
+                Step::Done => return true,
+                Step::GiveUp => return false,
+                Step::Urge(stream) => {
+                    stream.signals.urged.notify_one();
+                    WAIT_MAX.saturating_sub(stream.delay())
+                }
+            };
+            if Instant::now() >= deadline {
+                self.give_up(&has_it);
+                return matches!(next_step(&self.board.borrow(), &has_it), Step::Done);
+            }
+            let _ = timeout_at(deadline.min(Instant::now() + turns_slow_in), board.changed()).await;
+        }
+    }
+
+    /// Nothing waits again for the places that were too slow, until one of them is quicker.
+    fn give_up(&self, has_it: &impl Fn(Mark) -> bool) {
+        self.board.send_modify(|board| {
+            for stream in board.values_mut().filter(|stream| !stream.stored.is_some_and(has_it)) {
+                stream.latency = stream.latency.max(WAIT_MAX);
+            }
+        });
+    }
+
+    /// Returns the state of each running stream.
+    #[must_use]
+    pub fn report(&self) -> Vec<Report> {
+        let report = |stream: &Progress| Report {
+            place: stream.place.clone(),
+            shelter: stream.shelter,
+            health: stream.health(),
+            stored: stream.stored,
+        };
+        self.board.borrow().values().filter(|stream| !stream.is_retired()).map(report).collect()
+    }
+}
+
+/// The entry of one stream on the board. Dropping it removes the entry.
+pub(super) struct Slot {
+    board: watch::Sender<Board>,
+    number: u64,
+    signals: Arc<Signals>,
+}
+
+impl Slot {
+    /// Changes the entry. Waiting changes look at the board again only if `is_news`.
+    fn change<T>(&self, is_news: bool, change: impl FnOnce(&mut Progress) -> T) -> T {
+        let mut result = None;
+        self.board.send_if_modified(|board| {
+            result = board.get_mut(&self.number).map(change);
+            is_news
+        });
+        result.expect("the entry exists as long as its slot")
+    }
+
+    /// Returns true as soon as a change waits for this stream, and false at `deadline`.
+    pub(super) async fn urged_before(&self, deadline: Instant) -> bool {
+        timeout_at(deadline, self.signals.urged.notified()).await.is_ok()
+    }
+
+    pub(super) fn is_retired(&self) -> bool {
+        self.signals.is_retired.load(Ordering::Acquire)
+    }
+
+    pub(super) fn is_slow(&self) -> bool {
+        self.change(false, |progress| progress.latency >= WAIT_MAX)
+    }
+
+    pub(super) fn has_worked_since(&self, time: Instant) -> bool {
+        self.change(false, |progress| progress.worked_at >= Some(time))
+    }
+
+    /// Notes that a segment is on its way, and returns the time.
+    pub(super) fn begin_request(&self) -> Instant {
+        let now = Instant::now();
+        self.change(false, |progress| *progress.busy_since.get_or_insert(now));
+        now
+    }
+
+    pub(super) fn set_latency(&self, latency: Duration) {
+        self.change(false, |progress| progress.latency = latency);
+    }
+
+    pub(super) fn set_stored(&self, mark: Mark) {
+        self.change(true, |progress| {
+            // How slow it was before it worked again says nothing about the place now.
+            if progress.failure.take().is_some() || progress.stored.is_none() {
+                progress.latency = Duration::ZERO;
+            }
+            progress.stored = Some(mark);
+            progress.busy_since = None;
+            progress.worked_at = Some(Instant::now());
+        });
+    }
+
+    /// Notes that the place has no chain that this node can continue.
+    pub(super) fn forget_stored(&self) {
+        self.change(true, |progress| progress.stored = None);
+    }
+
+    pub(super) fn set_chore_failure(&self, failure: Option<String>) {
+        self.change(false, |progress| progress.chore_failure = failure);
+    }
+
+    /// Returns whether the stream has worked until now.
+    pub(super) fn fail(&self, error: &PlaceError) -> bool {
+        let text = with_causes(error);
+        let failure = match error {
+            PlaceError::NoAnswer(_) | PlaceError::LostFiles | PlaceError::FellBehind => {
+                Health::Behind(text)
+            }
+            PlaceError::Refused(_) | PlaceError::Store(_) | PlaceError::Write(_) => {
+                Health::Refusing(text)
+            }
+        };
+        self.change(true, |progress| {
+            if matches!(error, PlaceError::LostFiles) {
+                progress.stored = None;
+            }
+            progress.busy_since.get_or_insert_with(Instant::now);
+            progress.failure.replace(failure).is_none()
+        })
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.board.send_modify(|board| drop(board.remove(&self.number)));
+    }
+}
