@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use meridian_api_types::admin::{Link, Member, MemberReport, PlanStatus, RegionStatus};
+use meridian_api_types::admin::{
+    Link, Member, MemberReport, PlanStatus, RecoveryStatus, RegionStatus,
+};
 use meridian_model::{Region, Timestamp};
+use meridian_system::plural::counted;
 use meridian_system::time_text::{date, date_and_time};
 
 use crate::output::Table;
@@ -22,7 +25,6 @@ pub(super) fn regions(statuses: &[&RegionStatus]) -> String {
     let mut table =
         Table::new(["REGION", "LEADER", "TERM", "KEYS", "IDENTITY HOME", "FORMAT", "LAST BACKUP"]);
     for status in statuses {
-        let backup = status.recovery.last_backup_at_ms.zip(status.recovery.last_backup_by);
         table.add([
             status.region.to_string(),
             status.leader.map_or_else(|| "none".to_owned(), |node| format!("node {node}")),
@@ -30,12 +32,20 @@ pub(super) fn regions(statuses: &[&RegionStatus]) -> String {
             status.keys.to_string(),
             cell(status.identity_home.as_ref()),
             cell(status.format),
-            cell(backup.map(|(at, node)| {
-                format!("{}, by node {node}", date_and_time(Timestamp::from_millis(at)))
-            })),
+            cell(last_backup(&status.recovery)),
         ]);
     }
     table.to_string()
+}
+
+fn last_backup(recovery: &RecoveryStatus) -> Option<String> {
+    if let Some(backup) = recovery.continuous.as_ref().filter(|backup| backup.problem.is_none()) {
+        let (seconds, keys) =
+            (backup.at_risk_ms.div_ceil(1_000), counted(backup.keys_at_risk, "key"));
+        return Some(format!("continuous ({seconds} s and {keys} at risk)"));
+    }
+    let (at, node) = recovery.last_backup_at_ms.zip(recovery.last_backup_by)?;
+    Some(format!("{}, by node {node}", date_and_time(Timestamp::from_millis(at))))
 }
 
 pub(super) fn nodes(statuses: &[&RegionStatus]) -> String {

@@ -45,7 +45,8 @@ pub enum BackupError {
     Destination(#[from] StoreError),
 }
 
-/// Writes a backup of the Region to `destination`, and records it in the Region.
+/// Writes a backup of the Region to `destination`. The Region records a file, but nothing that
+/// went into a pipe, which may lead nowhere.
 ///
 /// # Errors
 /// [`BackupError`]. A backup that is complete but not recorded is not an error.
@@ -64,7 +65,11 @@ pub async fn back_up(
         progress(BackupEvent::Received { bytes });
     }
     progress(BackupEvent::Verifying);
+    let is_file = destination.is_file();
     let summary = destination.finish().await?;
+    if !is_file {
+        return Ok(StoredBackup { summary, bytes, not_recorded: None });
+    }
     let Header { at_ms, node, .. } = summary.header;
     let recorded = client.call(region, RecordBackup { at_ms, node }).await;
     let not_recorded = recorded.err().map(|error| with_causes(&error));

@@ -1,4 +1,4 @@
-//! Backups of a running node, on demand and by schedule.
+//! Backups of a running node, on demand and by schedule. `continuous` runs the continuous backup.
 //!
 //! Every node writes a backup when the newest one in its store is too old. Followers wait a little
 //! longer than the leader. So a shared store gets one backup per interval, and so does the own
@@ -10,11 +10,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use meridian_api_types::admin::{Administration, Operator};
 use meridian_backup::names::Name;
-use meridian_backup::{Header, Parts, Store, StoreError, Writer, key_files};
+use meridian_backup::{Author, Header, Parts, Store, StoreError, Writer, key_files};
 use meridian_consensus::Group;
 use meridian_crypto::TransportPublicKey;
 use meridian_model::Clock;
 use meridian_state::RegionState;
+use meridian_storage::Moment;
 use meridian_system::pace::paced;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
@@ -23,6 +24,13 @@ use crate::admin_handlers::NodeAdministrator;
 use crate::config::BackupSection;
 use crate::flag_gauge::encode_flag;
 use crate::version::version;
+
+mod continuous;
+mod destinations;
+mod exposure;
+
+pub(crate) use continuous::Continuous;
+pub use destinations::places;
 
 /// Longest time between two looks at the store, and between two attempts.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_mins(1);
@@ -97,6 +105,11 @@ impl NodeAdministrator {
         }
     }
 
+    fn author(&self) -> Author {
+        let cluster_id = self.replicator.cluster_id().to_owned();
+        Author { cluster_id, node: self.node.0, version: version().to_owned() }
+    }
+
     /// Starts a backup. The request does not name its recipient, so an operator who lacks the
     /// recovery key cannot read it.
     pub(crate) async fn start_backup(&self, with_root_key: bool) -> Result<(Header, Parts)> {
@@ -106,21 +119,9 @@ impl NodeAdministrator {
         }
         let recipient = self.recipient(&source.state)?;
         let root_key = source.ring.root_key_for_backup();
-        let header = Header {
-            incarnation: Some(source.state.incarnation().0),
-            cluster_id: self.replicator.cluster_id().to_owned(),
-            region: self.region.clone(),
-            partition: source.state.partition(),
-            node: self.node.0,
-            version: version().to_owned(),
-            at_ms: source.at.as_millis(),
-            log_index: source.log_index,
-            row_format: source.state.format(),
-            keys: source.state.total_keys(),
-            root_key: root_key.fingerprint(),
-            recovery_key: key_files::fingerprint(&recipient),
-            has_root_key: with_root_key,
-        };
+        let moment = Moment { index: source.log_index, at_ms: source.at.as_millis() };
+        let header =
+            self.author().header(&source.state, moment, root_key, &recipient, with_root_key);
         let parts = Writer::start(&header, source.state, root_key, &recipient)?;
         Ok((header, parts))
     }

@@ -3,7 +3,7 @@
 pub mod admin_handlers;
 mod api_tls;
 pub mod attestation;
-mod backups;
+pub mod backups;
 pub mod certificates;
 pub mod config;
 pub mod console;

@@ -174,8 +174,9 @@ impl Node {
             let replicator = Replicator::start(links, local, services.clone(), services.clone())?;
             replicator.set_witnesses(&setup.witnesses)?;
             services.node.connect(replicator.clone());
-            let routes =
-                tonic::service::Routes::new(group.service()).add_service(replicator.link_service());
+            let routes = tonic::service::Routes::new(group.service())
+                .add_service(replicator.link_service())
+                .add_service(replicator.backup_service());
             let server = setup.listener.serve(routes);
             let mut shipping = None;
             setup.metrics.register(|registry| {

@@ -53,11 +53,12 @@ const SAME_IN_CLUSTER: [&str; 11] = [
     "tls.ca",
 ];
 /// The other settings that must not depend on which node leads or gets a request.
-const SAME_IN_REGION: [&str; 19] = [
+const SAME_IN_REGION: [&str; 20] = [
     REQUIRE_APPROVALS,
     "api.trusted_gateways",
     "audit.retention_bytes_max",
     "audit.retention_days",
+    "backup.regions",
     "backup.with_root_key",
     "consistency",
     "console.cluster_accounts",

@@ -4,9 +4,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use meridian_backup::{Bucket, BucketSection, Store};
+use meridian_model::Region;
 use meridian_system::time_text::parse_duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use super::PeerRegionSection;
 
 /// `[backup]`
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -14,16 +17,23 @@ use serde::{Deserialize, Serialize};
 pub struct BackupSection {
     /// The public recovery key.
     pub recovery_key: PathBuf,
-    /// The directory for scheduled backups.
+    /// The directory for the continuous backup and scheduled backups.
     pub directory: Option<PathBuf>,
-    /// The bucket for scheduled backups.
+    /// The bucket for the continuous backup and scheduled backups.
     pub s3: Option<BucketSection>,
     /// The time between scheduled backups, such as `1h`.
     pub interval: String,
     /// The number of scheduled backups to keep, or 0 to keep them all.
     pub keep: usize,
-    /// Includes the root key in scheduled backups.
+    /// Includes the root key in the backups in the directory or bucket.
     pub with_root_key: bool,
+    /// The other Regions that keep this Region's continuous backup. Default: up to two. With an
+    /// empty list, no backup leaves the Region.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<Vec<String>>")]
+    pub regions: Option<Vec<Region>>,
+    /// How many days back the continuous backups that this node stores can be restored.
+    pub history_days: u16,
 }
 
 impl Default for BackupSection {
@@ -35,6 +45,8 @@ impl Default for BackupSection {
             interval: "1h".to_owned(),
             keep: 168,
             with_root_key: false,
+            regions: None,
+            history_days: 7,
         }
     }
 }
@@ -51,7 +63,16 @@ impl BackupSection {
         parse_duration(&self.interval).ok().filter(|interval| interval.as_secs() > 0)
     }
 
-    pub(super) fn check(&self, check: &mut impl FnMut(bool, String)) {
+    pub(crate) fn history(&self) -> Duration {
+        Duration::from_hours(24 * u64::from(self.history_days))
+    }
+
+    pub(super) fn check(&self, peers: &[PeerRegionSection], check: &mut impl FnMut(bool, String)) {
+        check(self.history_days > 0, "backup.history_days: must be at least 1".to_owned());
+        for region in self.regions.iter().flatten() {
+            let is_peer = peers.iter().any(|peer| peer.region == *region);
+            check(is_peer, format!("backup.regions: [[peer_regions]] doesn't list {region}"));
+        }
         let text = "backup.interval: must be a positive number with a unit, such as 15m, 1h or 1d";
         check(self.interval().is_some(), text.to_owned());
         check(

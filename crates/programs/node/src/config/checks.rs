@@ -36,7 +36,7 @@ impl NodeConfig {
             check(false, format!("api.trusted_gateways: {mistake}"));
         }
         self.audit.check(&mut check);
-        self.backup.check(&mut check);
+        self.backup.check(&self.peer_regions, &mut check);
         self.check_notifications(&mut check);
         self.check_console(&mut check);
         self.check_endpoints(&mut check);

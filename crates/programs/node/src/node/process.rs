@@ -22,7 +22,7 @@ use super::sockets::{AdminSockets, ClientSockets};
 use super::{Node, node_registry, stop_key_workers};
 use crate::admin_handlers::NodeAdministrator;
 use crate::api_tls::ApiCertificate;
-use crate::backups::BackupGauge;
+use crate::backups::{BackupGauge, Continuous};
 use crate::certificates::{self, CertificateWatch};
 use crate::config::NodeConfig;
 use crate::disk_probes;
@@ -122,6 +122,7 @@ async fn serve(
         vpc_endpoints,
         reload,
     });
+    let continuous = Continuous::new(&administrator, &config);
     let operator_tls = admin.network.as_ref().map(|(_, tls)| tls.clone());
     let mut reloader = Reloader {
         file: &file,
@@ -137,12 +138,14 @@ async fn serve(
     }
     drop(starting);
     // background tasks, aborted when this function returns
-    let _reports = watch_process(&metrics, &node, &administrator, config, file.clone());
+    let mut background = watch_process(&metrics, &node, &administrator, config, file.clone());
+    background.spawn(Arc::clone(&continuous).run());
     tracing::info!(node = %node.name(), "serving");
     let running = reloader.run_until_stopped(&mut termination, &mut hangups, &mut reloads);
     let stopped = administrator.stopping.run_until_cancelled(running).await;
     stop.cancel();
     shut_down(serving, node, key_workers).await;
+    continuous.finish().await;
     needed_files::check_after_stop(&administrator.group)?;
     let Some(failure) = stopped else { return Ok(administrator.ending()) };
     failure.map_or(Ok(Ending::Stopped), |why| Err(anyhow!("the node stopped unexpectedly: {why}")))

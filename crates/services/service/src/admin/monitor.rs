@@ -225,6 +225,26 @@ fn encode_members(encoder: &mut DescriptorEncoder<'_>, status: &GroupStatus) -> 
     Ok(())
 }
 
+fn encode_backups(
+    encoder: &mut DescriptorEncoder<'_>,
+    admin: &Admin,
+    state: &RegionState,
+) -> fmt::Result {
+    let now = admin.node.now();
+    let backup = state.last_backup().map(|backup| backup.at);
+    let mut age = now.since(backup.or_else(|| state.usage_tracked_since()).unwrap_or(now));
+    if let Some(continuous) = admin.node.continuous_backup() {
+        let at_risk = Duration::from_millis(continuous.at_risk_ms);
+        age = age.min(at_risk);
+        let about = "Age of the oldest change that would be lost together with the Region's disks";
+        gauge(encoder, "backup_at_risk_seconds", about, &at_risk.as_secs_f64())?;
+        let about = "Keys that could lose key material together with the Region's disks";
+        gauge(encoder, "backup_at_risk_keys", about, &(continuous.keys_at_risk as u64))?;
+    }
+    let about = "Age of the last backup, or of the Region if it has no backup";
+    gauge(encoder, "backup_age_seconds", about, &age.as_secs_f64())
+}
+
 /// Encodes the gauges of the whole Region. Only the leader exports them.
 fn encode_region(
     encoder: &mut DescriptorEncoder<'_>,
@@ -240,10 +260,7 @@ fn encode_region(
         "Time until key deletions resume after a clock error or an outage",
         &held,
     )?;
-    let backup = state.last_backup().map(|backup| backup.at);
-    let since = backup.or_else(|| state.usage_tracked_since()).unwrap_or(now);
-    let about = "Age of the last backup, or of the Region if it has no backup";
-    gauge(encoder, "backup_age_seconds", about, &now.since(since).as_secs_f64())?;
+    encode_backups(encoder, admin, &state)?;
     let lost = state.lost_change_count() + state.lost_identities().len();
     for (name, help, value) in [
         ("keys", "Number of keys in the Region", state.total_keys()),

@@ -2,6 +2,7 @@
 //!
 //! Each [`Kind`] is a sentence in the status, and a series of the metric `risk`.
 
+mod backups;
 mod certificates;
 mod disks;
 mod findings;
@@ -10,18 +11,13 @@ mod root_key;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use meridian_api_types::admin::ContinuousBackup;
 use meridian_consensus::{MemberStatus, NodeFacts};
 use meridian_model::{NodeId, Region, Timestamp};
 
 pub(super) use self::findings::Findings;
 use crate::admin::node_list;
 
-/// The age of the last backup that is a risk without a schedule: a daily one may be a little late.
-const UNSCHEDULED_BACKUP_AGE_MAX: Duration = Duration::from_hours(26);
-/// A scheduled backup may be late by its interval, but at most by this time.
-const BACKUP_DELAY_MAX: Duration = Duration::from_hours(2);
-/// The time that writing a backup may take.
-const BACKUP_DURATION_MAX: Duration = Duration::from_mins(5);
 /// The leader sends ten heartbeats per second.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 
@@ -39,6 +35,8 @@ pub(super) struct Situation<'a> {
     pub(super) configured: BTreeSet<NodeId>,
     /// `None` if there is no backup.
     pub(super) backup_age: Option<Duration>,
+    /// `None` without a leader, and in a cluster that makes no continuous backups.
+    pub(super) continuous_backup: Option<ContinuousBackup>,
     /// The Regions that have not admitted this one since its restore.
     pub(super) awaited: BTreeSet<Region>,
     pub(super) found: Findings,
@@ -238,11 +236,9 @@ impl Kind {
             Self::UnfinishedMemberChange => unfinished_member_change(situation),
             Self::OutdatedMembers => outdated_members(situation),
             Self::MixedVersions => mixed_versions(situation),
-            Self::NoBackup => {
-                situation.backup_age.is_none().then(|| "the Region has no backup".into())
-            }
-            Self::OldBackup => old_backup(situation),
-            Self::FailingBackups => failing_backups(situation),
+            Self::NoBackup => backups::unprotected(situation),
+            Self::OldBackup => backups::old(situation),
+            Self::FailingBackups => backups::failing(situation),
             Self::NotAdmitted => not_admitted(situation),
             Self::UnreadableRootKey => root_key::unreadable(situation),
             Self::OneSlot => root_key::one_slot(situation),
@@ -361,25 +357,6 @@ fn mixed_versions(situation: &Situation<'_>) -> Option<String> {
         "an upgraded leader refuses all changes until most nodes are upgraded; upgrade the others"
     };
     (versions.len() > 1).then(|| risk.to_owned())
-}
-
-fn old_backup(situation: &Situation<'_>) -> Option<String> {
-    let interval = situation.facts().filter_map(|(_, facts)| facts.backup_interval).min();
-    let age_max = interval.map_or(UNSCHEDULED_BACKUP_AGE_MAX, |interval| {
-        interval.saturating_add(interval.min(BACKUP_DELAY_MAX) + BACKUP_DURATION_MAX)
-    });
-    let minutes = situation.backup_age.filter(|age| *age >= age_max)?.as_secs() / 60;
-    Some(match minutes {
-        0..120 => format!("the last backup is {minutes} minutes old"),
-        _ => format!("the last backup is {} hours old", minutes / 60),
-    })
-}
-
-fn failing_backups(situation: &Situation<'_>) -> Option<String> {
-    let nodes = situation.nodes_with(|facts| facts.backup_failure.is_some())?;
-    let cause = situation.facts().find_map(|(_, facts)| facts.backup_failure.as_ref())?;
-    let cause = cause.replace(char::is_control, " ");
-    Some(format!("scheduled backups are failing on {nodes}: {cause}"))
 }
 
 fn not_admitted(situation: &Situation<'_>) -> Option<String> {

@@ -32,6 +32,9 @@ impl Admin {
     /// Returns the status of the Region, according to this node.
     pub(crate) async fn region_status(&self) -> RegionStatus {
         self.compare_nodes().await;
+        if let Some(streams) = self.node.backup_streams() {
+            streams.settle().await;
+        }
         let mut group = self.node.group().status();
         let survey =
             if leader(&group).is_none() { Some(self.node.group().survey().await) } else { None };
@@ -124,6 +127,7 @@ impl Admin {
             is_changing_voters: group.is_changing_voters,
             configured: self.node.group().configured_members(),
             backup_age: state.last_backup().map(|backup| self.node.now().since(backup.at)),
+            continuous_backup: self.node.continuous_backup(),
             awaited: state.last_restore().map(|it| it.awaited.clone()).unwrap_or_default(),
             found: self.findings(&state, group),
         }

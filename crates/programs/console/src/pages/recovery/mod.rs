@@ -102,6 +102,10 @@ fn backups(context: &RequestContext, survey: &Survey) -> Markup {
 
 /// Returns the age of the last backup of a Region.
 pub(super) fn last_backup(seen: &Seen, now: Timestamp) -> Markup {
+    let continuous = seen.last().and_then(|status| status.recovery.continuous.as_ref());
+    if continuous.is_some_and(|backup| backup.problem.is_none()) {
+        return html! { "Continuous" };
+    }
     match seen.last().map(|status| status.recovery.last_backup_at_ms) {
         None => dash(),
         Some(None) => html! { span.muted { "None" } },

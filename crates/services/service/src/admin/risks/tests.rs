@@ -30,6 +30,7 @@ fn situation(members: &[MemberStatus]) -> Situation<'_> {
         is_changing_voters: false,
         configured: members.iter().map(|member| member.node).collect(),
         backup_age: Some(Duration::ZERO),
+        continuous_backup: None,
         awaited: BTreeSet::new(),
         found: Findings::default(),
     }
