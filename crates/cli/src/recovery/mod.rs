@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use meridian_node::node::Termination;
-use meridian_recovery::{BackupFile, BackupRequest, Keys};
+use meridian_recovery::{BackupChoice, BackupFile, BackupRequest, Keys, OpenKeys};
 
 use crate::output::progress;
 use crate::unlock::UnlockArguments;
@@ -40,13 +40,13 @@ impl KeyArguments {
             !(is_pipe(file) && self.recovery_key == Path::new("/dev/stdin")),
             "the backup and the recovery key cannot both come from standard input"
         );
+        Ok((begin(file)?, self.named()))
+    }
+
+    fn named(&self) -> Keys<'_> {
         progress("Opening the backup");
-        let keys = Keys {
-            recovery_key: &self.recovery_key,
-            root_key: self.root_key.as_deref(),
-            opener: &self.unlock,
-        };
-        Ok((begin(file)?, keys))
+        let root_key = self.root_key.as_deref();
+        Keys { recovery_key: &self.recovery_key, root_key, opener: &self.unlock }
     }
 }
 
@@ -64,14 +64,18 @@ struct SourceArguments {
 }
 
 impl SourceArguments {
-    fn request(&self, file: &Path) -> Result<BackupRequest<'_>> {
-        let (file, keys) = self.keys.begin(file)?;
-        Ok(BackupRequest {
-            file,
-            keys,
-            is_new_cluster: self.new_cluster,
-            allows_fewer_keys: self.allow_fewer_keys,
-        })
+    /// Reads the header of `file`, if there is one, and the recovery key.
+    fn begin(&self, file: Option<&Path>) -> Result<(Option<BackupFile>, OpenKeys<'_>)> {
+        let (file, keys) = match file {
+            Some(file) => self.keys.begin(file).map(|(file, keys)| (Some(file), keys))?,
+            None => (None, self.keys.named()),
+        };
+        Ok((file, OpenKeys::read(keys)?))
+    }
+
+    const fn request<'a>(&self, choice: BackupChoice, keys: &'a OpenKeys<'a>) -> BackupRequest<'a> {
+        let (is_new_cluster, allows_fewer_keys) = (self.new_cluster, self.allow_fewer_keys);
+        BackupRequest { choice, keys, is_new_cluster, allows_fewer_keys }
     }
 }
 

@@ -7,12 +7,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use meridian_admin::{AdminClient, NodeAddress};
 use meridian_api_types::admin::calls;
-use meridian_model::Region;
+use meridian_model::{Clock, Region, Timestamp};
 use meridian_node::config::NodeConfig;
 use meridian_node::maintenance::Maintenance;
-use meridian_recovery::{NewGroup, OtherCopy, Preview, Started};
+use meridian_recovery::{BackupChoice, NewGroup, OtherCopy, Preview, Started};
+use meridian_system::SystemClock;
 use meridian_system::error_text::with_causes;
 use meridian_system::pace::poll_pause;
+use meridian_system::time_text::parse_moment;
 use serde::Serialize;
 use serde_json::json;
 
@@ -73,8 +75,13 @@ struct NodeArguments {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RestoreArguments {
-    /// Backup file, or - for standard input.
-    file: PathBuf,
+    /// Backup file, or - for standard input. Omit it to restore the newest backup in the other
+    /// Regions and the configured directory or bucket.
+    file: Option<PathBuf>,
+    /// Restore the continuous backup as it was at this time, such as 2026-01-31T12:00:00Z, or this
+    /// long ago, such as 2h. Later keys are kept but disabled, and deleted credentials stay deleted.
+    #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "file")]
+    until: Option<Timestamp>,
     /// If the node already has Raft data, set it aside.
     #[arg(long)]
     replace_data: bool,
@@ -125,9 +132,19 @@ impl NodeArguments {
     }
 }
 
+fn moment(text: &str) -> Result<Timestamp, String> {
+    parse_moment(text, SystemClock.now())
+}
+
 pub(crate) async fn restore(arguments: &RestoreArguments, console: Console) -> Result<Output> {
     let config = arguments.node.load_config()?;
-    let request = arguments.source.request(&arguments.file)?;
+    let (file, keys) = arguments.source.begin(arguments.file.as_deref())?;
+    let choice = match (file, arguments.until) {
+        (Some(file), _) => BackupChoice::File(file),
+        (None, Some(until)) => BackupChoice::Continuous(Some(until)),
+        (None, None) => BackupChoice::Newest,
+    };
+    let request = arguments.source.request(choice, &keys);
     let is_new_cluster = request.is_new_cluster;
     let group = NewGroup::restore(&config, request, arguments.replace_data).await?;
     if !is_new_cluster {

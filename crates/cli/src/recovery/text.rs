@@ -2,10 +2,11 @@
 
 use std::fmt::Write as _;
 
+use meridian_backup::chain::{End, Reach};
 use meridian_backup::{Header, Summary};
 use meridian_model::Timestamp;
-use meridian_recovery::{OtherBackups, Preview};
-use meridian_system::time_text::date_and_time;
+use meridian_recovery::{ChainReport, OtherBackups, Preview};
+use meridian_system::time_text::{date_and_time, iso_millis};
 
 /// Returns the description of a backup.
 pub(super) fn backup(Summary { header, checksum }: &Summary) -> String {
@@ -31,6 +32,7 @@ pub(super) fn source(preview: &Preview) -> String {
         Some(summary) => backup(summary),
         None => format!("Region:        {}\nKeys:          {}\n", preview.region, preview.keys),
     };
+    text.extend(preview.chain.as_ref().map(chain));
     let OtherBackups { newer, problem } = &preview.other_backups;
     if let Some(newest) = newer.last() {
         let _ = writeln!(text, "Newer backups: {}; the newest is {newest}", newer.len());
@@ -40,6 +42,29 @@ pub(super) fn source(preview: &Preview) -> String {
     }
     if preview.approvals_needed > 0 {
         let _ = writeln!(text, "Approvals:     {} needed for a restore", preview.approvals_needed);
+    }
+    text
+}
+
+/// Returns how far each destination reaches, and which files could not be used.
+fn chain(report: &ChainReport) -> String {
+    let mut text = "Destinations:\n".to_owned();
+    for Reach { place, end, problem } in &report.destinations {
+        let reach = match (end, problem) {
+            (_, Some(problem)) => format!("unknown, because {problem}"),
+            (None, None) => "nothing".to_owned(),
+            (Some(End { moment, .. }), None) => {
+                let time = iso_millis(Timestamp::from_millis(moment.at_ms), "Z");
+                format!("until {time}, log entry {}", moment.index)
+            }
+        };
+        let _ = writeln!(text, "- {place}: {reach}");
+    }
+    if !report.problems.is_empty() {
+        text.push_str("Problems:\n");
+    }
+    for problem in &report.problems {
+        let _ = writeln!(text, "- {problem}");
     }
     text
 }

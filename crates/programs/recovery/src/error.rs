@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use meridian_backup::{KeyFileError, ReadError};
+use meridian_backup::chain::ReplayError;
+use meridian_backup::{KeyFileError, ReadError, StoreError};
 use meridian_crypto::RandomError;
 use meridian_storage::StorageError;
 use meridian_system::private_files::FileError;
@@ -28,6 +29,12 @@ pub enum RecoveryError {
         /// The reason.
         source: ReadError,
     },
+    /// The continuous backup has no state to restore.
+    #[error(transparent)]
+    Chain(#[from] ReplayError),
+    /// A scheduled backup cannot be chosen or read.
+    #[error(transparent)]
+    Store(#[from] StoreError),
     /// Key material in an authentic backup is damaged.
     #[error(transparent)]
     Material(ReadError),

@@ -13,11 +13,12 @@ use meridian_storage::{DataDir, StoppedNode, StorageError, Survivor};
 use meridian_system::SystemClock;
 use serde::Serialize;
 
+use crate::checked::{CheckedBackup, Target};
 use crate::checks::{self, Running};
 use crate::error::{RecoveryError, Result};
 use crate::owner::KeptOwner;
-use crate::plan::{CheckedBackup, Plan, Source, check_origin};
-use crate::{Approved, BackupRequest, Preview, Refusal};
+use crate::plan::{Plan, Source};
+use crate::{Approved, BackupChoice, BackupRequest, Preview, Refusal, continuous};
 
 /// A plan for a stopped node, whose data folder stays locked.
 pub struct NewGroup<'a> {
@@ -46,14 +47,27 @@ impl<'a> NewGroup<'a> {
         request: BackupRequest<'_>,
         may_replace_data: bool,
     ) -> Result<Self> {
-        check_origin(&request, config)?;
+        request.check_header(Some(config))?;
         let node = LockedNode::lock(config)?;
         let has_data = node.data.has_data();
         // The node's own data stays closed: opening it would discard parts that are damaged.
         checks::region_is_lost(has_data, may_replace_data, &running(config, None).await?)?;
-        let store = config.backup.store();
-        let backup = CheckedBackup::open(request, Some(&config.seal), store, has_data).await?;
-        let (source, _) = backup.into_source()?;
+        let (keys, is_file) = (request.keys, matches!(request.choice, BackupChoice::File(_)));
+        let target =
+            Target { config: Some(config), seal: Some(&config.seal), replaces_data: has_data };
+        let mut backup = CheckedBackup::open(request, target).await?;
+        // An old file must not cost the keys that were created since.
+        if is_file
+            && let Some((end, later)) =
+                continuous::after_file(config, &backup.contents, &keys.recovery_key).await?
+        {
+            backup.findings.lost_changes.push(format!(
+                "the continuous backup reaches {}; to restore all its changes, leave out the file",
+                continuous::time(end)
+            ));
+            backup = backup.keep(later)?;
+        }
+        let (source, _) = Source::of_backup(backup)?;
         Ok(Self { config, plan: Plan::new(source, Some(config)), node })
     }
 
@@ -76,7 +90,8 @@ impl<'a> NewGroup<'a> {
             let voters = survivor.voters.keys().copied().map(NodeId).collect();
             checks::majority_is_lost(&voters, survivor.last, &running)?;
         }
-        let source = Source::of_survivor(survivor, config.node.id);
+        let newer_backup = continuous::after_survivor(config, &survivor).await?;
+        let source = Source::of_survivor(survivor, config.node.id, Vec::from_iter(newer_backup));
         Ok(Self { config, plan: Plan::new(source, Some(config)), node })
     }
 

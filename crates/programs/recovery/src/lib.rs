@@ -6,7 +6,8 @@
 //! | module | contents |
 //! |---|---|
 //! | `checks` | the reasons to refuse, as pure functions |
-//! | `opening` | a backup, and the keys that open it |
+//! | `opening` | a backup file, and the keys that open it |
+//! | `continuous`, `checked` | the continuous backup; the chosen backup after all checks |
 //! | `period` | the period whose changes the data may lack |
 //! | `plan` | the state from which the new group starts |
 //! | `oversight` | approvals and audit records |
@@ -20,7 +21,9 @@
 //!
 //! Not here: output and questions (`cli`).
 
+mod checked;
 mod checks;
+mod continuous;
 mod drill;
 mod error;
 mod execute;
@@ -32,12 +35,14 @@ mod period;
 mod plan;
 mod reset;
 
+pub use checked::{BackupChoice, BackupRequest, OpenKeys, OtherBackups};
 pub use checks::{OtherCopy, Refusal};
+pub use continuous::ChainReport;
 pub use drill::{Drill, Drilled};
 pub use error::{Cause, RecoveryError};
 pub use execute::{NewGroup, Started, is_in_use};
 pub use export::{Export, export_key};
 pub use opening::{BackupFile, Keys, SealOpener};
 pub use oversight::Approved;
-pub use plan::{BackupRequest, OtherBackups, Preview};
+pub use plan::Preview;
 pub use reset::{check_reset, reset};

@@ -75,7 +75,8 @@ impl BackupFile {
     /// # Errors
     /// If a key is wrong or missing, or the backup is damaged.
     pub fn open(self, keys: Keys<'_>, seal: Option<&SealSection>) -> Result<Contents> {
-        let recovery_key = self.recovery_key(keys)?;
+        let recovery_key = key_files::read_private(keys.recovery_key)?;
+        self.accepts(&recovery_key)?;
         let root_key = match keys.given_root_key()? {
             Some(given) => Some(given),
             None => keys.root_key_of(seal)?,
@@ -87,11 +88,9 @@ impl BackupFile {
         self.backup.header()
     }
 
-    /// Reads the recovery key and compares it, before anybody is asked for a passphrase.
-    pub(crate) fn recovery_key(&self, keys: Keys<'_>) -> Result<RecoveryKey> {
-        let key = key_files::read_private(keys.recovery_key)?;
-        self.backup.accepts(&key).map_err(named(&self.name))?;
-        Ok(key)
+    /// Compares the recovery key, before anybody is asked for a passphrase.
+    pub(crate) fn accepts(&self, key: &RecoveryKey) -> Result<()> {
+        self.backup.accepts(key).map_err(named(&self.name))
     }
 
     pub(crate) fn decrypt(

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use meridian_backup::{Contents, Header, Store, StoreError, Stored, Summary, names};
+use meridian_backup::chain::End;
+use meridian_backup::{Contents, Summary};
 use meridian_crypto::{RootKey, WrappedDomainKey};
 use meridian_model::{Clock, Region, Timestamp};
-use meridian_node::config::{NodeConfig, SealSection};
+use meridian_node::config::NodeConfig;
 use meridian_state::RegionState;
 use meridian_state::records::command::{Command, Op};
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
@@ -15,30 +16,15 @@ use meridian_state::records::quorum::Action;
 use meridian_state::records::recovery::RestorePlan;
 use meridian_storage::{DivergenceMark, Survivor};
 use meridian_system::SystemClock;
-use meridian_system::error_text::with_causes;
 use serde::Serialize;
 
-use crate::checks::{self, Place};
-use crate::error::{RecoveryError, Result};
+use crate::checked::{CheckedBackup, Findings, OtherBackups};
+use crate::continuous::ChainReport;
+use crate::error::Result;
 use crate::period::MissingPeriod;
-use crate::{BackupFile, Keys};
 
-/// The store of backups may be lost together with the Region.
-const STORE_TIME_MAX: Duration = Duration::from_secs(10);
 /// The time without deletions if there is no configuration.
 const DEFAULT_GRACE_HOURS: u64 = 24;
-
-/// A backup to restore, and what the operator allows.
-pub struct BackupRequest<'a> {
-    /// The backup.
-    pub file: BackupFile,
-    /// The keys that open it.
-    pub keys: Keys<'a>,
-    /// True if the node may have another CA and another root key than the backup.
-    pub is_new_cluster: bool,
-    /// True if the backup may be that of a Region that had lost its data.
-    pub allows_fewer_keys: bool,
-}
 
 /// The effects of a plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -50,6 +36,9 @@ pub struct Preview {
     pub backup: Option<Summary>,
     /// The scheduled backups beside it.
     pub other_backups: OtherBackups,
+    /// The continuous backup, if the restore has looked for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub chain: Option<ChainReport>,
     /// The number of KMS keys.
     pub keys: usize,
     /// Later changes may be missing. Milliseconds since 1970.
@@ -74,119 +63,12 @@ pub struct Preview {
     pub resumed_plan: Option<Terms>,
 }
 
-/// The scheduled backups in the store of the node.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct OtherBackups {
-    /// The names of those that are newer than the chosen one, oldest first.
-    pub newer: Vec<String>,
-    /// The reason why the store was not read.
-    pub problem: Option<String>,
-}
-
-/// A backup that has passed all checks.
-pub(crate) struct CheckedBackup {
-    pub(crate) contents: Contents,
-    /// The root key of the node, if it is not that of the backup.
-    new_root_key: Option<RootKey>,
-    other_backups: OtherBackups,
-}
-
-/// Checks that the backup is for the node with `config`. Needs only its header.
-pub(crate) fn check_origin(request: &BackupRequest<'_>, config: &NodeConfig) -> Result<()> {
-    let cluster_id = config.cluster_id().map_err(RecoveryError::configuration)?;
-    let place = Place {
-        region: &config.node.region,
-        partition: config.node.partition,
-        cluster_id: &cluster_id,
-    };
-    Ok(checks::origin(request.file.header(), &place, request.is_new_cluster)?)
-}
-
-impl CheckedBackup {
-    /// Opens the backup for a node with `seal`, and compares it with the others in `store`.
-    pub(crate) async fn open(
-        request: BackupRequest<'_>,
-        seal: Option<&SealSection>,
-        store: Option<Store>,
-        replaces_data: bool,
-    ) -> Result<Self> {
-        let BackupRequest { file, keys, is_new_cluster, allows_fewer_keys } = request;
-        let recovery_key = file.recovery_key(keys)?;
-        let (known, new_root_key) = match keys.root_key_of(seal)? {
-            Some(own)
-                if checks::has_same_root_key(
-                    file.header(),
-                    &own.fingerprint(),
-                    is_new_cluster,
-                )? =>
-            {
-                (keys.given_root_key()?.or(Some(own)), None)
-            }
-            own => (keys.given_root_key()?, own),
-        };
-        let contents = file.decrypt(&recovery_key, known)?;
-        let (other_backups, fuller) = match store {
-            Some(store) => look_into(&store, &contents).await,
-            None => Default::default(),
-        };
-        if !allows_fewer_keys {
-            checks::history(&contents.summary.header, fuller.as_ref(), replaces_data)?;
-        }
-        Ok(Self { contents, new_root_key, other_backups })
-    }
-
-    /// Returns the source of a plan, and the root key with which its node must run.
-    pub(crate) fn into_source(self) -> Result<(Source, RootKey)> {
-        let Self { contents, new_root_key, other_backups } = self;
-        let domain_keys = match &new_root_key {
-            Some(root_key) => contents.domain_keys_under(root_key)?,
-            None => Vec::new(),
-        };
-        let Contents { summary, state, root_key, .. } = contents;
-        let source = Source {
-            state,
-            lost_changes: Vec::new(),
-            voters: BTreeMap::new(),
-            log_index: summary.header.log_index,
-            complete_until: Timestamp::from_millis(summary.header.at_ms),
-            domain_keys,
-            action: Action::Restore(summary.checksum.clone()),
-            backup: Some((summary, other_backups)),
-        };
-        Ok((source, new_root_key.unwrap_or(root_key)))
-    }
-}
-
-/// Returns the newer backups, and an earlier one with more keys.
-async fn look_into(store: &Store, contents: &Contents) -> (OtherBackups, Option<Stored>) {
-    let problem = match tokio::time::timeout(STORE_TIME_MAX, compare(store, contents)).await {
-        Ok(Ok((newer, fuller))) => return (OtherBackups { newer, problem: None }, fuller),
-        Ok(Err(error)) => with_causes(&error),
-        Err(_) => "it isn't responding".to_owned(),
-    };
-    (OtherBackups { newer: Vec::new(), problem: Some(problem) }, None)
-}
-
-async fn compare(
-    store: &Store,
-    Contents { summary, state, .. }: &Contents,
-) -> std::result::Result<(Vec<String>, Option<Stored>), StoreError> {
-    let header = Header { incarnation: Some(state.incarnation().0), ..summary.header.clone() };
-    let stored = store.list(&header.region).await?;
-    let history = names::history_of(state).unwrap_or_default();
-    let fuller = store.fuller_than(&header, &history, &stored).await?;
-    let newer = stored.into_iter().filter(|name| name.at.as_millis() > header.at_ms);
-    Ok((newer.map(|name| name.text).collect(), fuller))
-}
-
 /// The data from which a new group starts.
 pub(crate) struct Source {
     /// `None` for the data of the node.
-    backup: Option<(Summary, OtherBackups)>,
+    backup: Option<Summary>,
     state: RegionState,
-    /// Descriptions of changes that the data is known to lack.
-    lost_changes: Vec<String>,
+    findings: Findings,
     /// The addresses of the voters. A backup has none, because they may be gone for long.
     voters: BTreeMap<u64, String>,
     log_index: u64,
@@ -197,10 +79,31 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    pub(crate) fn of_survivor(survivor: Survivor, node: u64) -> Self {
+    /// Also returns the root key with which the node must run.
+    pub(crate) fn of_backup(backup: CheckedBackup) -> Result<(Self, RootKey)> {
+        let CheckedBackup { contents, new_root_key, findings } = backup;
+        let domain_keys = match &new_root_key {
+            Some(root_key) => contents.domain_keys_under(root_key)?,
+            None => Vec::new(),
+        };
+        let Contents { summary, state, root_key, .. } = contents;
+        let source = Self {
+            state,
+            findings,
+            voters: BTreeMap::new(),
+            log_index: summary.header.log_index,
+            complete_until: Timestamp::from_millis(summary.header.at_ms),
+            domain_keys,
+            action: Action::Restore(summary.checksum.clone()),
+            backup: Some(summary),
+        };
+        Ok((source, new_root_key.unwrap_or(root_key)))
+    }
+
+    pub(crate) fn of_survivor(survivor: Survivor, node: u64, lost_changes: Vec<String>) -> Self {
         Self {
             backup: None,
-            lost_changes: Vec::new(),
+            findings: Findings { lost_changes, ..Findings::default() },
             voters: survivor
                 .voters
                 .into_iter()
@@ -222,6 +125,8 @@ pub(crate) struct Plan {
     pub(crate) action: Action,
     /// The log of the group continues after this entry.
     pub(crate) log_index: u64,
+    /// The end of the continuous backup, if the plan restores all of it.
+    pub(crate) chain_end: Option<End>,
     state: RegionState,
     domain_keys: Vec<WrappedDomainKey>,
     peers: BTreeSet<Region>,
@@ -238,7 +143,7 @@ impl Plan {
         let Source {
             backup,
             mut state,
-            mut lost_changes,
+            findings: Findings { other_backups, chain, chain_end, mut lost_changes },
             voters,
             log_index,
             complete_until,
@@ -254,7 +159,6 @@ impl Plan {
             end: SystemClock.now().max(complete_until),
         };
         lost_changes.insert(0, period.to_string());
-        let (backup, other_backups) = backup.unzip();
         let pending = state.keys().filter(|key| key.deletion.is_some());
         let peers = config.iter().flat_map(|config| &config.peer_regions);
         let (removed, peers): (BTreeSet<Region>, _) = peers
@@ -268,7 +172,8 @@ impl Plan {
         let preview = Preview {
             region: state.region().clone(),
             backup,
-            other_backups: other_backups.unwrap_or_default(),
+            other_backups,
+            chain,
             keys: state.total_keys(),
             complete_until_ms: complete_until.as_millis(),
             lost_changes,
@@ -288,6 +193,7 @@ impl Plan {
             preview,
             action,
             log_index,
+            chain_end,
             state,
             domain_keys,
             peers,

@@ -17,8 +17,9 @@ use meridian_storage::StoppedNode;
 use meridian_system::SystemClock;
 use node::Sample;
 
+use crate::checked::{CheckedBackup, Target};
 use crate::error::{Cause, RecoveryError, Result};
-use crate::plan::{CheckedBackup, Plan, check_origin};
+use crate::plan::{Plan, Source};
 use crate::{BackupRequest, Preview};
 
 const SAMPLES_MAX: usize = 100;
@@ -49,16 +50,14 @@ impl Drill {
     /// # Errors
     /// If a restore would refuse the backup, or key material is damaged.
     pub async fn plan(config: Option<&NodeConfig>, request: BackupRequest<'_>) -> Result<Self> {
-        if let Some(config) = config {
-            check_origin(&request, config)?;
-        }
-        let seal = config.map(|config| &config.seal).filter(|_| request.keys.root_key.is_none());
-        let store = config.and_then(|config| config.backup.store());
-        let backup = CheckedBackup::open(request, seal, store, false).await?;
+        request.check_header(config)?;
+        let seal = config.map(|config| &config.seal).filter(|_| !request.keys.has_root_key());
+        let target = Target { config, seal, replaces_data: false };
+        let backup = CheckedBackup::open(request, target).await?;
         let material_versions =
             backup.contents.check_materials().map_err(RecoveryError::Material)?;
         let samples = samples(&backup.contents).map_err(RecoveryError::Drill)?;
-        let (source, root_key) = backup.into_source()?;
+        let (source, root_key) = Source::of_backup(backup)?;
         let plan = Plan::new(source, config);
         Ok(Self { plan, root_key, material_versions, samples })
     }
