@@ -40,12 +40,14 @@ def document(root: str, content: str, namespace: str = S3_NAMESPACE) -> Response
 class S3(Server):
     """The bucket `backups`. botocore computes the expected signatures.
 
-    Amazon S3 API Reference: ListObjectsV2, GetObject, DeleteObject, CreateMultipartUpload,
-    UploadPart and CompleteMultipartUpload. A page may have fewer keys than the client allows.
+    Amazon S3 API Reference: ListObjectsV2, GetObject, PutObject, DeleteObject,
+    CreateMultipartUpload, UploadPart and CompleteMultipartUpload. A page may have fewer keys than
+    the client allows.
     """
 
     region = "us-east-1"
     listing_namespace = S3_NAMESPACE
+    page_size = 2
 
     def __init__(self, certificate: pathlib.Path | None = None) -> None:
         super().__init__(certificate)
@@ -102,6 +104,10 @@ class S3(Server):
                 self.check_part(request)
                 self.uploads[upload][int(number)] = request.body
                 return Response(200, headers={"ETag": etag(request.body)})
+            case "PUT", _:
+                self.check_part(request)
+                self.objects[name] = request.body
+                return Response(200, headers={"ETag": etag(request.body)})
             case "POST", {"uploadId": upload}:
                 return self.complete(name, upload, request.body)
             case "DELETE", {"uploadId": upload}:
@@ -114,10 +120,11 @@ class S3(Server):
     def list_objects(self, query: Query) -> Response:
         after = base64.b64decode(query.get("continuation-token", "")).decode()
         names = sorted(it for it in self.objects if it.startswith(query["prefix"]) and it > after)
-        content = f"<IsTruncated>{str(len(names) > 2).lower()}</IsTruncated>"
-        content += "".join(f"<Contents><Key>{escape(it)}</Key></Contents>" for it in names[:2])
-        if len(names) > 2:
-            token = base64.b64encode(names[1].encode()).decode()
+        content = f"<IsTruncated>{str(len(names) > self.page_size).lower()}</IsTruncated>"
+        for name in names[: self.page_size]:
+            content += f"<Contents><Key>{escape(name)}</Key><Size>{len(self.objects[name])}</Size></Contents>"
+        if len(names) > self.page_size:
+            token = base64.b64encode(names[self.page_size - 1].encode()).decode()
             content += f"<NextContinuationToken>{token}</NextContinuationToken>"
         return document("ListBucketResult", content, self.listing_namespace)
 

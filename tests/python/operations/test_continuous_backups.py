@@ -1,0 +1,258 @@
+"""A Region loses every disk, and gets everything back from its continuous backup."""
+
+import contextlib
+import datetime
+import json
+import pathlib
+import random
+import re
+import shutil
+import signal
+import subprocess
+import time
+import urllib.request
+from collections.abc import Iterator
+
+import pytest
+
+from imitated_stores import KEY, S3
+from kms_checks import key_state, refused
+from own_deployment import OwnDeployment, deployed, eventually, meridian, run
+from own_regions import EU, US, WEST, OwnRegion, initialized, linked, started
+from processes import binary, wait_until
+from small_disks import filled, small_disk
+from write_ledger import Ledger
+
+ROUNDS = [2, pytest.param(100, marks=pytest.mark.long)]
+
+
+def restore(own: OwnDeployment, *options: object, fails: str | None = None) -> str:
+    return meridian("node", "restore", own.config(), own.recovery_key, "--yes", *options, fails=fails)
+
+
+def backup_status(own: OwnDeployment) -> dict:
+    return own.status()["recovery"].get("continuous", {"problem": "no leader", "destinations": []})
+
+
+def await_protection(own: OwnDeployment, places: int = 1) -> None:
+    def is_protected() -> bool:
+        status = backup_status(own)
+        current = [place for place in status["destinations"] if place["problem"] is None]
+        return status["problem"] is None and len(current) >= places
+
+    wait_until(is_protected, "the continuous backup")
+
+
+def await_admission(region: OwnRegion) -> None:
+    wait_until(lambda: not region.status()["recovery"]["awaited"], "the admission", 60)
+
+
+def wipe_under_load(own: OwnDeployment, nodes: int, seed: int) -> None:
+    """Wipes all disks after a random number of changes, restores, and checks the ledger."""
+    ledger, changes = Ledger(own, nodes, seed), random.Random(seed).randrange(20, 300)
+    await_protection(own)
+    with ledger.load():
+        wait_until(lambda: len(ledger.entries) >= changes, "the load", 120)
+        wiped_at = time.monotonic()
+        own.lose(*own.processes)
+    restore(own)
+    own.start(*range(1, nodes + 1))
+    assert ledger.losses(wiped_at) == [], f"seed {seed}"
+
+
+def use_bucket(own: OwnDeployment, store: S3) -> None:
+    own.configure(
+        f'[backup.s3]\nendpoint = "{store.url}"\nregion = "{store.region}"\nbucket = "backups"\n'
+        'credentials_file = "s3"'
+    )
+    own.file("s3").write_text(
+        f"[default]\naws_access_key_id = {KEY.access_key}\naws_secret_access_key = {KEY.secret_key}"
+    )
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("rounds", ROUNDS)
+def test_a_wiped_region_loses_nothing_and_is_admitted_by_itself(tmp_path: pathlib.Path, rounds: int) -> None:
+    with linked(tmp_path, nodes=3) as (us, _):
+        for seed in range(rounds):
+            wipe_under_load(us, 3, seed)
+            await_admission(us)
+            us.await_voters(1, 2, 3)
+
+
+@contextlib.contextmanager
+def impaired(region: OwnRegion, fault: str) -> Iterator[None]:
+    match fault:
+        case "down":
+            region.kill(1)
+            yield
+        case "slow":
+            region.processes[1].send_signal(signal.SIGSTOP)
+            yield
+        case "full":
+            with filled(region.file("data/backups")):
+                yield
+        case "restored":
+            await_protection(region)
+            region.lose(1)
+            restore(region)
+            region.start(1)
+            yield
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("rounds", [1, pytest.param(25, marks=pytest.mark.long)])
+@pytest.mark.parametrize("fault", ["down", "slow", "full", "restored"])
+def test_one_of_two_destinations_is_enough(tmp_path: pathlib.Path, fault: str, rounds: int) -> None:
+    us, eu, _ = regions = initialized(tmp_path, (US, EU, WEST), 1, "")
+    with contextlib.ExitStack() as stack:
+        if fault == "full":
+            eu.file("data").mkdir(mode=0o700)
+            stack.enter_context(small_disk(eu.file("data/backups")))
+        stack.enter_context(started(regions))
+        await_protection(us, places=2)
+        stack.enter_context(impaired(eu, fault))
+        for seed in range(rounds):
+            wipe_under_load(us, 1, seed)
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("rounds", ROUNDS)
+def test_a_bucket_alone_is_enough(tmp_path: pathlib.Path, rounds: int) -> None:
+    with S3() as store, deployed(tmp_path, start=False) as own:
+        store.page_size = 1_000
+        use_bucket(own, store)
+        own.start(1)
+        for seed in range(rounds):
+            wipe_under_load(own, 1, seed)
+
+
+def metric(own: OwnDeployment, name: str) -> float:
+    with urllib.request.urlopen(f"{own.url()}/metrics") as response:
+        return float(re.search(rf"^meridian_{name}\S* (\S+)$", response.read().decode(), re.MULTILINE)[1])
+
+
+def test_the_status_shows_what_no_destination_has(tmp_path: pathlib.Path) -> None:
+    with linked(tmp_path) as (us, eu):
+        us.message()
+        await_protection(us)
+        assert "continuous (0 s and 0 keys at risk)" in us.command("status")
+        assert "no backup" not in us.command("status")
+        eu.kill(1)
+        messages = [us.message(), us.message()]
+        assert "losing its disks now could cost 2 keys" in us.command("status")
+        assert metric(us, "backup_at_risk_keys") == 2
+        assert metric(us, "backup_at_risk_seconds") > 0
+
+        shutil.rmtree(eu.file("data/backups"))
+        eu.start(1)
+        await_protection(us)
+        assert metric(us, "backup_at_risk_keys") == 0
+        us.lose(1)
+        restore(us)
+        us.start(1)
+        for message in messages:
+            us.assert_decrypts(message)
+
+
+def test_a_replica_survives_and_its_keeper_can_read_nothing(tmp_path: pathlib.Path) -> None:
+    with linked(tmp_path) as (us, eu):
+        await_protection(eu)
+        key = eventually(lambda: us.kms().create_key(MultiRegion=True))["KeyMetadata"]["KeyId"]
+        us.kms().replicate_key(KeyId=key, ReplicaRegion=EU, Description="confidential")
+        eu.lose(1)
+        message = us.encrypt(key)
+        kept = list(us.file(f"data/backups/{EU}").iterdir())
+        assert {file.suffix for file in kept} == {".base", ".log"}
+        assert not any(b"confidential" in file.read_bytes() for file in kept)
+        restore(eu)
+        eu.start(1)
+        eu.assert_decrypts(message)
+        assert eu.kms().describe_key(KeyId=key)["KeyMetadata"]["Description"] == "confidential"
+
+
+def test_nothing_leaves_a_region_that_opts_out_and_each_node_keeps_a_copy(tmp_path: pathlib.Path) -> None:
+    us, eu = regions = initialized(tmp_path, (US, EU), 3, "")
+    for node in us.nodes:
+        us.configure("[backup]\nregions = []", node)
+    with started(regions):
+        message = us.message()
+        await_protection(eu, places=3)
+        assert "because it has no backup destination" in us.command("status")
+        assert not any(eu.file("data/backups", node).exists() for node in eu.nodes)
+
+        def has_the_key(node: int) -> bool:
+            drill = ["backup", "drill", "--dry-run", "--json", us.config(node), us.recovery_key]
+            return us.file(f"data/backups/{US}", node).exists() and '"keys":1' in re.sub(r"\s", "", run(*drill).stdout)
+
+        for node in us.nodes:
+            wait_until(lambda node=node: has_the_key(node), f"the copy on node {node}")
+        us.file("data/backups", 3).rename(tmp_path / "copy")
+        us.lose(*us.nodes)
+        us.file("data").mkdir(mode=0o700)
+        (tmp_path / "copy").rename(us.file("data/backups"))
+        restore(us)
+        us.start(*us.nodes)
+        us.assert_decrypts(message)
+
+
+def test_an_earlier_moment_keeps_later_keys_and_revocations(tmp_path: pathlib.Path) -> None:
+    with S3() as store, deployed(tmp_path, start=False) as own:
+        use_bucket(own, store)
+        own.start(1)
+        early = own.message()
+        await_protection(own)
+        file = own.backup("early")
+        drill = json.loads(meridian("backup", "drill", own.config(), own.recovery_key, "--json"))
+        assert drill["decrypted"] == 1
+        moment = datetime.datetime.fromtimestamp(drill["completeUntilMs"] / 1000, datetime.UTC)
+        own.kms().schedule_key_deletion(KeyId=early["KeyId"])
+        late = own.message()
+        for choice in (f"--until={moment.isoformat()}", file):
+            own.lose(1)
+            restore(own, choice)
+            own.start(1)
+            own.assert_decrypts(early)
+            assert key_state(own.kms(), late["KeyId"]) == "Disabled"
+            with refused("DisabledException"):
+                own.kms().decrypt(CiphertextBlob=late["CiphertextBlob"])
+            own.kms().enable_key(KeyId=late["KeyId"])
+            own.assert_decrypts(late)
+        own.lose(1)
+        restore(own, "--until=2001-01-01", fails="only goes back to")
+
+
+def test_a_damaged_end_is_named_and_fails_the_drill(tmp_path: pathlib.Path) -> None:
+    with linked(tmp_path) as (us, eu):
+        await_protection(us)
+        kept = us.message()
+        us.message()
+        us.lose(1)
+        log = max(eu.file(f"data/backups/{US}").glob("*.log"), key=lambda file: file.stat().st_mtime_ns)
+        log.write_bytes(log.read_bytes()[:-1])
+        meridian("backup", "drill", us.config(), us.recovery_key, fails="can't be restored")
+        assert f"{log.name} in node 1 of {EU}: it is damaged or cut off" in restore(us)
+        us.start(1)
+        us.assert_decrypts(kept)
+        assert log.name in us.command("status")
+
+
+def test_a_recovery_says_that_the_backup_is_newer(tmp_path: pathlib.Path) -> None:
+    with linked(tmp_path, nodes=3) as (us, _):
+        us.kill(3)
+        us.message()
+        await_protection(us)
+        us.lose(1, 2)
+        plan = meridian("node", "recover", us.config(3), "--dry-run")
+        assert "the continuous backup is newer than this node's data" in plan
+
+
+def test_neither_a_pipe_nor_the_data_disk_counts_as_protection(tmp_path: pathlib.Path) -> None:
+    with deployed(tmp_path, start=False) as own:
+        own.configure(f'[backup]\ndirectory = "{tmp_path}"')
+        own.start(1)
+        own.message()
+        subprocess.run([binary(), "backup", "create", "-", own.socket()], stdout=subprocess.DEVNULL, check=True)
+        assert own.status()["recovery"]["lastBackupAtMs"] is None
+        assert "could cost 1 key" in own.command("status")
+        assert "on the same disk as its data" in own.command("status")
