@@ -136,7 +136,9 @@ def test_only_the_right_keys_open_a_backup(stopped: OwnDeployment, tmp_path: pat
     )
     saved = (stopped.files / "ca/recovery.key").read_text().upper().replace("\n", "\r\n")
     (tmp_path / "saved").write_bytes(saved.encode("utf-16"))
-    assert "can be decrypted (1 version)" in meridian(*verify, f"--recovery-key={tmp_path}/saved", root_key)
+    assert "can be decrypted (1 version)" in meridian(
+        *verify, f"--recovery-key={tmp_path}/saved", root_key
+    )
 
 
 def test_a_root_key_in_a_backup_must_be_the_given_one(

@@ -374,7 +374,9 @@ def test_a_restore_removes_a_region_only_if_asked_and_then_for_good(tmp_path):
         us.restore(backup, f"--leave-out={EU}", fails="from [[peer_regions]] first")
         remove_section(us, "peer_regions")
         us.restore(backup, fails=f"pass --leave-out {EU}")
-        assert f"Warning: [[peer_regions]] doesn't list {EU}" in us.restore(backup, f"--leave-out={EU}")
+        assert f"Warning: [[peer_regions]] doesn't list {EU}" in us.restore(
+            backup, f"--leave-out={EU}"
+        )
         us.file("meridian.toml").write_text(outdated)
         us.start(1)
         assert f"{EU} was left out" in us.command("status")

@@ -13,16 +13,17 @@ import urllib.parse
 import pytest
 
 import aws_clients
-from kms_checks import key_state, refused
 from local_cluster import await_later_second, free_ports
-from own_deployment import REGION, OwnDeployment, deployed, eventually, meridian, run
+from own_deployment import REGION, OwnDeployment, deployed, meridian, run
 from processes import wait_until
 
 XMLNS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 
 
 def client(own, service, credentials=None):
-    return aws_clients.client(own.url(), key=credentials or own.access_key, service=service, attempts=5)
+    return aws_clients.client(
+        own.url(), key=credentials or own.access_key, service=service, attempts=5
+    )
 
 
 def approve(own, action, *options):

@@ -67,7 +67,9 @@ def test_one_command_admits_a_region_in_all_others_that_require_signatures(tmp_p
         assert [us.primary(key_id) for key_id in keys] == [EU, US, US]
         assert west.primary(later) == WEST
         us.command("region", "fail-back", "--to", US, fails="pass --operator")
-        us.command("region", "fail-back", "--to", US, operator, fails=f"some keys are missing in {US}")
+        us.command(
+            "region", "fail-back", "--to", US, operator, fails=f"some keys are missing in {US}"
+        )
         assert [us.primary(key_id) for key_id in keys] == [US] * 3
         wait_until(lambda: west.status()["identityHome"] == US, "the home")
 
@@ -81,13 +83,17 @@ def test_a_second_restore_corrects_the_first(tmp_path):
         eu.command(*ADMIT)
         eu.await_output(f"missing in {US} (call ReplicateKey here to fix this): {key_id}")
         fail_back = ["region", "fail-back", "--to", US]
-        assert f"{key_id} is missing in" in us.command(*fail_back, fails=f"some keys are missing in {US}")
+        assert f"{key_id} is missing in" in us.command(
+            *fail_back, fails=f"some keys are missing in {US}"
+        )
         [returned] = json.loads(run(*fail_back, "--json", us.socket()).stdout)
         assert (returned["keys"], returned["missing"]) == (0, [key_id])
         restore(us, right)
         eu.command(*ADMIT)
         wait_until(lambda: us.primary(key_id) == EU, "one primary")
-        wait_until(lambda: "isn't receiving new key material" not in us.command("status"), "the set")
+        wait_until(
+            lambda: "isn't receiving new key material" not in us.command("status"), "the set"
+        )
         us.assert_decrypts(eu.rotate(key_id))
 
 
@@ -218,7 +224,9 @@ def test_an_empty_node_at_a_former_address_does_not_hide_the_moved_one(tmp_path)
         us.spawn(9)
         wait_until(lambda: is_listening(us.address(2)), "the node at the former address")
 
-        meridian("node", "recover", us.config(), "--yes", fails="2 of 3 nodes still have their data")
+        meridian(
+            "node", "recover", us.config(), "--yes", fails="2 of 3 nodes still have their data"
+        )
 
 
 def test_a_running_node_is_recovered_while_the_others_hang(tmp_path):
@@ -286,7 +294,14 @@ def test_the_last_node_is_not_stopped_if_it_could_not_start_again(tmp_path):
         us.lose(2, 3)
         expire_certificate(us, tmp_path)
 
-        meridian("node", "recover", us.config(), "--restart", "--yes", fails="wouldn't be able to restart")
+        meridian(
+            "node",
+            "recover",
+            us.config(),
+            "--restart",
+            "--yes",
+            fails="wouldn't be able to restart",
+        )
 
         assert us.status()["region"] == US
 
@@ -323,6 +338,7 @@ def test_regions_learn_the_new_nodes_of_each_other(tmp_path):
         us.kms(2).update_primary_region(KeyId=key_id, PrimaryRegion=EU)
         wait_until(lambda: eu.primary(key_id) == EU, "the new primary")
         us.assert_decrypts(eu.rotate(key_id), 2)
+
 
 def test_a_region_whose_disk_was_set_back_is_recovered(tmp_path):
     with linked(tmp_path) as (us, eu):

@@ -76,8 +76,14 @@ impl NodeAdministrator {
     }
 
     /// A restore brings back the recovery key of its backup, which operators may have retired since.
-    /// The root key therefore isn't backed up while a file points to another key.
+    /// With an operator quorum, the root key therefore isn't backed up while that is in doubt.
     fn require_undisputed_recipient(&self, state: &RegionState) -> Result<()> {
+        ensure!(
+            state.takes_recovery_key_from_files() || state.missing_changes().len() == 0,
+            "a restore may have brought back a replaced recovery key; before you back up the root \
+             key, check the lost changes, run `meridian backup set-recovery-key` if you need to, \
+             and run `meridian region acknowledge`"
+        );
         ensure!(
             state.takes_recovery_key_from_files()
                 || (state.recovery_recipient().is_some() && !self.has_new_key_file(state)),

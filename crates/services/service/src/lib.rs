@@ -76,6 +76,7 @@ pub use key_workers::{KeyWorkers, KeyWorkersConfig};
 pub use kms::Kms;
 pub use kms::dispatch::managed_keys::can_change;
 pub use kms::operations::seed::SeedKey;
+pub use meridian_api_types::admin::ContinuousBackup;
 pub use meridian_api_types::admin::{Operator, Simulation};
 pub use monitoring::gaps::run_trail_reports;
 pub use monitoring::{Monitoring, Questions};

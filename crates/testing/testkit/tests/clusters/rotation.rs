@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use meridian_api_types::admin::ContinuousBackup;
 use meridian_model::shapes::{
     DescribeKeyRequest, DisableKeyRequest, EnableKeyRequest, EnableKeyRotationRequest,
     GetKeyRotationStatusRequest, GetKeyRotationStatusResponse, ListKeyRotationsRequest,
@@ -13,7 +12,7 @@ use meridian_model::time::days;
 use meridian_model::{
     Blob, ErrorCode, IncludeKeyMaterial, KeyId, KeyMaterialState, KeyState, Region, RotationType,
 };
-use meridian_service::BackupStreams;
+use meridian_service::{BackupStreams, ContinuousBackup};
 use meridian_state::RegionState;
 use meridian_testkit::waiting::assert_refused;
 use meridian_testkit::{Client, Cluster, Place, region};

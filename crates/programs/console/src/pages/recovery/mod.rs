@@ -117,16 +117,6 @@ pub(super) fn last_backup(seen: &Seen, now: Timestamp) -> Markup {
 fn remarks(status: &RegionStatus) -> Vec<(Tone, String)> {
     let time = |at| meridian_system::time_text::date_and_time(Timestamp::from_millis(at));
     let recovery = &status.recovery;
-    let mut risks = status.risks.clone();
-    risks.extend(recovery.missing_changes.first.iter().map(|change| {
-        format!("change {} was lost in a restore: {}", change.number, change.description)
-    }));
-    risks.extend(recovery.missing_replicas.iter().map(|(region, keys)| {
-        format!(
-            "{region} is missing these keys until you replicate them again: {}",
-            keys.join(", ")
-        )
-    }));
     let mut advice = status.advice.clone();
     advice.extend(recovery.restored_until_ms.map(|at| format!("it was restored to {}", time(at))));
     advice.extend(status.deletions_held_until_ms.map(|at| {
@@ -135,7 +125,7 @@ fn remarks(status: &RegionStatus) -> Vec<(Tone, String)> {
             time(at)
         )
     }));
-    let risks = risks.iter().map(|text| (Tone::Warn, sentence(text)));
+    let risks = status.risks.iter().map(|text| (Tone::Warn, sentence(text)));
     risks.chain(advice.iter().map(|text| (Tone::Info, sentence(text)))).collect()
 }
 
