@@ -114,11 +114,6 @@ impl<'a> Preview<'a> {
 fn text(RegionRemoval { lost, changed, orphans }: &RegionRemoval) -> String {
     let mut text =
         format!("{lost} has been removed, and dropped from {}.\n", counted(changed, "key set"));
-    if *changed > 0 {
-        text.push_str(
-            "To see any key deletions that this cancelled, run `meridian region lost-changes`.\n",
-        );
-    }
     if *orphans > 0 {
         let _ = writeln!(
             text,

@@ -11,7 +11,7 @@ use crate::records::rows::{Change, Meta, Row, RowChange, row_checksum};
 use crate::records::signed_promotions::Role;
 use crate::rules::identities::sending::{self, News};
 use crate::rules::key_sets::{
-    self, delivery, digests, primary, promotion, resync, signed_promotions, survey,
+    self, delivery, digests, last_copies, primary, promotion, resync, signed_promotions, survey,
 };
 use crate::rules::{
     aliases, clock, conversion, credential_usage, deletion, domain_keys, grants, groups,
@@ -214,6 +214,7 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
         }
         Op::AddDomainKey(wrapped) => domain_keys::add(draft, wrapped),
         Op::Tick => Ok(schedule::tick(draft)),
+        Op::ApplyVerdicts(verdicts) => Ok(last_copies::apply_verdicts(draft, verdicts)),
         Op::ReserveReplica(reserve) => primary::reserve_replica(draft, reserve),
         Op::ApplyMessage { from, sequence, committed_at, message } => {
             Ok(delivery::apply_message(draft, from, *sequence, *committed_at, message))

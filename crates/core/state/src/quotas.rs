@@ -61,6 +61,9 @@ pub const CHANGES_MISSED: u64 = 1_000_000_000;
 /// Recorded lost changes; the oldest are dropped.
 pub const LOST_CHANGES: usize = 10_000;
 
+/// Markers of destroyed multi-Region keys; the oldest are dropped.
+pub const DELETION_MARKERS: usize = 100_000;
+
 /// Scheduled actions that one [`Op::Tick`](crate::records::command::Op::Tick) executes; the next
 /// tick executes the rest.
 pub const DUE_PER_TICK: usize = 100;

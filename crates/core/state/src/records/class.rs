@@ -104,6 +104,7 @@ impl Op {
             | Self::PutKeyPolicy { .. }
             | Self::AddDomainKey(_)
             | Self::Tick
+            | Self::ApplyVerdicts(_)
             | Self::AskForIdentityReports
             | Self::AskForKeySets(_)
             | Self::ApplyMessage { .. }

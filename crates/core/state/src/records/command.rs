@@ -14,6 +14,7 @@ use crate::records::credential_usage::{CREDENTIAL_USAGE_FORMAT, UsageChange};
 use crate::records::groups::{GroupChange, GroupId};
 use crate::records::identity_changes::IdentityChange;
 use crate::records::key_stores::KeyStoreCommand;
+use crate::records::last_copies::{LAST_COPY_FORMAT, Verdicts};
 use crate::records::messages::Delivered;
 use crate::records::monitoring::MonitoringChange;
 use crate::records::ownership::{CONVERTED_FORMAT, OWNERSHIP_FORMAT};
@@ -292,6 +293,8 @@ pub enum Op {
     /// Checks a rotation and stores its material, so that a backup has it before anything is
     /// encrypted with it. [`Self::RotateKey`] follows.
     PrepareRotation(RotateKey),
+    /// Destroys multi-Region keys whose date has come, or notes why they have to wait.
+    ApplyVerdicts(Verdicts),
 }
 
 /// A message that has arrived from another Region.
@@ -377,6 +380,7 @@ impl Op {
             Self::AskForIdentityReports | Self::AskForKeySets(_) => OWNERSHIP_FORMAT,
             Self::ApplyMessageOf(_, arrival) => arrival.message.format().max(OWNERSHIP_FORMAT),
             Self::CredentialUsage(_) => CREDENTIAL_USAGE_FORMAT,
+            Self::ApplyVerdicts(_) => LAST_COPY_FORMAT,
             Self::PrepareRotation(_) => CONVERTED_FORMAT,
         }
     }

@@ -152,7 +152,8 @@ pub enum Absence {
     Deleted,
     /// The key was gone when a hand-over first arrived, so it never became the primary.
     BeforeHandOver,
-    /// A restore may have lost the key.
+    /// The key may have existed before a restore, and so may have become the primary. A Region in
+    /// storage format 15 also cancels its own deletion when it hears this.
     PossiblyLost,
 }
 

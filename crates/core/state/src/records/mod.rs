@@ -17,6 +17,7 @@ pub mod identity_transfers;
 pub mod key_sets;
 pub mod key_stores;
 pub mod keys;
+pub mod last_copies;
 pub mod links;
 pub mod lost_changes;
 pub mod messages;

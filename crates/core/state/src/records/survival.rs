@@ -50,6 +50,7 @@ impl Op {
             | Self::DisableKeyRotation(_)
             | Self::AddDomainKey(_)
             | Self::Tick
+            | Self::ApplyVerdicts(_)
             | Self::ReserveReplica(_)
             | Self::UpdatePrimaryRegion(_)
             | Self::ApplyMessage { .. }

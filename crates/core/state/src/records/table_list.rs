@@ -353,6 +353,10 @@ macro_rules! region_tables {
             120 PreparedMaterial(Arc<MaterialRecord>), version |_| 16,
                 id (key_id: KeyId) = |row| row.key_id,
                 in prepared_materials: OrdMap<KeyId, Arc<MaterialRecord>>;
+            /// What protects the last copy of a multi-Region key.
+            110 DeletionNotes(Arc<(KeyId, DeletionNotes)>), version |_| 16,
+                id (key_id: KeyId) = |row| row.0,
+                in deletion_notes: OrdMap<KeyId, Arc<(KeyId, DeletionNotes)>>;
         }
     };
 }

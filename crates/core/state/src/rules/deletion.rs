@@ -9,7 +9,7 @@ use crate::records::keys::{Deletion, KeyRecord};
 use crate::records::lost_changes::PrimacyNote;
 use crate::records::messages::Message;
 use crate::records::rows::{Change, RowId};
-use crate::rules::key_sets::sending;
+use crate::rules::key_sets::{last_copies, sending};
 use crate::rules::key_states::Requirement;
 use crate::rules::key_stores;
 
@@ -25,6 +25,7 @@ pub(crate) fn schedule(draft: &mut Draft<'_>, key_id: KeyId, window_days: u32) -
     } else {
         start_window(draft, key, window_days)
     };
+    last_copies::note_scheduling(draft, key_id);
     Ok(draft.put_key(scheduled))
 }
 
@@ -39,6 +40,7 @@ pub(crate) fn start_window(draft: &Draft<'_>, key: &KeyRecord, window_days: u32)
 pub(crate) fn cancel(draft: &mut Draft<'_>, key_id: KeyId) -> Outcome {
     let key = draft.require(key_id, Requirement::PendingDeletion)?;
     let state = crate::rules::import::state_without_deletion(draft.state, key);
+    last_copies::note_cancellation(draft, key_id);
     Ok(draft.put_key(KeyRecord { state, deletion: None, ..KeyRecord::clone(key) }))
 }
 

@@ -29,7 +29,6 @@ use crate::records::recovery::{
 use crate::records::rows::{Change, IdentityRow, Meta, Row, RowId};
 use crate::records::signed_promotions::Role;
 use crate::rules::identities::{receiving, revocations};
-use crate::rules::key_sets::losses::give_up_deletion;
 use crate::rules::key_sets::{resync, survey};
 use crate::rules::{clock, credential_usage, deletion, groups, plans, rotation};
 use crate::tables::region_state::RegionState;
@@ -67,7 +66,7 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
             revocations::send_ahead_of_copy(draft, peer);
         }
     }
-    postpone_deletions(draft, &plan.peers);
+    postpone_deletions(draft);
     for request in state.action_requests() {
         draft.changes.push(Change::Delete(RowId::ActionRequest(request.action.clone())));
     }
@@ -108,14 +107,9 @@ fn drop_left_out_regions(draft: &mut Draft<'_>, peers: &BTreeSet<Region>) {
 }
 
 /// A user may have cancelled a deletion after the backup, so each gets the longest waiting period.
-/// A replica whose primary has left the cluster may be the last copy, and isn't deleted at all.
-fn postpone_deletions(draft: &mut Draft<'_>, peers: &BTreeSet<Region>) {
-    let state = draft.state;
-    let has_left = |region: &Region| region != state.region() && !peers.contains(region);
-    for key in state.keys().filter(|key| key.deletion.is_some()) {
-        let kept = if key.multi_region.as_ref().is_some_and(|set| has_left(&set.primary)) {
-            give_up_deletion(draft, key)
-        } else if key.state == KeyState::PendingReplicaDeletion {
+fn postpone_deletions(draft: &mut Draft<'_>) {
+    for key in draft.state.keys().filter(|key| key.deletion.is_some()) {
+        let kept = if key.state == KeyState::PendingReplicaDeletion {
             let deletion = Some(Deletion { window_days: WINDOW_DAYS, due: None });
             KeyRecord { deletion, ..KeyRecord::clone(key) }
         } else {

@@ -1,9 +1,8 @@
 //! Removal of a Region that will not return.
 //!
 //! Primaries of this Region remove their replicas in that Region and no longer wait for it.
-//! Replicas whose primary is there lose any scheduled deletion, and need a promotion. The
-//! messages for the Region and the position of its link are deleted, so that a new Region with the
-//! same name starts from the beginning.
+//! Replicas whose primary is there need a promotion. The messages for the Region and the position
+//! of its link are deleted, so that a new Region with the same name starts from the beginning.
 //!
 //! Any linked Region can pass on session keys, so each one revokes them when it ends its link.
 //! After the last one has done so, the removed Region has no valid key, whatever the order was.
@@ -21,7 +20,7 @@ use crate::records::rows::{Change, IdentityRow, Row, RowId};
 use crate::rules::identities::revocations;
 use crate::rules::key_sets::primary::give_up_member;
 use crate::rules::key_sets::resync::{forget_outbox, stop_awaiting};
-use crate::rules::key_sets::survey;
+use crate::rules::key_sets::{is_cancelled_by_removal, survey};
 use crate::rules::{groups, plans};
 
 /// Primaries that one command changes.
@@ -46,12 +45,8 @@ pub(crate) fn remove(draft: &mut Draft<'_>, region: &Region) -> Outcome {
     }
     let is_affected = |key_id: KeyId| {
         let set = state.key(key_id).and_then(|key| key.multi_region.as_ref());
-        let may_be_last =
-            state.has_set_records() && state.key(key_id).is_some_and(|key| key.deletion.is_some());
-        set.is_some_and(|set| {
-            (&set.primary == state.region() && set.replicas.contains_key(region))
-                || (may_be_last && set.primary == *region)
-        })
+        set.is_some_and(|set| &set.primary == state.region() && set.replicas.contains_key(region))
+            || is_cancelled_by_removal(state, key_id, region)
     };
     let all = || state.keys_after(None).map(|key| key.key_id).filter(|key_id| is_affected(*key_id));
     let keys: Vec<KeyId> = all().take(KEYS_PER_COMMAND).collect();

@@ -3,6 +3,7 @@
 //! The schedule is an index of the state ([`crate::tables::schedule`]).
 //! [`Op::Tick`](crate::records::command::Op::Tick) executes deletions and expiries. The leader
 //! proposes each rotation as a command of its own, because a rotation needs new key material.
+//! Multi-Region keys are destroyed by [`last_copies`](crate::rules::key_sets::last_copies).
 
 use std::collections::BTreeSet;
 
@@ -17,8 +18,9 @@ pub(crate) fn tick(draft: &mut Draft<'_>) -> CommandResult {
     if draft.state.deletions_held_until(draft.now).is_some() {
         return CommandResult::Nothing;
     }
+    let state = draft.state;
     let due: Vec<Due> =
-        draft.state.due(draft.now).filter(Due::is_done_by_tick).take(DUE_PER_TICK).collect();
+        state.due(draft.now).filter(|due| state.is_done_by_tick(*due)).take(DUE_PER_TICK).collect();
     let mut deleted = BTreeSet::new();
     for due in due {
         if draft.changes.len() >= ROWS_PER_TICK && draft.state.format() >= BOUNDED_QUEUES_FORMAT {

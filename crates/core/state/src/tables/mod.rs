@@ -12,6 +12,7 @@ mod imported_material;
 pub mod key_sets;
 mod key_stores;
 mod keys;
+mod last_copies;
 pub mod log_position;
 pub mod monitoring;
 mod outbox;

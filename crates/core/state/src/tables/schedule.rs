@@ -19,14 +19,6 @@ pub enum Due {
     Rotation(KeyId),
 }
 
-impl Due {
-    /// Returns whether [`Op::Tick`](crate::records::command::Op::Tick) executes the action.
-    #[must_use]
-    pub const fn is_done_by_tick(&self) -> bool {
-        !matches!(self, Self::Rotation(_))
-    }
-}
-
 /// Returns all scheduled actions of one key.
 pub(crate) fn due_of(state: &RegionState, key_id: KeyId) -> Vec<(Timestamp, Due)> {
     let Some(key) = state.key(key_id) else { return Vec::new() };
@@ -62,6 +54,22 @@ impl RegionState {
     /// `now`.
     #[must_use]
     pub fn is_tick_due(&self, now: Timestamp) -> bool {
-        self.deletions_held_until(now).is_none() && self.due(now).any(|due| due.is_done_by_tick())
+        // A verdict needs a committed time that has reached the date, and the end of any hold.
+        let was_held = self.deletions_held_until(self.clock()).is_some();
+        let needs_tick = |due: Due| match due {
+            Due::Deletion(key_id) if self.needs_verdict(key_id) => was_held || !self.is_due(key_id),
+            Due::Deletion(_) | Due::Expiry(..) => true,
+            Due::Rotation(_) => false,
+        };
+        self.deletions_held_until(now).is_none() && self.due(now).any(needs_tick)
+    }
+
+    /// Returns whether [`Op::Tick`](crate::records::command::Op::Tick) executes the action.
+    pub(crate) fn is_done_by_tick(&self, due: Due) -> bool {
+        match due {
+            Due::Deletion(key_id) => !self.needs_verdict(key_id),
+            Due::Expiry(..) => true,
+            Due::Rotation(_) => false,
+        }
     }
 }

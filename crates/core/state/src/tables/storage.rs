@@ -30,6 +30,7 @@ use crate::records::key_stores::{DeletedHsmKey, KeyStoreRecord, StoreKeyRecord};
 use crate::records::keys::{
     AliasRecord, KeyRecord, MaterialRecord, PolicyRecord, RotationRecord, TagsRecord, VersionRecord,
 };
+use crate::records::last_copies::DeletionNotes;
 use crate::records::links::{DroppedMessages, LinkCursor, LinkHealth, OutboxRow};
 use crate::records::lost_changes::{LostChange, LostIdentityChange, PrimacyNote};
 use crate::records::monitoring::{Definition, Delivery, HistoryItem, Kind, NotificationKey};

@@ -449,8 +449,10 @@ fn replicas_that_only_the_lost_primary_has_introduced_find_each_other() {
 }
 
 #[test]
-fn removing_the_primary_region_stops_the_deletion_of_a_replica() {
-    let mut world = World::with_set(&[EU, US]);
+fn in_format_15_removing_the_primary_region_stops_the_deletion_of_a_replica() {
+    let mut world = World::in_format(15);
+    world.change_primary(US, EU).unwrap();
+    world.settle();
     world.run(US, Op::ScheduleKeyDeletion { key_id: world.key_id, window_days: 7 }).unwrap();
     assert_eq!(world.state(US).removed_primary(), None);
     world.run(US, Op::RemoveRegion { region: region(EU) }).unwrap();

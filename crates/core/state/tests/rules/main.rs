@@ -29,6 +29,7 @@ mod import;
 mod interleavings;
 mod key_states;
 mod key_stores;
+mod last_copies;
 mod later;
 mod managed_keys;
 mod monitoring;

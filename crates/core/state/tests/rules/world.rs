@@ -14,6 +14,7 @@ use meridian_state::records::command::{
 };
 use meridian_state::records::identity_changes::IdentityChange;
 use meridian_state::records::identity_messages::IdentityMessage;
+use meridian_state::records::last_copies::Verdicts;
 use meridian_state::records::lost_changes::LostChangeKind;
 use meridian_state::records::messages::{Delivered, Message};
 use meridian_state::records::promotion::PromoteRefusal;
@@ -86,6 +87,19 @@ pub(crate) fn creation(key_id: KeyId, material: NewMaterial) -> Op {
     })
 }
 
+/// Returns the command with which the leader of `state` judges its due keys, if there are any.
+pub(crate) fn verdicts<'a>(
+    state: &RegionState,
+    reachable: impl Iterator<Item = &'a RegionState>,
+) -> Option<Op> {
+    let due: Vec<KeyId> = state.keys_to_judge().collect();
+    let answers = reachable
+        .filter_map(|other| Some((other.region().clone(), other.testimony(&due)?)))
+        .collect();
+    let keys = due.iter().map(|key_id| (*key_id, state.verdict(*key_id, &answers))).collect();
+    (!due.is_empty()).then(|| Op::ApplyVerdicts(Verdicts { asked_at: state.clock(), keys }))
+}
+
 pub(crate) fn material(number: u8) -> NewMaterial {
     let sealed = SealedMaterial {
         domain_key_id: DomainKeyId([1; 16]),
@@ -128,6 +142,14 @@ impl World {
     /// The same in Regions of an old release, which have no records.
     pub(crate) fn with_old_set(format: u8, members: &[&str]) -> Self {
         Self::empty(format).add_set(members)
+    }
+
+    /// Linked Regions in any format, with a primary in us-east-1 and a replica in eu-west-1.
+    pub(crate) fn in_format(format: u8) -> Self {
+        let mut world = Self::empty(format);
+        world.set_regions();
+        world.settle();
+        world.add_set(&[US, EU])
     }
 
     pub(crate) fn convert(&mut self, at: &str) {
@@ -423,7 +445,18 @@ impl World {
                 let rotate = RotateKey { key_id, kind: RotationType::Automatic, material };
                 self.run(name, Op::RotateKey(rotate)).expect("never refused");
             }
+            if let Some(verdicts) = self.verdicts(name) {
+                self.run(name, verdicts).expect("never refused");
+            }
         }
+    }
+
+    /// Asks the reachable Regions about the due keys, and returns the leader's command.
+    pub(crate) fn verdicts(&self, at: &str) -> Option<Op> {
+        let is_held = |from: &str, to: &str| self.held.contains(&(from.to_owned(), to.to_owned()));
+        let reachable =
+            REGIONS.into_iter().filter(|to| *to != at && !is_held(at, to) && !is_held(to, at));
+        verdicts(self.state(at), reachable.map(|name| self.state(name)))
     }
 
     /// Asserts what must be true at any time: there is at most one primary, and no Region encrypts

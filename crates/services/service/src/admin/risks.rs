@@ -4,6 +4,7 @@
 
 mod backups;
 mod certificates;
+mod deletions;
 mod disks;
 mod findings;
 mod root_key;
@@ -15,6 +16,7 @@ use meridian_api_types::admin::ContinuousBackup;
 use meridian_consensus::{MemberStatus, NodeFacts};
 use meridian_model::{NodeId, Region, Timestamp};
 
+pub(super) use self::deletions::LateDeletions;
 pub(super) use self::findings::Findings;
 use crate::admin::node_list;
 
@@ -61,6 +63,8 @@ pub(super) enum Kind {
     TwoHomes,
     NoHome,
     UnknownReplicas,
+    LastCopies,
+    LateDeletions,
     WeakerRegions,
     OtherRecoveryKey,
     OtherSettings,
@@ -90,7 +94,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 43] = [
+    pub(super) const ALL: [Self; 45] = [
         Self::Superseded,
         Self::RemovedRegion,
         Self::UnfinishedRemoval,
@@ -108,6 +112,8 @@ impl Kind {
         Self::TwoHomes,
         Self::NoHome,
         Self::UnknownReplicas,
+        Self::LastCopies,
+        Self::LateDeletions,
         Self::WeakerRegions,
         Self::OtherRecoveryKey,
         Self::OtherSettings,
@@ -156,6 +162,8 @@ impl Kind {
             Self::TwoHomes => "two_homes",
             Self::NoHome => "no_home",
             Self::UnknownReplicas => "unknown_replicas",
+            Self::LastCopies => "last_copies",
+            Self::LateDeletions => "late_deletions",
             Self::WeakerRegions => "weaker_regions",
             Self::OtherRecoveryKey => "other_recovery_key",
             Self::OtherSettings => "other_settings",
@@ -209,6 +217,8 @@ impl Kind {
             Self::TwoHomes => situation.found.two_homes(),
             Self::NoHome => situation.found.no_home(),
             Self::UnknownReplicas => situation.found.unknown_replicas(),
+            Self::LastCopies => situation.found.late_deletions.last_copies(),
+            Self::LateDeletions => situation.found.late_deletions.unanswered(),
             Self::WeakerRegions => situation.found.weaker_regions(),
             Self::OtherRecoveryKey => situation.found.other_recovery_key(),
             Self::OtherSettings => situation.found.other_settings(),

@@ -23,7 +23,7 @@ use crate::admin::failover::{key_set_progress, lost_identity, lost_key_change};
 use crate::admin::identity_home::identity_status;
 use crate::admin::quorum::quorum_status;
 use crate::admin::recovery::recovery_status;
-use crate::admin::risks::{Findings, Situation};
+use crate::admin::risks::{Findings, LateDeletions, Situation};
 use crate::admin::{Admin, no_leader};
 use crate::exclusion::shows_removal;
 use crate::kms::operations::{grants, policies};
@@ -162,6 +162,7 @@ impl Admin {
             missing_changes: state.missing_changes().len(),
             first_missing_change: state.missing_changes().next().map(|(_, text)| text.clone()),
             disputes: state.disputes().cloned().collect(),
+            late_deletions: LateDeletions::of(state),
             removed_primary: state.removed_primary().cloned(),
             removed_replica: state.removed_replica().cloned(),
             awaits_sets_from: state.awaits_sets_from(),

@@ -10,6 +10,7 @@ use meridian_state::RegionState;
 use meridian_state::records::identity_messages::SecretReference;
 
 use crate::node::read_deadline;
+use crate::scheduler::last_copies;
 use crate::services::Services;
 
 impl MaterialResealer for Services {
@@ -101,6 +102,9 @@ impl AskHandler for Services {
                 return Ok(answer);
             }
             if let Some(answer) = self.authenticator.usage.answer(&question) {
+                return Ok(answer);
+            }
+            if let Some(answer) = last_copies::answer(&self.node.state(), &question) {
                 return Ok(answer);
             }
             let failover = self.node.failover().map_err(|_| CannotAnswer)?;

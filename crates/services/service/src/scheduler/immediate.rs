@@ -29,7 +29,7 @@ impl Scheduler {
     }
 
     /// Waits until this node has applied the deletions, expiries and rotations that are due at
-    /// `time`.
+    /// `time`, apart from deletions that have been delayed.
     pub async fn finish_due_work(&self, time: Timestamp) {
         while self.node.now() < time || has_due_work(&self.node.state(), time) {
             self.wakeup.notify_one();
@@ -39,5 +39,8 @@ impl Scheduler {
 }
 
 fn has_due_work(state: &RegionState, time: Timestamp) -> bool {
-    state.is_tick_due(time) || rotations::due_keys(state, time).next().is_some()
+    let is_undecided = |key_id| state.deletion_delay(key_id).is_none();
+    state.is_tick_due(time)
+        || state.keys_to_judge().any(is_undecided)
+        || rotations::due_keys(state, time).next().is_some()
 }

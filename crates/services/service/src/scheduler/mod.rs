@@ -8,6 +8,7 @@
 mod divergence;
 mod greetings;
 mod immediate;
+pub(crate) mod last_copies;
 mod membership;
 pub(crate) mod plans;
 mod rotations;
@@ -61,6 +62,8 @@ pub struct Scheduler {
     removal_file: Arc<RemovalFile>,
     /// Starts a round of scheduled work before its time.
     wakeup: Notify,
+    /// Starts the check of due multi-Region keys before its time.
+    keys_are_due: Notify,
     /// Starts a round of automatic rotations.
     rotations_due: Notify,
 }
@@ -84,6 +87,7 @@ impl Scheduler {
             admin,
             removal_file,
             wakeup: Notify::new(),
+            keys_are_due: Notify::new(),
             rotations_due: Notify::new(),
         }
     }
@@ -94,6 +98,7 @@ impl Scheduler {
         Box::pin(async move {
             tokio::join!(
                 self.run_due_work(),
+                self.run_destructions(),
                 self.run_rotations(),
                 self.kms.run_usage_flush(),
                 self.authenticator.usage.run_flush(),
@@ -186,6 +191,7 @@ impl Scheduler {
         let is_idle = now.since(state.clock()) > IDLE_MAX;
         if state.is_tick_due(now) || is_idle {
             self.node.commit(Op::Tick).await?;
+            self.keys_are_due.notify_one();
         }
         if rotations::due_keys(&self.node.state(), now).next().is_some() {
             self.rotations_due.notify_one();

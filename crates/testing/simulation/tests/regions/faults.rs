@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use meridian_fuzz_support::Seed;
 use meridian_model::time::days;
-use meridian_model::{RotationType, Timestamp};
+use meridian_model::{KeyId, RotationType, Timestamp};
+use meridian_state::records::last_copies::{Delay, Verdicts};
 use meridian_state::tables::schedule::Due;
 use meridian_state::{Op, RegionState};
 
@@ -175,6 +176,7 @@ impl World {
         }
         let before = self.groups[at].clone();
         self.commit(at, Op::Tick);
+        self.judge_due_keys(at);
         for due in before.due(self.groups[at].clock()) {
             match due {
                 Due::Rotation(key_id) => {
@@ -185,6 +187,30 @@ impl World {
                 }
                 Due::Deletion(_) => self.check_date(at, &before, due, "a key is deleted"),
                 Due::Expiry(..) => self.check_date(at, &before, due, "imported material expires"),
+            }
+        }
+    }
+
+    /// Asks the reachable Regions about the multi-Region keys whose date has come.
+    fn judge_due_keys(&mut self, at: usize) {
+        let state = &self.groups[at];
+        let due: Vec<KeyId> = state.keys_to_judge().collect();
+        if due.is_empty() {
+            return;
+        }
+        let is_reachable = |to: &usize| {
+            let is_cut = self.cuts.contains(&(at, *to)) || self.cuts.contains(&(*to, at));
+            *to != at && self.serves(*to) && !is_cut
+        };
+        let answer = |from: usize| Some((self.region(from), self.groups[from].testimony(&due)?));
+        let answers = self.all().filter(is_reachable).filter_map(answer).collect();
+        let keys = due.iter().map(|key_id| (*key_id, state.verdict(*key_id, &answers))).collect();
+        let asked_at = state.clock().max(self.time(at));
+        self.commit(at, Op::ApplyVerdicts(Verdicts { asked_at, keys }));
+        for key_id in due {
+            if let Some(Delay::LastCopy(keys)) = self.groups[at].deletion_delay(key_id) {
+                self.reached.insert("the last copy of a key is kept");
+                self.key_ledger.warn(&self.groups, at, key_id, keys.0.keys().cloned().collect());
             }
         }
     }
@@ -217,7 +243,11 @@ impl World {
             self.do_due_work(at);
             let state = &self.groups[at];
             let error = self.now.since(state.clock()).max(state.clock().since(self.now));
-            let is_overdue = state.due(self.now).any(|due| due.is_done_by_tick());
+            let is_overdue = state.due(self.now).any(|due| match due {
+                Due::Deletion(key_id) => state.deletion_delay(key_id).is_none(),
+                Due::Expiry(..) => true,
+                Due::Rotation(_) => false,
+            });
             if self.serves(at) && (error > CLOCK_ERROR_MAX || is_overdue) {
                 return Err(format!("{} has the wrong time, or overdue work", state.region()));
             }

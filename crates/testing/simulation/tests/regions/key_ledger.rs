@@ -34,12 +34,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_model::{KeyId, KeyMaterialId, KeyState, Region, Timestamp};
+use meridian_state::records::last_copies::LAST_COPY_FORMAT;
 use meridian_state::records::lost_changes::LostChangeKind;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::plans::PlanChange;
 use meridian_state::{Command, Op, RegionState};
 
 use crate::key_rows::{Rows, Transition};
+use crate::last_copies::Reliance;
 use crate::ledger::{Answer, PROMOTION_GAP};
 use crate::lineage::{Lineage, revived_risks};
 
@@ -124,6 +126,7 @@ pub(crate) struct Notes {
     /// The set's number of reconciliations when this copy last agreed with the others.
     reconciliations: usize,
     lineage: Lineage<Change>,
+    reliance: Reliance,
 }
 
 impl Notes {
@@ -438,6 +441,7 @@ impl KeyLedger {
             }
             let before = set.copies[at].rows.take();
             let used = set.copies[at].used.clone();
+            let mut reliance = std::mem::take(&mut set.copies[at].reliance);
             let dropped = set.read(at, region, after.clone());
             let Some(before) = &before else { continue };
             let step = Transition {
@@ -445,6 +449,7 @@ impl KeyLedger {
                 command,
                 now: state.clock(),
                 is_upgraded: state.format() >= OWNERSHIP_FORMAT,
+                checks_last_copy: state.format() >= LAST_COPY_FORMAT,
                 before,
                 after: after.as_ref(),
                 listed,
@@ -460,6 +465,12 @@ impl KeyLedger {
             };
             let is_strict = before.has_switched && !set.is_legacy();
             let mut verdict = step.check_material(is_strict, &used);
+            reliance.follow(&step);
+            if after.is_some() {
+                set.copies[at].reliance = reliance;
+            } else if groups.iter().all(|other| other.key(*key_id).is_none()) {
+                verdict = verdict.and_then(|()| reliance.check_destruction(&set.was_deleted));
+            }
             if is_strict {
                 verdict = verdict
                     .and_then(|()| {
@@ -470,6 +481,22 @@ impl KeyLedger {
             }
             self.violations.extend(verdict.err().map(|what| format!("{region} {what} ({key_id})")));
         }
+    }
+
+    /// Notes that the status of `at` names keys in `missed` as the reason for a late deletion.
+    pub(crate) fn warn(
+        &mut self,
+        groups: &[RegionState],
+        at: usize,
+        key_id: KeyId,
+        missed: BTreeSet<Region>,
+    ) {
+        let is_gone =
+            |state: &RegionState| missed.contains(state.region()) && state.key(key_id).is_none();
+        if !self.has_seen_restore && groups.iter().any(is_gone) {
+            self.violations.push(format!("{key_id} is kept, although no key was lost"));
+        }
+        self.set(key_id).copies[at].reliance.warn(missed);
     }
 
     pub(crate) fn acknowledge(&mut self, at: usize, key_id: KeyId, change: Change) {

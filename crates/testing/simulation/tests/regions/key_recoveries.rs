@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use meridian_model::{KeyId, KeyMaterialId, KeyState};
+use meridian_state::records::last_copies::Delay;
 use meridian_state::records::lost_changes::LostChangeKind;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::plans::Phase;
@@ -10,7 +11,6 @@ use meridian_state::{Op, RegionState};
 
 use crate::clocks::{Fault, NODES};
 use crate::key_rows::Rows;
-use crate::key_sets::WINDOW_DAYS;
 use crate::world::{Kind, World};
 
 const US: usize = 0;
@@ -49,6 +49,17 @@ fn change_period(world: &mut World, at: usize) -> Option<u32> {
 
 fn losses(world: &World, at: usize) -> Vec<LostChangeKind> {
     world.groups[at].lost_changes().map(|loss| loss.what.clone()).collect()
+}
+
+/// Lets all waiting periods pass, and expects that only `at` still has the first key.
+fn assert_last_copy_is_kept(world: &mut World, at: usize) {
+    for _ in 0..3 {
+        world.finish().unwrap();
+        world.let_days_pass(31);
+    }
+    let key_id = world.keys[0];
+    assert_eq!(world.holders(key_id).collect::<Vec<_>>(), [at]);
+    assert!(matches!(world.groups[at].deletion_delay(key_id), Some(Delay::LastCopy(_))));
 }
 
 #[test]
@@ -97,18 +108,17 @@ fn the_most_recent_promotion_of_a_key_wins() {
 }
 
 #[test]
-fn a_replica_lost_in_a_restore_starts_no_countdown() {
+fn a_primary_outlives_its_date_if_a_restore_has_lost_its_replica() {
     for mut world in clusters(2) {
         world.schedule_deletion(US, world.keys[0]);
         world.restore(EU, 0);
         world.finish().unwrap();
-        assert_eq!(first_key(&world, US).key.state, KeyState::Disabled);
-        assert_eq!(losses(&world, US), [LostChangeKind::Deletion(WINDOW_DAYS)]);
+        assert_last_copy_is_kept(&mut world, US);
     }
 }
 
 #[test]
-fn a_replica_lost_before_its_primary_heard_of_it_starts_no_countdown() {
+fn a_primary_outlives_its_date_if_a_replica_was_lost_before_its_confirmation() {
     let mut world = World::of(Kind::Careless, 2, false);
     world.create_key(US);
     world.replicate(US, world.keys[0], EU);
@@ -117,7 +127,7 @@ fn a_replica_lost_before_its_primary_heard_of_it_starts_no_countdown() {
     world.schedule_deletion(US, world.keys[0]);
     world.restore(EU, 0);
     world.finish().unwrap();
-    assert_ne!(first_key(&world, US).key.state, KeyState::PendingDeletion);
+    assert_last_copy_is_kept(&mut world, US);
 }
 
 #[test]
@@ -161,15 +171,16 @@ fn a_takeover_keeps_a_scheduled_deletion() {
 }
 
 #[test]
-fn a_restore_does_not_revive_a_deletion_that_a_lost_replica_has_cancelled() {
+fn a_restored_primary_remembers_a_lost_replica_after_the_others_are_deleted() {
     for mut world in clusters(3) {
         world.schedule_deletion(US, world.keys[0]);
         world.back_up(US);
         for backup in [EU, world.backups.len() - 1] {
             world.restore(backup, 0);
             world.admit_and_settle(AP).unwrap();
-            assert_eq!(first_key(&world, US).key.state, KeyState::Disabled);
         }
+        world.schedule_deletion(AP, world.keys[0]);
+        assert_last_copy_is_kept(&mut world, US);
     }
 }
 
@@ -384,11 +395,12 @@ fn a_key_whose_deletion_is_cancelled_waits_for_the_imports_of_its_new_copy() {
     world.restore(3, 0);
     world.schedule_deletion(US, key_id);
     world.finish().unwrap();
+    assert!(world.commit(US, Op::CancelKeyDeletion(key_id)));
     assert_eq!(first_key(&world, US).key.state, KeyState::PendingImport);
 }
 
 #[test]
-fn a_restored_primary_doubts_a_missing_replica_before_that_region_has_reported() {
+fn a_restored_primary_remembers_a_replica_that_a_newer_copy_lacks() {
     for mut world in clusters(3) {
         world.schedule_deletion(US, world.keys[0]);
         world.back_up(US);
@@ -397,7 +409,8 @@ fn a_restored_primary_doubts_a_missing_replica_before_that_region_has_reported()
         world.restore(3, 0);
         world.admit(AP, US);
         world.exchange(AP, US, u64::MAX).unwrap();
-        assert_eq!(first_key(&world, US).key.state, KeyState::Disabled);
+        world.schedule_deletion(AP, world.keys[0]);
+        assert_last_copy_is_kept(&mut world, US);
     }
 }
 
@@ -409,7 +422,7 @@ fn a_restored_primary_does_not_take_a_missing_reservation_for_a_deleted_replica(
     world.schedule_deletion(US, world.keys[0]);
     world.recover(US, 0);
     world.finish().unwrap();
-    assert_eq!(first_key(&world, US).key.state, KeyState::Disabled);
+    assert_last_copy_is_kept(&mut world, US);
 }
 
 #[test]

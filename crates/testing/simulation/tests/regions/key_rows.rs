@@ -3,9 +3,13 @@
 //! - Material disappears only with its key, at the end of a countdown. Imported material also
 //!   disappears when it is deleted or expires, or is withdrawn before it has encrypted here.
 //! - A key becomes unusable only if a user asks for that, or if it lacks imported key material.
-//! - Only a user enables a key, schedules its deletion or cancels that. The exception is a primary
-//!   that waits for its replicas: after any restore, it may be disabled and list the deletion.
-//!   So may a replica when the Region of its primary says that it has no key.
+//! - Only a user enables a key, schedules its deletion or cancels that.
+//!
+//! [`crate::last_copies`] says when a countdown may end. Storage format 15 has no such check, and
+//! cancels deletions instead:
+//!
+//! - After any restore, a primary that waits for its replicas may be disabled and list the
+//!   deletion. So may a replica when the Region of its primary says that it has no key.
 //! - Such a primary must do so if it gives up a replica in a Region where no user ever deleted one.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,6 +95,7 @@ pub(crate) struct Transition<'a> {
     /// The Region's time.
     pub(crate) now: Timestamp,
     pub(crate) is_upgraded: bool,
+    pub(crate) checks_last_copy: bool,
     pub(crate) before: &'a Rows,
     pub(crate) after: Option<&'a Rows>,
     pub(crate) listed: Vec<LostChangeKind>,
@@ -198,7 +203,9 @@ impl Transition<'_> {
             && self.reported().is_some_and(|copy| {
                 copy.record.owner().region == *self.region && copy.record.rank.position == 0
             });
-        let may_cancel = has_seen_restore && (was_waiting || hands_back || self.loses_primary());
+        let may_cancel = !self.checks_last_copy
+            && has_seen_restore
+            && (was_waiting || hands_back || self.loses_primary());
         let is_cancelled = before.key.deletion.is_some() && after.key.deletion.is_none();
         let is_listed = self.listed.iter().any(|loss| matches!(loss, LostChangeKind::Deletion(_)));
         let is_given_up = |region: &Region| {
@@ -209,6 +216,8 @@ impl Transition<'_> {
                 && !is_new
                 && (after.due().is_some() || !after.set().replicas.contains_key(region))
         };
+        let must_cancel =
+            !self.checks_last_copy && was_waiting && before.set().replicas.keys().any(is_given_up);
         let earliest = before.due().unwrap_or_else(|| self.command.at.plus(days(WINDOW_DAYS)));
         let fault = if before.is_complete() && !before.is_usable() && after.is_usable() {
             "enables the key unasked"
@@ -222,7 +231,7 @@ impl Transition<'_> {
             "cancels an acknowledged deletion"
         } else if is_cancelled != is_listed {
             "must list a deletion exactly when it cancels one"
-        } else if was_waiting && !is_cancelled && before.set().replicas.keys().any(is_given_up) {
+        } else if must_cancel && !is_cancelled {
             "takes a lost replica for a deleted one"
         } else {
             return Ok(());

@@ -28,6 +28,7 @@ mod key_ledger;
 mod key_recoveries;
 mod key_rows;
 mod key_sets;
+mod last_copies;
 mod ledger;
 mod lineage;
 mod links;

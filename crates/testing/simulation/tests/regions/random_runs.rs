@@ -10,6 +10,7 @@ const DEFAULT_SEEDS: u64 = 300;
 /// Events without which the simulation would show little.
 const EXPECTED: &[&str] = &[
     "a key is deleted",
+    "the last copy of a key is kept",
     "a key without a primary is promoted",
     "a lost key change is listed",
     "the status asks for a promotion",

@@ -9,6 +9,7 @@ mod identities;
 mod imports;
 mod key_policies;
 mod key_states;
+mod last_copies;
 mod last_usage;
 mod lifetimes;
 mod multi_region;

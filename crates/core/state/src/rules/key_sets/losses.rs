@@ -12,7 +12,6 @@ use crate::records::lost_changes::{LostChange, LostChangeKind, PrimacyNote};
 use crate::records::messages::Message;
 use crate::records::ownership::Rank;
 use crate::records::rows::{Change, Row, RowId};
-use crate::rules::import::state_without_deletion;
 use crate::rules::key_sets::set::KeySet;
 
 impl KeySet<'_> {
@@ -82,15 +81,6 @@ impl KeySet<'_> {
         let is_later = |theirs: &Rank| theirs > set_in && theirs.changed_at >= set_in.changed_at;
         !(is_covered && new.period_set.as_ref().is_some_and(is_later))
     }
-}
-
-/// Lists the key's scheduled deletion as lost, and returns the key without it. Use this when
-/// another key of the set was lost rather than deleted: its ciphertexts may now depend on this one,
-/// so the user has to decide again.
-pub(crate) fn give_up_deletion(draft: &mut Draft<'_>, key: &KeyRecord) -> KeyRecord {
-    let Some(deletion) = key.deletion else { return key.clone() };
-    record_lost_change(draft, key, LostChangeKind::Deletion(deletion.window_days));
-    KeyRecord { state: state_without_deletion(draft.state, key), deletion: None, ..key.clone() }
 }
 
 /// Records a lost change as a row and as an event.

@@ -9,6 +9,7 @@
 //! | `sending`, `receiving`, `imported` | the exchange of copies and key material |
 //! | `trust`, `signed_promotions` | whose copies are accepted |
 //! | `losses` | listing the changes that a newer copy discards |
+//! | `last_copies` | destroying a key once the other Regions have been asked |
 //! | `survey` | the switch to records, and hearing from all Regions after a restore |
 //! | `delivery`, `digests`, `resync` | message order, cross-checks and repair |
 //! | `legacy` | the rules for old logs, and for the messages that they have left in outboxes |
@@ -16,6 +17,7 @@
 pub(crate) mod delivery;
 pub(crate) mod digests;
 mod imported;
+pub(crate) mod last_copies;
 mod legacy;
 pub(crate) mod losses;
 pub mod primary;
@@ -27,6 +29,8 @@ mod set;
 pub(crate) mod signed_promotions;
 pub(crate) mod survey;
 mod trust;
+
+pub(crate) use legacy::cancellations::is_cancelled_by_removal;
 
 /// The first epoch of a set.
 pub(crate) const FIRST_EPOCH: u64 = 1;

@@ -17,9 +17,9 @@ use crate::records::lost_changes::LostChangeKind;
 use crate::records::messages::{Message, NewPrimary};
 use crate::records::ownership::{Rank, Record};
 use crate::rules::import::state_after_updating;
-use crate::rules::key_sets::legacy;
-use crate::rules::key_sets::losses::{give_up_deletion, record_lost_change};
+use crate::rules::key_sets::losses::record_lost_change;
 use crate::rules::key_sets::set::KeySet;
+use crate::rules::key_sets::{last_copies, legacy};
 use crate::rules::key_states::Requirement;
 use crate::rules::{recovery, rotation};
 use crate::tables::region_state::RegionState;
@@ -45,6 +45,7 @@ pub(crate) fn reserve_replica(draft: &mut Draft<'_>, reserve: &ReserveReplica) -
         }));
     }
     set.add_member(region, ReplicaStatus::Reserved);
+    last_copies::note_replica(draft, key.key_id, region, reserve.created_at);
     set.advance();
     let request = ReplicaRequest {
         account: key.account,
@@ -149,10 +150,9 @@ pub(crate) fn give_up_member(draft: &mut Draft<'_>, region: &Region, key_id: Key
         return legacy::membership::remove_lost_replica(draft, region, key_id);
     }
     if let Some(mut set) = KeySet::load(draft.state, key_id) {
+        legacy::cancellations::on_removal(&mut set, draft);
         if set.is_primary() {
-            set.remove_member(draft, region, true);
-        } else {
-            set.cancel_deletion(draft);
+            set.remove_member(draft, region);
         }
         set.store(draft);
     }
@@ -296,14 +296,7 @@ impl KeySet<'_> {
         }
     }
 
-    pub(super) fn cancel_deletion(&mut self, draft: &mut Draft<'_>) {
-        self.key = give_up_deletion(draft, &self.key);
-    }
-
-    pub(super) fn remove_member(&mut self, draft: &mut Draft<'_>, region: &Region, is_lost: bool) {
-        if is_lost {
-            self.cancel_deletion(draft);
-        }
+    pub(super) fn remove_member(&mut self, draft: &mut Draft<'_>, region: &Region) {
         if self.copy.replicas.remove(region) == Some(ReplicaStatus::Created) {
             self.copy.departed.insert(region.clone());
         }

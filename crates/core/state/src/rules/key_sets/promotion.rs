@@ -53,7 +53,7 @@ pub(crate) fn promote_key(
     set.begin_term(set.copy.record.promoted(generation, state.set_owner(here)));
     if set.copy.replicas.keys().any(|region| state.has_removed(region)) {
         set.copy.replicas.retain(|region, _| !state.has_removed(region));
-        set.cancel_deletion(draft);
+        legacy::cancellations::on_removal(&mut set, draft);
     }
     set.open.newer.retain(|_, newer| newer.rank > set.copy.record.rank);
     set.take_up(draft);

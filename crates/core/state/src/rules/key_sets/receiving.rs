@@ -18,6 +18,7 @@ use crate::records::messages::{MaterialReference, Message};
 use crate::records::ownership::Rank;
 use crate::records::rows::Row;
 use crate::records::signed_promotions::Role;
+use crate::rules::key_sets::legacy::cancellations;
 use crate::rules::key_sets::sending::{REPLIES_MAX, send_absent};
 use crate::rules::key_sets::set::KeySet;
 use crate::rules::key_sets::{survey, trust};
@@ -240,30 +241,26 @@ impl KeySet<'_> {
         self.note_strays(&old);
         self.open.newer.retain(|_, newer| newer.rank > new.record.rank);
         self.open.lacks_primary &= old.record.rank.term == new.record.rank.term;
-        self.copy.held = old.held;
+        self.copy.held = std::mem::take(&mut old.held);
         self.copy.missing.clear();
         if self.key.state == KeyState::Updating && old.record.rank != new.record.rank {
             self.key.state = KeyState::Enabled; // unless it lacks an import of the new copy
         }
         if self.shares_material() {
             old.versions.append(&mut self.copy.versions);
-            self.copy.versions = old.versions;
+            self.copy.versions = std::mem::take(&mut old.versions);
         } else {
             self.follow_imports(draft);
         }
         if self.is_primary() {
             draft.recall_former_owner(Role::Primary(self.key.key_id), &new.record);
             self.await_confirmations();
-            let may_be_lost = |region: &Region| {
-                !new.lists(region) && (self.state.was_restored(region) || self.state.awaits(region))
-            };
-            if old.record.owner().region == *self.here() && old.replicas.keys().any(may_be_lost) {
-                self.cancel_deletion(draft);
-            }
+            cancellations::on_newer_copy(self, draft, &old);
             // An operator has removed these Regions here, but not in the new copy.
             for region in old.departed.iter().filter(|region| new.lists(region)) {
                 if !self.state.is_region(region) && !new.is_handed_over() {
-                    self.remove_member(draft, region, true);
+                    cancellations::on_removal(self, draft);
+                    self.remove_member(draft, region);
                 }
             }
             return;
@@ -340,18 +337,13 @@ impl KeySet<'_> {
         } else if from != self.copy.primary() {
             self.open.strays.remove(from);
             if self.is_owned() && self.copy.lists(from) {
-                // A backup doesn't show what became of a reservation.
-                let is_unknown = !is_created && self.state.was_restored(self.here());
-                let may_be_lost =
-                    cause == Absence::PossiblyLost || self.state.has_heard_of_later_group(from);
-                self.remove_member(draft, from, may_be_lost || is_unknown);
+                cancellations::on_absence(&mut self, draft, from, cause);
+                self.remove_member(draft, from);
             }
         } else if cause == Absence::BeforeHandOver && self.key.state == KeyState::Updating {
             self.take_back(draft);
         } else if !std::mem::replace(&mut self.open.lacks_primary, true) {
-            if cause == Absence::PossiblyLost {
-                self.cancel_deletion(draft);
-            }
+            cancellations::on_absence(&mut self, draft, from, cause);
             self.ask_everyone(draft);
         }
         self.store(draft);

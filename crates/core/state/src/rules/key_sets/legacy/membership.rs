@@ -26,11 +26,11 @@ use crate::records::rows::Row;
 use crate::rules::deletion::start_window;
 use crate::rules::import::state_after_updating;
 use crate::rules::key_sets::FIRST_EPOCH;
+use crate::rules::key_sets::legacy::cancellations::give_up_deletion;
 use crate::rules::key_sets::legacy::fencing::follow;
 use crate::rules::key_sets::legacy::resync::send_key;
 use crate::rules::key_sets::legacy::signed_promotions::{is_accepted, request_current_primary};
 use crate::rules::key_sets::legacy::{fencing, primary, rejoining, shared_rotation};
-use crate::rules::key_sets::losses::give_up_deletion;
 use crate::rules::key_states::Requirement;
 use crate::tables::region_state::RegionState;
 

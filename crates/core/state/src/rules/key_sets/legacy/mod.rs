@@ -1,6 +1,8 @@
 //! The rules of 0.3.0 for key sets. They are frozen, because old Raft logs must replay to the same
 //! bytes. A converted Region uses them only for a request for a replica that was still queued.
+//! [`cancellations`] has the rules of 0.4.0 that have been replaced since.
 
+pub(super) mod cancellations;
 pub(super) mod digests;
 pub(super) mod failover;
 mod fencing;
