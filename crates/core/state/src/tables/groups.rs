@@ -162,6 +162,14 @@ impl RegionState {
         self.identities().is_home(self.region()) && self.other_regions().next().is_none()
     }
 
+    /// Returns whether another Region has admitted a later group of `peer` than this one has.
+    pub(crate) fn has_heard_of_later_group(&self, peer: &Region) -> bool {
+        let reports = self.other_regions().filter_map(|region| self.identity_report(region));
+        let mut reported = reports.filter_map(|report| report.groups.get(peer));
+        self.peer_group(peer)
+            .is_some_and(|known| reported.any(|group| group.supersedes(known.group)))
+    }
+
     /// Returns the Regions that have shown that this group runs on older data than it once had.
     pub fn data_losses(&self) -> impl Iterator<Item = &Region> {
         self.tables.data_losses.keys()

@@ -87,6 +87,7 @@ impl RegionState {
         let is_accepted = |(region, answer): &(&Region, &Testimony)| {
             self.is_region(region)
                 && self.peer_group(region).is_none_or(|known| Some(known.group) == answer.group)
+                && !self.has_heard_of_later_group(region)
         };
         let witness = |(region, answer): (&'a Region, &'a Testimony)| {
             // A new Region may have the name of one that was removed, or left out of a restore.

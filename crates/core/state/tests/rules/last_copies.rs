@@ -144,6 +144,17 @@ fn a_loss_before_the_deletion_was_scheduled_does_not_delay_it() {
 }
 
 #[test]
+fn a_former_primary_outlives_a_promoted_one_that_a_restore_has_lost() {
+    let mut world = World::with_set(&[US, EU]);
+    world.schedule(US);
+    world.promote(EU).unwrap();
+    world.settle();
+    world.restore_and_admit(EU, early_backup(EU));
+    world.pass_days(7);
+    world.assert_misses(US, EU);
+}
+
+#[test]
 fn a_marker_shows_that_a_restored_region_has_lost_nothing() {
     let mut world = World::with_set(&[US, EU]);
     world.schedule(US);

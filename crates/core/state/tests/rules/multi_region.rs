@@ -113,6 +113,10 @@ impl World {
         let names: Vec<Region> = self.regions.keys().cloned().collect();
         for name in names {
             self.run(name.as_str(), Op::Tick).expect("never refused");
+            let others = self.regions.values().filter(|other| *other.region() != name);
+            if let Some(verdicts) = crate::world::verdicts(&self.regions[&name], others) {
+                self.run(name.as_str(), verdicts).expect("never refused");
+            }
         }
         self.settle();
     }

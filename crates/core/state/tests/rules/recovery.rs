@@ -220,21 +220,6 @@ proptest! {
 }
 
 #[test]
-fn a_restore_that_loses_the_primary_stops_the_deletion_of_a_replica() {
-    let mut world = World::with_set(&[US]);
-    let backup = world.state(EU).clone();
-    world.replicate(US, EU).unwrap();
-    world.settle();
-    world.run(US, Op::ScheduleKeyDeletion { key_id: world.key_id, window_days: 7 }).unwrap();
-    world.promote(EU).unwrap();
-    world.settle();
-    restore(&mut world, EU, backup);
-    admit_everywhere(&mut world, EU);
-    assert_eq!(world.key(US).deletion, None);
-    assert_eq!(world.lost(US).len(), 1);
-}
-
-#[test]
 fn a_newer_copy_does_not_bring_a_removed_region_back() {
     let mut world = World::with_set(&[US, EU, SOUTH]);
     let backup = world.state(US).clone();

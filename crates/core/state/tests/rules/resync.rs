@@ -130,7 +130,7 @@ fn only_a_resync_may_come_behind_a_gap() {
 #[test]
 fn a_dropped_report_of_a_deletion_is_repeated() {
     // The replica is deleted, and the report of the deletion is dropped.
-    let mut world = World::with_set(&[US, EU]);
+    let mut world = World::with_set(&[US, EU, SOUTH]);
     let key_id = world.key_id;
     world.hold(EU, US);
     world.run(EU, Op::ScheduleKeyDeletion { key_id, window_days: 7 }).expect("scheduled");
@@ -139,7 +139,9 @@ fn a_dropped_report_of_a_deletion_is_repeated() {
     world.trim(EU, US);
     world.heal();
     world.settle();
-    assert!(world.key(US).multi_region.as_ref().expect("a set").replicas.is_empty());
+    assert!(
+        world.key(US).multi_region.as_ref().expect("a set").replicas.keys().eq([&region(SOUTH)])
+    );
 }
 
 #[test]

@@ -54,9 +54,11 @@ fn losses(world: &World, at: usize) -> Vec<LostChangeKind> {
 /// Lets all waiting periods pass, and expects that only `at` still has the first key.
 fn assert_last_copy_is_kept(world: &mut World, at: usize) {
     for _ in 0..3 {
-        world.finish().unwrap();
+        world.admit_and_settle(at).unwrap();
+        world.compare_digests().unwrap();
         world.let_days_pass(31);
     }
+    world.check_step().unwrap();
     let key_id = world.keys[0];
     assert_eq!(world.holders(key_id).collect::<Vec<_>>(), [at]);
     assert!(matches!(world.groups[at].deletion_delay(key_id), Some(Delay::LastCopy(_))));
@@ -112,7 +114,6 @@ fn a_primary_outlives_its_date_if_a_restore_has_lost_its_replica() {
     for mut world in clusters(2) {
         world.schedule_deletion(US, world.keys[0]);
         world.restore(EU, 0);
-        world.finish().unwrap();
         assert_last_copy_is_kept(&mut world, US);
     }
 }
@@ -126,7 +127,6 @@ fn a_primary_outlives_its_date_if_a_replica_was_lost_before_its_confirmation() {
     assert_eq!(first_key(&world, EU).key.state, KeyState::Enabled);
     world.schedule_deletion(US, world.keys[0]);
     world.restore(EU, 0);
-    world.finish().unwrap();
     assert_last_copy_is_kept(&mut world, US);
 }
 
@@ -371,6 +371,10 @@ fn a_primary_asks_again_for_the_answers_that_it_ignored_while_it_was_behind() {
     world.await_answers(US, &[EU]);
     assert!(world.groups[US].expects_newer_set(key_id));
 
+    // No other key has the new version, so the user has to confirm the deletion.
+    world.schedule_deletion(AP, key_id);
+    world.let_days_pass(8);
+    assert!(world.commit(AP, Op::CancelKeyDeletion(key_id)));
     world.schedule_deletion(AP, key_id);
     world.let_days_pass(8);
     world.finish().unwrap();
@@ -421,7 +425,6 @@ fn a_restored_primary_does_not_take_a_missing_reservation_for_a_deleted_replica(
     world.replicate(US, world.keys[0], EU);
     world.schedule_deletion(US, world.keys[0]);
     world.recover(US, 0);
-    world.finish().unwrap();
     assert_last_copy_is_kept(&mut world, US);
 }
 
@@ -504,4 +507,24 @@ fn an_old_backup_never_turns_rotation_back_on_silently() {
         let mut lost = world.groups.iter().flat_map(RegionState::lost_changes);
         assert_eq!(lost.any(|loss| loss.what == LostChangeKind::AutomaticRotation(None)), is_on);
     }
+}
+
+#[test]
+fn the_only_import_of_a_set_stays_until_another_key_has_it() {
+    let mut world = World::of(Kind::Careless, 2, false);
+    world.create_imported_key(US);
+    let key_id = world.keys[0];
+    world.replicate(US, key_id, EU);
+    world.settle().unwrap();
+    world.import_missing(EU, key_id);
+    let material_id = first_key(&world, US).key.current_material;
+    assert!(world.commit(US, Op::DeleteImportedMaterial { key_id, material_id }));
+    world.schedule_deletion(EU, key_id);
+    world.let_days_pass(8);
+    assert!(matches!(world.groups[EU].deletion_delay(key_id), Some(Delay::LastCopy(_))));
+
+    world.import_missing(US, key_id);
+    world.let_days_pass(1);
+    assert_eq!(world.holders(key_id).collect::<Vec<_>>(), [US]);
+    world.finish().unwrap();
 }

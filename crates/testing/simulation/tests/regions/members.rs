@@ -250,5 +250,10 @@ fn old_nodes_cannot_say_that_a_replica_in_their_successor_was_deleted() {
     world.promote_keys(EU, &[key_id], &[]);
     world.schedule_deletion(EU, key_id);
     world.await_answers(EU, &[AP]);
-    assert_eq!(rows(&world, EU).key.state, KeyState::Disabled);
+    world.schedule_deletion(US, key_id);
+    for _ in 0..3 {
+        world.settle_links(&[(US, EU), (EU, US), (EU, AP), (AP, EU)]).unwrap();
+        world.let_days_pass(8);
+    }
+    assert!(world.holders(key_id).next().is_some());
 }

@@ -61,18 +61,11 @@ pub(in crate::rules::key_sets) fn on_absence(
     let replica_may_be_lost = set.copy.replicas.get(from).is_some_and(|status| {
         // A backup doesn't show what became of a reservation.
         let is_unknown = *status == ReplicaStatus::Reserved && state.was_restored(state.region());
-        is_unknown || has_heard_of_later_group(state, from)
+        is_unknown || state.has_heard_of_later_group(from)
     });
     if cause == Absence::PossiblyLost || replica_may_be_lost {
         cancel(set, draft);
     }
-}
-
-/// Returns whether another Region has admitted a later group of `peer` than this one has.
-fn has_heard_of_later_group(state: &RegionState, peer: &Region) -> bool {
-    let reports = state.other_regions().filter_map(|region| state.identity_report(region));
-    let mut reported = reports.filter_map(|report| report.groups.get(peer));
-    state.peer_group(peer).is_some_and(|known| reported.any(|group| group.supersedes(known.group)))
 }
 
 fn cancel(set: &mut KeySet<'_>, draft: &mut Draft<'_>) {
