@@ -1,5 +1,6 @@
 """A Region loses every disk, and gets everything back from its continuous backup."""
 
+import base64
 import contextlib
 import datetime
 import json
@@ -19,6 +20,7 @@ from imitated_stores import KEY, S3
 from kms_checks import key_state, refused
 from own_deployment import OwnDeployment, deployed, eventually, meridian, run
 from own_regions import EU, US, WEST, OwnRegion, initialized, linked, started
+from paths import GOLDEN
 from processes import binary, wait_until
 from small_disks import filled, small_disk
 from write_ledger import Ledger
@@ -256,3 +258,17 @@ def test_neither_a_pipe_nor_the_data_disk_counts_as_protection(tmp_path: pathlib
         assert own.status()["recovery"]["lastBackupAtMs"] is None
         assert "could cost 1 key" in own.command("status")
         assert "on the same disk as its data" in own.command("status")
+
+
+def test_a_chain_of_format_1_with_its_root_key_is_enough_for_a_new_cluster(tmp_path: pathlib.Path) -> None:
+    known = json.loads((GOLDEN / "chain-v1/known.json").read_text())
+    directory = shutil.copytree(GOLDEN / "chain-v1", tmp_path / "backups")
+    with deployed(tmp_path, start=False) as own:
+        own.configure(f'[backup]\ndirectory = "{directory}"')
+        (own.files / "ca/recovery.key").write_text(known["recoveryKey"])
+        own.access_key = known["accessKey"]
+        restore(own, fails="add --new-cluster")
+        restore(own, "--new-cluster")
+        own.start(1)
+        own.assert_decrypts({"CiphertextBlob": base64.b64decode(known["ciphertext"])})
+        assert key_state(own.kms(), known["disabled"]) == "Disabled"

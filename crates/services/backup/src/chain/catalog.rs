@@ -145,8 +145,7 @@ pub(super) fn expired(files: &[Listed], retention: Duration) -> Vec<Name> {
         let is_over = if has_base {
             is_idle_for(retention) && old_bases.iter().any(is_replaced)
         } else {
-            // Its logs may continue a base in another place.
-            is_idle_for(retention.max(ABANDONED_AFTER))
+            is_idle_for(ABANDONED_AFTER)
         };
         let anchor = chain.iter().rfind(is_old_base).map_or(0, |base| base.name.start.index);
         let is_expired = |file: &&Listed| match file.name.kind {

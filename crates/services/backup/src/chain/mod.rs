@@ -13,7 +13,7 @@
 //! | `place` | a shelf on this node or in another Region, or a bucket |
 //! | `origin`, `appender`, `stream` | writing to one place |
 //! | `streams` | all streams of a node, and the changes that wait for them |
-//! | `replay` | a state from the files in all places |
+//! | `route`, `replay` | a state from the files in all places |
 //!
 //! Always true: a file only grows, and only the clock of the place that holds it makes it expire.
 //! No row is used before its tag has been verified.
@@ -25,6 +25,7 @@ mod names;
 mod origin;
 mod place;
 mod replay;
+mod route;
 mod shelf;
 mod stream;
 mod streams;

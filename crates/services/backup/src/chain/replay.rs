@@ -19,10 +19,11 @@ use meridian_system::time_text::iso_millis;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
-use super::catalog::{self, Content, End, Listed};
+use super::catalog::{self, Content, End};
 use super::log::{self, LogError, LogHeader};
 use super::names::{Kind, Lineage, Name};
 use super::place::{Place, in_time};
+use super::route::{Found, continuation, logs_of, route};
 use crate::reader::EncodedContents;
 use crate::{Backup, Contents, Header, ReadError, Summary};
 
@@ -103,9 +104,6 @@ pub enum ReplayError {
     #[error(transparent)]
     Read(#[from] ReadError),
 }
-
-/// A file, and the number of its place.
-type Found = (usize, Listed);
 
 /// The files in all places.
 pub struct Search {
@@ -195,37 +193,6 @@ impl Search {
         let mut bases: Vec<Found> = self.files.iter().filter(is_base).copied().collect();
         bases.sort_by_key(|(place, file)| (file.name.start, Reverse(*place)));
         bases
-    }
-
-    /// Returns the logs of `lineage` by their start, each with the last index that it can have.
-    fn logs(&self, lineage: Lineage) -> Vec<(Found, u64)> {
-        let is_wanted =
-            |(_, file): &&Found| file.name.is_log() && file.name.chain.lineage == lineage;
-        let wanted: Vec<&Found> = self.files.iter().filter(is_wanted).collect();
-        let chain_of = |(place, file): &Found| (*place, file.name.chain);
-        let mut logs = Vec::new();
-        for chain in wanted.chunk_by(|first, second| chain_of(first) == chain_of(second)) {
-            for &&(place, file) in chain {
-                // A log that the place hasn't read is needed only until the next one begins.
-                let next = chain.partition_point(|(_, other)| other.name.start <= file.name.start);
-                let bound = chain.get(next).map_or(u64::MAX, |(_, next)| next.name.start.index);
-                logs.push(((place, file), file.end().map_or(bound, |end| end.index)));
-            }
-        }
-        logs.sort_by_key(|((place, file), _)| (file.name.start.index, *place));
-        logs
-    }
-}
-
-/// Returns the fewest logs that lead from the entry `index` as far as possible.
-fn route(logs: &[(Found, u64)], mut index: u64) -> Vec<(Found, u64)> {
-    let (mut route, mut rest) = (Vec::new(), logs);
-    loop {
-        let begun = rest.partition_point(|((_, file), _)| file.name.start.index <= index);
-        let furthest = rest[..begun].iter().min_by_key(|(_, last)| Reverse(*last));
-        let Some(&(log, last)) = furthest.filter(|(_, last)| *last > index) else { return route };
-        route.push((log, last));
-        (index, rest) = (last, &rest[begun..]);
     }
 }
 
@@ -354,7 +321,7 @@ impl Replay<'_> {
         mut apply: impl FnMut(RowChange),
     ) -> Moment {
         let (search, mut reached) = (self.search, start.moment);
-        let mut logs = search.logs(start.lineage);
+        let mut logs = logs_of(&search.files, start.lineage);
         for &(found, _) in &logs {
             if let Content::Damaged(good_until) = found.1.content {
                 self.skip(found, good_until, "it is damaged or cut off");
@@ -458,13 +425,6 @@ impl Replay<'_> {
         }
         furthest.is_some() || self.breaks.contains(&end)
     }
-}
-
-/// Returns the records of a log after `reached`; `None` if the log has another history.
-fn continuation(after: Moment, mut records: Vec<Record>, reached: Moment) -> Option<Vec<Record>> {
-    let known = records.partition_point(|record| record.moment.index <= reached.index);
-    let joint = known.checked_sub(1).map_or(after, |last| records[last].moment);
-    (joint == reached || known == records.len()).then(|| records.split_off(known))
 }
 
 fn open_base(

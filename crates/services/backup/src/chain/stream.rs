@@ -30,6 +30,7 @@ const BUCKET_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const BUCKET_EXPIRY_INTERVAL: Duration = Duration::from_hours(1);
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(50);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
+const REFUSED_PAUSE_MAX: Duration = Duration::from_mins(1);
 /// A refused base is not sent again for this time, while the chain continues without it.
 const BASE_RETRY_PAUSE: Duration = Duration::from_mins(10);
 /// A new leader applies its predecessor's entries within this time.
@@ -55,7 +56,15 @@ struct Attempt {
     log_bytes: u64,
     /// The end of the logs.
     sent: Mark,
-    is_writing_base: bool,
+    next_base: NextBase,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NextBase {
+    WhenNeeded,
+    BeingWritten,
+    /// The last one has failed.
+    Overdue,
 }
 
 /// Work that must not delay the next segment.
@@ -78,13 +87,14 @@ impl Stream {
             if self.slot.is_retired() {
                 return;
             }
-            pause = match self.slot.has_worked_since(began) {
-                true => RETRY_PAUSE_MIN,
+            let doubled = (pause * 2).min(RETRY_PAUSE_MAX);
+            pause = if self.slot.has_worked_since(began) {
+                RETRY_PAUSE_MIN
+            } else if matches!(error, PlaceError::Refused(_) | PlaceError::Store(_)) {
                 // A place that keeps refusing a large base must not keep this node busy.
-                false if matches!(error, PlaceError::Refused(_)) => {
-                    (pause * 2).min(RETRY_PAUSE_MAX).max(began.elapsed() * 4)
-                }
-                false => (pause * 2).min(RETRY_PAUSE_MAX),
+                doubled.max((began.elapsed() * 4).min(REFUSED_PAUSE_MAX))
+            } else {
+                doubled
             };
             sleep(pause).await;
         }
@@ -96,14 +106,20 @@ impl Stream {
         let attempt = if let Some((extent, sent)) = self.continuable(&chains).await {
             let Extent { base, base_bytes, log_bytes, .. } = extent;
             let base = Some((base, base_bytes));
-            Attempt { chain: extent.base.chain, base, log_bytes, sent, is_writing_base: false }
+            Attempt {
+                chain: extent.base.chain,
+                base,
+                log_bytes,
+                sent,
+                next_base: NextBase::WhenNeeded,
+            }
         } else {
             self.slot.forget_stored();
             let (chain, head) =
                 (self.origin.new_chain(self.assignment.with_root_key)?, self.origin.feed.head());
             let sent = head.mark;
             let _ = chores.send(Chore::Base(head));
-            Attempt { chain, base: None, log_bytes: 0, sent, is_writing_base: true }
+            Attempt { chain, base: None, log_bytes: 0, sent, next_base: NextBase::BeingWritten }
         };
         let (chain, end) = (attempt.chain, attempt.sent.moment);
         let appender = Appender::begin(&self.origin, &self.assignment.place, chain, end).await?;
@@ -253,10 +269,9 @@ impl Stream {
                 Err(error) if attempt.lock().base.is_none() => return Err(error),
                 Err(error) => {
                     self.slot.set_chore_failure(Some(with_causes(&error)));
-                    if attempt.lock().is_writing_base {
+                    if attempt.lock().next_base == NextBase::BeingWritten {
                         sleep(BASE_RETRY_PAUSE).await;
-                        let mut attempt = attempt.lock();
-                        (attempt.is_writing_base, attempt.log_bytes) = (false, u64::MAX / 2);
+                        attempt.lock().next_base = NextBase::Overdue;
                     }
                 }
             }
@@ -270,7 +285,7 @@ impl Stream {
         tracing::info!(%place, %name, "the continuous backup has a new base");
         let mut attempt = attempt.lock();
         let is_first = attempt.base.replace((name, bytes)).is_none();
-        attempt.is_writing_base = false;
+        attempt.next_base = NextBase::WhenNeeded;
         if is_first {
             self.publish(&attempt);
         }
@@ -306,10 +321,14 @@ impl Attempt {
         let Some((base, base_bytes)) = self.base else { return false };
         let is_outweighed = self.log_bytes > base_bytes.max(LOG_BYTES_FREE);
         let is_old = head.mark.moment.at_ms.saturating_sub(base.start.at_ms) >= BASE_AGE_MAX_MS;
-        let is_needed =
-            (is_outweighed || is_old) && !self.is_writing_base && self.sent == head.mark;
+        let is_due = match self.next_base {
+            NextBase::WhenNeeded => is_outweighed || is_old,
+            NextBase::BeingWritten => false,
+            NextBase::Overdue => true,
+        };
+        let is_needed = is_due && self.sent == head.mark;
         if is_needed {
-            (self.is_writing_base, self.log_bytes) = (true, 0);
+            (self.next_base, self.log_bytes) = (NextBase::BeingWritten, 0);
         }
         is_needed
     }

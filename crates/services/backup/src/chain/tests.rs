@@ -300,7 +300,7 @@ fn only_an_old_base_of_the_same_group_lets_files_expire() {
         ("a flood of new bases", (20..90).map(|at| file(1, 1, Kind::Base, at, 6)).collect(), false),
         ("a new chain", vec![file(1, 2, Kind::Base, 20, 6)], false),
         ("another group", vec![file(2, 2, Kind::Base, 20, 9)], false),
-        ("a chain without a base", vec![file(1, 2, Kind::Log, 20, 6)], false),
+        ("a chain without a base", vec![file(1, 2, Kind::Log, 20, 0)], false),
         ("an old base in the chain", vec![file(1, 1, Kind::Base, 20, 9)], true),
         ("an old base in another chain", vec![file(1, 2, Kind::Base, 20, 9)], true),
     ] {
