@@ -281,13 +281,19 @@ fn next_steps(
             nodes.join(", ")
         );
     }
-    if !config.peer_regions.is_empty() {
+    if let Some(reason) = &started.manual_admission {
         let _ = writeln!(
             text,
-            "Then run `meridian region admit` once, from any Region. To have just one Region admit \
-             it, run this in that Region:\n  \
+            "The other Regions won't admit this Region automatically, because {reason}. Once it \
+             is running, run `meridian region admit` from any Region. To have just one Region \
+             admit it, run this in that Region:\n  \
              meridian region admit {} --ticket {}",
             config.node.region, started.ticket
+        );
+    } else if !config.peer_regions.is_empty() {
+        text.push_str(
+            "The other Regions will then admit this Region automatically. If anything prevents \
+             that, `meridian status` tells you what.\n",
         );
     }
     text

@@ -42,7 +42,8 @@ impl Arguments {
         let Some((restored, ticket)) = self.restored.clone().zip(self.ticket.clone()) else {
             return self.admit_everywhere(console).await;
         };
-        let admission = calls::AdmitRegion { restored: restored.clone(), ticket, home_sent: None };
+        let admission =
+            calls::AdmitRegion { restored: restored.clone(), ticket, home_sent: None, proof: None };
         self.place.call(admission).await?;
         Output::new(
             &json!({"admitted": restored}),

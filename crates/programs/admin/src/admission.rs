@@ -11,6 +11,7 @@ use meridian_api_types::admin::calls::{AdmitRegion, GetStatus};
 use meridian_model::Region;
 use meridian_state::operator::admission::Step;
 use meridian_state::operator::key_records::KeyComparison;
+use meridian_state::records::restore_proofs::RestoreProof;
 use serde::Serialize;
 
 use crate::cluster::ClusterSurvey;
@@ -44,6 +45,9 @@ pub struct Admission {
     pub key_comparison: Option<KeyComparison>,
     /// The reason why the admission is not possible, or has failed.
     pub problem: Option<String>,
+    /// Present if no operator has asked for the admission.
+    #[serde(skip)]
+    pub proof: Option<RestoreProof>,
 }
 
 /// Returns the admissions that `only`, or all restored Regions, wait for, in their order.
@@ -73,6 +77,7 @@ pub fn plan_admissions(
             identity_comparison: cluster.compare_identities(None),
             key_comparison: Some(keys.clone()),
             problem: cluster.unavailable.get(region).cloned().or(doubt),
+            proof: None,
         });
     }
     plan
@@ -168,7 +173,11 @@ async fn execute(
         step.identities = true;
         cluster.await_delivery(&step.region, DELIVERY_TIME).await?;
     }
-    let admission =
-        AdmitRegion { restored: step.restored.clone(), ticket: step.ticket.clone(), home_sent };
+    let admission = AdmitRegion {
+        restored: step.restored.clone(),
+        ticket: step.ticket.clone(),
+        home_sent,
+        proof: step.proof,
+    };
     Ok(client.call(Some(&step.region), admission).await?)
 }

@@ -1,5 +1,6 @@
 //! The client for operators, which the command line uses.
 
+use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,7 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::HOST;
 use http::{Method, Request as HttpRequest, StatusCode};
-use meridian_api_types::admin::{AdminCall, AdminRequest, Administration, Refusal, Request};
+use meridian_api_types::admin::{
+    AdminCall, AdminRequest, Administration, Operator, Refusal, Request,
+};
 use meridian_client::{Stream, StreamedResponse, send_once};
 use meridian_model::Region;
 use meridian_pki::RefusedCertificate;
@@ -20,6 +23,7 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
+use crate::administrator::{Administrator, encode};
 use crate::listener::{ANSWER_TIME_MAX, PATH};
 
 /// Address of a node's listener for operators.
@@ -30,6 +34,23 @@ pub enum NodeAddress {
     /// `host:port` of a TLS listener, with the operator's certificate and the trusted authority;
     /// see [`crate::tls::client_config`].
     Network(String, Arc<ClientConfig>),
+    /// The node in this process.
+    Own(OwnNode),
+}
+
+/// A node that runs an operator's task by itself.
+#[derive(Clone)]
+pub struct OwnNode {
+    /// Executes the requests.
+    pub administrator: Arc<dyn Administrator>,
+    /// The name in their audit records.
+    pub operator: Operator,
+}
+
+impl fmt::Debug for OwnNode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("OwnNode").field(&self.operator.name).finish()
+    }
 }
 
 /// Sends requests to a node, each on a new connection.
@@ -105,6 +126,10 @@ impl AdminClient {
         let body =
             serde_json::to_vec(&ask).expect("requests contain only strings, numbers and lists");
         let answered = match &self.address {
+            NodeAddress::Own(OwnNode { administrator, operator }) => {
+                let response = administrator.execute(operator.clone(), ask).await?;
+                return Ok(Answer::Whole(Some(encode(response)?.into())));
+            }
             NodeAddress::Socket(path) => exchange(socket(path).await?, "localhost", body).await,
             NodeAddress::Network(address, config) => {
                 let answered =
@@ -128,7 +153,11 @@ impl AdminClient {
 
 /// The body of a response.
 #[derive(Debug)]
-pub(crate) struct Answer(StreamedResponse);
+pub(crate) enum Answer {
+    Streamed(StreamedResponse),
+    /// `None` once it has been read.
+    Whole(Option<Bytes>),
+}
 
 impl Answer {
     /// Returns the next bytes; `None` at the end.
@@ -136,12 +165,22 @@ impl Answer {
     /// # Errors
     /// If the node stops sending before the end.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
-        timeout(ANSWER_TIME_MAX, self.0.next()).await.map_err(no_answer)?.map_err(no_answer)
+        match self {
+            Self::Streamed(body) => {
+                timeout(ANSWER_TIME_MAX, body.next()).await.map_err(no_answer)?.map_err(no_answer)
+            }
+            Self::Whole(body) => Ok(body.take()),
+        }
     }
 
     async fn json<T: DeserializeOwned>(self) -> Result<T, ClientError> {
-        let body = timeout(ANSWER_TIME_MAX, self.0.bytes(ANSWER_BYTES_MAX)).await;
-        let body = body.map_err(no_answer)?.map_err(no_answer)?;
+        let body = match self {
+            Self::Streamed(body) => {
+                let body = timeout(ANSWER_TIME_MAX, body.bytes(ANSWER_BYTES_MAX)).await;
+                body.map_err(no_answer)?.map_err(no_answer)?
+            }
+            Self::Whole(body) => body.unwrap_or_default(),
+        };
         serde_json::from_slice(&body).map_err(ClientError::Unreadable)
     }
 }
@@ -191,7 +230,7 @@ async fn exchange(
     let request = HttpRequest::builder().method(Method::POST).uri(PATH).header(HOST, host);
     let sent = send_once(Box::new(stream), request.body(body.into())?);
     let response = timeout(ANSWER_TIME_MAX * 2, sent).await??;
-    Ok((response.status, Answer(response)))
+    Ok((response.status, Answer::Streamed(response)))
 }
 
 /// Time limit for the TCP connection and the TLS handshake.

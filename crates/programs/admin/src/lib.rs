@@ -27,6 +27,7 @@ mod identity_home;
 mod key_sets;
 mod listener;
 mod members;
+mod plain_admission;
 mod promotion;
 mod region_removal;
 mod status;
@@ -35,7 +36,7 @@ pub mod tls;
 pub use administrator::{Administrator, Download};
 pub use admission::{Admission, admit, plan_admissions, settle_identities};
 pub use backup::{BackupError, BackupEvent, StoredBackup, back_up};
-pub use client::{AdminClient, ClientError, NodeAddress};
+pub use client::{AdminClient, ClientError, NodeAddress, OwnNode};
 pub use cluster::ClusterSurvey;
 pub use fail_back::{FailingBack, Returned};
 pub use identity_home::{HomeError, IdentityComparison};
@@ -48,6 +49,7 @@ pub use members::{
 pub use meridian_api_types::admin::Passphrase;
 pub use meridian_pki::{OperatorKey, SignedAction};
 pub use meridian_state::records::quorum::is_counted;
+pub use plain_admission::{Obstacle, admit_if_plain};
 pub use promotion::{
     Promotion, PromotionError, PromotionEvent, PromotionOutcome, Signer, SigningError,
     plan_promotion, promote,

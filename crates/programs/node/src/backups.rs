@@ -30,6 +30,7 @@ mod destinations;
 mod exposure;
 
 pub(crate) use continuous::Continuous;
+pub(crate) use destinations::own_places;
 pub use destinations::places;
 
 /// Longest time between two looks at the store, and between two attempts.

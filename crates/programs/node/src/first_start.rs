@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use meridian_backup::Store;
+use meridian_backup::chain::survey;
 use meridian_consensus::{Founding, Group};
 use meridian_model::Region;
 use meridian_replication::{Acquaintance, Replicator};
@@ -14,12 +14,15 @@ use meridian_system::error_text::with_causes;
 use meridian_system::pace::poll_pause;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::backups::own_places;
+use crate::config::NodeConfig;
+
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 const STORE_TIME_MAX: Duration = Duration::from_secs(10);
 /// The cause is part of every report of the node.
 const CAUSE_CHARACTERS_MAX: usize = 400;
 
-/// What the backup directory or bucket knows about this Region.
+/// What the backup directory or bucket, and the node's own copy, know about this Region.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Backups {
     None,
@@ -33,10 +36,10 @@ pub(crate) fn not_investigated() -> Founding {
 }
 
 /// Reports whether this node may found a group, until it has data.
-pub(crate) async fn investigate(group: Group, links: Replicator, store: Option<Store>) {
+pub(crate) async fn investigate(group: Group, links: Replicator, config: NodeConfig) {
     let mut applied = group.applied();
     let investigating = async {
-        report_findings(&group, &links, store.as_ref()).await;
+        report_findings(&group, &links, &config).await;
         std::future::pending().await
     };
     tokio::select! {
@@ -47,12 +50,12 @@ pub(crate) async fn investigate(group: Group, links: Replicator, store: Option<S
     group.change_facts(|facts| facts.founding = Founding::Allowed);
 }
 
-async fn report_findings(group: &Group, links: &Replicator, store: Option<&Store>) {
+async fn report_findings(group: &Group, links: &Replicator, config: &NodeConfig) {
     let started = Instant::now();
     loop {
         let ask = async |peer: Region| (links.acquaintance_with(&peer).await, peer);
         let asking = join_all(links.peers().into_iter().map(ask));
-        let (regions, backups) = tokio::join!(asking, look_into(store, &group.name().region));
+        let (regions, backups) = tokio::join!(asking, look_for_backups(config));
         let founding = decide(&regions, &backups);
         // The evidence of another Region stays valid even if that Region is lost next.
         let is_final = founding == Founding::Allowed
@@ -69,14 +72,23 @@ async fn report_findings(group: &Group, links: &Replicator, store: Option<&Store
     }
 }
 
-async fn look_into(store: Option<&Store>, region: &Region) -> Backups {
-    let Some(store) = store else { return Backups::None };
-    match timeout(STORE_TIME_MAX, store.list(region)).await {
-        Ok(Ok(names)) if names.is_empty() => Backups::None,
-        Ok(Ok(_)) => Backups::Found,
-        Ok(Err(error)) => Backups::Unreadable(with_causes(&error)),
-        Err(_) => Backups::Unreadable("there is no response".to_owned()),
+/// Leaves out the chains in other Regions, which know better whether this Region is still theirs.
+async fn look_for_backups(config: &NodeConfig) -> Backups {
+    let places = own_places(config);
+    let (scheduled, chains) = tokio::join!(has_scheduled_backups(config), survey(&places));
+    let continuous = chains.into_iter().map(|ends| ends.map(|ends| !ends.is_empty()));
+    let answers: Vec<Result<bool, String>> = [scheduled].into_iter().chain(continuous).collect();
+    if answers.contains(&Ok(true)) {
+        return Backups::Found;
     }
+    answers.into_iter().find_map(Result::err).map_or(Backups::None, Backups::Unreadable)
+}
+
+async fn has_scheduled_backups(config: &NodeConfig) -> Result<bool, String> {
+    let Some(store) = config.backup.store() else { return Ok(false) };
+    let listed = timeout(STORE_TIME_MAX, store.list(&config.node.region)).await;
+    let names = listed.map_err(|_| "there is no response")?.map_err(|error| with_causes(&error))?;
+    Ok(!names.is_empty())
 }
 
 fn decide(regions: &[(Acquaintance, Region)], backups: &Backups) -> Founding {

@@ -3,6 +3,7 @@
 pub mod admin_handlers;
 mod api_tls;
 pub mod attestation;
+mod automatic_admission;
 pub mod backups;
 pub mod certificates;
 pub mod config;

@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use meridian_audit::{Trail, TrailConfig};
 use meridian_consensus::probe;
+use meridian_crypto::backup::RecoveryKey;
 use meridian_model::{Clock, NodeId, NodeName, Region};
 use meridian_node::config::NodeConfig;
 use meridian_node::seal;
+use meridian_state::records::restore_proofs::AdmissionPath;
 use meridian_storage::{DataDir, StoppedNode, StorageError, Survivor};
 use meridian_system::SystemClock;
 use serde::Serialize;
@@ -18,6 +20,7 @@ use crate::checks::{self, Running};
 use crate::error::{RecoveryError, Result};
 use crate::owner::KeptOwner;
 use crate::plan::{Plan, Source};
+use crate::proofs::{self, PlainRestore, Reason};
 use crate::{Approved, BackupChoice, BackupRequest, Preview, Refusal, continuous};
 
 /// A plan for a stopped node, whose data folder stays locked.
@@ -25,6 +28,8 @@ pub struct NewGroup<'a> {
     config: &'a NodeConfig,
     plan: Plan,
     node: LockedNode,
+    /// The key that proves the restore to other Regions, or why an operator has to admit it.
+    proving_key: std::result::Result<&'a RecoveryKey, Reason>,
 }
 
 /// The result of a restore or recovery.
@@ -35,6 +40,8 @@ pub struct Started {
     pub former_data: Option<PathBuf>,
     /// The text with which other Regions admit this one.
     pub ticket: String,
+    /// Why an operator has to admit the Region; `None` if other Regions may do so by themselves.
+    pub manual_admission: Option<String>,
 }
 
 impl<'a> NewGroup<'a> {
@@ -44,7 +51,7 @@ impl<'a> NewGroup<'a> {
     /// If a check fails, or a file cannot be read.
     pub async fn restore(
         config: &'a NodeConfig,
-        request: BackupRequest<'_>,
+        request: BackupRequest<'a>,
         may_replace_data: bool,
     ) -> Result<Self> {
         request.check_header(Some(config))?;
@@ -55,6 +62,7 @@ impl<'a> NewGroup<'a> {
         let (keys, is_file) = (request.keys, matches!(request.choice, BackupChoice::File(_)));
         let target =
             Target { config: Some(config), seal: Some(&config.seal), replaces_data: has_data };
+        let proving_key = proofs::key_for_proofs(&request);
         let mut backup = CheckedBackup::open(request, target).await?;
         // An old file must not cost the keys that were created since.
         if is_file
@@ -68,7 +76,7 @@ impl<'a> NewGroup<'a> {
             backup = backup.keep(later)?;
         }
         let (source, _) = Source::of_backup(backup)?;
-        Ok(Self { config, plan: Plan::new(source, Some(config)), node })
+        Ok(Self { config, plan: Plan::new(source, Some(config)), node, proving_key })
     }
 
     /// Plans the recovery of a Region from the data of this node.
@@ -92,7 +100,8 @@ impl<'a> NewGroup<'a> {
         }
         let newer_backup = continuous::after_survivor(config, &survivor).await?;
         let source = Source::of_survivor(survivor, config.node.id, Vec::from_iter(newer_backup));
-        Ok(Self { config, plan: Plan::new(source, Some(config)), node })
+        let plan = Plan::new(source, Some(config));
+        Ok(Self { config, plan, node, proving_key: Err(proofs::RECOVERED) })
     }
 
     /// Removes `region` from the cluster for good. The configuration must not list that Region.
@@ -120,7 +129,7 @@ impl<'a> NewGroup<'a> {
     /// # Errors
     /// If the disk is full, for example. The former data is then unchanged.
     pub async fn start(self, mut approved: Approved) -> Result<Started> {
-        let Self { config, plan, node } = self;
+        let Self { config, plan, node, proving_key } = self;
         let event = if plan.preview.backup.is_some() { "RestoreRegion" } else { "RecoverRegion" };
         // A node that has kept its data still has the witnessed heads of the other nodes' trails.
         let is_alone = config.members.len() == 1 && plan.preview.expected_nodes.is_empty();
@@ -135,13 +144,24 @@ impl<'a> NewGroup<'a> {
             approved.record(own_trail(config), "RemoveRegion").await?;
         }
         let log_index = plan.log_index;
-        let state = plan.into_state(SystemClock.now());
+        let plain = proving_key.and_then(|key| PlainRestore::of(&plan, key));
+        let mut state = plan.into_state(SystemClock.now());
+        let admission = match plain {
+            Ok(restore) => restore.prove(config, &state).await,
+            Err(reason) => AdmissionPath::Manual(reason.to_owned()),
+        };
+        state.record_admission_path(admission);
         let former_data = node.data.start_group(&state, log_index, &config.peer.advertise).await?;
         node.owner.restore()?;
         // Incarnations count seconds, and the next restore of this node needs a later one.
         tokio::time::sleep(Duration::from_millis(1_000 - SystemClock.now().as_millis() % 1_000))
             .await;
-        Ok(Started { former_data, ticket: state.incarnation().ticket(state.region()) })
+        let manual_admission = match state.admission_path() {
+            Some(AdmissionPath::Manual(reason)) => Some(reason.clone()),
+            Some(AdmissionPath::Automatic(_)) | None => None,
+        };
+        let ticket = state.incarnation().ticket(state.region());
+        Ok(Started { former_data, ticket, manual_admission })
     }
 }
 

@@ -10,6 +10,7 @@
 //! | `continuous`, `checked` | the continuous backup; the chosen backup after all checks |
 //! | `period` | the period whose changes the data may lack |
 //! | `plan` | the state from which the new group starts |
+//! | `proofs` | what other Regions need to admit the new group without an operator |
 //! | `oversight` | approvals and audit records |
 //! | `execute`, `owner` | the new group on a stopped node; the owner of its files |
 //! | `drill` | the new group on a temporary node |
@@ -33,6 +34,7 @@ mod oversight;
 mod owner;
 mod period;
 mod plan;
+mod proofs;
 mod reset;
 
 pub use checked::{BackupChoice, BackupRequest, OpenKeys, OtherBackups};

@@ -10,6 +10,7 @@ use meridian_model::{Clock, Region, Timestamp};
 use meridian_node::config::NodeConfig;
 use meridian_state::RegionState;
 use meridian_state::records::command::{Command, Op};
+use meridian_state::records::groups::GroupId;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::plans::Terms;
 use meridian_state::records::quorum::Action;
@@ -201,6 +202,11 @@ impl Plan {
             grace,
             removed: BTreeSet::new(),
         }
+    }
+
+    /// Returns the group that has written the data.
+    pub(crate) fn former_group(&self) -> Option<GroupId> {
+        self.state.group()
     }
 
     /// Removes `region` from the cluster for good, even if the data doesn't know that Region.

@@ -248,7 +248,7 @@ fn recovery() {
         r#"{"region":{"recordBackup":{"atMs":5,"node":1}}}"#,
     );
     check_done(
-        AdmitRegion { restored: region(), ticket: "t".into(), home_sent: None },
+        AdmitRegion { restored: region(), ticket: "t".into(), home_sent: None, proof: None },
         r#"{"region":{"admitRegion":{"restored":"us-east-1","ticket":"t"}}}"#,
     );
 }

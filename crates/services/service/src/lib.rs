@@ -58,7 +58,7 @@ mod refusal_rates;
 mod scheduler;
 mod services;
 
-pub use admin::{Admin, BackupSource, Monitor, OperatorEvent};
+pub use admin::{Admin, BackupSource, Monitor, OperatorEvent, challenge_in, challenge_request};
 pub use audit::EVENT_SOURCE;
 pub use authenticator::Authenticator;
 pub use authorization::simulation::simulate;

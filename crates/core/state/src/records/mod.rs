@@ -27,6 +27,7 @@ pub mod plans;
 pub mod promotion;
 pub mod quorum;
 pub mod recovery;
+pub mod restore_proofs;
 pub mod resync;
 pub mod revocations;
 pub mod rows;

@@ -40,6 +40,7 @@ use crate::records::plans::{Case, Mandates, OwnPlan, Plan, PlanId, Watch};
 use crate::records::promotion::Dispute;
 use crate::records::quorum::ActionRequest;
 use crate::records::recovery::{LastBackup, RecoveryRecipient, Restore};
+use crate::records::restore_proofs::AdmissionPath;
 use crate::records::resync::ResyncProgress;
 use crate::records::revocations::{Revocation, RevocationOwner};
 use crate::records::signed_promotions::{Role, SignedPromotions};

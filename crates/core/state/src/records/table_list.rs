@@ -357,6 +357,9 @@ macro_rules! region_tables {
             110 DeletionNotes(Arc<(KeyId, DeletionNotes)>), version |_| 16,
                 id (key_id: KeyId) = |row| row.0,
                 in deletion_notes: OrdMap<KeyId, Arc<(KeyId, DeletionNotes)>>;
+            /// Who admits this group, which a restore or recovery has begun.
+            121 AdmissionPath(Arc<(GroupId, AdmissionPath)>), version |_| 16,
+                in admission_path: Option<Arc<(GroupId, AdmissionPath)>>;
         }
     };
 }

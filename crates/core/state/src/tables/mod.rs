@@ -21,6 +21,7 @@ pub(crate) mod promotion;
 mod quorum;
 mod recovery;
 pub mod region_state;
+mod restore_proofs;
 mod revocations;
 pub(crate) mod rotation;
 pub mod schedule;

@@ -39,6 +39,7 @@ use crate::records::plans::{Case, Mandates, OwnPlan, Plan, PlanId, Watch};
 use crate::records::promotion::Dispute;
 use crate::records::quorum::ActionRequest;
 use crate::records::recovery::{LastBackup, RecoveryRecipient, Restore};
+use crate::records::restore_proofs::AdmissionPath;
 use crate::records::resync::ResyncProgress;
 use crate::records::revocations::{Revocation, RevocationOwner};
 use crate::records::rows::{IdentityRow, IdentityRowId, Meta, Row, RowId};

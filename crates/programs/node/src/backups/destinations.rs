@@ -25,8 +25,7 @@ const PERCENT_OF_BACKUP_DISK: u64 = 50;
 /// # Errors
 /// If the node's certificate can't be used.
 pub fn places(config: &NodeConfig) -> Result<Vec<Place>> {
-    let mut places = vec![own_copy(config)];
-    places.extend(own_store(config));
+    let mut places = own_places(config);
     for peer in &config.peer_regions {
         let tls = config.peer_tls()?;
         for node in peer_addresses(&peer.members) {
@@ -35,6 +34,11 @@ pub fn places(config: &NodeConfig) -> Result<Vec<Place>> {
         }
     }
     Ok(places)
+}
+
+/// Returns those of the [`places`] that aren't in another Region.
+pub(crate) fn own_places(config: &NodeConfig) -> Vec<Place> {
+    std::iter::once(own_copy(config)).chain(own_store(config)).collect()
 }
 
 /// Returns the place beside the audit trail, for a Region that has no destination.

@@ -4,17 +4,25 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
 use meridian_deployment::certificates::cluster_id;
-use meridian_model::{NodeId, NodeName};
+use meridian_model::{NodeId, NodeName, Region};
 use meridian_pki::tls::PeerTls;
+use meridian_replication::PeerAddress;
 
 use super::NodeConfig;
-use crate::node::{certified, read};
+use crate::node::{certified, peer_addresses, read};
 
 impl NodeConfig {
     /// Returns the addresses in `[[members]]`.
     #[must_use]
     pub fn member_addresses(&self) -> BTreeMap<NodeId, String> {
         self.members.iter().map(|member| (NodeId(member.id), member.address.clone())).collect()
+    }
+
+    /// Returns the addresses of `region` in `[[peer_regions]]`.
+    #[must_use]
+    pub fn addresses_in(&self, region: &Region) -> Vec<PeerAddress> {
+        let entries = self.peer_regions.iter().filter(|peer| peer.region == *region);
+        entries.flat_map(|peer| peer_addresses(&peer.members)).collect()
     }
 
     /// Reads the certificates of the cluster CA.

@@ -22,6 +22,7 @@ use super::sockets::{AdminSockets, ClientSockets};
 use super::{Node, node_registry, stop_key_workers};
 use crate::admin_handlers::NodeAdministrator;
 use crate::api_tls::ApiCertificate;
+use crate::automatic_admission;
 use crate::backups::{BackupGauge, Continuous};
 use crate::certificates::{self, CertificateWatch};
 use crate::config::NodeConfig;
@@ -219,8 +220,8 @@ impl Termination {
 }
 
 /// Starts the background tasks of the process: reports about certificates, disks, slots and memory
-/// for secrets, the check of a start without data, scheduled backups, and the deletion of the first
-/// administrator's secret.
+/// for secrets, the check of a start without data, the admission after a restore, scheduled
+/// backups, and the deletion of the first administrator's secret.
 fn watch_process(
     metrics: &Metrics,
     node: &Node,
@@ -237,7 +238,8 @@ fn watch_process(
     });
     let mut reports = JoinSet::new();
     let (group, links) = (node.group().clone(), node.replicator().clone());
-    reports.spawn(first_start::investigate(group, links, config.backup.store()));
+    reports.spawn(first_start::investigate(group, links, config.clone()));
+    reports.spawn(automatic_admission::run(Arc::clone(process), config.clone()));
     reports.spawn(certificates.clone().run(node.group().clone()));
     let (group, trail) = (node.group().clone(), node.trail.clone());
     reports.spawn(disk_probes::run(group, config.node.data_dir, trail, ConfigFile::Node(file)));

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use meridian_model::{KeyId, Region};
 use meridian_pki::SignedAction;
 use meridian_state::records::plans::Terms;
+use meridian_state::records::restore_proofs::RestoreProof;
 use meridian_state::records::signed_promotions::OperatorSignature;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -104,6 +105,9 @@ pub enum Administration {
         /// See [`crate::admin::calls::AdmitRegion::home_sent`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         home_sent: Option<u64>,
+        /// See [`crate::admin::calls::AdmitRegion::proof`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        proof: Option<RestoreProof>,
     },
     /// Stores an operator's approval of an irreversible action.
     ApproveAction(SignedAction),
@@ -273,6 +277,9 @@ impl Administration {
             Self::EnableFailover { terms, signed } => {
                 Some(json!({"terms": terms, "isSigned": signed.is_some()}))
             }
+            Self::AdmitRegion { restored, ticket, proof: Some(_), .. } => Some(
+                json!({"admitRegion": {"restored": restored, "ticket": ticket, "automatic": true}}),
+            ),
             Self::Accounts(request) => serde_json::to_value(request).ok(),
             other => serde_json::to_value(other).ok(),
         }

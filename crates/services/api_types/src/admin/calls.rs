@@ -8,6 +8,7 @@ use meridian_model::{KeyId, Region};
 use meridian_pki::SignedAction;
 use meridian_state::operator::key_records::KeyEntry;
 use meridian_state::records::plans::Terms;
+use meridian_state::records::restore_proofs::RestoreProof;
 use meridian_state::records::signed_promotions::OperatorSignature;
 use serde::de::DeserializeOwned;
 
@@ -226,9 +227,11 @@ pub struct AdmitRegion {
     /// The last message that the admitting Region has from the identity home. It is given only if
     /// that Region's copy has no record, and the restored data had already sent the message.
     pub home_sent: Option<u64>,
+    /// Present if the restored Region asks by itself, without an operator.
+    pub proof: Option<RestoreProof>,
 }
-admin_call!(AdmitRegion => (), |AdmitRegion { restored, ticket, home_sent }| {
-    Request::Region(Administration::AdmitRegion { restored, ticket, home_sent })
+admin_call!(AdmitRegion => (), |AdmitRegion { restored, ticket, home_sent, proof }| {
+    Request::Region(Administration::AdmitRegion { restored, ticket, home_sent, proof })
 });
 
 /// Stores an operator's approval of an irreversible action.

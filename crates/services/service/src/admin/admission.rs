@@ -10,6 +10,7 @@ use meridian_model::{Region, ServiceError};
 use meridian_replication::{Greeting, Introduced, Replicator};
 use meridian_state::records::groups::{GroupChange, Standing};
 use meridian_state::records::recovery::Incarnation;
+use meridian_state::records::restore_proofs::RestoreProof;
 use meridian_state::records::signed_promotions::Role;
 use meridian_system::pace::paced;
 use tokio::time::{Instant, sleep, timeout};
@@ -29,6 +30,7 @@ impl Admin {
         region: &Region,
         ticket: &str,
         home_sent: Option<u64>,
+        proof: Option<&RestoreProof>,
     ) -> Result<Response, Rejected> {
         let incarnation = Incarnation::from_ticket(ticket, region).ok_or_else(|| {
             invalid(format!(
@@ -54,6 +56,9 @@ impl Admin {
         let theirs = greeting.introduced;
         if self.is_waiting(&theirs) {
             self.require_former_group_gone(region)?;
+            if let Some(proof) = proof {
+                self.check_restore_proof(region, theirs.facts.group, proof).await?;
+            }
         }
         // Beside nodes of 0.4.0, which can't read the newer command, every copy has a record.
         let is_unranked = self.node.state().unranked_sequence().is_some();

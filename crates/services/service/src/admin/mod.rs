@@ -26,6 +26,7 @@ mod quorum;
 mod recovery;
 mod recovery_key;
 pub(crate) mod relay;
+mod restore_proofs;
 mod risks;
 mod session_keys;
 mod signed_promotions;
@@ -50,6 +51,7 @@ pub use monitor::Monitor;
 pub use operator_event::OperatorEvent;
 use parking_lot::Mutex;
 pub use recovery::BackupSource;
+pub use restore_proofs::{challenge_in, challenge_request};
 use tokio::time::Instant;
 
 use crate::admin::link_outages::LinkOutages;
@@ -91,6 +93,8 @@ pub struct Admin {
     link_outages: Arc<Mutex<LinkOutages>>,
     /// The recovery key in this node's file.
     file_recovery_key: Arc<Mutex<Option<TransportPublicKey>>>,
+    /// On the leader, why the automatic admission of this Region has last failed.
+    admission_obstacle: Arc<Mutex<Option<String>>>,
 }
 
 impl Admin {
@@ -104,6 +108,7 @@ impl Admin {
             node_settings: Arc::default(),
             link_outages: Arc::default(),
             file_recovery_key: Arc::default(),
+            admission_obstacle: Arc::default(),
         }
     }
 
@@ -258,8 +263,8 @@ impl Admin {
             Administration::AddNode { node, address } => self.add_node(*node, address).await,
             Administration::RemoveNode { node } => self.remove_node(*node).await,
             Administration::RecordBackup { at_ms, node } => self.record_backup(*at_ms, *node).await,
-            Administration::AdmitRegion { restored, ticket, home_sent } => {
-                self.admit_region(restored, ticket, *home_sent).await
+            Administration::AdmitRegion { restored, ticket, home_sent, proof } => {
+                self.admit_region(restored, ticket, *home_sent, proof.as_ref()).await
             }
             Administration::ApproveAction(signed) => self.approve_action(signed).await,
             Administration::SetQuorum(size) => {

@@ -10,6 +10,7 @@ use meridian_api_types::admin::{Administration, Operator, PromotedKeys, Response
 use meridian_model::{ErrorCode, KeyId, Region, ServiceError};
 use meridian_pki::SignedAction;
 use meridian_state::records::quorum::Action;
+use meridian_state::records::restore_proofs::RestoreClaim;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::admission::not_shown;
@@ -28,6 +29,8 @@ pub(super) enum Question {
     Relayed(Operator, Administration),
     /// The rules and settings of the Region, and the protection of these keys.
     Protection(Vec<KeyId>),
+    /// A challenge for a restore of the sender's Region.
+    Challenge(RestoreClaim),
 }
 
 /// The JSON of the response, or the refusal.
@@ -53,17 +56,11 @@ impl Admin {
         question: &Question,
         within: Duration,
     ) -> Answer {
-        let json = serde_json::to_vec(question).map_err(|_| ServiceError::internal())?;
-        let asked = self.links()?.ask(to, [PREFIX, &json].concat().into(), within).await;
+        let asked = self.links()?.ask(to, encode_question(question), within).await;
         let answer = asked.map_err(|error| {
             ServiceError::new(ErrorCode::ServiceUnavailable, format!("No response: {error}."))
         })?;
-        answer.strip_prefix(PREFIX).and_then(|it| postcard::from_bytes(it).ok()).unwrap_or_else(
-            || {
-                let message = format!("{to} doesn't support this request; run the commands there.");
-                Err(ServiceError::new(ErrorCode::UnsupportedOperation, message))
-            },
-        )
+        decode_answer(&answer, to)
     }
 
     /// Returns `None` if `question` is another kind of request.
@@ -79,6 +76,7 @@ impl Admin {
             Ok(Question::Protection(keys)) => {
                 serde_json::to_vec(&self.protection_of(&keys)).map_err(|_| ServiceError::internal())
             }
+            Ok(Question::Challenge(claim)) => self.challenge(from, claim),
             Err(_) => Err(not_relayed()),
         };
         let encoded = postcard::to_extend(&answer, PREFIX.to_vec());
@@ -183,6 +181,19 @@ impl Admin {
         })?;
         self.verify_approval(signed).map(drop)
     }
+}
+
+pub(super) fn encode_question(question: &Question) -> Bytes {
+    let json = serde_json::to_vec(question).expect("a question has only text keys");
+    [PREFIX, &json].concat().into()
+}
+
+pub(super) fn decode_answer(answer: &[u8], from: &Region) -> Answer {
+    let decoded = answer.strip_prefix(PREFIX).and_then(|body| postcard::from_bytes(body).ok());
+    decoded.unwrap_or_else(|| {
+        let message = format!("{from} doesn't support this request; run the commands there.");
+        Err(ServiceError::new(ErrorCode::UnsupportedOperation, message))
+    })
 }
 
 fn not_relayed() -> ServiceError {

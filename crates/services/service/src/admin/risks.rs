@@ -381,10 +381,14 @@ fn not_admitted(situation: &Situation<'_>) -> Option<String> {
     }
     let regions: Vec<&str> = situation.awaited.iter().map(Region::as_str).collect();
     let verb = if regions.len() == 1 { "has" } else { "have" };
+    let obstacle = situation.found.admission_obstacle.as_ref().map_or_else(String::new, |cause| {
+        let cause = cause.replace(char::is_control, " ");
+        format!(". That hasn't happened automatically, because {cause}")
+    });
     (!regions.is_empty()).then(|| {
         format!(
-            "shared data may be outdated until {} {verb} admitted this Region; run `meridian \
-             region admit`",
+            "shared data may be outdated until {} {verb} admitted this Region{obstacle}; run \
+             `meridian region admit`",
             regions.join(", ")
         )
     })

@@ -166,6 +166,7 @@ impl Admin {
             removed_primary: state.removed_primary().cloned(),
             removed_replica: state.removed_replica().cloned(),
             awaits_sets_from: state.awaits_sets_from(),
+            admission_obstacle: self.admission_obstacle(state),
             has_two_histories: state.regions_with_other_history().next().is_some(),
             home_dispute: state.home_dispute().cloned(),
             identities_lack_owner: state.identities_lack_owner(),

@@ -71,7 +71,13 @@ impl Scheduler {
                 return true;
             }
             match greeting {
-                Ok(greeting) if greeting.last_sent == 0 => return false, // the groups aren't linked
+                // The groups aren't linked. After a plain restore, they will be in a moment.
+                Ok(greeting) if greeting.last_sent == 0 => {
+                    if self.node.state().proven_restore().is_none() {
+                        return false;
+                    }
+                    tokio::time::sleep(poll_pause(started.elapsed(), RETRY_INTERVAL)).await;
+                }
                 Ok(greeting) => {
                     while last_applied() < greeting.last_sent && applied.changed().await.is_ok() {}
                     if !greeting.has_more_pages {

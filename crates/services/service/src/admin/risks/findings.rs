@@ -33,6 +33,8 @@ pub(in crate::admin) struct Findings {
     pub(in crate::admin) removed_replica: Option<Region>,
     /// The Regions whose key sets must arrive before the primaries here accept changes.
     pub(in crate::admin) awaits_sets_from: Vec<Region>,
+    /// Why this Region, which was restored, hasn't been admitted automatically.
+    pub(in crate::admin) admission_obstacle: Option<String>,
     /// A Region that disagrees about the identity home.
     pub(in crate::admin) home_dispute: Option<Region>,
     /// True if the two have copies without a common history.
