@@ -1,5 +1,6 @@
 """The commands of docs/operation/disaster-recovery.md, word for word, each after its disaster."""
 
+import datetime
 import json
 import os
 import pathlib
@@ -16,13 +17,16 @@ from processes import wait_until
 
 DOCS = FILE.parents[1] / "docs"
 US, _, EU = REGIONS
+RUNBOOK = "operation/disaster-recovery.md"
 
 # A container in the place of a machine. Commands with local files get a container of their own.
 MACHINE = """
 D=/deployment
-systemctl() { compose up -d --no-deps "$NODE"; }
+systemctl() {
+  if [[ $1 == stop ]]; then compose stop "$NODE"; else compose up -d --no-deps "$NODE"; fi
+}
 meridian() {
-  if [[ $NODE == init || $* == *recovery.key* ]]; then
+  if [[ $NODE == init || $* == *recovery.key* || $2 == reset ]]; then
     compose run --rm --no-deps -T -v "$PWD:/work:ro" -w /work -e TMPDIR=/backups "$NODE" "$@"
   else
     compose exec -T "$NODE" /meridian "$@"
@@ -43,7 +47,7 @@ def containers() -> Iterator[Deployment]:
         own.stop()
 
 
-def examples(heading: str, page: str = "operation/disaster-recovery.md") -> list[str]:
+def examples(heading: str, page: str = RUNBOOK) -> list[str]:
     section = (DOCS / page).read_text().split(f"# {heading}\n")[1].split("\n## ")[0]
     found = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
     assert found
@@ -77,9 +81,9 @@ def machines(example: str) -> list[tuple[str, str]]:
     return [(region, f"{region}-node-{node}") for region in regions for node in nodes]
 
 
-def follow(own: Deployment, folder: pathlib.Path, heading: str) -> None:
+def follow(own: Deployment, folder: pathlib.Path, heading: str, page: str = RUNBOOK) -> None:
     """Runs the examples of a section. The machines of a Region share a working folder."""
-    for example in examples(heading):
+    for example in examples(heading, page):
         for region, service in machines(example):
             bash(own, folder / region, f"NODE={service}\n{MACHINE}\n{example}")
         if "systemctl start" in example:
@@ -104,6 +108,20 @@ def has_three_voters(own: Deployment) -> bool:
     return [node["isVoter"] for node in status["nodes"]] == [True] * 3
 
 
+def await_health(own: Deployment) -> None:
+    """Waits until the Region is ready for its next disaster."""
+    wait_until(lambda: has_three_voters(own), "voters")
+    own.operate(US, "member", "transfer-leader", "--to=1")
+    wait_until(lambda: "continuous (0 s" in own.operate(US, "status"), "the continuous backup")
+
+
+def new_key(own: Deployment) -> tuple[dict, bytes]:
+    """Returns the metadata of a new single-Region key, and a message that it has encrypted."""
+    kms = own.kms(US)
+    key = eventually(kms.create_key)["KeyMetadata"]
+    return key, kms.encrypt(KeyId=key["KeyId"], Plaintext=b"kept")["CiphertextBlob"]
+
+
 def assert_recovered(own: Deployment, messages: list[bytes]) -> None:
     own.wait_ready(US)
     wait_until(
@@ -122,26 +140,20 @@ def assert_recovered(own: Deployment, messages: list[bytes]) -> None:
 
 def forget_passphrase(own: Deployment) -> None:
     """Leaves only the shares, and seals a node."""
-    shares = [f"--share-file=/deployment/admin/shares/share-{number}" for number in (1, 2)]
-    own.compose(
-        "run",
-        "--rm",
-        "-T",
-        "init",
-        "deployment",
-        "slot",
-        "--directory=/deployment",
-        f"--region={US}",
-        *shares,
-        "remove",
-        "file",
-    )
+    place = ["--directory=/deployment", f"--region={US}"]
+    slot = ["run", "--rm", "-T", "init", "deployment", "slot", *place]
+    out = "/deployment/admin/shares"
+    own.compose(*slot, "add", "shamir", "--threshold=2", "--shares=3", f"--out={out}")
+    shares = [f"--share-file={out}/share-{number}" for number in (1, 2)]
+    own.compose(*slot, *shares, "remove", "file")
     own.operate(US, "node", "seal")
     status = ["docker", "exec", own.node(US, 1), "/meridian", "status"]
     wait_until(lambda: "it is sealed" in own.run(status, check=False), "the sealed node")
 
 
-def test_a_region_that_lost_its_volumes_gets_its_newest_key_back(containers: Deployment, tmp_path: pathlib.Path) -> None:
+def test_a_region_that_lost_its_volumes_gets_its_newest_key_back(
+    containers: Deployment, tmp_path: pathlib.Path
+) -> None:
     """Nobody has configured or written a backup."""
     own, kms = containers, containers.kms(US)
     _, wipe, restore, _ = examples("Lost disks", "start/docker-compose.md")
@@ -174,23 +186,42 @@ def test_every_procedure(containers: Deployment, tmp_path: pathlib.Path) -> None
     assert "[backup]" in own.read_file(own.node(US, 2), "/etc/meridian/meridian.toml")
     own.wait_ready(US)
 
-    for heading, lost in (
-        ("Replace a lost disk or machine", [3]),
-        ("Recover from a surviving node", [2, 3]),
-        ("Restore a Region from a backup", NODES),
+    for headings, lost in (
+        (["Replace a lost disk or machine"], [3]),
+        (["Recover from a surviving node", "The admission"], [2, 3]),
+        (["Restore from a file", "The admission"], NODES),
     ):
-        wait_until(lambda: has_three_voters(own), "voters")
-        own.operate(US, "member", "transfer-leader", "--to=1")
+        await_health(own)
         lose(own, *lost)
-        follow(own, tmp_path, heading)
+        for heading in headings:
+            follow(own, tmp_path, heading)
         assert_recovered(own, [*messages, later])
-    for heading in ("The admission", "Changes after the backup"):
+
+    # No file has this key, and nobody admits the Region.
+    await_health(own)
+    _, newest = new_key(own)
+    lose(own, *NODES)
+    follow(own, tmp_path, "Restore a Region from a backup")
+    assert_recovered(own, [*messages, later, newest])
+
+    await_health(own)
+    key, kept = new_key(own)
+    own.kms(US).disable_key(KeyId=single)
+    before = key["CreationDate"].astimezone(datetime.UTC) - datetime.timedelta(milliseconds=1)
+    own.environment["TIME"] = before.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    for heading in ("Go back to an earlier time", "The admission"):
         follow(own, tmp_path, heading)
+    assert own.kms(US).describe_key(KeyId=key["KeyId"])["KeyMetadata"]["KeyState"] == "Disabled"
+    own.kms(US).enable_key(KeyId=key["KeyId"])
+    assert_recovered(own, [*messages, later, newest, kept])
+
+    follow(own, tmp_path, "Redo and acknowledge lost changes")
+    assert "may be missing" not in own.operate(US, "status")
     set_of = own.kms(US).describe_key(KeyId=shared)["KeyMetadata"]["MultiRegionConfiguration"]
     assert set_of["PrimaryKey"]["Region"] == US
 
     forget_passphrase(own)
-    follow(own, tmp_path, "Replace a lost passphrase, share or HSM")
+    follow(own, tmp_path, "Replace a lost passphrase, share or HSM", "operation/seals.md")
     assert_recovered(own, messages)
 
     own.stop()
