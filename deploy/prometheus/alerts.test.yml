@@ -129,6 +129,14 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="MeridianDeletionsHeld",alertstate="firing"})', eval_time: 5m, exp_samples: []}
       - {expr: 'count(ALERTS{alertname="MeridianDeletionsHeld",alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 1}]}
+  - name: MeridianKeysAtRisk
+    interval: 1m
+    input_series:
+      - {series: 'meridian_backup_at_risk_keys{region="us-east-1",node="1"}', values: '0x5 2x30'}
+      - {series: 'meridian_backup_at_risk_keys{region="eu-west-1",node="1"}', values: '0x5 1x2 0x27'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="MeridianKeysAtRisk",alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="MeridianKeysAtRisk",alertstate="firing"})', eval_time: 12m, exp_samples: [{labels: '{}', value: 1}]}
   - name: MeridianBackupOld
     interval: 1m
     input_series:

@@ -159,12 +159,19 @@ groups:
         annotations:
           summary: "{{ $labels.region }} has paused key deletions for the next {{ $value | humanizeDuration }}, because a clock was wrong or the Region was down"
           action: Check the clocks. Waiting periods may have passed unnoticed, so call CancelKeyDeletion for any key that you still need.
+      - alert: MeridianKeysAtRisk
+        expr: max by (region) (meridian_backup_at_risk_keys) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.region }} has {{ $value }} keys whose newest key material is in no backup"
+          action: Run `meridian status` to see why no backup destination is keeping up. Until one is, write a backup by hand and copy it off the machine.
       - alert: MeridianBackupOld
         expr: min by (region) (meridian_backup_age_seconds) > 26 * 3600
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.region }} has not been backed up for {{ $value | humanizeDuration }}"
-          action: Search the logs for "the scheduled backup failed". If there is no backup schedule, configure one in [backup].
+          action: Run `meridian status` to see the cause. If the Region has no backup destination, configure one in [backup].
       - alert: MeridianRisk
         expr: max by (region, kind) (meridian_risk) == 1
         for: 15m
