@@ -25,7 +25,6 @@ from support import (
     container,
     encrypt_here_decrypt_there,
     require,
-    run,
 )
 from tls_files import certificate
 
@@ -150,6 +149,7 @@ def test_keys_survive_the_loss_of_volumes_and_of_the_namespace(operator: Operato
     operator.await_pods()
     operator.follow(restore_region)
     assert_decrypts(kms(US, 3), first)
+    encrypt_here_decrypt_there(kms(US), kms(EU))  # Needs the automatic admission.
 
     second, in_europe = encrypt_with_new_key(US), encrypt_with_new_key(EU)
     operator.kubelet.close()
@@ -159,7 +159,8 @@ def test_keys_survive_the_loss_of_volumes_and_of_the_namespace(operator: Operato
     operator.follow(namespace + restore_namespace)
     assert secrets(plane)["meridian-admin"]["credentials"] != credentials
     operator.node(EU)
-    run("docker", "exec", operator.node(US).name, *admit.partition(" -- ")[2].split())
+    # If a leader changes meanwhile, the command asks to be run again.
+    operator.node(US).await_success(*admit.partition(" -- ")[2].split())
     for region, ciphertexts in ((US, [shared, first, second]), (EU, [shared, in_europe])):
         for ciphertext in ciphertexts:
             assert_decrypts(kms(region, 2), ciphertext)
