@@ -81,7 +81,7 @@ def test_a_second_restore_corrects_the_first(tmp_path):
         right = us.backup("right")
         restore(us, wrong)
         eu.command(*ADMIT)
-        eu.await_output(f"missing in {US} (call ReplicateKey here to fix this): {key_id}")
+        eu.await_output(f"{key_id}: its copy in {US}; call ReplicateKey here")
         fail_back = ["region", "fail-back", "--to", US]
         assert f"{key_id} is missing in" in us.command(
             *fail_back, fails=f"some keys are missing in {US}"

@@ -22,6 +22,7 @@ use crate::rules::key_sets::legacy::cancellations;
 use crate::rules::key_sets::sending::{REPLIES_MAX, send_absent};
 use crate::rules::key_sets::set::KeySet;
 use crate::rules::key_sets::{survey, trust};
+use crate::rules::recovery;
 
 pub(super) fn message(draft: &mut Draft<'_>, from: &Region, message: &SetMessage) {
     let state = draft.state;
@@ -95,6 +96,9 @@ fn receive_without_key(draft: &mut Draft<'_>, from: &Region, report: &SetReport)
         _ if copy.is_handed_over() && state.link_health(from).trims == 0 => Absence::BeforeHandOver,
         Intent::Create(_) | Intent::Inform | Intent::Inquire => Absence::Deleted,
     };
+    if is_listed && state.awaits_admission() {
+        recovery::list_missing_key(draft, copy.key_id());
+    }
     draft.forget_signed_promotions(copy.key_id());
     if is_listed || report.intent == Intent::Inquire {
         send_absent(draft, from, copy.key_id(), Some(copy.record.rank.clone()), cause);
