@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from aws_clients import client
-from kms_checks import key_state, refused
+from kms_checks import key_state
 from local_cluster import free_ports
 from own_deployment import OwnDeployment, deployed, meridian, run
 from paths import GOLDEN
@@ -60,8 +60,7 @@ def test_a_restore_has_everything_before_the_backup(tmp_path: pathlib.Path) -> N
         own.start(1)
         assert key_state(own.kms(), deleted) == "Enabled"
         own.assert_decrypts(early)
-        with refused("NotFoundException"):
-            own.kms().describe_key(KeyId=late["KeyId"])
+        assert key_state(own.kms(), late["KeyId"]) == "Disabled"
         new = own.message()
         own.kill(1)
         own.start(1)

@@ -126,7 +126,8 @@ def test_commands_for_a_deployment_give_json(tmp_path):
         assert value("audit", "verify", trail)["records"] > 0
         restore = ["node", "restore", file, own.config(), own.recovery_key, "--replace-data"]
         restored = value(*restore, "--yes")
-        assert (restored["backup"]["checksum"], len(restored["lostChanges"])) == (checksum, 1)
+        assert restored["backup"]["checksum"] == checksum
+        assert "may be missing" in restored["lostChanges"][0]
         own.start(1)
         assert own.status()["recovery"]["ticket"] == restored["ticket"]
 

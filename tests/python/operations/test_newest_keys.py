@@ -53,7 +53,8 @@ def test_a_recovered_primary_keeps_the_setting_that_no_other_region_has(tmp_path
 
 
 @pytest.mark.parametrize(("admin", "heir"), [("", EU), ("require_approvals = true", WEST)])
-def test_a_lagging_region_overwrites_nothing_in_an_admission(tmp_path, admin, heir):
+def test_a_lagging_region_overwrites_nothing_in_an_admission(tmp_path, monkeypatch, admin, heir):
+    monkeypatch.setenv("MERIDIAN_BACKUP__REGIONS", "[]")  # a continuous backup would have the key
     with linked(tmp_path, (US, EU, WEST), admin=admin) as regions:
         us, eu, west = regions
         old = us.share_key(eu, west)

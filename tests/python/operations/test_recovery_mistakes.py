@@ -46,9 +46,10 @@ def test_a_restore_names_the_period_that_it_lacks_until_that_is_acknowledged(tmp
         own.kill(1)
 
         planned = json.loads(own.restore(backup, "--replace-data", "--dry-run", "--json"))
-        assert (len(planned["lostChanges"]), "ticket" in planned) == (1, False)
+        assert "may be missing" in planned["lostChanges"][0] and "ticket" not in planned
         assert not list(own.file("data").glob("reset-*"))
-        (period,) = json.loads(own.restore(backup, "--replace-data", "--json"))["lostChanges"]
+        restore = ["node", "restore", backup, own.config(), own.recovery_key, "--replace-data"]
+        period = json.loads(run(*restore, "--yes", "--json").stdout)["lostChanges"][0]
         own.start(1)
         metadata = kms.describe_key(KeyId=kept)["KeyMetadata"]
         assert (metadata["DeletionDate"] - metadata["CreationDate"]).days == 30

@@ -54,7 +54,8 @@ def test_a_restore_takes_five_steps_and_moves_no_role(tmp_path):
         assert "may be missing" not in us.command("status")
 
 
-def test_one_command_admits_a_region_in_all_others_that_require_signatures(tmp_path):
+def test_one_command_admits_a_region_in_all_others_that_require_signatures(tmp_path, monkeypatch):
+    monkeypatch.setenv("MERIDIAN_BACKUP__REGIONS", "[]")  # a continuous backup would have the key
     with linked(tmp_path, (US, EU, WEST), admin="require_approvals = true") as (us, eu, west):
         keys = [us.share_key(eu), us.share_key(west), us.share_key(eu, west)]
         operator = f"--operator={us.files}/admin"
@@ -74,7 +75,8 @@ def test_one_command_admits_a_region_in_all_others_that_require_signatures(tmp_p
         wait_until(lambda: west.status()["identityHome"] == US, "the home")
 
 
-def test_a_second_restore_corrects_the_first(tmp_path):
+def test_a_second_restore_corrects_the_first(tmp_path, monkeypatch):
+    monkeypatch.setenv("MERIDIAN_BACKUP__REGIONS", "[]")  # a continuous backup would have the key
     with linked(tmp_path) as (us, eu):
         wrong = us.backup("wrong")
         key_id = us.share_key(eu)
