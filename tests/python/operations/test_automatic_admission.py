@@ -1,9 +1,11 @@
 """After a plain restore, the other Regions admit the restored one. Otherwise an operator does."""
 
+import contextlib
 import datetime
 
 import pytest
 
+from imitated_stores import KEY, S3
 from own_deployment import eventually, meridian
 from own_regions import EU, US, WEST, initialized, linked, started
 from processes import wait_until
@@ -34,11 +36,20 @@ def assert_waits(region, others, reason):
         assert not any(link.get("admittedTicket") for link in other.status()["links"])
 
 
-def with_directory(tmp_path):
+@contextlib.contextmanager
+def with_bucket(tmp_path):
+    """The first Region has a backup even while the second is down."""
     us, eu = initialized(tmp_path, (US, EU), 1, "")
-    (tmp_path / "backups").mkdir()
-    us.configure(f'[backup]\ndirectory = "{tmp_path}/backups"')
-    return started([us, eu])
+    us.file("s3").write_text(
+        f"[default]\naws_access_key_id = {KEY.access_key}\naws_secret_access_key = {KEY.secret_key}"
+    )
+    with S3() as store:
+        us.configure(
+            f'[backup]\nregions = []\n[backup.s3]\nendpoint = "{store.url}"\nregion = "{S3.region}"\n'
+            'bucket = "backups"\ncredentials_file = "s3"'
+        )
+        with started([us, eu]):
+            yield us, eu
 
 
 @pytest.mark.parametrize("admin", ["", "require_approvals = true"], ids=["unsigned", "signed"])
@@ -68,7 +79,7 @@ def test_a_restore_takes_two_steps(tmp_path, admin):
 
 @pytest.mark.parametrize("way", ["file", "until", "recover", "peer down", "another recovery key"])
 def test_other_restores_wait_for_an_operator(tmp_path, way):
-    with with_directory(tmp_path) as (us, eu):
+    with with_bucket(tmp_path) as (us, eu):
         message, backup = protected_message(us), us.backup("backup")
         now = datetime.datetime.now(datetime.UTC).isoformat(timespec="milliseconds")
         us.message()
@@ -132,7 +143,7 @@ def test_the_admission_waits_until_no_old_node_runs(tmp_path):
 
 
 def test_an_admission_that_would_discard_changes_needs_an_operator(tmp_path):
-    with with_directory(tmp_path) as (us, eu):
+    with with_bucket(tmp_path) as (us, eu):
         protected_message(us)
         eu.kill(1)
         us.client("iam").create_user(UserName="ann")

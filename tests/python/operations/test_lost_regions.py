@@ -114,8 +114,7 @@ def test_the_continuous_backup_alone_shows_that_a_region_existed(tmp_path):
     schedule_backups(us, folder)
     with started([us]):
         us.message()
-        wait_until(lambda: "no backup" not in us.command("status"), "the backup")
-        wait_until(lambda: any(f.is_file() for f in folder.glob("continuous/**/*")), "the chain")
+        wait_until(lambda: list(folder.glob("continuous/*/*.base")), "the first base")
         us.kill(1)
         shutil.rmtree(us.file("data"))
         for file in folder.glob("*.backup"):

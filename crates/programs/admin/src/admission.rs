@@ -13,6 +13,7 @@ use meridian_state::operator::admission::Step;
 use meridian_state::operator::key_records::KeyComparison;
 use meridian_state::records::restore_proofs::RestoreProof;
 use serde::Serialize;
+use tokio::time::{Instant, sleep};
 
 use crate::cluster::ClusterSurvey;
 use crate::identity_home::{HomeError, IdentityComparison};
@@ -22,6 +23,7 @@ use crate::promotion::{
 
 /// Time for which the next step waits for the messages of the last one.
 pub(crate) const DELIVERY_TIME: Duration = Duration::from_mins(1);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The admission of one Region in another one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -144,13 +146,25 @@ pub async fn admit(
         progress(step);
     }
     for step in plan.iter_mut().filter(|step| step.problem.is_none()) {
-        let has_state = |status: &RegionStatus| !status.recovery.awaited.contains(&step.region);
-        let status = cluster.await_status(&step.restored, DELIVERY_TIME, has_state).await;
-        if !status.is_ok_and(|status| has_state(&status)) {
+        if !await_state(cluster, step).await {
             step.problem = Some("its data hasn't arrived yet; see `meridian status`".to_owned());
         }
     }
     plan
+}
+
+/// Returns whether the restored Region has received the state of the admitting one in time. Its
+/// other nodes are still joining, so it may change its leader and miss a request meanwhile.
+async fn await_state(cluster: &ClusterSurvey, step: &Admission) -> bool {
+    let has_state = |status: &RegionStatus| !status.recovery.awaited.contains(&step.region);
+    let started = Instant::now();
+    while let Some(left) = DELIVERY_TIME.checked_sub(started.elapsed()) {
+        match cluster.await_status(&step.restored, left, has_state).await {
+            Ok(status) => return has_state(&status),
+            Err(_) => sleep(RETRY_PAUSE).await,
+        }
+    }
+    false
 }
 
 async fn execute(

@@ -15,6 +15,9 @@ use meridian_state::records::ownership::{Groups, Owner, Record};
 use meridian_state::records::plans::{Consent, OwnerChange, Plan, PlanId, Terms, WitnessChange};
 use meridian_state::records::quorum::QuorumChange;
 use meridian_state::records::recovery::Incarnation;
+use meridian_state::records::restore_proofs::{
+    AdmissionPath, ProvenRestore, RestoreClaim, RestoreProof,
+};
 use meridian_state::records::rows::{IdentityRowId, Row};
 use meridian_state::records::timeline::TimelinePage;
 use meridian_state::{Command, Op, RegionState};
@@ -155,6 +158,27 @@ fn a_data_loss_is_read_and_written() {
     ];
     let commands = changes.map(|change| Command { at: NOW, op: change.into() });
     assert_commands(&commands, include_str!("../golden/data-loss-commands-v15.hex"));
+}
+
+#[test]
+fn both_admission_paths_are_read_and_written() {
+    let former = GroupId { began_at: Timestamp::from_millis(1), ..GroupId::default() };
+    let group = GroupId { incarnation: Incarnation(7), founder: 2, ..former };
+    let claim = RestoreClaim { former, group };
+    assert_eq!(claim.text(&region(US), &region(EU)), b"us-east-1 eu-west-1 0/0/1 7/2/1");
+    let proofs = [(region(EU), RestoreProof { claim, answer: [3; 32] })].into();
+    let proven = ProvenRestore { lineage: (5, 6), log_index: 9, proofs };
+    for (path, golden) in [
+        (AdmissionPath::Automatic(proven), include_str!("../golden/proven-restore-rows-v16.hex")),
+        (
+            AdmissionPath::Manual("x".into()),
+            include_str!("../golden/manual-admission-rows-v16.hex"),
+        ),
+    ] {
+        let row = Row::AdmissionPath(Arc::new((group, path)));
+        let rows = [(row.id().encode(), row.encode())];
+        assert_rows(&RegionState::from_rows(region(US), Partition::Aws, rows).unwrap(), golden);
+    }
 }
 
 #[test]
