@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::records::groups::GroupId;
 
-/// What a restore proves with the recovery key: that it has begun `group` with the data of `former`.
+/// What a restore proves with the recovery key: it has begun `group` with the data of `former`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreClaim {
     /// The group that wrote the backup.
