@@ -263,7 +263,9 @@ def test_a_former_owner_asks_before_it_accepts_a_change(tmp_path):
 
 
 @pytest.mark.parametrize("cause", ["restore", "removal"])
-def test_a_primary_can_be_saved_after_its_replica_is_lost(tmp_path, cause):
+def test_a_primary_can_be_saved_after_its_replica_is_lost(tmp_path, monkeypatch, cause):
+    # The continuous backup would bring the replica back.
+    monkeypatch.setenv("MERIDIAN_BACKUP__REGIONS", "[]")
     with linked(tmp_path) as (us, eu):
         backup = eu.backup("backup")
         key_id = us.share_key(eu)

@@ -141,7 +141,8 @@ impl Findings {
         let (keys, region) = self.keys_with(DisputeKind::MissingPrimary)?;
         Some(format!(
             "{keys}: the primary key does not exist in {region}; run `meridian region promote \
-             --region REGION --key-id KEY`, or delete the replica if it is still being created"
+             --region REGION --key-id KEY`, or delete the replica if it is still being created. \
+             To keep a replica that is pending deletion, call CancelKeyDeletion first"
         ))
     }
 
