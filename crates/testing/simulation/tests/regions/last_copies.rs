@@ -1,8 +1,8 @@
 //! When the last key of a set may be destroyed.
 //!
 //! A user who schedules a deletion counts on the keys that DescribeKey shows from then on. If one
-//! of them is in a Region where no user ever deleted a key, the last key must stay. The exception is
-//! a user who has cancelled the deletion after the status named that Region.
+//! of them is in a Region where no user ever deleted a key, the last key must stay. The exception
+//! is a user who has cancelled the deletion after the status named that Region.
 
 use std::collections::{BTreeMap, BTreeSet};
 
