@@ -37,7 +37,7 @@ def compare(without: OwnRegion, backed_up: OwnRegion) -> None:
     for operation, clients in CASES:
         rounds = [[measure(region, operation, clients) for region in (without, backed_up)] for _ in range(ROUNDS)]
         for name, cases in zip(("without backups", "with backups"), zip(*rounds, strict=True), strict=True):
-            rates = sorted(round(case["per_second"]) for case in cases)
+            rates = sorted(round(case["rate_per_second"]) for case in cases)
             latency = statistics.median(case["latency"]["p50_us"] for case in cases)
             print(f"{operation}, {clients} clients, {name}: {rates} per second, median {latency} us")
 

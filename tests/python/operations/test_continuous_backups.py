@@ -165,7 +165,7 @@ def test_a_replica_survives_and_its_keeper_can_read_nothing(tmp_path: pathlib.Pa
         eu.lose(1)
         message = us.encrypt(key)
         kept = list(us.file(f"data/backups/{EU}").iterdir())
-        assert {file.suffix for file in kept} == {".base", ".log"}
+        assert {file.suffix for file in kept} == {".base", ".segments"}
         assert not any(b"confidential" in file.read_bytes() for file in kept)
         restore(eu)
         eu.start(1)
@@ -230,7 +230,7 @@ def test_a_damaged_end_is_named_and_fails_the_drill(tmp_path: pathlib.Path) -> N
         kept = us.message()
         us.message()
         us.lose(1)
-        log = max(eu.file(f"data/backups/{US}").glob("*.log"), key=lambda file: file.stat().st_mtime_ns)
+        log = max(eu.file(f"data/backups/{US}").glob("*.segments"), key=lambda file: file.stat().st_mtime_ns)
         log.write_bytes(log.read_bytes()[:-1])
         meridian("backup", "drill", us.config(), us.recovery_key, fails="can't be restored")
         assert f"{log.name} in node 1 of {EU}: it is damaged or cut off" in restore(us)

@@ -113,9 +113,12 @@ pub(super) async fn run(arguments: &DrillArguments) -> Result<Output> {
     };
     let (file, keys) =
         arguments.source.begin(arguments.file.as_deref().or(scheduled.as_deref()))?;
-    let test = |choice| test(arguments, config.as_ref(), arguments.source.request(choice, &keys));
+    let test = |choice| {
+        Box::pin(test(arguments, config.as_ref(), arguments.source.request(choice, &keys)))
+    };
     let has_file = file.is_some();
-    let mut report = test(file.map_or(BackupChoice::Continuous(None), BackupChoice::File)).await?;
+    let mut report =
+        test(file.map(Box::new).map_or(BackupChoice::Continuous(None), BackupChoice::File)).await?;
     let mut absence = String::new();
     if has_file && arguments.file.is_none() && arguments.name.is_none() {
         match test(BackupChoice::Continuous(None)).await {

@@ -140,7 +140,7 @@ pub(crate) async fn restore(arguments: &RestoreArguments, console: Console) -> R
     let config = arguments.node.load_config()?;
     let (file, keys) = arguments.source.begin(arguments.file.as_deref())?;
     let choice = match (file, arguments.until) {
-        (Some(file), _) => BackupChoice::File(file),
+        (Some(file), _) => BackupChoice::File(Box::new(file)),
         (None, Some(until)) => BackupChoice::Continuous(Some(until)),
         (None, None) => BackupChoice::Newest,
     };

@@ -40,7 +40,7 @@ pub(crate) async fn investigate(group: Group, links: Replicator, config: NodeCon
     let mut applied = group.applied();
     let investigating = async {
         report_findings(&group, &links, &config).await;
-        std::future::pending().await
+        std::future::pending::<()>().await;
     };
     tokio::select! {
         biased;

@@ -19,7 +19,7 @@ use crate::{BackupFile, Keys};
 /// The backup that an operator asks for.
 pub enum BackupChoice {
     /// This file.
-    File(BackupFile),
+    File(Box<BackupFile>),
     /// The newest state in any backup of the node's Region.
     Newest,
     /// The state in the continuous backup at this time, or else its newest one.
@@ -136,7 +136,7 @@ impl CheckedBackup {
         let own = keys.named.root_key_of(target.seal)?;
         let root_keys = RootKeys { own, given: keys.named.given_root_key()? };
         match choice {
-            BackupChoice::File(file) => opening.file(file, root_keys).await,
+            BackupChoice::File(file) => opening.file(*file, root_keys).await,
             BackupChoice::Newest => opening.chain(None, true, root_keys).await,
             BackupChoice::Continuous(until) => opening.chain(until, false, root_keys).await,
         }
@@ -207,6 +207,7 @@ impl Opening<'_> {
         {
             check_origin(file.header(), Some(config), self.is_new_cluster)?;
             let mut backup = self.file(file, root_keys).await?;
+            backup.findings.lost_changes = report.lost_changes();
             backup.findings.chain = Some(report);
             return Ok(backup);
         }

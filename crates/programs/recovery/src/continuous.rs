@@ -36,7 +36,17 @@ pub struct ChainReport {
 impl ChainReport {
     /// Returns what an operator must look into after the restore.
     pub(crate) fn lost_changes(&self) -> Vec<String> {
-        if self.is_cut_short { self.problems.clone() } else { Vec::new() }
+        let mut lost = if self.is_cut_short { self.problems.clone() } else { Vec::new() };
+        let silent = self.destinations.iter().filter(|reach| reach.problem.is_some());
+        let silent: Vec<&str> = silent.map(|reach| reach.place.as_str()).collect();
+        if !silent.is_empty() {
+            lost.push(format!(
+                "{} couldn't be asked, and may have later changes, including keys; once that is \
+                 fixed, see \"Recover from a disaster\" in the manual",
+                silent.join(", ")
+            ));
+        }
+        lost
     }
 }
 

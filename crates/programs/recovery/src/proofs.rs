@@ -88,7 +88,7 @@ impl<'a> PlainRestore<'a> {
         let (nodes, request) = (config.addresses_in(peer), challenge_request(claim));
         let response = call_offline(&tls, &cluster_id, (peer, &nodes), request, ANSWER_TIME).await;
         let response = response.map_err(|error| error.to_string())?;
-        let challenge = challenge_in(&response, peer).map_err(|error| error.message.to_string())?;
+        let challenge = challenge_in(&response, peer).map_err(|error| error.message.clone())?;
         let answer = self.recovery_key.answer(&challenge, &claim.text(&config.node.region, peer));
         Ok(RestoreProof { claim, answer: answer.map_err(|_| "it has another recovery key")? })
     }

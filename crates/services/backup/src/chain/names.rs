@@ -1,5 +1,5 @@
-//! The names of the files in a chain: `LINEAGE_CHAIN_START_WRITER.base` or `.log`. A log in a
-//! bucket can't grow, so its name also has its end.
+//! The names of the files in a chain: `LINEAGE_CHAIN_START_WRITER.base` or `.segments`, since other
+//! tools would clean up a `.log`. A log in a bucket can't grow, so its name also has its end.
 //!
 //! Names are hints that nobody has authenticated. A restore checks them against the content.
 
@@ -75,8 +75,8 @@ impl Name {
         let kind = match (extension, end) {
             ("base", []) => Kind::Base,
             ("part", []) => Kind::Draft,
-            ("log", []) => Kind::Log,
-            ("log", &[index, at_ms]) => Kind::ClosedLog(moment(index, at_ms)?),
+            ("segments", []) => Kind::Log,
+            ("segments", &[index, at_ms]) => Kind::ClosedLog(moment(index, at_ms)?),
             _ => return None,
         };
         let lineage = Lineage { rank: rank.parse().ok()?, history: hex(history)? };
@@ -104,8 +104,8 @@ impl fmt::Display for Name {
         match kind {
             Kind::Base => f.write_str(".base"),
             Kind::Draft => f.write_str(".part"),
-            Kind::Log => f.write_str(".log"),
-            Kind::ClosedLog(end) => write!(f, "_{:012}-{}.log", end.index, end.at_ms),
+            Kind::Log => f.write_str(".segments"),
+            Kind::ClosedLog(end) => write!(f, "_{:012}-{}.segments", end.index, end.at_ms),
         }
     }
 }

@@ -81,7 +81,7 @@ pub enum Place {
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Folder(shelf) => write!(f, "the directory {}", shelf.folder().display()),
+            Self::Folder(local) => write!(f, "the directory {}", local.folder().display()),
             Self::Node(caller) => {
                 write!(f, "node {} of {}", caller.peer().node, caller.peer().region)
             }
@@ -151,6 +151,13 @@ impl Place {
         }
         let reaches = |extent: Extent| extent.base.chain == base.chain && extent.end.index >= index;
         Ok(self.chains().await?.iter().filter_map(|chain| chain.extent).any(reaches))
+    }
+
+    pub(super) const fn region_of_node(&self) -> Option<&Region> {
+        match self {
+            Self::Node(caller) => Some(&caller.peer().region),
+            Self::Folder(_) | Self::Bucket { .. } => None,
+        }
     }
 
     pub(super) const fn is_bucket(&self) -> bool {
@@ -253,14 +260,14 @@ impl Place {
     }
 
     async fn call(&self, request: Request, data: Bytes) -> Result<(Reply, Bytes), PlaceError> {
-        let call = async {
+        let reply = async {
             match self {
-                Self::Folder(shelf) => Ok(shelf.call(request, data).await),
+                Self::Folder(local) => Ok(local.call(request, data).await),
                 Self::Node(caller) => call_node(caller, request, data).await,
                 Self::Bucket { .. } => unreachable!("a bucket has requests of its own"),
             }
         };
-        match timeout(CALL_TIME_MAX, call).await.map_err(|_| NoAnswer::Unreachable)?? {
+        match timeout(CALL_TIME_MAX, reply).await.map_err(|_| NoAnswer::Unreachable)?? {
             (Reply::Refused(reason), _) => {
                 let shown = reason.chars().filter(|character| !character.is_control());
                 Err(PlaceError::Refused(shown.take(REFUSAL_CHARACTERS_MAX).collect()))

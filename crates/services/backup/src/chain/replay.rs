@@ -400,8 +400,9 @@ impl Replay<'_> {
                     None
                 });
                 let Some(Rows { base: EncodedContents { rows, .. }, .. }) = rows else { continue };
-                rows.into_iter()
-                    .for_each(|(key, value)| note(RowChange { key, value: Some(value) }));
+                for (key, value) in rows {
+                    note(RowChange { key, value: Some(value) });
+                }
                 let start = End { lineage, moment };
                 reached = Some(self.follow(start, u64::MAX, header, root_key, &mut note).await);
             }

@@ -123,8 +123,8 @@ impl Shelf {
 
     /// Handles a request on a thread that may block.
     pub(super) async fn call(&self, request: Request, data: Bytes) -> (Reply, Bytes) {
-        let shelf = self.clone();
-        match tokio::task::spawn_blocking(move || shelf.handle(request, &data)).await {
+        let this = self.clone();
+        match tokio::task::spawn_blocking(move || this.handle(request, &data)).await {
             Ok(Ok(reply)) => reply,
             Ok(Err(error)) => (Reply::Refused(with_causes(&error)), Bytes::new()),
             Err(ended) => (Reply::Refused(ended.to_string()), Bytes::new()),

@@ -1,7 +1,7 @@
 //! All streams of a node, and the changes that wait for one of them.
 //!
 //! Every stream sends its changes a few times a second. A waiting change urges only the quickest
-//! one, so the cost of a change doesn't grow with the number of places.
+//! destination, so the cost of a change doesn't grow with the number of places.
 //!
 //! Always true: a change stops waiting only if a place that counts has it on disk, or if no such
 //! place is prompt, which [`Streams::report`] then shows.
@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use meridian_model::Region;
 use meridian_storage::Mark;
 use meridian_system::error_text::with_causes;
 use tokio::runtime::Handle;
@@ -79,6 +80,8 @@ pub struct Report {
 #[derive(Debug)]
 struct Progress {
     place: String,
+    /// `None` for a directory or bucket.
+    region: Option<Region>,
     shelter: Shelter,
     stored: Option<Mark>,
     /// The time that the last segment took.
@@ -113,6 +116,10 @@ impl Progress {
         self.signals.is_retired.load(Ordering::Acquire)
     }
 
+    fn works(&self) -> bool {
+        self.failure.is_none() && self.stored.is_some()
+    }
+
     fn health(&self) -> Health {
         let behind = |text: &str| Health::Behind(text.to_owned());
         match (&self.failure, self.stored, &self.chore_failure) {
@@ -129,22 +136,57 @@ impl Progress {
 enum Step<'a> {
     Done,
     GiveUp,
-    Urge(&'a Progress),
+    /// Not empty, the slowest last.
+    Urge(Vec<&'a Progress>),
+}
+
+/// The streams to the nodes of one Region, or the single stream to a directory or bucket.
+struct Destination<'a> {
+    /// The quickest first.
+    streams: Vec<&'a Progress>,
+    /// The number of streams that must have a change.
+    needed: usize,
+}
+
+impl<'a> Destination<'a> {
+    /// A majority of a Region's nodes must have a change, or the restore would miss it whenever the
+    /// one node that has it is down. Nodes that don't work aren't waited for.
+    fn of(mut streams: Vec<&'a Progress>) -> Self {
+        streams.sort_by_cached_key(|stream| (!stream.is_prompt(), !stream.works(), stream.delay()));
+        let working = streams.iter().filter(|stream| stream.is_prompt() && stream.works()).count();
+        Self { needed: working.clamp(1, streams.len() / 2 + 1), streams }
+    }
+
+    /// Returns the stream that decides how long a change waits.
+    fn slowest_needed(&self) -> &'a Progress {
+        self.streams[self.needed - 1]
+    }
 }
 
 /// A directory counts only while no better place is prompt. It would otherwise always win the race.
 fn next_step<'a>(board: &'a Board, has_it: &impl Fn(Mark) -> bool) -> Step<'a> {
-    let prompt = || board.values().filter(|stream| stream.is_prompt());
-    let best = prompt().map(|stream| stream.shelter).min().unwrap_or(Shelter::OtherDisk);
-    let mut counting = board.values().filter(|stream| stream.shelter <= best);
-    if counting.any(|stream| stream.stored.is_some_and(has_it)) {
+    let prompt = board.values().filter(|stream| stream.is_prompt());
+    let best = prompt.map(|stream| stream.shelter).min().unwrap_or(Shelter::OtherDisk);
+    let mut by_region: BTreeMap<_, Vec<&Progress>> = BTreeMap::new();
+    for stream in board.values().filter(|stream| stream.shelter <= best) {
+        by_region.entry(&stream.region).or_default().push(stream);
+    }
+    let destinations: Vec<Destination<'_>> = by_region.into_values().map(Destination::of).collect();
+    let is_stored = |stream: &&Progress| stream.stored.is_some_and(has_it);
+    let copies = |destination: &Destination<'_>| {
+        destination.streams.iter().filter(|stream| is_stored(stream)).count()
+    };
+    if destinations.iter().any(|destination| copies(destination) >= destination.needed) {
         return Step::Done;
     }
-    let order = |stream: &&Progress| {
-        let is_idle = stream.is_retired() || stream.failure.is_some() || stream.stored.is_none();
-        (stream.shelter, is_idle, stream.delay())
-    };
-    prompt().min_by_key(order).map_or(Step::GiveUp, Step::Urge)
+    let prompt = destinations.iter().filter(|destination| destination.slowest_needed().is_prompt());
+    let quickest = prompt.min_by_key(|destination| {
+        let slowest = destination.slowest_needed();
+        (!slowest.works(), slowest.delay())
+    });
+    quickest.map_or(Step::GiveUp, |Destination { streams, needed }| {
+        Step::Urge(streams[..*needed].iter().copied().filter(|stream| !is_stored(stream)).collect())
+    })
 }
 
 /// The streams of one node.
@@ -186,6 +228,7 @@ impl Streams {
         let signals = Arc::new(Signals::default());
         let progress = Progress {
             place: assignment.place.to_string(),
+            region: assignment.place.region_of_node().cloned(),
             shelter: assignment.shelter,
             stored: None,
             latency: Duration::ZERO,
@@ -233,9 +276,11 @@ impl Streams {
             let turns_slow_in = match next_step(&board.borrow_and_update(), &has_it) {
                 Step::Done => return true,
                 Step::GiveUp => return false,
-                Step::Urge(stream) => {
-                    stream.signals.urged.notify_one();
-                    WAIT_MAX.saturating_sub(stream.delay())
+                Step::Urge(streams) => {
+                    for stream in &streams {
+                        stream.signals.urged.notify_one();
+                    }
+                    WAIT_MAX.saturating_sub(streams[streams.len() - 1].delay())
                 }
             };
             if Instant::now() >= deadline {
@@ -359,5 +404,58 @@ impl Slot {
 impl Drop for Slot {
     fn drop(&mut self) {
         self.board.send_modify(|board| drop(board.remove(&self.number)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const EU: Option<&str> = Some("eu-west-1");
+    const WEST: Option<&str> = Some("us-west-2");
+
+    /// Each stream has a Region, a latency in milliseconds, and whether it has the change.
+    fn step(streams: &[(Option<&str>, u64, bool)]) -> String {
+        let progress = |(number, &(region, millis, has_it)): (u64, &(Option<&str>, u64, bool))| {
+            let progress = Progress {
+                place: number.to_string(),
+                region: region.map(|name| name.parse().unwrap()),
+                shelter: region.map_or(Shelter::OtherDisk, |_| Shelter::Elsewhere),
+                stored: Some(Mark { changes: has_it.into(), ..Mark::default() }),
+                latency: Duration::from_millis(millis),
+                busy_since: None,
+                worked_at: None,
+                failure: None,
+                chore_failure: None,
+                signals: Arc::default(),
+            };
+            (number, progress)
+        };
+        let board = (0..).zip(streams).map(progress).collect();
+        match next_step(&board, &|mark| mark.changes > 0) {
+            Step::Done => "done".to_owned(),
+            Step::GiveUp => "give up".to_owned(),
+            Step::Urge(streams) => streams.iter().map(|stream| stream.place.as_str()).collect(),
+        }
+    }
+
+    #[test]
+    fn a_change_waits_for_a_majority_of_the_quickest_region() {
+        assert_eq!(step(&[(EU, 9, false), (EU, 5, false), (EU, 7, false)]), "12");
+        assert_eq!(step(&[(EU, 9, false), (EU, 5, true), (EU, 7, false)]), "2");
+        assert_eq!(step(&[(EU, 9, true), (EU, 5, true), (EU, 7, false)]), "done");
+        assert_eq!(step(&[(EU, 1, false), (EU, 900, false), (WEST, 50, false)]), "2");
+    }
+
+    #[test]
+    fn slow_places_are_not_waited_for() {
+        assert_eq!(step(&[(EU, 5, true), (EU, 1_000, false), (EU, 1_000, false)]), "done");
+        assert_eq!(step(&[(EU, 1_000, false), (WEST, 2_000, false)]), "give up");
+    }
+
+    #[test]
+    fn a_directory_counts_only_without_a_prompt_region() {
+        assert_eq!(step(&[(None, 1, true), (EU, 80, false)]), "1");
+        assert_eq!(step(&[(None, 1, true), (EU, 1_000, false)]), "done");
     }
 }

@@ -178,13 +178,13 @@ async fn a_bad_segment_is_named_and_another_place_takes_over() {
     node.stream(&other, 0).await;
     node.stream(&place, 4).await;
     node.stream(&other, 0).await;
-    let file = files(&folder, "log").remove(0);
+    let file = files(&folder, "segments").remove(0);
     let [head, one, two, three, four] = &parts(&fs::read(&file).unwrap())[..] else { panic!() };
     let mut flipped = three.clone();
     flipped[30] ^= 1;
     let (mut stranger, (its_folder, its_place)) = (Node::new(), shelf());
     stranger.stream(&its_place, 4).await;
-    let foreign = parts(&fs::read(files(&its_folder, "log").remove(0)).unwrap());
+    let foreign = parts(&fs::read(files(&its_folder, "segments").remove(0)).unwrap());
 
     for (case, content, reached) in [
         ("damaged", vec![head, one, two, &flipped, four], 3),
@@ -213,7 +213,7 @@ async fn a_missing_log_stops_the_replay_at_the_gap() {
     for _ in 0..3 {
         node.stream(&place, 2).await;
     }
-    fs::remove_file(files(&folder, "log").remove(1)).unwrap();
+    fs::remove_file(files(&folder, "segments").remove(1)).unwrap();
     let replayed = node.replay(&[&place], None).await.unwrap();
     assert_eq!((replayed.end.moment.index, replayed.is_cut_short), (3, true));
     assert!(replayed.problems[0].contains("goes on until 1970-01-01T00:00:07"));
@@ -240,7 +240,7 @@ async fn only_an_authentic_base_can_demand_another_recovery_key() {
 async fn a_changed_log_yields_only_the_records_before_the_change() {
     let (mut node, (folder, place)) = (Node::new(), shelf());
     node.stream(&place, 3).await;
-    let valid = fs::read(files(&folder, "log").remove(0)).unwrap();
+    let valid = fs::read(files(&folder, "segments").remove(0)).unwrap();
     let after = Moment { index: 1, at_ms: 1_000 };
     let header = LogHeader { region: region(), lineage: node.origin.lineage, after };
     let open = |bytes: &[u8]| {
@@ -264,7 +264,7 @@ async fn no_request_changes_or_removes_what_a_shelf_has() {
     let (mut node, (folder, place)) = (Node::new(), shelf());
     node.stream(&place, 2).await;
     let Place::Folder(shelf) = &place else { unreachable!() };
-    let paths = [files(&folder, "base").remove(0), files(&folder, "log").remove(0)];
+    let paths = [files(&folder, "base").remove(0), files(&folder, "segments").remove(0)];
     let before = paths.clone().map(|path| fs::read(path).unwrap());
     let [base, log] =
         paths.clone().map(|path| Name::parse(path.file_name().unwrap().to_str().unwrap()).unwrap());

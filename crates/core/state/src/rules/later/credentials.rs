@@ -32,7 +32,7 @@ impl LaterCredentials {
                 self.deactivated.insert(key.id.clone(), key.account);
             }
             Row::SessionsEnded(until) => {
-                self.sessions_ended = self.sessions_ended.max(Some(*until))
+                self.sessions_ended = self.sessions_ended.max(Some(*until));
             }
             _ => {}
         }
