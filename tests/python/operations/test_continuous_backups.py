@@ -222,6 +222,7 @@ def test_an_earlier_moment_keeps_later_keys_and_revocations(tmp_path: pathlib.Pa
             own.assert_decrypts(late)
         own.lose(1)
         restore(own, "--until=2001-01-01", fails="only goes back to")
+        restore(own, "--until=2999-01-01", fails="that is in the future")
 
 
 def test_a_damaged_end_is_named_and_fails_the_drill(tmp_path: pathlib.Path) -> None:
@@ -272,3 +273,101 @@ def test_a_chain_of_format_1_with_its_root_key_is_enough_for_a_new_cluster(tmp_p
         own.start(1)
         own.assert_decrypts({"CiphertextBlob": base64.b64decode(known["ciphertext"])})
         assert key_state(own.kms(), known["disabled"]) == "Disabled"
+
+
+def lost_changes(own: OwnDeployment) -> str:
+    return "\n".join(change["description"] for change in own.status()["recovery"]["missingChanges"]["first"])
+
+
+def restore_overlooked_backup(own: OwnDeployment, *messages: dict) -> None:
+    """Does what the list of lost changes says. Afterwards, that list doesn't name the backup again."""
+    until = wait_until(lambda: re.search(r"node restore --until (\S+)`", lost_changes(own)), "the notice")[1]
+    own.lose(1)
+    restore(own, f"--until={until}")
+    own.start(1)
+    await_protection(own)
+    assert "never restored" not in lost_changes(own)
+    for message in messages:
+        own.kms().enable_key(KeyId=message["KeyId"])
+        own.assert_decrypts(message)
+
+
+def test_a_newer_backup_is_reported_when_its_destination_returns(tmp_path: pathlib.Path) -> None:
+    us, eu, west = regions = initialized(tmp_path, (US, EU, WEST), 1, "")
+    with started(regions):
+        await_protection(us, places=2)
+        west.kill(1)
+        only_in_eu = us.message()
+        us.lose(1)
+        eu.kill(1)
+        west.start(1)
+        assert f"node 1 of {EU} couldn't be asked" in restore(us)
+        us.start(1)
+        since = us.message()
+        us.command("region", "acknowledge", "--yes")
+        eu.start(1)
+        restore_overlooked_backup(us, only_in_eu, since)
+
+
+def test_an_unmounted_backup_disk_does_not_hide_a_lost_region(tmp_path: pathlib.Path) -> None:
+    mount_point, disk = tmp_path / "backups", tmp_path / "disk"
+    mount_point.mkdir()
+    with deployed(tmp_path, start=False) as own:
+        own.configure(f'[backup]\ndirectory = "{mount_point}"')
+        own.start(1)
+        old = own.message()
+        own.processes[1].terminate()
+        own.processes[1].wait()
+        own.lose(1)
+        mount_point.rename(disk)
+        mount_point.mkdir()
+        restore(own, fails="is the backup disk mounted")
+        own.spawn(1)
+        own.await_output("this Region has lost its data")
+
+        # A new machine has the secret again, so nothing shows that the Region has run before.
+        own.kill(1)
+        shutil.copy(own.files / "ca/admin.secret", own.file("admin.secret"))
+        own.start(1)
+        new = [own.message(), own.message()]
+        assert "on the same disk as its data" in own.command("status")
+        own.processes[1].terminate()
+        own.processes[1].wait()
+        shutil.copytree(disk, mount_point, dirs_exist_ok=True)
+        meridian("backup", "drill", own.config(), own.recovery_key, fails="lacks 1 key")
+        own.start(1)
+        wait_until(lambda: "never restored" in own.command("status"), "the risk")
+        restore_overlooked_backup(own, old, *new)
+
+
+def test_a_bucket_that_has_lost_an_object_gets_it_again(tmp_path: pathlib.Path) -> None:
+    with S3() as store, deployed(tmp_path, start=False) as own:
+        store.page_size = 1_000
+        use_bucket(own, store)
+        own.start(1)
+        await_protection(own)
+        before = set(store.objects)
+        message = own.message()
+        pieces = [name for name in store.objects.copy() if name.endswith(".segments") and name not in before]
+        own.message()
+        count = len(store.objects)
+        del store.objects[pieces[-1]]
+        wait_until(lambda: len(store.objects) >= count, "the repair", 60)
+        own.lose(1)
+        assert "Problems" not in restore(own)
+        own.start(1)
+        own.assert_decrypts(message)
+
+
+@pytest.mark.timed
+def test_a_destination_counts_as_soon_as_it_is_back(tmp_path: pathlib.Path) -> None:
+    with linked(tmp_path) as (us, eu):
+        await_protection(us)
+        eu.kill(1)
+        us.message()
+        eu.start(1)
+        message = us.message()
+        us.lose(1)
+        restore(us)
+        us.start(1)
+        us.assert_decrypts(message)

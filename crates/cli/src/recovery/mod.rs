@@ -22,9 +22,9 @@ use crate::unlock::UnlockArguments;
 /// The keys that open a backup.
 #[derive(Debug, clap::Args)]
 pub(crate) struct KeyArguments {
-    /// File containing the private recovery key.
-    #[arg(long, value_name = "FILE")]
-    recovery_key: PathBuf,
+    /// File containing the private recovery key. If that key has been replaced, pass each one.
+    #[arg(long, value_name = "FILE", required = true)]
+    recovery_key: Vec<PathBuf>,
     /// The Region's root.key file, which must match the backup. Not needed if the backup includes
     /// the root key or the configured node has it.
     #[arg(long, value_name = "FILE")]
@@ -37,7 +37,7 @@ impl KeyArguments {
     /// Reads the header of the backup `file`, and returns it with the keys.
     fn begin(&self, file: &Path) -> Result<(BackupFile, Keys<'_>)> {
         ensure!(
-            !(is_pipe(file) && self.recovery_key == Path::new("/dev/stdin")),
+            !(is_pipe(file) && self.recovery_key.contains(&"/dev/stdin".into())),
             "the backup and the recovery key cannot both come from standard input"
         );
         Ok((begin(file)?, self.named()))
@@ -46,7 +46,7 @@ impl KeyArguments {
     fn named(&self) -> Keys<'_> {
         progress("Opening the backup");
         let root_key = self.root_key.as_deref();
-        Keys { recovery_key: &self.recovery_key, root_key, opener: &self.unlock }
+        Keys { recovery_keys: &self.recovery_key, root_key, opener: &self.unlock }
     }
 }
 
@@ -56,7 +56,8 @@ struct SourceArguments {
     /// Restore into a new deployment, which has a different CA and root key.
     #[arg(long)]
     new_cluster: bool,
-    /// Accept a backup even if it looks as if it was taken after the Region lost its data.
+    /// Accept a backup even if it looks as if it was taken after the Region lost its data, or if
+    /// the keys after --until can't be read.
     #[arg(long)]
     allow_fewer_keys: bool,
     #[command(flatten)]

@@ -14,7 +14,7 @@ use meridian_recovery::{BackupChoice, NewGroup, OtherCopy, Preview, Started};
 use meridian_system::SystemClock;
 use meridian_system::error_text::with_causes;
 use meridian_system::pace::poll_pause;
-use meridian_system::time_text::parse_moment;
+use meridian_system::time_text::{iso_seconds, parse_moment};
 use serde::Serialize;
 use serde_json::json;
 
@@ -133,7 +133,13 @@ impl NodeArguments {
 }
 
 fn moment(text: &str) -> Result<Timestamp, String> {
-    parse_moment(text, SystemClock.now())
+    let now = SystemClock.now();
+    let moment = parse_moment(text, now)?;
+    // The usual cause is a local time. The restore would keep the changes that it was meant to undo.
+    if moment > now {
+        return Err(format!("that is in the future; it is now {}", iso_seconds(now)));
+    }
+    Ok(moment)
 }
 
 pub(crate) async fn restore(arguments: &RestoreArguments, console: Console) -> Result<Output> {

@@ -258,6 +258,9 @@ fn decide(draft: &mut Draft<'_>, op: &Op) -> Outcome {
         }
         Op::CreateManagedKey(create) => managed_keys::create(draft, create),
         Op::KeyStore(command) => key_stores::apply(draft, command),
+        Op::ListOverlookedBackup { end, description } => {
+            Ok(recovery::list_overlooked_backup(draft, *end, description))
+        }
         Op::RecordBackup(backup) => Ok(recovery::record_backup(draft, *backup)),
         Op::AdmitRegion { region, incarnation } => recovery::admit(draft, region, *incarnation),
         Op::Quorum(change) => quorum::apply(draft, change),

@@ -37,6 +37,11 @@ pub(crate) fn load(section: &AdministratorSection) -> Result<Option<FirstAdminis
     }))
 }
 
+/// Returns whether the node has deleted the file with the secret, or someone else has.
+pub(crate) fn is_used_up(section: &AdministratorSection) -> bool {
+    section.delete_secret_file && !section.secret_access_key_file.exists()
+}
+
 /// Waits until the administrator exists, then deletes the file with the secret if the configuration
 /// allows it.
 pub(crate) async fn delete_secret(group: Group, section: AdministratorSection) {

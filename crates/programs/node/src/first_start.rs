@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::backups::own_places;
 use crate::config::NodeConfig;
+use crate::first_administrator;
 
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 const STORE_TIME_MAX: Duration = Duration::from_secs(10);
@@ -27,6 +28,8 @@ const CAUSE_CHARACTERS_MAX: usize = 400;
 enum Backups {
     None,
     Found,
+    /// There are none, perhaps because a disk isn't mounted, but the node has run before.
+    Doubtful,
     Unreadable(String),
 }
 
@@ -81,6 +84,9 @@ async fn look_for_backups(config: &NodeConfig) -> Backups {
     if answers.contains(&Ok(true)) {
         return Backups::Found;
     }
+    if config.administrator.as_ref().is_some_and(first_administrator::is_used_up) {
+        return Backups::Doubtful;
+    }
     answers.into_iter().find_map(Result::err).map_or(Backups::None, Backups::Unreadable)
 }
 
@@ -107,6 +113,9 @@ fn decide(regions: &[(Acquaintance, Region)], backups: &Backups) -> Founding {
     });
     match backups {
         Backups::Found => Founding::Refused("there are backups of it".to_owned()),
+        Backups::Doubtful => Founding::Refused(
+            "the first administrator's secret is gone, which happens only after a start".to_owned(),
+        ),
         Backups::Unreadable(cause) => {
             let cause: String = cause.chars().take(CAUSE_CHARACTERS_MAX).collect();
             Founding::Undecided(format!("the [backup] directory or bucket can't be read ({cause})"))
@@ -134,6 +143,7 @@ mod tests {
             (vec![Removed, down()], Backups::Found, "Undecided"),
             (vec![NeverMet], unreadable(), "Undecided"),
             (vec![], Backups::Found, "Refused"),
+            (vec![], Backups::Doubtful, "Refused"),
             (vec![down()], Backups::Found, "Refused"),
             (vec![Removed, Met], unreadable(), "Refused"),
         ] {

@@ -1,12 +1,13 @@
 //! A backup that was found, opened and checked, whether it is a file or the continuous backup.
 
 use meridian_backup::chain::{End, Replayed, Wanted};
-use meridian_backup::{Contents, Header, Store, StoreError, Stored, key_files, names};
+use meridian_backup::{Contents, Header, Store, StoreError, Stored, names};
 use meridian_crypto::RootKey;
 use meridian_crypto::backup::RecoveryKey;
 use meridian_model::{Clock, Timestamp};
 use meridian_node::config::{NodeConfig, SealSection};
 use meridian_state::Later;
+use meridian_state::records::recovery::BackupPosition;
 use meridian_system::SystemClock;
 use meridian_system::error_text::with_causes;
 use serde::Serialize;
@@ -38,19 +39,19 @@ pub struct BackupRequest<'a> {
     pub allows_fewer_keys: bool,
 }
 
-/// An operator's keys, of which the recovery key was read. That file may be a pipe.
+/// An operator's keys, of which the recovery keys were read. Their files may be pipes.
 pub struct OpenKeys<'a> {
-    pub(crate) recovery_key: RecoveryKey,
+    pub(crate) recovery_keys: Vec<RecoveryKey>,
     named: Keys<'a>,
 }
 
 impl<'a> OpenKeys<'a> {
-    /// Reads the recovery key.
+    /// Reads the recovery keys.
     ///
     /// # Errors
     /// Names the file.
     pub fn read(named: Keys<'a>) -> Result<Self> {
-        Ok(Self { recovery_key: key_files::read_private(named.recovery_key)?, named })
+        Ok(Self { recovery_keys: named.read_recovery_keys()?, named })
     }
 
     pub(crate) const fn has_root_key(&self) -> bool {
@@ -86,6 +87,8 @@ pub(crate) struct Findings {
     pub(crate) chain_end: Option<End>,
     /// Descriptions of changes that the backup is known to lack.
     pub(crate) lost_changes: Vec<String>,
+    /// The last moment in the continuous backup, whether it is restored or not.
+    pub(crate) known_backups: Option<BackupPosition>,
 }
 
 /// The node for which a backup is opened.
@@ -116,7 +119,7 @@ impl BackupRequest<'_> {
     pub(crate) fn check_header(&self, config: Option<&NodeConfig>) -> Result<()> {
         let BackupChoice::File(file) = &self.choice else { return Ok(()) };
         check_origin(file.header(), config, self.is_new_cluster)?;
-        file.accepts(&self.keys.recovery_key)
+        file.choose_key(&self.keys.recovery_keys).map(drop)
     }
 }
 
@@ -142,8 +145,26 @@ impl CheckedBackup {
         }
     }
 
+    /// Treats whatever the continuous backup has after this file like the changes after `--until`,
+    /// because an old file must not cost the keys that were created since.
+    pub(crate) async fn keep_later_keys(
+        mut self,
+        config: &NodeConfig,
+        keys: &OpenKeys<'_>,
+    ) -> Result<Self> {
+        let search = continuous::search(config).await?;
+        self.findings.known_backups = search.last_position();
+        let (later, lost_changes) =
+            continuous::after_file(&search, &self.contents, &keys.recovery_keys).await;
+        self.findings.lost_changes.extend(lost_changes);
+        match later {
+            Some(later) => self.keep(later),
+            None => Ok(self),
+        }
+    }
+
     /// Adds what a restore to an earlier moment keeps of the `later` changes.
-    pub(crate) fn keep(mut self, later: Later) -> Result<Self> {
+    fn keep(mut self, later: Later) -> Result<Self> {
         let (contents, kept) =
             self.contents.keep_later(later, SystemClock.now()).map_err(RecoveryError::Material)?;
         self.findings.lost_changes.extend(kept);
@@ -155,7 +176,7 @@ impl Opening<'_> {
     async fn file(&self, file: BackupFile, root_keys: RootKeys) -> Result<CheckedBackup> {
         let RootKeys { given, own } = root_keys;
         let (same, new_root_key) = self.compare_root_key(file.header(), own)?;
-        let contents = file.decrypt(&self.keys.recovery_key, given.or(same))?;
+        let contents = file.decrypt(&self.keys.recovery_keys, given.or(same))?;
         let store = self.target.config.and_then(|config| config.backup.store());
         let (other_backups, fuller) = match store {
             Some(store) => look_into(&store, &contents).await,
@@ -193,8 +214,8 @@ impl Opening<'_> {
         // A new cluster usually has a new root key, so the base must bring its own.
         let (root_key, other) =
             if self.is_new_cluster { (given, own) } else { (given.or(own), None) };
-        let (recovery_key, allows_fewer_keys) = (&self.keys.recovery_key, self.allows_fewer_keys);
-        let wanted = Wanted { recovery_key, root_key, until, allows_fewer_keys };
+        let (recovery_keys, allows_fewer_keys) = (&self.keys.recovery_keys, self.allows_fewer_keys);
+        let wanted = Wanted { recovery_keys, root_key, until, allows_fewer_keys };
         let replayed = continuous::replay(&search, wanted, other).await;
         let mut report =
             ChainReport { destinations: search.reaches().to_vec(), ..Default::default() };
@@ -206,8 +227,14 @@ impl Opening<'_> {
                 continuous::later_scheduled(config, found, allows_fewer_keys).await?
         {
             check_origin(file.header(), Some(config), self.is_new_cluster)?;
+            let only_file = format!(
+                "no continuous backup reaches as far as the scheduled backup {}, so single-Region \
+                 keys that were created after it are missing",
+                file.name().display()
+            );
             let mut backup = self.file(file, root_keys).await?;
-            backup.findings.lost_changes = report.lost_changes();
+            backup.findings.lost_changes = [vec![only_file], report.lost_changes()].concat();
+            backup.findings.known_backups = search.last_position();
             backup.findings.chain = Some(report);
             return Ok(backup);
         }
@@ -225,6 +252,7 @@ impl Opening<'_> {
             chain_end: (later.is_none() && !is_cut_short).then_some(end),
             lost_changes: report.lost_changes(),
             chain: Some(report),
+            known_backups: search.last_position(),
         };
         let backup = CheckedBackup { contents, new_root_key, findings };
         match later {

@@ -12,10 +12,12 @@ use meridian_node::backups::places;
 use meridian_node::config::NodeConfig;
 use meridian_state::{Later, RowChange};
 use meridian_storage::Survivor;
+use meridian_system::error_text::with_causes;
 use meridian_system::time_text::iso_millis;
 use serde::Serialize;
 
 use crate::BackupFile;
+use crate::checked::Findings;
 use crate::error::{RecoveryError, Result};
 
 /// The store of backups may be lost together with the Region.
@@ -41,8 +43,8 @@ impl ChainReport {
         let silent: Vec<&str> = silent.map(|reach| reach.place.as_str()).collect();
         if !silent.is_empty() {
             lost.push(format!(
-                "{} couldn't be asked, and may have later changes, including keys; once that is \
-                 fixed, see \"Recover from a disaster\" in the manual",
+                "{} couldn't be asked, and may have later changes, including keys; if so, that \
+                 will be listed here once it responds",
                 silent.join(", ")
             ));
         }
@@ -112,46 +114,56 @@ async fn newest_scheduled(
     Ok(is_later.then_some(name))
 }
 
-/// Returns the end of the continuous backup and its rows, if it is later than `file`. A restore
-/// from a file treats these like the changes after `--until`.
+/// Returns the rows of the continuous backup if it is later than `file`, and entries for the list of
+/// lost changes.
 pub(crate) async fn after_file(
-    config: &NodeConfig,
+    search: &Search,
     file: &Contents,
-    recovery_key: &RecoveryKey,
-) -> Result<Option<(End, Later)>> {
-    let Some(own) = Lineage::of(&file.state) else { return Ok(None) };
+    recovery_keys: &[RecoveryKey],
+) -> (Option<Later>, Vec<String>) {
+    let (own, index) = (Lineage::of(&file.state), file.summary.header.log_index);
+    let is_later = |end: &End| own.is_some_and(|own| end.is_after(own, index));
+    let Some(furthest) = search.ends().filter(is_later).max() else { return (None, Vec::new()) };
+    let reach = format!("the continuous backup reaches {}", time(furthest));
     let root_key = Some(&file.root_key);
-    let wanted = Wanted { recovery_key, root_key, until: None, allows_fewer_keys: false };
-    let Ok(Replayed { contents, end, .. }) = search(config).await?.replay(&wanted).await else {
-        return Ok(None);
+    let wanted = Wanted { recovery_keys, root_key, until: None, allows_fewer_keys: false };
+    let Replayed { contents, end, problems, is_cut_short, .. } = match search.replay(&wanted).await
+    {
+        Ok(replayed) => replayed,
+        Err(error) => {
+            let cause = with_causes(&error).replace('\n', " ");
+            return (None, vec![format!("{reach}, but its keys are missing here: {cause}")]);
+        }
     };
-    if !end.is_after(own, file.summary.header.log_index) {
-        return Ok(None);
+    let mut lost_changes = if is_cut_short { problems } else { Vec::new() };
+    if !is_later(&end) {
+        return (None, lost_changes);
     }
+    lost_changes.insert(0, format!("{reach}; to restore all its changes, leave out the file"));
     let mut later = Later::default();
     for (key, value) in contents.state.rows() {
         later.note(&RowChange { key, value: Some(value) }).expect("the rows were just encoded");
     }
-    Ok(Some((end, later)))
+    (Some(later), lost_changes)
 }
 
-/// Returns a sentence for the list of lost changes, if a backup is newer than `survivor`.
-pub(crate) async fn after_survivor(
-    config: &NodeConfig,
-    survivor: &Survivor,
-) -> Result<Option<String>> {
-    let Some(own) = Lineage::of(&survivor.state) else { return Ok(None) };
+/// Compares `survivor` with the continuous backup.
+pub(crate) async fn after_survivor(config: &NodeConfig, survivor: &Survivor) -> Result<Findings> {
     let places = places(config).map_err(RecoveryError::configuration)?;
-    let ends = chain::survey(&places).await.into_iter().flatten().flatten();
-    Ok(ends.filter(|end| end.is_after(own, survivor.last.1)).max().map(|end| {
+    let ends: Vec<End> = chain::survey(&places).await.into_iter().flatten().flatten().collect();
+    let own = Lineage::of(&survivor.state);
+    let is_later = |end: &&End| own.is_some_and(|own| end.is_after(own, survivor.last.1));
+    let newer = ends.iter().filter(is_later).max().map(|end| {
         format!(
             "the continuous backup is newer than this node's data: it reaches {}, and may have keys \
              that this node lacks. To keep them, use `meridian node restore --replace-data` instead",
-            time(end)
+            time(*end)
         )
-    }))
+    });
+    let known_backups = ends.into_iter().map(End::position).max();
+    Ok(Findings { lost_changes: Vec::from_iter(newer), known_backups, ..Findings::default() })
 }
 
-pub(crate) fn time(end: End) -> String {
+fn time(end: End) -> String {
     iso_millis(Timestamp::from_millis(end.moment.at_ms), "Z")
 }

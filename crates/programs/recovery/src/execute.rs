@@ -28,8 +28,8 @@ pub struct NewGroup<'a> {
     config: &'a NodeConfig,
     plan: Plan,
     node: LockedNode,
-    /// The key that proves the restore to other Regions, or why an operator has to admit it.
-    proving_key: std::result::Result<&'a RecoveryKey, Reason>,
+    /// The keys that prove the restore to other Regions, or why an operator has to admit it.
+    proving_keys: std::result::Result<&'a [RecoveryKey], Reason>,
 }
 
 /// The result of a restore or recovery.
@@ -62,21 +62,13 @@ impl<'a> NewGroup<'a> {
         let (keys, is_file) = (request.keys, matches!(request.choice, BackupChoice::File(_)));
         let target =
             Target { config: Some(config), seal: Some(&config.seal), replaces_data: has_data };
-        let proving_key = proofs::key_for_proofs(&request);
+        let proving_keys = proofs::keys_for_proofs(&request);
         let mut backup = CheckedBackup::open(request, target).await?;
-        // An old file must not cost the keys that were created since.
-        if is_file
-            && let Some((end, later)) =
-                continuous::after_file(config, &backup.contents, &keys.recovery_key).await?
-        {
-            backup.findings.lost_changes.push(format!(
-                "the continuous backup reaches {}; to restore all its changes, leave out the file",
-                continuous::time(end)
-            ));
-            backup = backup.keep(later)?;
+        if is_file {
+            backup = backup.keep_later_keys(config, keys).await?;
         }
         let (source, _) = Source::of_backup(backup)?;
-        Ok(Self { config, plan: Plan::new(source, Some(config)), node, proving_key })
+        Ok(Self { config, plan: Plan::new(source, Some(config)), node, proving_keys })
     }
 
     /// Plans the recovery of a Region from the data of this node.
@@ -98,10 +90,10 @@ impl<'a> NewGroup<'a> {
             let voters = survivor.voters.keys().copied().map(NodeId).collect();
             checks::majority_is_lost(&voters, survivor.last, &running)?;
         }
-        let newer_backup = continuous::after_survivor(config, &survivor).await?;
-        let source = Source::of_survivor(survivor, config.node.id, Vec::from_iter(newer_backup));
+        let findings = continuous::after_survivor(config, &survivor).await?;
+        let source = Source::of_survivor(survivor, config.node.id, findings);
         let plan = Plan::new(source, Some(config));
-        Ok(Self { config, plan, node, proving_key: Err(proofs::RECOVERED) })
+        Ok(Self { config, plan, node, proving_keys: Err(proofs::RECOVERED) })
     }
 
     /// Removes `region` from the cluster for good. The configuration must not list that Region.
@@ -129,7 +121,7 @@ impl<'a> NewGroup<'a> {
     /// # Errors
     /// If the disk is full, for example. The former data is then unchanged.
     pub async fn start(self, mut approved: Approved) -> Result<Started> {
-        let Self { config, plan, node, proving_key } = self;
+        let Self { config, plan, node, proving_keys } = self;
         let event = if plan.preview.backup.is_some() { "RestoreRegion" } else { "RecoverRegion" };
         // A node that has kept its data still has the witnessed heads of the other nodes' trails.
         let is_alone = config.members.len() == 1 && plan.preview.expected_nodes.is_empty();
@@ -144,7 +136,7 @@ impl<'a> NewGroup<'a> {
             approved.record(own_trail(config), "RemoveRegion").await?;
         }
         let log_index = plan.log_index;
-        let plain = proving_key.and_then(|key| PlainRestore::of(&plan, key));
+        let plain = proving_keys.and_then(|key| PlainRestore::of(&plan, key));
         let mut state = plan.into_state(SystemClock.now());
         let admission = match plain {
             Ok(restore) => restore.prove(config, &state).await,

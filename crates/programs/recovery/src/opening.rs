@@ -28,8 +28,8 @@ pub trait SealOpener {
 /// The keys that an operator has named.
 #[derive(Clone, Copy)]
 pub struct Keys<'a> {
-    /// The file with the private half of the recovery key.
-    pub recovery_key: &'a Path,
+    /// The files with the private halves of recovery keys.
+    pub recovery_keys: &'a [PathBuf],
     /// The `root.key` of the backup's Region.
     pub root_key: Option<&'a Path>,
     /// The means to open root keys.
@@ -37,6 +37,10 @@ pub struct Keys<'a> {
 }
 
 impl Keys<'_> {
+    pub(crate) fn read_recovery_keys(&self) -> Result<Vec<RecoveryKey>> {
+        self.recovery_keys.iter().map(|file| Ok(key_files::read_private(file)?)).collect()
+    }
+
     pub(crate) fn given_root_key(&self) -> Result<Option<RootKey>> {
         let opened = self.root_key.map(|file| self.opener.open_file(file));
         opened.transpose().map_err(RecoveryError::RootKey)
@@ -75,29 +79,34 @@ impl BackupFile {
     /// # Errors
     /// If a key is wrong or missing, or the backup is damaged.
     pub fn open(self, keys: Keys<'_>, seal: Option<&SealSection>) -> Result<Contents> {
-        let recovery_key = key_files::read_private(keys.recovery_key)?;
-        self.accepts(&recovery_key)?;
+        let recovery_keys = keys.read_recovery_keys()?;
+        self.choose_key(&recovery_keys)?;
         let root_key = match keys.given_root_key()? {
             Some(given) => Some(given),
             None => keys.root_key_of(seal)?,
         };
-        self.decrypt(&recovery_key, root_key)
+        self.decrypt(&recovery_keys, root_key)
+    }
+
+    pub(crate) fn name(&self) -> &Path {
+        &self.name
     }
 
     pub(crate) const fn header(&self) -> &Header {
         self.backup.header()
     }
 
-    /// Compares the recovery key, before anybody is asked for a passphrase.
-    pub(crate) fn accepts(&self, key: &RecoveryKey) -> Result<()> {
-        self.backup.accepts(key).map_err(named(&self.name))
+    /// Compares the recovery keys, before anybody is asked for a passphrase.
+    pub(crate) fn choose_key<'a>(&self, keys: &'a [RecoveryKey]) -> Result<&'a RecoveryKey> {
+        self.backup.choose_key(keys).map_err(named(&self.name))
     }
 
     pub(crate) fn decrypt(
         self,
-        recovery_key: &RecoveryKey,
+        recovery_keys: &[RecoveryKey],
         root_key: Option<RootKey>,
     ) -> Result<Contents> {
+        let recovery_key = self.choose_key(recovery_keys)?;
         self.backup.open(recovery_key, root_key).map_err(named(&self.name))
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use meridian_model::{Region, Timestamp};
-use meridian_system::time_text::{date_and_time, iso_seconds, millis};
+use meridian_system::time_text::{iso_seconds, millis};
 
 /// Each node dates its own audit records, so the search reaches this far beyond the period.
 const CLOCK_MARGIN: Duration = Duration::from_mins(1);
@@ -35,9 +35,9 @@ impl MissingPeriod<'_> {
 
 impl fmt::Display for MissingPeriod<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let end = date_and_time(self.end);
+        let end = iso_seconds(self.end);
         match self.start {
-            Some(start) => write!(f, "changes between {} and {end}", date_and_time(start))?,
+            Some(start) => write!(f, "changes between {} and {end}", iso_seconds(start))?,
             None => write!(f, "this Region has had a second history, so changes before {end}")?,
         }
         write!(

@@ -14,7 +14,7 @@ use meridian_state::records::groups::GroupId;
 use meridian_state::records::ownership::OWNERSHIP_FORMAT;
 use meridian_state::records::plans::Terms;
 use meridian_state::records::quorum::Action;
-use meridian_state::records::recovery::RestorePlan;
+use meridian_state::records::recovery::{BackupPosition, RestorePlan};
 use meridian_storage::{DivergenceMark, Survivor};
 use meridian_system::SystemClock;
 use serde::Serialize;
@@ -101,10 +101,10 @@ impl Source {
         Ok((source, new_root_key.unwrap_or(root_key)))
     }
 
-    pub(crate) fn of_survivor(survivor: Survivor, node: u64, lost_changes: Vec<String>) -> Self {
+    pub(crate) fn of_survivor(survivor: Survivor, node: u64, findings: Findings) -> Self {
         Self {
             backup: None,
-            findings: Findings { lost_changes, ..Findings::default() },
+            findings,
             voters: survivor
                 .voters
                 .into_iter()
@@ -128,6 +128,8 @@ pub(crate) struct Plan {
     pub(crate) log_index: u64,
     /// The end of the continuous backup, if the plan restores all of it.
     pub(crate) chain_end: Option<End>,
+    /// The last moment in the data, or in a backup that the operator has been told about.
+    known_backups: BackupPosition,
     state: RegionState,
     domain_keys: Vec<WrappedDomainKey>,
     peers: BTreeSet<Region>,
@@ -144,7 +146,7 @@ impl Plan {
         let Source {
             backup,
             mut state,
-            findings: Findings { other_backups, chain, chain_end, mut lost_changes },
+            findings: Findings { other_backups, chain, chain_end, mut lost_changes, known_backups },
             voters,
             log_index,
             complete_until,
@@ -190,11 +192,13 @@ impl Plan {
         let hours = config.map_or(DEFAULT_GRACE_HOURS, |it| it.consistency.deletion_grace_hours);
         let grace = Duration::from_hours(hours);
         let node = config.map_or(1, |config| config.node.id);
+        let own = BackupPosition { at: complete_until, index: log_index };
         Self {
             preview,
             action,
             log_index,
             chain_end,
+            known_backups: known_backups.map_or(own, |known| known.max(own)),
             state,
             domain_keys,
             peers,
@@ -219,7 +223,17 @@ impl Plan {
 
     /// Returns the first state of the group, which begins at `now`.
     pub(crate) fn into_state(self, now: Timestamp) -> RegionState {
-        let Self { preview, mut state, domain_keys, peers, node, grace, removed, .. } = self;
+        let Self {
+            preview,
+            mut state,
+            domain_keys,
+            peers,
+            node,
+            grace,
+            removed,
+            known_backups,
+            ..
+        } = self;
         let complete_until = Timestamp::from_millis(preview.complete_until_ms);
         let deletions_held_until = now.plus(grace);
         let mut missing_changes = preview.lost_changes;
@@ -236,6 +250,7 @@ impl Plan {
             domain_keys,
             node,
             missing_changes,
+            known_backups: Some(known_backups),
             expected_nodes: preview.expected_nodes,
         };
         // The restore needs the rows of this format. The conversion comes last, because the other

@@ -30,30 +30,32 @@ pub(crate) type Reason = &'static str;
 pub(crate) const RECOVERED: Reason = "it was recovered from a node, and not restored";
 const INCOMPLETE: Reason = "the restore didn't use the whole continuous backup";
 
-/// Returns the recovery key if the operator has asked for a plain restore.
-pub(crate) fn key_for_proofs<'a>(request: &BackupRequest<'a>) -> Result<&'a RecoveryKey, Reason> {
+/// Returns the recovery keys if the operator has asked for a plain restore.
+pub(crate) fn keys_for_proofs<'a>(
+    request: &BackupRequest<'a>,
+) -> Result<&'a [RecoveryKey], Reason> {
     match request.choice {
         _ if request.is_new_cluster => Err("it was restored with --new-cluster"),
         BackupChoice::File(_) | BackupChoice::Continuous(_) => Err(INCOMPLETE),
-        BackupChoice::Newest => Ok(&request.keys.recovery_key),
+        BackupChoice::Newest => Ok(&request.keys.recovery_keys),
     }
 }
 
 /// A restore of everything that the continuous backup has, into the same cluster.
 pub(crate) struct PlainRestore<'a> {
-    recovery_key: &'a RecoveryKey,
+    recovery_keys: &'a [RecoveryKey],
     /// The group that wrote the backup.
     former: GroupId,
     end: End,
 }
 
 impl<'a> PlainRestore<'a> {
-    pub(crate) fn of(plan: &Plan, recovery_key: &'a RecoveryKey) -> Result<Self, Reason> {
+    pub(crate) fn of(plan: &Plan, recovery_keys: &'a [RecoveryKey]) -> Result<Self, Reason> {
         if !plan.preview.left_out_regions.is_empty() {
             return Err("the restore left a Region out");
         }
         let (end, former) = plan.chain_end.zip(plan.former_group()).ok_or(INCOMPLETE)?;
-        Ok(Self { recovery_key, former, end })
+        Ok(Self { recovery_keys, former, end })
     }
 
     /// Answers a challenge of each other Region for the group that begins with `state`. If one is
@@ -89,7 +91,8 @@ impl<'a> PlainRestore<'a> {
         let response = call_offline(&tls, &cluster_id, (peer, &nodes), request, ANSWER_TIME).await;
         let response = response.map_err(|error| error.to_string())?;
         let challenge = challenge_in(&response, peer).map_err(|error| error.message.clone())?;
-        let answer = self.recovery_key.answer(&challenge, &claim.text(&config.node.region, peer));
-        Ok(RestoreProof { claim, answer: answer.map_err(|_| "it has another recovery key")? })
+        let text = claim.text(&config.node.region, peer);
+        let answer = self.recovery_keys.iter().find_map(|key| key.answer(&challenge, &text).ok());
+        Ok(RestoreProof { claim, answer: answer.ok_or("it has another recovery key")? })
     }
 }

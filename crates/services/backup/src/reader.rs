@@ -74,12 +74,27 @@ impl<R: Read + Send> Backup<R> {
     /// # Errors
     /// If the backup is newer, or needs another key.
     pub fn accepts(&self, recovery_key: &RecoveryKey) -> Result<(), ReadError> {
+        self.choose_key(std::slice::from_ref(recovery_key)).map(drop)
+    }
+
+    /// Returns the one of `recovery_keys` that opens the backup.
+    ///
+    /// # Errors
+    /// See [`Self::accepts`].
+    pub fn choose_key<'a>(
+        &self,
+        recovery_keys: &'a [RecoveryKey],
+    ) -> Result<&'a RecoveryKey, ReadError> {
         if self.header.row_format > ROW_FORMAT {
             return Err(ReadError::NewerRows(self.header.row_format));
         }
-        let (needed, given) =
-            (self.header.recovery_key.clone(), fingerprint(recovery_key.public()));
-        if needed == given { Ok(()) } else { Err(ReadError::WrongRecoveryKey { needed, given }) }
+        let needed = &self.header.recovery_key;
+        let given: Vec<String> =
+            recovery_keys.iter().map(|key| fingerprint(key.public())).collect();
+        let position = given.iter().position(|fingerprint| fingerprint == needed);
+        position.map(|position| &recovery_keys[position]).ok_or_else(|| {
+            ReadError::WrongRecoveryKey { needed: needed.clone(), given: given.join(" or ") }
+        })
     }
 
     /// Decrypts the backup, and authenticates it with `root_key`. Without one, the backup must

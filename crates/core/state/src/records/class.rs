@@ -126,6 +126,7 @@ impl Op {
             | Self::AcknowledgeMissingChanges { .. }
             | Self::AdoptRecoveryRecipient(_)
             | Self::RecordBackup(_)
+            | Self::ListOverlookedBackup { .. }
             | Self::AdmitRegion { .. } => Local,
         }
     }

@@ -21,7 +21,7 @@ use crate::records::ownership::{CONVERTED_FORMAT, OWNERSHIP_FORMAT};
 use crate::records::plans::PlanChange;
 use crate::records::quorum::QuorumChange;
 use crate::records::recovery::{
-    Incarnation, LastBackup, RECOVERY_FORMAT, RecoveryRecipient, SAFEGUARD_FORMAT,
+    BackupPosition, Incarnation, LastBackup, RECOVERY_FORMAT, RecoveryRecipient, SAFEGUARD_FORMAT,
 };
 use crate::records::signed_promotions::SignedPromotion;
 use crate::records::usage::UsageRecord;
@@ -295,6 +295,13 @@ pub enum Op {
     PrepareRotation(RotateKey),
     /// Destroys multi-Region keys whose date has come, or notes why they have to wait.
     ApplyVerdicts(Verdicts),
+    /// Lists a backup of another Raft group among the lost changes, unless it is known already.
+    ListOverlookedBackup {
+        /// How far it reaches.
+        end: BackupPosition,
+        /// The entry for the list.
+        description: String,
+    },
 }
 
 /// A message that has arrived from another Region.
@@ -381,7 +388,7 @@ impl Op {
             Self::ApplyMessageOf(_, arrival) => arrival.message.format().max(OWNERSHIP_FORMAT),
             Self::CredentialUsage(_) => CREDENTIAL_USAGE_FORMAT,
             Self::ApplyVerdicts(_) => LAST_COPY_FORMAT,
-            Self::PrepareRotation(_) => CONVERTED_FORMAT,
+            Self::PrepareRotation(_) | Self::ListOverlookedBackup { .. } => CONVERTED_FORMAT,
         }
     }
 

@@ -86,6 +86,8 @@ pub struct RestorePlan {
     pub expected_nodes: BTreeMap<u64, String>,
     /// Descriptions of the changes that the new group lacks.
     pub missing_changes: Vec<String>,
+    /// The last moment in any backup that the restore has seen.
+    pub known_backups: Option<BackupPosition>,
 }
 
 /// The newest backup of a Region.
@@ -95,6 +97,15 @@ pub struct LastBackup {
     pub at: Timestamp,
     /// The node that wrote it.
     pub node: u64,
+}
+
+/// A moment in any of a Region's Raft groups, ordered by time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct BackupPosition {
+    /// The Region's time.
+    pub at: Timestamp,
+    /// The log entry.
+    pub index: u64,
 }
 
 /// The public key to which backups are encrypted.

@@ -76,6 +76,7 @@ impl Op {
             | Self::SetRecoveryRecipient(_)
             | Self::AdoptRecoveryRecipient(_)
             | Self::RecordBackup(_)
+            | Self::ListOverlookedBackup { .. }
             | Self::AdmitRegion { .. } => false,
         }
     }

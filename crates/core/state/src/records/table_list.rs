@@ -360,6 +360,9 @@ macro_rules! region_tables {
             /// Who admits this group, which a restore or recovery has begun.
             121 AdmissionPath(Arc<(GroupId, AdmissionPath)>), version |_| 16,
                 in admission_path: Option<Arc<(GroupId, AdmissionPath)>>;
+            /// How far the backups of other Raft groups were restored, or listed as lost changes.
+            122 KnownBackups(BackupPosition), version |_| 16,
+                in known_backups: Option<BackupPosition>;
         }
     };
 }

@@ -24,7 +24,8 @@ use crate::records::links::LinkCursor;
 use crate::records::messages::Message;
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::recovery::{
-    Incarnation, LastBackup, RecoveryRecipient, Restore, RestorePlan, SAFEGUARD_FORMAT,
+    BackupPosition, Incarnation, LastBackup, RecoveryRecipient, Restore, RestorePlan,
+    SAFEGUARD_FORMAT,
 };
 use crate::records::rows::{Change, IdentityRow, Meta, Row, RowId};
 use crate::records::signed_promotions::Role;
@@ -91,6 +92,9 @@ pub(crate) fn restore(draft: &mut Draft<'_>, plan: RestorePlan) {
     survey::begin(draft, Doubt::Restored);
     expect_nodes(draft, plan.expected_nodes);
     list_missing(draft, plan.missing_changes);
+    if let Some(end) = plan.known_backups.filter(|end| state.has_overlooked(*end)) {
+        draft.put(Row::KnownBackups(end));
+    }
     let complete_until = plan.complete_until;
     draft.put(Row::Restore(Restore { incarnation, complete_until, awaited: plan.peers }));
 }
@@ -149,6 +153,21 @@ pub(crate) fn list_missing_key(draft: &mut Draft<'_>, key_id: KeyId) {
     if state.has_rules_of_format_16() && state.missing_changes().all(|(_, known)| *known != text) {
         list_missing(draft, vec![text]);
     }
+}
+
+pub(crate) fn list_overlooked_backup(
+    draft: &mut Draft<'_>,
+    end: BackupPosition,
+    description: &str,
+) -> CommandResult {
+    if draft.state.has_overlooked(end) {
+        draft.put(Row::KnownBackups(end));
+        // Another Region can claim ever later backups.
+        if draft.state.missing_changes().len() < MISSING_CHANGES {
+            list_missing(draft, vec![description.to_owned()]);
+        }
+    }
+    CommandResult::Nothing
 }
 
 pub(crate) fn acknowledge_missing(draft: &mut Draft<'_>, through: u64) -> CommandResult {

@@ -7,7 +7,7 @@ use meridian_model::{KeyId, OriginType, Region};
 
 use crate::records::ownership::OWNERSHIP_FORMAT;
 use crate::records::recovery::{
-    Incarnation, LastBackup, RecoveryRecipient, Restore, SAFEGUARD_FORMAT,
+    BackupPosition, Incarnation, LastBackup, RecoveryRecipient, Restore, SAFEGUARD_FORMAT,
 };
 use crate::tables::region_state::RegionState;
 
@@ -32,6 +32,13 @@ impl RegionState {
         let dismissed = self.tables.successor.filter(|successor| successor.is_dismissed);
         let resumed = dismissed.map_or(0, |successor| doubled(successor.group.incarnation) + 1);
         doubled(self.incarnation()).max(resumed)
+    }
+
+    /// Returns whether a backup of another Raft group, which ends at `end`, may have changes that
+    /// no operator has been told about.
+    #[must_use]
+    pub fn has_overlooked(&self, end: BackupPosition) -> bool {
+        self.tables.known_backups < Some(end)
     }
 
     /// Returns the newest backup of this incarnation.

@@ -38,7 +38,7 @@ use crate::records::ownership::Record;
 use crate::records::plans::{Case, Mandates, OwnPlan, Plan, PlanId, Watch};
 use crate::records::promotion::Dispute;
 use crate::records::quorum::ActionRequest;
-use crate::records::recovery::{LastBackup, RecoveryRecipient, Restore};
+use crate::records::recovery::{BackupPosition, LastBackup, RecoveryRecipient, Restore};
 use crate::records::restore_proofs::AdmissionPath;
 use crate::records::resync::ResyncProgress;
 use crate::records::revocations::{Revocation, RevocationOwner};

@@ -20,6 +20,7 @@ pub(crate) fn plan(name: &str, now: Timestamp) -> RestorePlan {
         node: 1,
         expected_nodes: [].into(),
         missing_changes: Vec::new(),
+        known_backups: None,
     }
 }
 

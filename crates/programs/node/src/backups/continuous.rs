@@ -9,8 +9,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::future::BoxFuture;
-use meridian_api_types::admin::ContinuousBackup;
-use meridian_backup::chain::{Assignment, Lineage, Origin, Place, Shelter, Shelves, Streams};
+use meridian_api_types::admin::{Administration, ContinuousBackup, Operator};
+use meridian_backup::chain::{
+    Assignment, Lineage, Origin, Place, Report, Shelter, Shelves, Streams,
+};
 use meridian_backup::key_files::fingerprint;
 use meridian_consensus::Leadership;
 use meridian_crypto::RootKey;
@@ -19,6 +21,7 @@ use meridian_service::{BackupStreams, KeyRing};
 use meridian_state::RegionState;
 use meridian_state::records::ownership::CONVERTED_FORMAT;
 use meridian_storage::Feed;
+use meridian_system::pace::paced;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
@@ -30,6 +33,8 @@ use crate::config::NodeConfig;
 const FEED_BYTES: usize = 32 << 20;
 /// Interval between two looks at the key file, the disks and the other Regions' nodes.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(500);
+/// Interval between two looks at what the places have of other Raft groups.
+const OVERLOOKED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The streams of one node.
 pub(crate) struct Continuous {
@@ -108,7 +113,42 @@ impl Continuous {
                 }
             }
         };
-        tokio::select! { biased; () = compare_disks => {}, () = review => {} }
+        let watch_other_groups = async {
+            loop {
+                tokio::time::sleep(paced(OVERLOOKED_INTERVAL)).await;
+                self.report_overlooked_backup().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = compare_disks => {}
+            () = review => {}
+            () = watch_other_groups => {}
+        }
+    }
+
+    /// A place that was down or not mounted when this Raft group began may have keys that it lacks.
+    async fn report_overlooked_backup(&self) {
+        let state = self.node.group.state();
+        // Other Regions also keep the backups of a removed Region, whose name a new one may take.
+        let is_ours = |report: &Report| !report.is_other_region || state.last_restore().is_some();
+        let reports = self.streams.report().into_iter().filter(is_ours);
+        let furthest = reports
+            .filter_map(|report| Some((report.end_of_others?, report)))
+            .max_by_key(|(end, _)| *end);
+        let Some((end, report)) = furthest.filter(|(end, _)| state.has_overlooked(*end)) else {
+            return;
+        };
+        let place = if report.is_other_region {
+            report.place
+        } else {
+            format!("{} of node {}", report.place, self.node.node)
+        };
+        let (at_ms, index) = (end.at.as_millis(), end.index);
+        let request = Administration::ReportOverlookedBackup { place, at_ms, index };
+        let operator = Operator { name: "continuous-backup".to_owned(), source: None };
+        // After a failure, the backup is still overlooked at the next look.
+        let _ = self.node.services.admin.administer(operator, request).await;
     }
 
     /// Sends the last changes of a node that has stopped.

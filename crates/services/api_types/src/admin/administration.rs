@@ -96,6 +96,15 @@ pub enum Administration {
         /// The node that wrote it.
         node: u64,
     },
+    /// Reports a backup of another Raft group, which may have keys that this one lacks.
+    ReportOverlookedBackup {
+        /// The description of the place that has it.
+        place: String,
+        /// The time of its last entry, in milliseconds since 1970.
+        at_ms: u64,
+        /// That entry.
+        index: u64,
+    },
     /// Continues the links with a Region that was restored.
     AdmitRegion {
         /// The restored Region.
@@ -237,6 +246,7 @@ impl Administration {
             Self::AddNode { .. } => "AddNode",
             Self::RemoveNode { .. } => "RemoveNode",
             Self::RecordBackup { .. } => "RecordBackup",
+            Self::ReportOverlookedBackup { .. } => "ReportOverlookedBackup",
             Self::AdmitRegion { .. } => "AdmitRegion",
             Self::ApproveAction(_) => "ApproveAction",
             Self::SetQuorum(_) => "SetQuorum",

@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use meridian_model::Timestamp;
+use meridian_state::records::recovery::BackupPosition;
 use meridian_storage::Moment;
 use serde::{Deserialize, Serialize};
 
@@ -78,6 +80,12 @@ pub struct End {
 }
 
 impl End {
+    /// Returns the place of this end among those of all Raft groups.
+    #[must_use]
+    pub const fn position(self) -> BackupPosition {
+        BackupPosition { at: Timestamp::from_millis(self.moment.at_ms), index: self.moment.index }
+    }
+
     /// Returns whether this is later than the entry `index` of `lineage`, in the same Raft group or
     /// in one that has replaced it.
     #[must_use]

@@ -180,7 +180,7 @@ pub(super) fn open(
     bytes: &[u8],
     expected: &LogHeader,
     root_key: &RootKey,
-    recovery_key: &RecoveryKey,
+    recovery_keys: &[RecoveryKey],
     records: &mut Vec<Record>,
 ) -> Result<(), LogError> {
     let mut parser = Parser::begin(bytes)?;
@@ -191,7 +191,8 @@ pub(super) fn open(
     }
     let tag_key = root_key.backup_tag_key();
     let mut previous: [u8; MAC_LEN] = Sha256::digest(parser.head).into();
-    let mut key = recovery_key.open(&parser.keys, parser.header_text).ok().map(|(key, _)| key);
+    let open_key = |own: &RecoveryKey| own.open(&parser.keys, parser.header_text).ok();
+    let mut key = recovery_keys.iter().find_map(open_key).map(|(key, _)| key);
     while let Some(segment) = parser.next()? {
         if !tag_key.verify(&[TAG_LABEL, &previous, segment.tagged], segment.tag) {
             return Err(LogError::NotAuthentic);

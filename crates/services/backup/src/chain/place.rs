@@ -142,13 +142,6 @@ impl Place {
 
     /// Returns whether a restore from the chain of `base` could reach the entry `index`.
     pub(super) async fn still_has(&self, base: Name, index: u64) -> Result<bool, PlaceError> {
-        // Listing a bucket takes many requests. Its owner's rules remove the oldest object first.
-        if let Self::Bucket { bucket, region, .. } = self {
-            return match bucket.get(&object_name(region, base), 0, 1).await {
-                Err(BucketError::Refused { status: 404, .. }) => Ok(false),
-                read => Ok(read.map(|_| true)?),
-            };
-        }
         let reaches = |extent: Extent| extent.base.chain == base.chain && extent.end.index >= index;
         Ok(self.chains().await?.iter().filter_map(|chain| chain.extent).any(reaches))
     }

@@ -12,9 +12,11 @@ use futures::{StreamExt, stream};
 use meridian_crypto::RootKey;
 use meridian_crypto::backup::RecoveryKey;
 use meridian_model::Timestamp;
+use meridian_state::records::recovery::BackupPosition;
 use meridian_state::{Later, RegionState, RowChange};
 use meridian_storage::{Moment, Record};
 use meridian_system::error_text::with_causes;
+use meridian_system::plural::counted;
 use meridian_system::time_text::iso_millis;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
@@ -45,13 +47,13 @@ pub struct Reach {
 /// What an operator asks for.
 #[derive(Clone, Copy)]
 pub struct Wanted<'a> {
-    /// The private recovery key.
-    pub recovery_key: &'a RecoveryKey,
+    /// The private recovery keys: more than one if the key has been replaced.
+    pub recovery_keys: &'a [RecoveryKey],
     /// The key that authenticates the files. Without it, the base must include its root key.
     pub root_key: Option<&'a RootKey>,
     /// The last moment to restore; `None` for the newest.
     pub until: Option<Timestamp>,
-    /// True if the newest Raft group is wanted even if it started empty and has fewer keys.
+    /// True if the result may lack the keys of an earlier Raft group, or the keys after `until`.
     pub allows_fewer_keys: bool,
 }
 
@@ -73,9 +75,16 @@ pub struct Replayed {
 /// Reasons why there is no state.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
-    /// No place that can be read has a base. Each string describes a place.
-    #[error("no backup of this Region was found:\n- {}", .0.join("\n- "))]
+    /// No place has a base. Each string describes a place.
+    #[error(
+        "no backup of this Region was found; is the backup disk mounted, and are the bucket and \
+         prefix right?\n- {}",
+        .0.join("\n- ")
+    )]
     Absent(Vec<String>),
+    /// Only places that can't be read may have a base. Each string describes a place.
+    #[error("no backup of this Region can be reached:\n- {}", .0.join("\n- "))]
+    Unreachable(Vec<String>),
     /// No base can be used. Each string describes a file.
     #[error(
         "the continuous backup can't be used; if it belongs to another deployment, add \
@@ -88,18 +97,24 @@ pub enum ReplayError {
     TooEarly(String),
     /// The newest Raft group has probably started without the Region's data.
     #[error(
-        "the newest backup has {keys} keys, but the Region had {earlier_keys} before it started \
-         without its data. To restore those and keep the newer keys too, add --until {until}. To \
-         use only the newest backup, add --allow-fewer-keys"
+        "the newest backup lacks {} that the Region had before it started without its data. To \
+         restore those and keep the newer keys too, add --until {until}. To use only the newest \
+         backup, add --allow-fewer-keys",
+        counted(.missing_keys, "key")
     )]
     Emptier {
-        /// The number of keys in the newest backup.
-        keys: usize,
-        /// That of the Raft group before it.
-        earlier_keys: usize,
+        /// The number of keys that only an earlier Raft group has.
+        missing_keys: usize,
         /// The end of that group.
         until: String,
     },
+    /// The keys after `until` can't be kept.
+    #[error(
+        "the keys that were created after that time can't be kept, because {0}. If the recovery \
+         key was replaced, pass --recovery-key once for each key. To restore without the later \
+         keys, add --allow-fewer-keys"
+    )]
+    LaterKeys(ReadError),
     /// An authentic backup needs another key or version, or has rows that are not valid.
     #[error(transparent)]
     Read(#[from] ReadError),
@@ -150,6 +165,20 @@ impl Search {
         &self.reaches
     }
 
+    /// Returns the last moment that any file claims to have.
+    #[must_use]
+    pub fn last_position(&self) -> Option<BackupPosition> {
+        self.ends().map(End::position).max()
+    }
+
+    /// Returns the last moment that each file claims to have.
+    pub fn ends(&self) -> impl Iterator<Item = End> {
+        self.files.iter().map(|(_, file)| End {
+            lineage: file.name.chain.lineage,
+            moment: file.end().unwrap_or(file.name.start),
+        })
+    }
+
     /// Returns whether any place has a base.
     #[must_use]
     pub fn has_base(&self) -> bool {
@@ -165,24 +194,34 @@ impl Search {
             Replay { search: self, wanted, problems: BTreeSet::new(), breaks: Vec::new() };
         let lineages = self.lineages();
         let (position, contents, end) = replay.choose(&lineages).await?;
-        let mut later = None;
+        let (mut later, mut reached) = (None, vec![end]);
         if wanted.until.is_some() {
-            later = Some(replay.later_changes(&contents, end, &lineages[..position]).await?);
+            let (changes, ends) =
+                replay.later_changes(&contents, end, &lineages[..position]).await?;
+            (later, reached) = (Some(changes), ends);
         }
-        let is_cut_short = wanted.until.is_none() && replay.has_lost_changes_after(end);
+        let is_cut_short = replay.has_lost_changes_after(&reached);
         let problems = replay.problems.into_iter().collect();
         Ok(Replayed { contents, end, later, problems, is_cut_short })
     }
 
     /// Returns the Raft groups, the latest first.
     fn lineages(&self) -> Vec<Lineage> {
-        let mut last_times = BTreeMap::new();
+        let mut periods = BTreeMap::new();
         for (_, file) in &self.files {
-            let last: &mut u64 = last_times.entry(file.name.chain.lineage).or_default();
+            let (first, last) = periods.entry(file.name.chain.lineage).or_insert((u64::MAX, 0));
+            *first = file.name.start.at_ms.min(*first);
             *last = file.end().unwrap_or(file.name.start).at_ms.max(*last);
         }
-        let mut lineages: Vec<Lineage> = last_times.keys().copied().collect();
-        lineages.sort_by_key(|lineage| Reverse((lineage.rank, last_times[lineage])));
+        let ranked = periods.iter().filter(|(lineage, _)| lineage.rank > 0);
+        let end_of_ranked = ranked.map(|(_, (_, last))| *last).max();
+        let mut lineages: Vec<Lineage> = periods.keys().copied().collect();
+        lineages.sort_by_key(|lineage| {
+            let (first, last) = periods[lineage];
+            // A group that starts empty has no rank, even if it follows a restored one.
+            let is_fresh_start = lineage.rank == 0 && end_of_ranked < Some(first);
+            Reverse((is_fresh_start, lineage.rank, last))
+        });
         lineages
     }
 
@@ -217,21 +256,19 @@ impl Replay<'_> {
                 );
                 continue;
             }
-            let earlier_keys = contents.state.total_keys();
-            match newest.as_ref().map(|(_, newest, _)| newest.state.total_keys()) {
-                // Only a group that started empty can have replaced another one by mistake.
-                None if lineage.rank > 0 || self.wanted.allows_fewer_keys => {
-                    return Ok((position, contents, end));
-                }
-                Some(keys) if keys >= earlier_keys => {}
+            let keeper = newest.as_ref().map(|(_, newest, _)| &newest.state);
+            let is_missing = |key_id| keeper.is_none_or(|state| state.key(key_id).is_none());
+            let missing_keys = contents.state.keys().filter(|key| is_missing(key.key_id)).count();
+            match keeper.map(RegionState::total_keys) {
+                Some(_) if missing_keys == 0 => {}
                 None | Some(0) => newest = Some((position, contents, end)),
-                Some(keys) => {
-                    return Err(ReplayError::Emptier {
-                        keys,
-                        earlier_keys,
-                        until: time(end.moment),
-                    });
+                Some(_) => {
+                    return Err(ReplayError::Emptier { missing_keys, until: time(end.moment) });
                 }
+            }
+            // Only a group that started empty can have replaced another one by mistake.
+            if lineage.rank > 0 || self.wanted.allows_fewer_keys {
+                break;
             }
         }
         newest.ok_or_else(|| self.nothing_found())
@@ -249,7 +286,11 @@ impl Replay<'_> {
         if self.search.has_base() {
             return ReplayError::Unusable(self.problems.iter().cloned().collect());
         }
-        ReplayError::Absent(self.search.reaches.iter().map(describe).collect())
+        let places = self.search.reaches.iter().map(describe).collect();
+        if self.search.reaches.iter().any(|reach| reach.problem.is_some()) {
+            return ReplayError::Unreachable(places);
+        }
+        ReplayError::Absent(places)
     }
 
     fn is_wanted(&self, moment: Moment) -> bool {
@@ -287,7 +328,7 @@ impl Replay<'_> {
         let Name { chain, start, .. } = found.1.name;
         let reason = match self.search.places[found.0].read(&found.1).await {
             Err(error) => with_causes(&error),
-            Ok(bytes) => match open_base(&bytes, self.wanted.recovery_key, root_key) {
+            Ok(bytes) => match open_base(&bytes, self.wanted.recovery_keys, root_key) {
                 Ok(base) if base.is_at(start) => {
                     return Ok(Some(Rows { base, lineage: chain.lineage, moment: start }));
                 }
@@ -342,7 +383,7 @@ impl Replay<'_> {
                     LogHeader { region: header.region.clone(), lineage: start.lineage, after };
                 let mut records = Vec::new();
                 let opened = bytes.map_err(|error| with_causes(&error)).and_then(|bytes| {
-                    log::open(&bytes, &expected, root_key, self.wanted.recovery_key, &mut records)
+                    log::open(&bytes, &expected, root_key, self.wanted.recovery_keys, &mut records)
                         .map_err(|error| error.to_string())
                 });
                 let good_until = records.last().map_or(after, |record| record.moment);
@@ -371,17 +412,19 @@ impl Replay<'_> {
         }
     }
 
-    /// Collects everything after `end`, in its own Raft group and in the `later` ones.
+    /// Collects everything after `end`, in its own Raft group and in the `later` ones. Also returns
+    /// how far it has come in each group.
     async fn later_changes(
         &mut self,
         contents: &Contents,
         end: End,
         later: &[Lineage],
-    ) -> Result<Later, ReadError> {
+    ) -> Result<(Later, Vec<End>), ReplayError> {
         let (header, root_key) = (&contents.summary.header, &contents.root_key);
         let (mut collected, mut failure) = (Later::default(), None);
         let mut note =
             |change: RowChange| failure = failure.take().or(collected.note(&change).err());
+        let mut ends = Vec::new();
         for &lineage in std::iter::once(&end.lineage).chain(later.iter().rev()) {
             let mut reached = None;
             if lineage == end.lineage {
@@ -393,12 +436,14 @@ impl Replay<'_> {
                 if reached.is_some_and(|reached| reached.index >= moment.index) {
                     continue;
                 }
-                let rows = self.open_base(base, Some(root_key)).await;
-                // An intruder may have replaced the recovery key.
-                let rows = rows.unwrap_or_else(|error| {
-                    self.skip(base, moment, &with_causes(&error));
-                    None
-                });
+                let rows = match self.open_base(base, Some(root_key)).await {
+                    // An intruder may have replaced the recovery key.
+                    Err(error) if self.wanted.allows_fewer_keys => {
+                        self.skip(base, moment, &with_causes(&error));
+                        None
+                    }
+                    rows => rows.map_err(ReplayError::LaterKeys)?,
+                };
                 let Some(Rows { base: EncodedContents { rows, .. }, .. }) = rows else { continue };
                 for (key, value) in rows {
                     note(RowChange { key, value: Some(value) });
@@ -406,34 +451,51 @@ impl Replay<'_> {
                 let start = End { lineage, moment };
                 reached = Some(self.follow(start, u64::MAX, header, root_key, &mut note).await);
             }
+            ends.extend(reached.map(|moment| End { lineage, moment }));
         }
-        failure.map_or(Ok(collected), |error| Err(ReadError::Rows(std::io::Error::other(error))))
+        match failure {
+            Some(error) => Err(ReadError::Rows(std::io::Error::other(error)).into()),
+            None => Ok((collected, ends)),
+        }
     }
 
-    /// Returns whether the files show that the Region went on after `end`, and notes how far.
-    fn has_lost_changes_after(&mut self, end: End) -> bool {
-        let ends = self.search.files.iter().map(|(_, file)| End {
-            lineage: file.name.chain.lineage,
-            moment: file.end().unwrap_or(file.name.start),
-        });
-        let furthest = ends.filter(|other| other.is_after(end.lineage, end.moment.index)).max();
-        if let Some(furthest) = furthest {
-            self.problems.insert(format!(
-                "the backup goes on until {}, but what follows log entry {} is missing or unusable",
-                time(furthest.moment),
-                end.moment.index
-            ));
+    /// Returns whether the files show that the Region went on after the ends that were `reached`,
+    /// which are in the order of their Raft groups. Notes how far.
+    fn has_lost_changes_after(&mut self, reached: &[End]) -> bool {
+        let mut is_cut_short = false;
+        for end in reached {
+            let is_lost = |other: &End| {
+                if other.lineage == end.lineage {
+                    return other.moment.index > end.moment.index;
+                }
+                let is_replayed = reached.iter().any(|known| known.lineage == other.lineage);
+                other.lineage.rank > end.lineage.rank
+                    && other.position() > end.position()
+                    && !is_replayed
+            };
+            if let Some(furthest) = self.search.ends().filter(is_lost).max() {
+                is_cut_short = true;
+                self.problems.insert(format!(
+                    "the backup goes on until {}, but what follows log entry {} is missing or \
+                     unusable, and may include keys",
+                    time(furthest.moment),
+                    end.moment.index
+                ));
+            }
+            is_cut_short |= self.breaks.contains(end);
         }
-        furthest.is_some() || self.breaks.contains(&end)
+        is_cut_short
     }
 }
 
 fn open_base(
     bytes: &[u8],
-    recovery_key: &RecoveryKey,
+    recovery_keys: &[RecoveryKey],
     root_key: Option<&RootKey>,
 ) -> Result<EncodedContents, ReadError> {
-    Backup::begin(bytes)?.open_encoded(recovery_key, root_key)
+    let base = Backup::begin(bytes)?;
+    let recovery_key = base.choose_key(recovery_keys)?;
+    base.open_encoded(recovery_key, root_key)
 }
 
 fn is_authentic(bytes: &[u8], root_key: &RootKey) -> bool {

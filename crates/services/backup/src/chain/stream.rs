@@ -9,16 +9,17 @@ use std::time::Duration;
 
 use meridian_storage::{Head, Mark};
 use meridian_system::error_text::with_causes;
+use meridian_system::pace::paced;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::appender::Appender;
-use super::catalog::{Chain, Extent};
+use super::catalog::{Chain, End, Extent, ends};
 use super::names::{ChainId, Kind, Name};
 use super::origin::Origin;
 use super::place::PlaceError;
-use super::streams::{Assignment, Slot, WAIT_MAX};
+use super::streams::{Assignment, Slot};
 
 /// Changes for which nobody waits are sent this often. A request to a bucket costs money.
 const SHELF_INTERVAL: Duration = Duration::from_millis(250);
@@ -26,10 +27,14 @@ const BUCKET_INTERVAL: Duration = Duration::from_millis(500);
 /// Entries that only note the time or a key's use can wait much longer.
 const MINOR_INTERVAL: Duration = Duration::from_mins(1);
 const SHELF_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const BUCKET_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const BUCKET_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// Listing a large bucket takes many requests, so the next check waits this many times as long.
+const CHECK_PAUSE_FACTOR: u32 = 20;
 const BUCKET_EXPIRY_INTERVAL: Duration = Duration::from_hours(1);
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(50);
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(2);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
+/// A place that fails within this time is cheap to ask again: it takes about one round trip.
+const QUICK_FAILURE_MAX: Duration = Duration::from_millis(300);
 const REFUSED_PAUSE_MAX: Duration = Duration::from_mins(1);
 /// A refused base is not sent again for this time, while the chain continues without it.
 const BASE_RETRY_PAUSE: Duration = Duration::from_mins(10);
@@ -79,8 +84,14 @@ impl Stream {
         let mut pause = RETRY_PAUSE_MIN;
         loop {
             let began = Instant::now();
-            let Err(error) = self.attempt().await else { return };
-            if self.slot.fail(&error) {
+            let (result, is_listed) = match self.await_turn().await {
+                Ok(Some(chains)) => (self.attempt(&chains).await, true),
+                Ok(None) => return,
+                Err(error) => (Err(error), false),
+            };
+            let Err(error) = result else { return };
+            let is_quick = !is_listed && began.elapsed() < QUICK_FAILURE_MAX;
+            if self.slot.fail(&error, is_quick.then_some(began)) {
                 let place = &self.assignment.place;
                 tracing::warn!(%place, error = with_causes(&error), "the continuous backup stalls");
             }
@@ -96,14 +107,13 @@ impl Stream {
             } else {
                 doubled
             };
-            sleep(pause).await;
+            self.slot.pause(pause).await;
         }
     }
 
-    async fn attempt(&self) -> Result<(), PlaceError> {
-        let Some(chains) = self.await_turn().await? else { return Ok(()) };
+    async fn attempt(&self, chains: &[Chain]) -> Result<(), PlaceError> {
         let (chores, waiting_chores) = mpsc::unbounded_channel();
-        let attempt = if let Some((extent, sent)) = self.continuable(&chains).await {
+        let attempt = if let Some((extent, sent)) = self.continuable(chains).await {
             let Extent { base, base_bytes, log_bytes, .. } = extent;
             let base = Some((base, base_bytes));
             Attempt {
@@ -139,8 +149,7 @@ impl Stream {
     /// Returns the chains in the place, once it is this node's turn to write there. `None` if the
     /// slot is retired before that.
     async fn await_turn(&self) -> Result<Option<Vec<Chain>>, PlaceError> {
-        let place = &self.assignment.place;
-        let Some(leader) = self.assignment.yields_to else { return place.chains().await.map(Some) };
+        let Some(leader) = self.assignment.yields_to else { return self.chains().await.map(Some) };
         // The nodes may share the directory. If so, the leader's files appear in it.
         let is_shared = |chain: &Chain| {
             chain.id.lineage == self.origin.lineage && chain.writers.contains(&leader)
@@ -150,12 +159,20 @@ impl Stream {
             if self.slot.is_retired() {
                 return Ok(None);
             }
-            let chains = place.chains().await?;
+            let chains = self.chains().await?;
             if !chains.iter().any(is_shared) {
                 return Ok(Some(chains));
             }
             sleep(SHELF_CHECK_INTERVAL * 10).await;
         }
+    }
+
+    /// Lists the place, and notes how far it has the history of other Raft groups.
+    async fn chains(&self) -> Result<Vec<Chain>, PlaceError> {
+        let chains = self.assignment.place.chains().await?;
+        let others = ends(&chains).into_iter().filter(|end| end.lineage != self.origin.lineage);
+        self.slot.set_end_of_others(others.map(End::position).max());
+        Ok(chains)
     }
 
     /// Returns the chain that reaches furthest among those whose end is in the feed.
@@ -200,8 +217,7 @@ impl Stream {
                 || head.mark.changes > sent.changes
                 || sent_at.elapsed() >= MINOR_INTERVAL;
             // Only another request can show that a slow place is quick again.
-            let is_probe_due = self.slot.is_slow() && sent_at.elapsed() >= WAIT_MAX;
-            if (is_due && head.mark > sent) || is_probe_due {
+            if (is_due && head.mark > sent) || self.slot.is_slow() {
                 self.append_through(head.mark, attempt, &mut appender, &chores).await?;
                 sent_at = Instant::now();
             }
@@ -295,18 +311,27 @@ impl Stream {
     /// An idle Region would otherwise not notice that a place is down or has lost its disk.
     async fn check_place(&self, attempt: &Mutex<Attempt>) -> Result<Infallible, PlaceError> {
         let place = &self.assignment.place;
+        let mut last_check = Duration::ZERO;
         loop {
-            sleep(if place.is_bucket() { BUCKET_CHECK_INTERVAL } else { SHELF_CHECK_INTERVAL })
-                .await;
+            sleep(if place.is_bucket() {
+                paced(BUCKET_CHECK_INTERVAL).max(last_check * CHECK_PAUSE_FACTOR)
+            } else {
+                SHELF_CHECK_INTERVAL
+            })
+            .await;
+            let began = Instant::now();
             let (base, (_, sent)) = {
                 let attempt = attempt.lock();
                 (attempt.base, attempt.end())
             };
+            // A listing has several pages, and can miss pieces that are combined in between.
             if let Some((base, _)) = base
+                && !place.still_has(base, sent.moment.index).await?
                 && !place.still_has(base, sent.moment.index).await?
             {
                 return Err(PlaceError::LostFiles);
             }
+            last_check = began.elapsed();
         }
     }
 }

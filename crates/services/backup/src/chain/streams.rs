@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use meridian_model::Region;
+use meridian_state::records::recovery::BackupPosition;
 use meridian_storage::Mark;
 use meridian_system::error_text::with_causes;
 use tokio::runtime::Handle;
@@ -23,7 +24,7 @@ use super::place::{Place, PlaceError};
 use super::stream::Stream;
 
 /// A change waits for at most this time, and a place that takes longer isn't waited for.
-pub(super) const WAIT_MAX: Duration = Duration::from_secs(1);
+const WAIT_MAX: Duration = Duration::from_secs(1);
 /// A stream that is no longer needed has this time for its last changes.
 const RETIREMENT_TIME: Duration = Duration::from_secs(2);
 
@@ -75,6 +76,10 @@ pub struct Report {
     pub health: Health,
     /// The last moment that a restore from the place is known to reach.
     pub stored: Option<Mark>,
+    /// True if the place is a node of another Region.
+    pub is_other_region: bool,
+    /// How far the place has the backups of this Region's other Raft groups.
+    pub end_of_others: Option<BackupPosition>,
 }
 
 #[derive(Debug)]
@@ -90,13 +95,17 @@ struct Progress {
     busy_since: Option<Instant>,
     worked_at: Option<Instant>,
     failure: Option<Health>,
+    /// When the last attempt began, if it has failed so quickly that a change can afford another.
+    failed_quickly_at: Option<Instant>,
     chore_failure: Option<String>,
+    end_of_others: Option<BackupPosition>,
     signals: Arc<Signals>,
 }
 
 #[derive(Debug, Default)]
 struct Signals {
     urged: Notify,
+    retry: Notify,
     is_retired: AtomicBool,
     retired: Notify,
 }
@@ -136,6 +145,8 @@ impl Progress {
 enum Step<'a> {
     Done,
     GiveUp,
+    /// No place is prompt, but these may have come back since they were last asked.
+    Retry(Vec<&'a Progress>),
     /// Not empty, the slowest last.
     Urge(Vec<&'a Progress>),
 }
@@ -163,8 +174,9 @@ impl<'a> Destination<'a> {
     }
 }
 
-/// A directory counts only while no better place is prompt. It would otherwise always win the race.
-fn next_step<'a>(board: &'a Board, has_it: &impl Fn(Mark) -> bool) -> Step<'a> {
+/// Decides for a change that has been waiting since `began`.
+fn next_step<'a>(board: &'a Board, has_it: &impl Fn(Mark) -> bool, began: Instant) -> Step<'a> {
+    // A directory counts only while no better place is prompt, or it would always win the race.
     let prompt = board.values().filter(|stream| stream.is_prompt());
     let best = prompt.map(|stream| stream.shelter).min().unwrap_or(Shelter::OtherDisk);
     let mut by_region: BTreeMap<_, Vec<&Progress>> = BTreeMap::new();
@@ -184,9 +196,15 @@ fn next_step<'a>(board: &'a Board, has_it: &impl Fn(Mark) -> bool) -> Step<'a> {
         let slowest = destination.slowest_needed();
         (!slowest.works(), slowest.delay())
     });
-    quickest.map_or(Step::GiveUp, |Destination { streams, needed }| {
-        Step::Urge(streams[..*needed].iter().copied().filter(|stream| !is_stored(stream)).collect())
-    })
+    if let Some(Destination { streams, needed }) = quickest {
+        let lacking = streams[..*needed].iter().copied().filter(|stream| !is_stored(stream));
+        return Step::Urge(lacking.collect());
+    }
+    let may_be_back = |stream: &&Progress| {
+        stream.shelter != Shelter::None && stream.failed_quickly_at.is_some_and(|at| at < began)
+    };
+    let untried: Vec<&Progress> = board.values().filter(may_be_back).collect();
+    if untried.is_empty() { Step::GiveUp } else { Step::Retry(untried) }
 }
 
 /// The streams of one node.
@@ -235,7 +253,9 @@ impl Streams {
             busy_since: Some(Instant::now()),
             worked_at: None,
             failure: None,
+            failed_quickly_at: None,
             chore_failure: None,
+            end_of_others: None,
             signals: Arc::clone(&signals),
         };
         self.board.send_modify(|board| drop(board.insert(number, progress)));
@@ -270,12 +290,19 @@ impl Streams {
 
     /// Waits until a place has a mark that `has_it` accepts. Returns false if none does in time.
     pub async fn await_stored(&self, has_it: impl Fn(Mark) -> bool) -> bool {
-        let deadline = Instant::now() + WAIT_MAX;
+        let began = Instant::now();
+        let deadline = began + WAIT_MAX;
         let mut board = self.board.subscribe();
         loop {
-            let turns_slow_in = match next_step(&board.borrow_and_update(), &has_it) {
+            let turns_slow_in = match next_step(&board.borrow_and_update(), &has_it, began) {
                 Step::Done => return true,
                 Step::GiveUp => return false,
+                Step::Retry(streams) => {
+                    for stream in &streams {
+                        stream.signals.retry.notify_one();
+                    }
+                    WAIT_MAX
+                }
                 Step::Urge(streams) => {
                     for stream in &streams {
                         stream.signals.urged.notify_one();
@@ -285,7 +312,7 @@ impl Streams {
             };
             if Instant::now() >= deadline {
                 self.give_up(&has_it);
-                return matches!(next_step(&self.board.borrow(), &has_it), Step::Done);
+                return matches!(next_step(&self.board.borrow(), &has_it, began), Step::Done);
             }
             let _ = timeout_at(deadline.min(Instant::now() + turns_slow_in), board.changed()).await;
         }
@@ -296,6 +323,7 @@ impl Streams {
         self.board.send_modify(|board| {
             for stream in board.values_mut().filter(|stream| !stream.stored.is_some_and(has_it)) {
                 stream.latency = stream.latency.max(WAIT_MAX);
+                stream.failed_quickly_at = None;
             }
         });
     }
@@ -308,6 +336,8 @@ impl Streams {
             shelter: stream.shelter,
             health: stream.health(),
             stored: stream.stored,
+            is_other_region: stream.region.is_some(),
+            end_of_others: stream.end_of_others,
         };
         self.board.borrow().values().filter(|stream| !stream.is_retired()).map(report).collect()
     }
@@ -334,6 +364,11 @@ impl Slot {
     /// Returns true as soon as a change waits for this stream, and false at `deadline`.
     pub(super) async fn urged_before(&self, deadline: Instant) -> bool {
         timeout_at(deadline, self.signals.urged.notified()).await.is_ok()
+    }
+
+    /// Waits before the next attempt, unless a change wants it sooner.
+    pub(super) async fn pause(&self, pause: Duration) {
+        let _ = timeout(pause, self.signals.retry.notified()).await;
     }
 
     pub(super) fn is_retired(&self) -> bool {
@@ -367,6 +402,7 @@ impl Slot {
             }
             progress.stored = Some(mark);
             progress.busy_since = None;
+            progress.failed_quickly_at = None;
             progress.worked_at = Some(Instant::now());
         });
     }
@@ -380,8 +416,12 @@ impl Slot {
         self.change(false, |progress| progress.chore_failure = failure);
     }
 
+    pub(super) fn set_end_of_others(&self, end: Option<BackupPosition>) {
+        self.change(false, |progress| progress.end_of_others = end);
+    }
+
     /// Returns whether the stream has worked until now.
-    pub(super) fn fail(&self, error: &PlaceError) -> bool {
+    pub(super) fn fail(&self, error: &PlaceError, failed_quickly_at: Option<Instant>) -> bool {
         let text = with_causes(error);
         let failure = match error {
             PlaceError::NoAnswer(_) | PlaceError::LostFiles | PlaceError::FellBehind => {
@@ -396,6 +436,7 @@ impl Slot {
                 progress.stored = None;
             }
             progress.busy_since.get_or_insert_with(Instant::now);
+            progress.failed_quickly_at = failed_quickly_at;
             progress.failure.replace(failure).is_none()
         })
     }
@@ -426,14 +467,17 @@ mod tests {
                 busy_since: None,
                 worked_at: None,
                 failure: None,
+                failed_quickly_at: None,
                 chore_failure: None,
+                end_of_others: None,
                 signals: Arc::default(),
             };
             (number, progress)
         };
         let board = (0..).zip(streams).map(progress).collect();
-        match next_step(&board, &|mark| mark.changes > 0) {
+        match next_step(&board, &|mark| mark.changes > 0, Instant::now()) {
             Step::Done => "done".to_owned(),
+            Step::Retry(_) => "retry".to_owned(),
             Step::GiveUp => "give up".to_owned(),
             Step::Urge(streams) => streams.iter().map(|stream| stream.place.as_str()).collect(),
         }

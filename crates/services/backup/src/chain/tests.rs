@@ -46,7 +46,7 @@ struct Node {
     state: RegionState,
     origin: Origin,
     applied: watch::Sender<u64>,
-    recovery_key: RecoveryKey,
+    recovery_keys: Vec<RecoveryKey>,
     streams: Streams,
 }
 
@@ -64,7 +64,13 @@ impl Node {
             root_key: Arc::new(Root(root_key(1))),
             recipient: recovery_key.public().clone(),
         };
-        Self { state, origin, applied, recovery_key, streams: Streams::new(Handle::current()) }
+        Self {
+            state,
+            origin,
+            applied,
+            recovery_keys: vec![recovery_key],
+            streams: Streams::new(Handle::current()),
+        }
     }
 
     fn command(second: u64) -> Command {
@@ -108,7 +114,7 @@ impl Node {
 
     async fn replay(&self, places: &[&Place], until: Option<u64>) -> Result<Replayed, ReplayError> {
         let wanted = Wanted {
-            recovery_key: &self.recovery_key,
+            recovery_keys: &self.recovery_keys,
             root_key: Some(&root_key(1)),
             until: until.map(Timestamp::from_millis),
             allows_fewer_keys: false,
@@ -217,6 +223,24 @@ async fn a_missing_log_stops_the_replay_at_the_gap() {
     let replayed = node.replay(&[&place], None).await.unwrap();
     assert_eq!((replayed.end.moment.index, replayed.is_cut_short), (3, true));
     assert!(replayed.problems[0].contains("goes on until 1970-01-01T00:00:07"));
+    let earlier = node.replay(&[&place], Some(2_000)).await.unwrap();
+    assert_eq!((earlier.problems, earlier.is_cut_short), (replayed.problems, true));
+}
+
+#[tokio::test]
+async fn going_back_before_a_new_recovery_key_takes_both_keys() {
+    let (mut node, (_folder, place)) = (Node::new(), shelf());
+    node.stream(&place, 2).await;
+    let new_key = RecoveryKey::generate().unwrap();
+    node.origin.recipient = new_key.public().clone();
+    node.change();
+    node.stream(&place, 2).await;
+    let refused = node.replay(&[&place], Some(2_000)).await;
+    assert!(matches!(refused, Err(ReplayError::LaterKeys(_))), "{refused:?}");
+
+    node.recovery_keys.push(new_key);
+    let earlier = node.replay(&[&place], Some(2_000)).await.unwrap();
+    assert_eq!((earlier.end.moment.index, earlier.is_cut_short), (2, false));
 }
 
 #[tokio::test]
@@ -245,7 +269,7 @@ async fn a_changed_log_yields_only_the_records_before_the_change() {
     let header = LogHeader { region: region(), lineage: node.origin.lineage, after };
     let open = |bytes: &[u8]| {
         let mut records = Vec::new();
-        let result = log::open(bytes, &header, &root_key(1), &node.recovery_key, &mut records);
+        let result = log::open(bytes, &header, &root_key(1), &node.recovery_keys, &mut records);
         (records, result)
     };
     let all = open(&valid).0;

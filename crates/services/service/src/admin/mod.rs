@@ -263,6 +263,9 @@ impl Admin {
             Administration::AddNode { node, address } => self.add_node(*node, address).await,
             Administration::RemoveNode { node } => self.remove_node(*node).await,
             Administration::RecordBackup { at_ms, node } => self.record_backup(*at_ms, *node).await,
+            Administration::ReportOverlookedBackup { place, at_ms, index } => {
+                self.list_overlooked_backup(place, *at_ms, *index).await
+            }
             Administration::AdmitRegion { restored, ticket, home_sent, proof } => {
                 self.admit_region(restored, ticket, *home_sent, proof.as_ref()).await
             }

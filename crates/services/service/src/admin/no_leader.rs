@@ -53,12 +53,17 @@ pub(super) fn explain(
     }
     let refusing = |is_current| with(Surveyed::Refuses { is_current });
     if let Some(nodes) = refusing(true).or_else(|| refusing(false)) {
+        let after_restore = if voters.is_empty() {
+            "After a restore, this node joins by itself once the restored node is unsealed. "
+        } else {
+            ""
+        };
         return format!(
-            "this node is not in the same Raft group as {nodes}. If `meridian status` shows a \
-             leader there, this node was removed, is new, or has different data. To add it, start \
-             it with an empty data directory and run `meridian member add` on the other nodes. If \
-             they have no leader, start the nodes that are down. Either way, keep this node's \
-             current data"
+            "this node is not in the same Raft group as {nodes}. {after_restore}If \
+             `meridian status` shows a leader there, this node was removed, is new, or has \
+             different data. To add it, start it with an empty data directory and run `meridian \
+             member add` on the other nodes. If they have no leader, start the nodes that are \
+             down. Either way, keep this node's current data"
         );
     }
     without_majority(&answered, with(Surveyed::Silent), &founding(survey))

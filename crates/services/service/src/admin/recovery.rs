@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use meridian_api_types::admin::{LISTED_MAX, Listed, MissingChange, RecoveryStatus, Response};
 use meridian_model::{ServiceError, Timestamp};
-use meridian_state::records::recovery::LastBackup;
+use meridian_state::records::recovery::{BackupPosition, LastBackup};
 use meridian_state::{Op, RegionState};
+use meridian_system::time_text::iso_millis;
 
 use crate::admin::{Admin, fail_back, no_leader};
 use crate::changes::commit::Rejected;
@@ -47,6 +48,22 @@ impl Admin {
     pub(super) async fn record_backup(&self, at_ms: u64, node: u64) -> Result<Response, Rejected> {
         let at = Timestamp::from_millis(at_ms).min(self.node.now());
         self.commit_for_operator(Op::RecordBackup(LastBackup { at, node })).await
+    }
+
+    pub(super) async fn list_overlooked_backup(
+        &self,
+        place: &str,
+        at_ms: u64,
+        index: u64,
+    ) -> Result<Response, Rejected> {
+        let end = BackupPosition { at: Timestamp::from_millis(at_ms), index };
+        let (place, time) = (place.replace(char::is_control, " "), iso_millis(end.at, "Z"));
+        let description = format!(
+            "{place} has a backup that was never restored, and may have keys and revocations that \
+             this Region lacks; to get them, go back with `meridian node restore --until {time}`, \
+             which keeps the newer keys too"
+        );
+        self.commit_for_operator(Op::ListOverlookedBackup { end, description }).await
     }
 
     /// Commits a command that has no result.

@@ -148,6 +148,7 @@ impl Admin {
             | Administration::AddNode { .. }
             | Administration::RemoveNode { .. }
             | Administration::RecordBackup { .. }
+            | Administration::ReportOverlookedBackup { .. }
             | Administration::ApproveAction(_)
             | Administration::SetQuorum(_)
             | Administration::ProtectKey(_)

@@ -107,6 +107,7 @@ impl World {
             node,
             expected_nodes: BTreeMap::new(),
             missing_changes: Vec::new(),
+            known_backups: None,
         };
         // A group is named by its node and the second of its restore. No node is restored twice at
         // the same time on its clock, but several nodes can be.
