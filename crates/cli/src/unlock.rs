@@ -69,8 +69,13 @@ impl UnlockArguments {
                 "Falling back to the passphrase, because the shares don't match any usable slot\n",
             );
         }
-        let typed = self.typed.get().cloned().map_or_else(seal::ask_passphrase, Ok)?;
-        with(self.typed.get_or_init(|| typed).clone())
+        // The root keys of two deployments can have different passphrases.
+        if let Some(Ok(root_key)) = self.typed.get().cloned().map(with) {
+            return Ok(root_key);
+        }
+        let typed = seal::ask_passphrase()?;
+        self.typed.get_or_init(|| typed.clone());
+        with(typed)
     }
 }
 

@@ -1,6 +1,7 @@
 """A Region loses every disk, and gets everything back from its continuous backup."""
 
 import base64
+import concurrent.futures
 import contextlib
 import datetime
 import json
@@ -18,6 +19,7 @@ import pytest
 
 from imitated_stores import KEY, S3
 from kms_checks import key_state, refused
+from local_cluster import await_later_second
 from own_deployment import OwnDeployment, deployed, eventually, meridian, run
 from own_regions import EU, US, WEST, OwnRegion, initialized, linked, started
 from paths import GOLDEN
@@ -43,6 +45,17 @@ def await_protection(own: OwnDeployment, places: int = 1) -> None:
         return status["problem"] is None and len(current) >= places
 
     wait_until(is_protected, "the continuous backup")
+
+
+def await_restorable(own: OwnDeployment, keys: int, node: int = 1) -> None:
+    def passes_drill() -> bool:
+        drill = run("backup", "drill", "--dry-run", "--json", own.config(node), own.recovery_key)
+        if drill.returncode != 0:
+            return False
+        report = json.loads(drill.stdout)
+        return report.get("continuous", report)["keys"] == keys
+
+    wait_until(passes_drill, f"a backup with {keys} keys", 60)
 
 
 def await_admission(region: OwnRegion) -> None:
@@ -183,12 +196,8 @@ def test_nothing_leaves_a_region_that_opts_out_and_each_node_keeps_a_copy(tmp_pa
         assert "because it has no backup destination" in us.command("status")
         assert not any(eu.file("data/backups", node).exists() for node in eu.nodes)
 
-        def has_the_key(node: int) -> bool:
-            drill = ["backup", "drill", "--dry-run", "--json", us.config(node), us.recovery_key]
-            return us.file(f"data/backups/{US}", node).exists() and '"keys":1' in re.sub(r"\s", "", run(*drill).stdout)
-
         for node in us.nodes:
-            wait_until(lambda node=node: has_the_key(node), f"the copy on node {node}")
+            await_restorable(us, keys=1, node=node)
         us.file("data/backups", 3).rename(tmp_path / "copy")
         us.lose(*us.nodes)
         us.file("data").mkdir(mode=0o700)
@@ -222,7 +231,7 @@ def test_an_earlier_moment_keeps_later_keys_and_revocations(tmp_path: pathlib.Pa
             own.assert_decrypts(late)
         own.lose(1)
         restore(own, "--until=2001-01-01", fails="only goes back to")
-        restore(own, "--until=2999-01-01", fails="that is in the future")
+        assert "in the future" in run("node", "restore", own.config(), own.recovery_key, "--until=2999-01-01").stderr
 
 
 def test_a_damaged_end_is_named_and_fails_the_drill(tmp_path: pathlib.Path) -> None:
@@ -316,8 +325,7 @@ def test_an_unmounted_backup_disk_does_not_hide_a_lost_region(tmp_path: pathlib.
         own.configure(f'[backup]\ndirectory = "{mount_point}"')
         own.start(1)
         old = own.message()
-        own.processes[1].terminate()
-        own.processes[1].wait()
+        await_restorable(own, keys=1)
         own.lose(1)
         mount_point.rename(disk)
         mount_point.mkdir()
@@ -327,12 +335,12 @@ def test_an_unmounted_backup_disk_does_not_hide_a_lost_region(tmp_path: pathlib.
 
         # A new machine has the secret again, so nothing shows that the Region has run before.
         own.kill(1)
-        shutil.copy(own.files / "ca/admin.secret", own.file("admin.secret"))
+        own.renew_files(1)
         own.start(1)
         new = [own.message(), own.message()]
         assert "on the same disk as its data" in own.command("status")
-        own.processes[1].terminate()
-        own.processes[1].wait()
+        await_restorable(own, keys=2)
+        own.kill(1)
         shutil.copytree(disk, mount_point, dirs_exist_ok=True)
         meridian("backup", "drill", own.config(), own.recovery_key, fails="lacks 1 key")
         own.start(1)
@@ -350,9 +358,8 @@ def test_a_bucket_that_has_lost_an_object_gets_it_again(tmp_path: pathlib.Path) 
         message = own.message()
         pieces = [name for name in store.objects.copy() if name.endswith(".segments") and name not in before]
         own.message()
-        count = len(store.objects)
         del store.objects[pieces[-1]]
-        wait_until(lambda: len(store.objects) >= count, "the repair", 60)
+        await_restorable(own, keys=2)
         own.lose(1)
         assert "Problems" not in restore(own)
         own.start(1)
@@ -371,3 +378,36 @@ def test_a_destination_counts_as_soon_as_it_is_back(tmp_path: pathlib.Path) -> N
         restore(us)
         us.start(1)
         us.assert_decrypts(message)
+
+
+def test_a_trail_that_began_after_the_loss_is_incomplete(tmp_path: pathlib.Path) -> None:
+    with S3() as store, deployed(tmp_path, start=False) as own:
+        use_bucket(own, store)
+        own.start(1)
+        await_protection(own)
+        own.message()
+        own.lose(1)
+        await_later_second()
+        own.spawn(1)
+        own.await_output("this Region has lost its data")
+        run("node", "reload", own.socket())
+        own.kill(1)
+        assert any(file.stat().st_size for file in own.file("data/audit").glob("*.jsonl"))
+        restore(own)
+        own.start(1)
+        assert "incomplete" in run("audit", "search", "--changes", "--since=1h", own.socket()).stderr
+
+
+def test_nobody_uses_a_new_managed_key_before_the_wait_for_the_backup_is_over(tmp_path: pathlib.Path) -> None:
+    with S3() as store, deployed(tmp_path, start=False) as own, concurrent.futures.ThreadPoolExecutor() as pool:
+        use_bucket(own, store)
+        own.start(1)
+        await_protection(own)
+        first, second = own.kms(), own.kms()
+        began = time.monotonic()
+        with store.lock:
+            creation = pool.submit(first.describe_key, KeyId="alias/aws/s3")
+            wait_until(lambda: second.list_keys()["Keys"], "the key")
+            second.describe_key(KeyId="alias/aws/s3")
+            assert time.monotonic() - began >= 1
+        creation.result()

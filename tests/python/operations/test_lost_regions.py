@@ -26,6 +26,7 @@ def assert_waits(own, text, node=1):
 
 def restart_empty(own, *nodes):
     own.lose(*nodes)
+    own.renew_files(*nodes)
     for node in nodes:
         own.spawn(node)
 
@@ -91,6 +92,7 @@ def test_one_node_with_backups_stops_a_region_that_has_no_peers(tmp_path):
         own.message()
         wait_until(lambda: list(folder.glob("*.backup")), "a backup")
         own.lose(1, 2, 3)
+        own.renew_files(1, 2, 3)
         folder.rename(tmp_path / "unmounted")
         for node in (1, 2, 3):
             own.spawn(node)

@@ -219,11 +219,13 @@ def test_the_status_says_how_emptied_nodes_begin_a_new_region(tmp_path):
     with deployed(tmp_path, 3) as own:
         own.kill(2)
         own.lose(1, 3)
+        own.renew_files(1, 3)
         own.spawn(2)
         own.await_output("too few nodes can vote", 2)
         own.spawn(1)
         wait_until(lambda: "the Raft group already exists" in own.log(), "node 1 to see data")
         own.lose(2)
+        own.renew_files(2)
         own.spawn(2)
         own.spawn(3)
         own.await_output("lowest-numbered node starts; restart that node")

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import re
+import shutil
 
 import pytest
 
@@ -148,6 +149,11 @@ def test_restores_spare_the_region_that_got_the_name(tmp_path, has_met_former):
         eventually(lambda: eu.client("iam").get_user(UserName="new"))
 
 
+def lose_continuous_backup(lost, keeper):
+    """A restore from a file would otherwise take the later removals from there."""
+    shutil.rmtree(keeper.file(f"data/backups/{lost.region}"))
+
+
 def test_the_status_spares_a_new_region_that_a_restored_one_has_never_met(tmp_path):
     with unstarted(tmp_path, (US, EU, WEST)) as (us, eu, west):
         for region in (us, west):
@@ -164,6 +170,7 @@ def test_the_status_spares_a_new_region_that_a_restored_one_has_never_met(tmp_pa
         message = eu.message()
 
         us.lose(1)
+        lose_continuous_backup(us, west)
         unlist_peer(us, EU)
         us.restore(backup, f"--leave-out={EU}")
         us.start(1)
@@ -215,6 +222,7 @@ def test_a_removal_that_a_restore_has_undone_is_a_risk_elsewhere(tmp_path):
         remove_peer(us, EU)
         assert_finished([us, west], session)
         west.lose(1)
+        lose_continuous_backup(west, us)
         west.file("meridian.toml").write_text(outdated)
         west.restore(backup)
         west.start(1)

@@ -174,6 +174,11 @@ class OwnDeployment:
         for node in nodes:
             shutil.rmtree(self.file("data", node))
 
+    def renew_files(self, *nodes: int) -> None:
+        """Gives the nodes the secret that they deleted after their first start, as on new machines."""
+        for node in nodes:
+            shutil.copy(self.files / "ca/admin.secret", self.file("admin.secret", node))
+
     def command(self, *arguments: object, node: int = 1, fails: str | None = None) -> str:
         only_here = [f"--region={self.region}"] if arguments[0] == "status" else []
         return meridian(*arguments, *only_here, self.socket(node), fails=fails)

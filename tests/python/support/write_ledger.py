@@ -96,7 +96,7 @@ class Ledger:
 
     def add_alias(self, kms, key: str) -> None:
         kms.create_alias(AliasName=f"alias/{key}", TargetKeyId=key)
-        self.note(f"the alias of {key}", lambda: self.refusal(f"alias/{key}") is None, False)
+        self.note(f"the alias of {key}", lambda: self.refusal(f"alias/{key}") is None)
 
     def write(self, kms, stop: threading.Event) -> None:
         while not stop.is_set():

@@ -50,7 +50,7 @@ pub(crate) fn lost_changes(lost: &LostChanges) -> String {
     let mut text = String::new();
     losses(&mut text, &lost.changes);
     if text.is_empty() {
-        text = format!("{} hasn't lost any changes so far.\n", lost.region);
+        text = format!("{} hasn't lost any shared changes so far.\n", lost.region);
     }
     if !lost.not_heard_from.is_empty() {
         let _ = writeln!(

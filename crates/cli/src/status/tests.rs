@@ -99,7 +99,7 @@ fn a_region_without_a_leader_says_why() {
 fn a_region_that_is_not_connected_gives_no_all_clear() {
     let mut status = status();
     let text = |status: &RegionStatus| lost_changes(&meridian_admin::LostChanges::of(status));
-    assert_eq!(text(&status), "us-east-1 hasn't lost any changes so far.\n");
+    assert_eq!(text(&status), "us-east-1 hasn't lost any shared changes so far.\n");
     status.links[0].incoming.connected = false;
     assert!(text(&status).contains("It isn't connected to eu-west-1"), "{}", text(&status));
 }

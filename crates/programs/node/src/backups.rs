@@ -25,6 +25,7 @@ use crate::config::BackupSection;
 use crate::flag_gauge::encode_flag;
 use crate::version::version;
 
+mod calls;
 mod continuous;
 mod destinations;
 mod exposure;

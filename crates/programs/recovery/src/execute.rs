@@ -7,7 +7,7 @@ use std::time::Duration;
 use meridian_audit::{Trail, TrailConfig};
 use meridian_consensus::probe;
 use meridian_crypto::backup::RecoveryKey;
-use meridian_model::{Clock, NodeId, NodeName, Region};
+use meridian_model::{Clock, NodeId, NodeName, Region, Timestamp};
 use meridian_node::config::NodeConfig;
 use meridian_node::seal;
 use meridian_state::records::restore_proofs::AdmissionPath;
@@ -127,6 +127,7 @@ impl<'a> NewGroup<'a> {
         let is_alone = config.members.len() == 1 && plan.preview.expected_nodes.is_empty();
         meridian_audit::note_restore(
             &own_trail(config).directory,
+            Timestamp::from_millis(plan.preview.complete_until_ms),
             is_alone || node.data.has_data(),
         )
         .map_err(|error| RecoveryError::Audit(error.into()))?;

@@ -3,14 +3,15 @@
 //! A trail that begins on a new disk, or continues on an old copy, looks complete by itself. The
 //! node learns better from its witnesses, and keeps the periods in a file beside the trail.
 
-use std::io;
-use std::path::Path;
+use std::io::{self, BufRead as _, BufReader};
+use std::path::{Path, PathBuf};
 
 use meridian_model::{Clock as _, Timestamp};
 use meridian_system::SystemClock;
 use meridian_system::private_files::{private_folder, replace};
 
-use crate::files::list_files;
+use crate::fields::Fields;
+use crate::files::{list_files, open_content};
 use crate::ids::unique_id;
 use crate::search::{Filter, GapPeriod};
 use crate::trail::Trail;
@@ -83,18 +84,32 @@ impl Trail {
 }
 
 /// Notes that earlier records may be lost, for a node that restores its Region. The witnesses may
-/// be gone too, so this is skipped only if the node has kept its trail, and `knows_other_trails`.
+/// be gone too, so this is skipped only if the node has kept its trail since `restored_until`, and
+/// `knows_other_trails`.
 ///
 /// # Errors
 /// If the directory can't be used.
-pub fn note_restore(directory: &Path, knows_other_trails: bool) -> io::Result<()> {
+pub fn note_restore(
+    directory: &Path,
+    restored_until: Timestamp,
+    knows_other_trails: bool,
+) -> io::Result<()> {
     if !directory.is_dir() {
         private_folder(directory).map_err(io::Error::other)?;
     }
-    if knows_other_trails && !list_files(directory)?.is_empty() {
+    // A node that has started on its empty disk has begun a new trail.
+    let is_kept = first_time(&list_files(directory)?).is_some_and(|first| first <= restored_until);
+    if knows_other_trails && is_kept {
         return Ok(());
     }
     note(directory, GapPeriod::between(None, SystemClock.now()))
+}
+
+/// Returns the time of the first record in `files`; `None` if there is none that can be read.
+fn first_time(files: &[PathBuf]) -> Option<Timestamp> {
+    let mut line = String::new();
+    BufReader::new(open_content(files.first()?).ok()?).read_line(&mut line).ok()?;
+    Fields::parse(&line)?.time()
 }
 
 /// Returns the periods that were noted for the trail in `directory`.

@@ -62,7 +62,6 @@ pub use admin::{Admin, BackupSource, Monitor, OperatorEvent, challenge_in, chall
 pub use audit::EVENT_SOURCE;
 pub use authenticator::Authenticator;
 pub use authorization::simulation::simulate;
-pub use changes::backup::BackupStreams;
 pub use configuration::{
     BACKUP_RETENTION, Configuration, REQUIRE_APPROVALS, SettingDigests, setting_digest,
 };
@@ -80,6 +79,7 @@ pub use meridian_api_types::admin::ContinuousBackup;
 pub use meridian_api_types::admin::{Operator, Simulation};
 pub use monitoring::gaps::run_trail_reports;
 pub use monitoring::{Monitoring, Questions};
+pub use node::BackupStreams;
 pub use node::{FirstAdministrator, NodeContext, OnStale, Readiness, ServiceConfig};
 pub use peers::Forwarding;
 pub use scheduler::Scheduler;

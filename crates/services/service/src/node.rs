@@ -23,7 +23,6 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::backlog::Backlog;
-use crate::changes::backup::BackupStreams;
 use crate::configuration::{Configuration, SettingDigests, setting_digest};
 use crate::exclusion::Exclusion;
 use crate::issuer_keys::IssuerKeys;
@@ -31,7 +30,10 @@ use crate::key_ring::KeyRing;
 use crate::key_workers::KeyWorkers;
 use crate::refusal_rates::RefusalRates;
 
+mod backup_streams;
 mod config;
+
+pub use backup_streams::BackupStreams;
 
 pub use config::{FirstAdministrator, OnStale, ServiceConfig};
 

@@ -37,6 +37,7 @@ const CRATES: [(&str, Layers<'static>); 7] = [
     (
         "core/crypto",
         &[
+            &["restore_proof"],
             &["attestation", "backup", "import"],
             &["transport"],
             &["root_key"],
@@ -72,7 +73,14 @@ const CRATES: [(&str, Layers<'static>); 7] = [
     ("cluster/consensus", &[&["group"], &["clock", "transport"], &["proto", "timing"]]),
     (
         "cluster/replication",
-        &[&["replicator"], &["send"], &["receive"], &["link"], &["envelope", "local"], &["wire"]],
+        &[
+            &["replicator"],
+            &["send"],
+            &["backup_calls", "receive"],
+            &["link"],
+            &["envelope", "local"],
+            &["wire"],
+        ],
     ),
     (
         "services/service",

@@ -36,6 +36,7 @@ impl Op {
             // Policies can depend on tags and aliases.
             | Self::TagResource { .. }
             | Self::UntagResource { .. }
+            | Self::CreateAlias(_)
             | Self::UpdateAlias(_)
             | Self::DeleteAlias { .. }
             | Self::EndSessions
@@ -44,7 +45,6 @@ impl Op {
 
             Self::UpdateKeyDescription { .. }
             | Self::EnableKey(_)
-            | Self::CreateAlias(_)
             | Self::CreateGrant(_)
             | Self::EnableKeyRotation { .. }
             | Self::DisableKeyRotation(_)

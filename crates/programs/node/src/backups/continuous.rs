@@ -16,7 +16,7 @@ use meridian_backup::chain::{
 use meridian_backup::key_files::fingerprint;
 use meridian_consensus::Leadership;
 use meridian_crypto::RootKey;
-use meridian_model::Clock;
+use meridian_model::{Clock, Region};
 use meridian_service::{BackupStreams, KeyRing};
 use meridian_state::RegionState;
 use meridian_state::records::ownership::CONVERTED_FORMAT;
@@ -25,6 +25,7 @@ use meridian_system::pace::paced;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
+use super::calls::{OwnShelves, place_of};
 use super::{destinations, exposure};
 use crate::admin_handlers::NodeAdministrator;
 use crate::config::NodeConfig;
@@ -54,6 +55,8 @@ struct Review {
     shelter_of_store: Option<Shelter>,
     /// The reason why the node has no streams.
     obstacle: Option<String>,
+    /// True if the leader has streams that changes wait for, whichever node that is.
+    has_destination: bool,
     is_finished: bool,
 }
 
@@ -76,7 +79,7 @@ impl Continuous {
     /// Makes the node keep other Regions' backups, and its changes wait for its own.
     pub(crate) fn new(node: &Arc<NodeAdministrator>, config: &NodeConfig) -> Arc<Self> {
         let shelves = Shelves::new(&config.node.data_dir, config.backup.history());
-        node.replicator.keep_backups(Box::new(shelves));
+        node.replicator.keep_backups(Box::new(OwnShelves(shelves)));
         let continuous = Arc::new(Self {
             node: Arc::clone(node),
             config: config.clone(),
@@ -183,7 +186,14 @@ impl Continuous {
         let shelter = review.shelter_of_store.unwrap_or(Shelter::OtherDisk);
         let wanted = self.wanted_streams(basis.leadership, shelter);
         review.obstacle = wanted.as_ref().err().map(|error| format!("{error:#}"));
+        let has_store = self.own_store.is_some() && shelter != Shelter::None;
+        review.has_destination = wanted.is_ok() && (has_store || !self.keepers().is_empty());
         self.streams.assign(wanted.unwrap_or_default());
+    }
+
+    fn keepers(&self) -> Vec<Region> {
+        let (peers, chosen) = (self.node.replicator.peers(), self.config.backup.regions.as_deref());
+        destinations::keepers(&self.node.region, &peers, chosen)
     }
 
     /// Returns the streams, each by a text that changes whenever the stream must start over.
@@ -204,12 +214,11 @@ impl Continuous {
         let plain =
             |place, shelter| Assignment { place, shelter, with_root_key: false, yields_to: None };
 
-        let (peers, chosen) = (self.node.replicator.peers(), self.config.backup.regions.as_deref());
-        let keepers = destinations::keepers(&self.node.region, &peers, chosen);
+        let keepers = self.keepers();
         for region in keepers.iter().filter(|_| leadership.is_leader) {
             for node in self.node.replicator.nodes_of(region) {
                 let caller = self.node.replicator.backup_caller(region, &node)?;
-                add(&node.address, plain(Place::Node(caller), Shelter::Elsewhere));
+                add(&node.address, plain(place_of(caller), Shelter::Elsewhere));
             }
         }
         match &self.own_store {
@@ -266,7 +275,8 @@ impl BackupStreams for Continuous {
     fn store(&self, index: u64) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             self.review_if_outdated();
-            let is_expected = self.streams.has_shelter();
+            // A node that has just lost the lead has no streams, although its Region has some.
+            let is_expected = self.review.lock().has_destination;
             self.streams.await_stored(|mark| mark.moment.index >= index).await || !is_expected
         })
     }

@@ -11,6 +11,7 @@ use meridian_model::Region;
 use meridian_replication::backup_calls::BackupCaller;
 use meridian_system::fault_gate::NoFaults;
 
+use super::calls::place_of;
 use crate::config::NodeConfig;
 use crate::node::peer_addresses;
 
@@ -30,7 +31,7 @@ pub fn places(config: &NodeConfig) -> Result<Vec<Place>> {
         let tls = config.peer_tls()?;
         for node in peer_addresses(&peer.members) {
             let caller = BackupCaller::new(&tls, &peer.region, &node, Arc::new(NoFaults))?;
-            places.push(Place::Node(caller));
+            places.push(place_of(caller));
         }
     }
     Ok(places)

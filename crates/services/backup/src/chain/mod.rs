@@ -35,7 +35,7 @@ mod tests;
 pub use catalog::End;
 pub use names::Lineage;
 pub use origin::Origin;
-pub use place::{Place, PlaceError, survey};
+pub use place::{Keeper, Message, Place, PlaceError, survey};
 pub use replay::{Reach, ReplayError, Replayed, Search, Wanted};
 pub use shelf::{Shelf, Shelves};
 pub use streams::{Assignment, Health, Report, Shelter, Streams};

@@ -1,20 +1,21 @@
 //! A place that keeps a Region's chains: a directory, a node of another Region, or a bucket.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
-use meridian_model::Region;
-use meridian_replication::backup_calls::{BackupCaller, BackupMessage, NoAnswer};
+use meridian_model::{NodeName, Region};
 use meridian_system::error_text::with_causes;
 use tokio::time::timeout;
 
 use super::catalog::{self, Chain, Content, End, Extent, Listed};
 use super::names::{Kind, Name};
 use super::shelf::{PART_BYTES, Reply, Request, Shelf};
-use crate::{Bucket, BucketError, Parts, StoreError, WriteError, bucket};
+use crate::{Bucket, BucketError, Cause, Parts, StoreError, WriteError, bucket};
 
 /// Long enough to read a large base, which a shelf does before it first lists it.
 const CALL_TIME_MAX: Duration = Duration::from_secs(30);
@@ -30,7 +31,10 @@ const REFUSAL_CHARACTERS_MAX: usize = 400;
 pub enum PlaceError {
     /// A node of another Region doesn't answer.
     #[error(transparent)]
-    NoAnswer(#[from] NoAnswer),
+    NoAnswer(Cause),
+    /// The place takes too long.
+    #[error("it isn't responding")]
+    Silent,
     /// The place has answered with this reason.
     #[error("{0}")]
     Refused(String),
@@ -60,13 +64,32 @@ impl PlaceError {
     }
 }
 
+/// A request to a [`super::Shelves`], or its reply.
+#[derive(Clone, Debug)]
+pub struct Message {
+    /// The request or reply.
+    pub json: Bytes,
+    /// A part of a file.
+    pub data: Bytes,
+}
+
+/// A node of another Region, which keeps this Region's chains.
+#[async_trait]
+pub trait Keeper: fmt::Debug + Send + Sync {
+    /// Returns its name.
+    fn name(&self) -> &NodeName;
+
+    /// Makes one attempt, without a time limit.
+    async fn call(&self, request: Message) -> Result<Message, Cause>;
+}
+
 /// A place for the chains of one Region.
 #[derive(Clone, Debug)]
 pub enum Place {
     /// A directory on this machine.
     Folder(Shelf),
     /// A node of another Region.
-    Node(BackupCaller),
+    Node(Arc<dyn Keeper>),
     /// A bucket.
     Bucket {
         /// Its client.
@@ -82,8 +105,8 @@ impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Folder(local) => write!(f, "the directory {}", local.folder().display()),
-            Self::Node(caller) => {
-                write!(f, "node {} of {}", caller.peer().node, caller.peer().region)
+            Self::Node(keeper) => {
+                write!(f, "node {} of {}", keeper.name().node, keeper.name().region)
             }
             Self::Bucket { .. } => f.write_str("the bucket"),
         }
@@ -93,16 +116,26 @@ impl fmt::Display for Place {
 /// Asks all `places` how far they have the history of each Raft group. The result for a place is
 /// either its ends, with the highest rank last, or the reason why it can't tell.
 pub async fn survey(places: &[Place]) -> Vec<Result<Vec<End>, String>> {
-    let ends = |place| async move { Ok(catalog::ends(&in_time(Place::chains(place)).await?)) };
+    let ends = |place| async move { Ok(catalog::ends(&in_time(place, place.chains()).await?)) };
     join_all(places.iter().map(ends)).await
 }
 
-/// Limits the time of a request for which an operator waits.
+/// Runs a `listing` of `place` for which an operator waits, unless the place doesn't respond.
 pub(super) async fn in_time<T>(
-    request: impl Future<Output = Result<T, PlaceError>>,
+    place: &Place,
+    listing: impl Future<Output = Result<T, PlaceError>>,
 ) -> Result<T, String> {
-    let result = timeout(SURVEY_TIME_MAX, request).await;
-    result.unwrap_or(Err(NoAnswer::Unreachable.into())).map_err(|error| with_causes(&error))
+    let limited = async {
+        let Place::Bucket { bucket, region, .. } = place else {
+            return timeout(SURVEY_TIME_MAX, listing).await.map_err(|_| PlaceError::Silent)?;
+        };
+        // A bucket in which nothing is deleted can take minutes to list, so only an empty listing
+        // has to be quick.
+        let nothing = Place::path_of(region) + "none";
+        timeout(SURVEY_TIME_MAX, bucket.list(&nothing)).await.map_err(|_| PlaceError::Silent)??;
+        listing.await
+    };
+    limited.await.map_err(|error| with_causes(&error))
 }
 
 impl Place {
@@ -146,9 +179,9 @@ impl Place {
         Ok(self.chains().await?.iter().filter_map(|chain| chain.extent).any(reaches))
     }
 
-    pub(super) const fn region_of_node(&self) -> Option<&Region> {
+    pub(super) fn region_of_node(&self) -> Option<&Region> {
         match self {
-            Self::Node(caller) => Some(&caller.peer().region),
+            Self::Node(keeper) => Some(&keeper.name().region),
             Self::Folder(_) | Self::Bucket { .. } => None,
         }
     }
@@ -256,11 +289,11 @@ impl Place {
         let reply = async {
             match self {
                 Self::Folder(local) => Ok(local.call(request, data).await),
-                Self::Node(caller) => call_node(caller, request, data).await,
+                Self::Node(keeper) => call_node(keeper.as_ref(), request, data).await,
                 Self::Bucket { .. } => unreachable!("a bucket has requests of its own"),
             }
         };
-        match timeout(CALL_TIME_MAX, reply).await.map_err(|_| NoAnswer::Unreachable)?? {
+        match timeout(CALL_TIME_MAX, reply).await.map_err(|_| PlaceError::Silent)?? {
             (Reply::Refused(reason), _) => {
                 let shown = reason.chars().filter(|character| !character.is_control());
                 Err(PlaceError::Refused(shown.take(REFUSAL_CHARACTERS_MAX).collect()))
@@ -271,12 +304,12 @@ impl Place {
 }
 
 async fn call_node(
-    caller: &BackupCaller,
+    keeper: &dyn Keeper,
     request: Request,
     data: Bytes,
 ) -> Result<(Reply, Bytes), PlaceError> {
     let json = serde_json::to_vec(&request).expect("a request has only numbers").into();
-    let answer = caller.call(BackupMessage { json, data }).await?;
+    let answer = keeper.call(Message { json, data }).await.map_err(PlaceError::NoAnswer)?;
     let reply = serde_json::from_slice(&answer.json).map_err(|_| PlaceError::invalid_reply())?;
     Ok((reply, answer.data))
 }

@@ -23,7 +23,7 @@ use sha2::{Digest, Sha256};
 
 use super::catalog::{self, Content, End};
 use super::log::{self, LogError, LogHeader};
-use super::names::{Kind, Lineage, Name};
+use super::names::{ChainId, Kind, Lineage, Name};
 use super::place::{Place, in_time};
 use super::route::{Found, continuation, logs_of, route};
 use crate::reader::EncodedContents;
@@ -108,11 +108,10 @@ pub enum ReplayError {
         /// The end of that group.
         until: String,
     },
-    /// The keys after `until` can't be kept.
+    /// The latest keys need another recovery key or a newer version.
     #[error(
-        "the keys that were created after that time can't be kept, because {0}. If the recovery \
-         key was replaced, pass --recovery-key once for each key. To restore without the later \
-         keys, add --allow-fewer-keys"
+        "the latest keys can't be restored, because {0}. If the recovery key was replaced, pass \
+         --recovery-key once for each key. To restore without those keys, add --allow-fewer-keys"
     )]
     LaterKeys(ReadError),
     /// An authentic backup needs another key or version, or has rows that are not valid.
@@ -141,12 +140,14 @@ struct Replay<'a> {
     problems: BTreeSet<String>,
     /// The last good moment of each file that could not be used in full.
     breaks: Vec<End>,
+    /// The chains with authentic logs that none of the recovery keys opens.
+    locked: BTreeSet<ChainId>,
 }
 
 impl Search {
     /// Lists all `places`.
     pub async fn new(places: Vec<Place>) -> Self {
-        let lists = join_all(places.iter().map(|place| in_time(place.list()))).await;
+        let lists = join_all(places.iter().map(|place| in_time(place, place.list()))).await;
         let (mut files, mut reaches) = (Vec::new(), Vec::new());
         for (number, list) in lists.into_iter().enumerate() {
             let (listed, problem) =
@@ -190,8 +191,13 @@ impl Search {
     /// # Errors
     /// See [`ReplayError`].
     pub async fn replay(&self, wanted: &Wanted<'_>) -> Result<Replayed, ReplayError> {
-        let mut replay =
-            Replay { search: self, wanted, problems: BTreeSet::new(), breaks: Vec::new() };
+        let mut replay = Replay {
+            search: self,
+            wanted,
+            problems: BTreeSet::new(),
+            breaks: Vec::new(),
+            locked: BTreeSet::new(),
+        };
         let lineages = self.lineages();
         let (position, contents, end) = replay.choose(&lineages).await?;
         let (mut later, mut reached) = (None, vec![end]);
@@ -201,6 +207,9 @@ impl Search {
             (later, reached) = (Some(changes), ends);
         }
         let is_cut_short = replay.has_lost_changes_after(&reached);
+        if is_cut_short && !wanted.allows_fewer_keys {
+            replay.require_all_recovery_keys(&contents.root_key).await?;
+        }
         let problems = replay.problems.into_iter().collect();
         Ok(Replayed { contents, end, later, problems, is_cut_short })
     }
@@ -384,7 +393,12 @@ impl Replay<'_> {
                 let mut records = Vec::new();
                 let opened = bytes.map_err(|error| with_causes(&error)).and_then(|bytes| {
                     log::open(&bytes, &expected, root_key, self.wanted.recovery_keys, &mut records)
-                        .map_err(|error| error.to_string())
+                        .map_err(|error| {
+                            if error == LogError::OtherRecoveryKey {
+                                self.locked.insert(found.1.name.chain);
+                            }
+                            error.to_string()
+                        })
                 });
                 let good_until = records.last().map_or(after, |record| record.moment);
                 match continuation(after, records, reached) {
@@ -457,6 +471,17 @@ impl Replay<'_> {
             Some(error) => Err(ReadError::Rows(std::io::Error::other(error)).into()),
             None => Ok((collected, ends)),
         }
+    }
+
+    /// A log doesn't name its recovery key, but the base of its chain does.
+    async fn require_all_recovery_keys(&mut self, root_key: &RootKey) -> Result<(), ReplayError> {
+        for chain in std::mem::take(&mut self.locked) {
+            let bases = self.search.bases(chain.lineage);
+            for base in bases.into_iter().filter(|(_, file)| file.name.chain == chain) {
+                self.open_base(base, Some(root_key)).await.map_err(ReplayError::LaterKeys)?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether the files show that the Region went on after the ends that were `reached`,

@@ -11,10 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use meridian_model::Region;
-use meridian_replication::backup_calls::{BackupHandler, BackupMessage};
 use meridian_system::error_text::with_causes;
 use meridian_system::private_files::FileError;
 use parking_lot::Mutex;
@@ -23,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::catalog::{self, Chain, Content, Listed};
 use super::log;
 use super::names::{Kind, Name};
+use super::place::Message;
 use crate::Backup;
 
 /// The most bytes that one request writes or reads.
@@ -362,17 +361,17 @@ impl Shelves {
         let new = || Shelf::new(&self.root, &path, Self::PERCENT_OF_DISK, Some(self.retention));
         self.open.lock().entry(region.clone()).or_insert_with(new).clone()
     }
-}
 
-#[async_trait]
-impl BackupHandler for Shelves {
-    /// The caller's certificate chooses the shelf, so no Region gets at another one's files.
-    async fn answer(&self, from: &Region, call: BackupMessage) -> BackupMessage {
+    /// Answers the Region in the caller's certificate, which gets at no other Region's files.
+    ///
+    /// # Panics
+    /// Never: a reply has only strings and numbers.
+    pub async fn answer(&self, from: &Region, call: Message) -> Message {
         let (reply, data) = match serde_json::from_slice(&call.json) {
             Ok(request) => self.of(from).call(request, call.data).await,
             Err(_) => (Reply::Refused(ShelfError::Invalid.to_string()), Bytes::new()),
         };
         let json = serde_json::to_vec(&reply).expect("a reply has only strings and numbers");
-        BackupMessage { json: json.into(), data }
+        Message { json: json.into(), data }
     }
 }

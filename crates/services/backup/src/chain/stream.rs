@@ -101,7 +101,7 @@ impl Stream {
             let doubled = (pause * 2).min(RETRY_PAUSE_MAX);
             pause = if self.slot.has_worked_since(began) {
                 RETRY_PAUSE_MIN
-            } else if matches!(error, PlaceError::Refused(_) | PlaceError::Store(_)) {
+            } else if is_listed && matches!(error, PlaceError::Refused(_) | PlaceError::Store(_)) {
                 // A place that keeps refusing a large base must not keep this node busy.
                 doubled.max((began.elapsed() * 4).min(REFUSED_PAUSE_MAX))
             } else {

@@ -282,12 +282,6 @@ impl Streams {
         let _ = timeout(WAIT_MAX, self.board.subscribe().wait_for(is_done)).await;
     }
 
-    /// Returns whether changes wait for any of the streams.
-    #[must_use]
-    pub fn has_shelter(&self) -> bool {
-        self.board.borrow().values().any(|stream| stream.shelter != Shelter::None)
-    }
-
     /// Waits until a place has a mark that `has_it` accepts. Returns false if none does in time.
     pub async fn await_stored(&self, has_it: impl Fn(Mark) -> bool) -> bool {
         let began = Instant::now();
@@ -424,9 +418,10 @@ impl Slot {
     pub(super) fn fail(&self, error: &PlaceError, failed_quickly_at: Option<Instant>) -> bool {
         let text = with_causes(error);
         let failure = match error {
-            PlaceError::NoAnswer(_) | PlaceError::LostFiles | PlaceError::FellBehind => {
-                Health::Behind(text)
-            }
+            PlaceError::NoAnswer(_)
+            | PlaceError::Silent
+            | PlaceError::LostFiles
+            | PlaceError::FellBehind => Health::Behind(text),
             PlaceError::Refused(_) | PlaceError::Store(_) | PlaceError::Write(_) => {
                 Health::Refusing(text)
             }

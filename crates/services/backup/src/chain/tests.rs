@@ -229,18 +229,21 @@ async fn a_missing_log_stops_the_replay_at_the_gap() {
 
 #[tokio::test]
 async fn going_back_before_a_new_recovery_key_takes_both_keys() {
-    let (mut node, (_folder, place)) = (Node::new(), shelf());
-    node.stream(&place, 2).await;
-    let new_key = RecoveryKey::generate().unwrap();
-    node.origin.recipient = new_key.public().clone();
-    node.change();
-    node.stream(&place, 2).await;
-    let refused = node.replay(&[&place], Some(2_000)).await;
-    assert!(matches!(refused, Err(ReplayError::LaterKeys(_))), "{refused:?}");
+    // The first base for the new key is at the end of the old chain, or after it.
+    for changes_between in 0..2 {
+        let (mut node, (_folder, place)) = (Node::new(), shelf());
+        node.stream(&place, 2).await;
+        let new_key = RecoveryKey::generate().unwrap();
+        node.origin.recipient = new_key.public().clone();
+        (0..changes_between).for_each(|_| _ = node.change());
+        node.stream(&place, 2).await;
+        let refused = node.replay(&[&place], Some(2_000)).await;
+        assert!(matches!(refused, Err(ReplayError::LaterKeys(_))), "{refused:?}");
 
-    node.recovery_keys.push(new_key);
-    let earlier = node.replay(&[&place], Some(2_000)).await.unwrap();
-    assert_eq!((earlier.end.moment.index, earlier.is_cut_short), (2, false));
+        node.recovery_keys.push(new_key);
+        let earlier = node.replay(&[&place], Some(2_000)).await.unwrap();
+        assert_eq!((earlier.end.moment.index, earlier.is_cut_short), (2, false));
+    }
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Changes: the leader authorizes and plans each one, and commits it as one command.
 
 mod backpressure;
-pub(crate) mod backup;
+mod backup;
 pub(crate) mod commit;
 pub(crate) mod forwarding;
 pub(crate) mod plan;

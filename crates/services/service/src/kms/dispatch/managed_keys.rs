@@ -2,6 +2,7 @@
 //! time, and the node that has received the request executes it afterwards.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use meridian_identity::CallContext;
 use meridian_model::{Request, Route, ServiceError};
@@ -14,6 +15,9 @@ use crate::kms::dispatch::unsupported;
 use crate::kms::operations::keys::{self, expect_key};
 use crate::kms::operations::managed_keys::{ManagedAlias, names_managed_key};
 
+/// By then a backup has the key, or the status shows that none has, even after an election.
+const BACKUP_TIME: Duration = Duration::from_secs(5);
+
 /// Returns whether a request can change the Region: changes do, and requests that identify their
 /// key by the alias of an AWS managed key. The leader needs such a request as it was signed.
 #[must_use]
@@ -23,11 +27,13 @@ pub fn can_change(request: &Request) -> bool {
 
 impl Kms {
     /// Returns whether the request identifies its key by the alias of an AWS managed key that does
-    /// not exist yet.
+    /// not exist yet, or that may be too new for the backup. Creating a key again changes nothing,
+    /// but waits for the backup.
     pub(super) fn needs_managed_key(&self, context: &CallContext, request: &Request) -> bool {
         let state = self.node.state();
+        let may_lack_backup = |age| age < BACKUP_TIME && self.node.backup_streams().is_some();
         ManagedAlias::of_request(&state, context.caller.account, request)
-            .is_some_and(|alias| !alias.has_key(&state))
+            .is_some_and(|alias| alias.age_of_key(&state).is_none_or(may_lack_backup))
     }
 
     /// Creates the AWS managed key that a request needs, if the request would succeed with it.

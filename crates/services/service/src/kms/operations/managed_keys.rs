@@ -2,6 +2,7 @@
 //! request needs it for the first time.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use meridian_crypto::{KeyMaterial, random};
 use meridian_model::ids::split_kms_arn;
@@ -49,9 +50,10 @@ impl ManagedAlias {
         Some(Self { account, key: ManagedKey::of_alias(alias)? })
     }
 
-    /// Returns whether the account has the key.
-    pub(crate) fn has_key(&self, state: &RegionState) -> bool {
-        state.alias(self.account, &self.key.alias()).is_some()
+    /// Returns the age of the key by the Region's clock; `None` if the account doesn't have it.
+    pub(crate) fn age_of_key(&self, state: &RegionState) -> Option<Duration> {
+        let alias = state.alias(self.account, &self.key.alias())?;
+        Some(state.clock().since(alias.created_at))
     }
 
     /// Returns the ARN of the alias.
