@@ -285,7 +285,7 @@ def test_a_chain_of_format_1_with_its_root_key_is_enough_for_a_new_cluster(tmp_p
 
 
 def lost_changes(own: OwnDeployment) -> str:
-    return "\n".join(change["description"] for change in own.status()["recovery"]["missingChanges"]["first"])
+    return own.command("region", "lost-changes")
 
 
 def restore_overlooked_backup(own: OwnDeployment, *messages: dict) -> None:
