@@ -220,7 +220,8 @@ def test_only_any_credentials_accepts_what_the_emulator_has(moto, accepts):
             cluster.kms(**own_session | {"aws_session_token": "damaged"}).list_keys()
 
 
-def test_the_health_page_of_localstack(local):
+def test_the_health_page_of_localstack(local, monkeypatch):
+    monkeypatch.delenv("AWS_ENDPOINT_URL", raising=False)  # it would become the upstream
     with Cluster() as alone:
         for cluster in (alone, local):
             page = json.loads(get(f"{cluster.endpoint_url}/_localstack/health"))
