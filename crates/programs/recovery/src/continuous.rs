@@ -63,10 +63,11 @@ pub(crate) async fn replay(
     wanted: Wanted<'_>,
     other_root_key: Option<&RootKey>,
 ) -> std::result::Result<Replayed, ReplayError> {
-    let replayed = search.replay(&wanted).await;
+    let replayed = Box::pin(search.replay(&wanted)).await;
     if matches!(replayed, Err(ReplayError::Unusable(_)))
         && other_root_key.is_some()
-        && let Ok(other) = search.replay(&Wanted { root_key: other_root_key, ..wanted }).await
+        && let Ok(other) =
+            Box::pin(search.replay(&Wanted { root_key: other_root_key, ..wanted })).await
     {
         return Ok(other);
     }
@@ -127,14 +128,14 @@ pub(crate) async fn after_file(
     let reach = format!("the continuous backup reaches {}", time(furthest));
     let root_key = Some(&file.root_key);
     let wanted = Wanted { recovery_keys, root_key, until: None, allows_fewer_keys: false };
-    let Replayed { contents, end, problems, is_cut_short, .. } = match search.replay(&wanted).await
-    {
-        Ok(replayed) => replayed,
-        Err(error) => {
-            let cause = with_causes(&error).replace('\n', " ");
-            return (None, vec![format!("{reach}, but its keys are missing here: {cause}")]);
-        }
-    };
+    let Replayed { contents, end, problems, is_cut_short, .. } =
+        match Box::pin(search.replay(&wanted)).await {
+            Ok(replayed) => replayed,
+            Err(error) => {
+                let cause = with_causes(&error).replace('\n', " ");
+                return (None, vec![format!("{reach}, but its keys are missing here: {cause}")]);
+            }
+        };
     let mut lost_changes = if is_cut_short { problems } else { Vec::new() };
     if !is_later(&end) {
         return (None, lost_changes);

@@ -101,7 +101,7 @@ impl Continuous {
                 // A network file system can hang.
                 let compare = move || destinations::shelter_of_store(&this.config);
                 let shelter = tokio::task::spawn_blocking(compare).await.ok();
-                self.review.lock().shelter_of_store = shelter;
+                self.note_shelter(shelter);
                 tokio::time::sleep(REVIEW_INTERVAL * 4).await;
             }
         };
@@ -168,6 +168,13 @@ impl Continuous {
         let state = self.node.group.state();
         let has_data = state.format() >= CONVERTED_FORMAT && state.newest_domain_key().is_some();
         Basis { leadership: *self.node.group.leadership().borrow(), has_data }
+    }
+
+    /// The status must not count a directory on the data disk until the next review.
+    fn note_shelter(&self, shelter: Option<Shelter>) {
+        let mut review = self.review.lock();
+        review.shelter_of_store = shelter;
+        self.review_streams(&mut review);
     }
 
     /// A new leader's first change must find its streams running.
