@@ -274,7 +274,7 @@ def test_a_dry_run_says_whether_it_would_have_worked(signers):
     with refused("DryRunOperationException"):
         signer.verify(algorithm, signature, DryRun=True)
     with refused("KMSInvalidSignatureException"):
-        signer.verify(algorithm, signature[:-1] + b"x", DryRun=True)
+        signer.verify(algorithm, signature[:-1] + bytes([signature[-1] ^ 1]), DryRun=True)
     with refused("ValidationException"):
         signer.sign(algorithm, b"too short", MessageType="DIGEST", DryRun=True)
     with refused("InvalidKeyUsageException"):

@@ -55,6 +55,7 @@ def test_a_restore_has_everything_before_the_backup(tmp_path: pathlib.Path) -> N
         )
         own.command("backup", "create", file, fails="already exists")
         own.restore(file, "--replace-data", fails="in use")
+        own.await_restorable(keys=3)
         own.kill(1)
         assert "may be missing" in own.restore(file, "--replace-data")
         own.start(1)

@@ -47,17 +47,6 @@ def await_protection(own: OwnDeployment, places: int = 1) -> None:
     wait_until(is_protected, "the continuous backup")
 
 
-def await_restorable(own: OwnDeployment, keys: int, node: int = 1) -> None:
-    def passes_drill() -> bool:
-        drill = run("backup", "drill", "--dry-run", "--json", own.config(node), own.recovery_key)
-        if drill.returncode != 0:
-            return False
-        report = json.loads(drill.stdout)
-        return report.get("continuous", report)["keys"] == keys
-
-    wait_until(passes_drill, f"a backup with {keys} keys", 60)
-
-
 def await_admission(region: OwnRegion) -> None:
     wait_until(lambda: not region.status()["recovery"]["awaited"], "the admission", 60)
 
@@ -197,7 +186,7 @@ def test_nothing_leaves_a_region_that_opts_out_and_each_node_keeps_a_copy(tmp_pa
         assert not any(eu.file("data/backups", node).exists() for node in eu.nodes)
 
         for node in us.nodes:
-            await_restorable(us, keys=1, node=node)
+            us.await_restorable(keys=1, node=node)
         us.file("data/backups", 3).rename(tmp_path / "copy")
         us.lose(*us.nodes)
         us.file("data").mkdir(mode=0o700)
@@ -294,7 +283,7 @@ def restore_overlooked_backup(own: OwnDeployment, *messages: dict) -> None:
     own.lose(1)
     restore(own, f"--until={until}")
     own.start(1)
-    await_protection(own)
+    wait_until(lambda: any(place["problem"] is None for place in backup_status(own)["destinations"]), "a new base")
     assert "never restored" not in lost_changes(own)
     for message in messages:
         own.kms().enable_key(KeyId=message["KeyId"])
@@ -325,7 +314,7 @@ def test_an_unmounted_backup_disk_does_not_hide_a_lost_region(tmp_path: pathlib.
         own.configure(f'[backup]\ndirectory = "{mount_point}"')
         own.start(1)
         old = own.message()
-        await_restorable(own, keys=1)
+        own.await_restorable(keys=1)
         own.lose(1)
         mount_point.rename(disk)
         mount_point.mkdir()
@@ -339,7 +328,7 @@ def test_an_unmounted_backup_disk_does_not_hide_a_lost_region(tmp_path: pathlib.
         own.start(1)
         new = [own.message(), own.message()]
         assert "on the same disk as its data" in own.command("status")
-        await_restorable(own, keys=2)
+        own.await_restorable(keys=2)
         own.kill(1)
         shutil.copytree(disk, mount_point, dirs_exist_ok=True)
         meridian("backup", "drill", own.config(), own.recovery_key, fails="lacks 1 key")
@@ -359,7 +348,7 @@ def test_a_bucket_that_has_lost_an_object_gets_it_again(tmp_path: pathlib.Path) 
         pieces = [name for name in store.objects.copy() if name.endswith(".segments") and name not in before]
         own.message()
         del store.objects[pieces[-1]]
-        await_restorable(own, keys=2)
+        own.await_restorable(keys=2)
         own.lose(1)
         assert "Problems" not in restore(own)
         own.start(1)

@@ -190,6 +190,18 @@ class OwnDeployment:
         self.command("backup", "create", self.folder / name, *options)
         return self.folder / name
 
+    def await_restorable(self, keys: int, node: int = 1) -> None:
+        """No request waits for a backup on the node's own disk, so a test must."""
+
+        def passes_drill() -> bool:
+            drill = run("backup", "drill", "--dry-run", "--json", self.config(node), self.recovery_key)
+            if drill.returncode != 0:
+                return False
+            report = json.loads(drill.stdout)
+            return report.get("continuous", report)["keys"] == keys
+
+        wait_until(passes_drill, f"a backup with {keys} keys", 60)
+
     def restore(self, file: pathlib.Path, *options: str, fails: str | None = None) -> str:
         return meridian(
             "node",
