@@ -281,20 +281,20 @@ def test_a_removal_during_an_upgrade(tmp_path, monkeypatch, upgraded_first):
 
 
 @pytest.mark.released
-def test_a_restore_does_not_undo_a_removal_by_the_released_version(tmp_path, monkeypatch):
+def test_a_restore_of_a_released_backup_leads_to_the_later_removal(tmp_path, monkeypatch):
     current = binary()
     monkeypatch.setenv("MERIDIAN_BIN", os.environ["MERIDIAN_CHAOS_RELEASED"])
     with linked(tmp_path) as (us, eu):
         session = new_session(eu)
         us.message()
         backup = us.backup("backup")
-        outdated = remove_peer(us, EU)
+        remove_peer(us, EU)
         us.kill(1)
 
         monkeypatch.setenv("MERIDIAN_BIN", current)
-        us.file("meridian.toml").write_text(outdated)
-        us.restore(backup, "--replace-data", fails=f"{EU} was removed later")
-        unlist_peer(us, EU)
-        us.restore(backup, "--replace-data", f"--leave-out={EU}")
+        us.restore(backup, "--replace-data", fails=f"--leave-out {EU}")
+        plan = us.restore(backup, "--replace-data", f"--leave-out={EU}")
         us.start(1)
         assert not us.accepts(session)
+        search = re.search(r"`meridian (audit search .*?)`", plan)[1]
+        assert "RemoveRegion" in run(*search.split(), us.socket()).stdout
