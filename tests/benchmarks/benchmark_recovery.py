@@ -28,7 +28,9 @@ def bench(own: OwnDeployment, *options: str) -> Json:
         f"--out={report}",
         *options,
     )
-    return json.loads(report.read_text())["results"]["cases"][-1]
+    _floor_before, case, _floor_after = json.loads(report.read_text())["results"]["cases"]
+    assert not case["errors"], case["errors"]
+    return case
 
 
 def measure_restore(own: OwnDeployment, keys: int, message: Json) -> None:
