@@ -12,7 +12,7 @@ from own_deployment import Json, meridian, run
 from own_regions import EU, US, OwnRegion, initialized, started
 
 ROUNDS = 5
-CASES = [("Encrypt", 64), ("CreateKey", 64), ("CreateKey", 1)]
+CASES = [("Encrypt", 64), ("CreateKey", 256), ("CreateKey", 64), ("CreateKey", 1)]
 KEYS = 100_000
 # One change each second.
 CHANGES = 86_400
@@ -30,7 +30,8 @@ def regions(folder: pathlib.Path, has_backups: bool) -> list[OwnRegion]:
 
 
 def measure(region: OwnRegion, operation: str, clients: int) -> Json:
-    return bench(region, f"--operations={operation}", f"--concurrency={clients}", "--duration=2s")
+    limits = ["--duration=2s", "--max-keys=8000"]  # all rounds together must stay within the quota
+    return bench(region, f"--operations={operation}", f"--concurrency={clients}", *limits)
 
 
 def compare(without: OwnRegion, backed_up: OwnRegion) -> None:
