@@ -25,15 +25,6 @@ NODES = (1, 2, 3)
 START_SECONDS = 180
 
 
-def replicate(kms: BaseClient, key_id: str, region: str) -> None:
-    """An attempt with an unknown outcome may have made the replica that the client's retry finds."""
-    try:
-        kms.replicate_key(KeyId=key_id, ReplicaRegion=region)
-    except kms.exceptions.AlreadyExistsException as error:
-        if not error.response["ResponseMetadata"]["RetryAttempts"]:
-            raise
-
-
 class Deployment:
     """Three Regions of three nodes in containers."""
 

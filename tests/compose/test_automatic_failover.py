@@ -2,7 +2,7 @@
 
 import json
 
-from deployment import FILE, NODES, START_SECONDS, Deployment, replicate
+from deployment import FILE, NODES, START_SECONDS, Deployment
 
 from own_deployment import eventually
 from processes import wait_until
@@ -25,7 +25,7 @@ def test_a_killed_region_is_taken_over():
     try:
         own.start()
         key_id = own.kms(OWNER).create_key(MultiRegion=True)["KeyMetadata"]["KeyId"]
-        replicate(own.kms(OWNER), key_id, STANDBY)
+        own.kms(OWNER).replicate_key(KeyId=key_id, ReplicaRegion=STANDBY)
         wait_until(lambda: own.is_protected(OWNER), "the pairing", START_SECONDS)
         own.client("iam", OWNER).create_user(UserName="ann")
         own.docker("kill", *(own.node(OWNER, node) for node in NODES))

@@ -6,7 +6,7 @@ import urllib.request
 
 import botocore.exceptions
 import pytest
-from deployment import FILE, NODES, REGIONS, START_SECONDS, Deployment, replicate
+from deployment import FILE, NODES, REGIONS, START_SECONDS, Deployment
 from meridian_kms import Faults
 
 from aws_clients import client
@@ -22,7 +22,7 @@ def keys(deployment):
     """A multi-Region key with a replica in the other Region, and a ciphertext made at home."""
     kms = deployment.kms(HOME)
     key_id = kms.create_key(MultiRegion=True)["KeyMetadata"]["KeyId"]
-    replicate(kms, key_id, AWAY)
+    kms.replicate_key(KeyId=key_id, ReplicaRegion=AWAY)
     wait_until(lambda: is_enabled(deployment.kms(AWAY), key_id), "the replica to be enabled", 60)
     return {"id": key_id, "blob": kms.encrypt(KeyId=key_id, Plaintext=b"kept")["CiphertextBlob"]}
 
@@ -182,7 +182,7 @@ def test_a_lost_primary_is_replaced_and_fenced_when_it_is_back(deployment, keys)
     assert f"0 promoted in {AWAY}" in deployment.operate(AWAY, *place, "--yes", node=3)
     away.rotate_key_on_demand(KeyId=keys["id"])
     made = away.create_key(MultiRegion=True)["KeyMetadata"]["KeyId"]
-    replicate(away, made, "us-west-2")
+    away.replicate_key(KeyId=made, ReplicaRegion="us-west-2")
 
     deployment.docker("start", *home)
     deployment.wait_ready(HOME)

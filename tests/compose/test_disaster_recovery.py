@@ -10,7 +10,7 @@ import textwrap
 from collections.abc import Iterator
 
 import pytest
-from deployment import FILE, NODES, REGIONS, Deployment, replicate
+from deployment import FILE, NODES, REGIONS, Deployment
 
 from own_deployment import eventually
 from processes import wait_until
@@ -172,7 +172,7 @@ def test_every_procedure(containers: Deployment, tmp_path: pathlib.Path) -> None
         kms.create_key(MultiRegion=is_shared)["KeyMetadata"]["KeyId"] for is_shared in (False, True)
     )
     for region in REGIONS[1:]:
-        replicate(kms, shared, region)
+        kms.replicate_key(KeyId=shared, ReplicaRegion=region)
     messages = [
         kms.encrypt(KeyId=key, Plaintext=b"kept")["CiphertextBlob"] for key in (single, shared)
     ]

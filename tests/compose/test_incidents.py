@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 import botocore.exceptions
 import pytest
-from deployment import NODES, REGIONS, Deployment, replicate
+from deployment import NODES, REGIONS, Deployment
 
 from processes import wait_until
 
@@ -83,7 +83,7 @@ def test_a_stolen_certificate_ends_with_its_authority(deployment: Deployment, ho
     for region in REGIONS:
         wait_until(lambda region=region: is_linked(deployment, region), f"the links of {region}", 60)
     other = next(region for region in REGIONS if region != home)
-    replicate(deployment.client("kms", home), key_id, other)
+    deployment.client("kms", home).replicate_key(KeyId=key_id, ReplicaRegion=other)
     replica = deployment.client("kms", other)
     blob = deployment.client("kms", home).encrypt(KeyId=key_id, Plaintext=b"x")["CiphertextBlob"]
 
@@ -141,7 +141,7 @@ def test_a_stolen_region_is_removed(deployment: Deployment, home: str) -> None:
     stolen, other = (region for region in REGIONS if region != home)
     key_id = deployment.client("kms", stolen).create_key(MultiRegion=True)["KeyMetadata"]["KeyId"]
     blob = deployment.client("kms", stolen).encrypt(KeyId=key_id, Plaintext=b"x")["CiphertextBlob"]
-    replicate(deployment.client("kms", stolen), key_id, home)
+    deployment.client("kms", stolen).replicate_key(KeyId=key_id, ReplicaRegion=home)
 
     def is_enabled() -> bool:
         return deployment.client("kms", home).describe_key(KeyId=key_id)["KeyMetadata"]["KeyState"] == "Enabled"
@@ -179,6 +179,6 @@ def test_a_stolen_region_is_removed(deployment: Deployment, home: str) -> None:
     kms.rotate_key_on_demand(KeyId=key_id)
     wait_until(lambda: len(kms.list_key_rotations(KeyId=key_id)["Rotations"]) == 1, "a rotation that waits for nobody", 60)
     with pytest.raises(botocore.exceptions.ClientError, match="not part of this cluster"):
-        replicate(kms, key_id, stolen)
+        kms.replicate_key(KeyId=key_id, ReplicaRegion=stolen)
     status = json.loads(deployment.operate(stolen, "status", "--json"))[0]
     assert not any(link["outgoing"]["connected"] for link in status["links"]), status["links"]
