@@ -105,7 +105,7 @@ def impaired(region: OwnRegion, fault: str) -> Iterator[None]:
 
 
 @pytest.mark.timed
-@pytest.mark.parametrize("rounds", [1, pytest.param(25, marks=pytest.mark.long)])
+@pytest.mark.parametrize("rounds", [1, pytest.param(100, marks=pytest.mark.long)])
 @pytest.mark.parametrize("fault", ["down", "slow", "full", "restored"])
 def test_one_of_two_destinations_is_enough(tmp_path: pathlib.Path, fault: str, rounds: int) -> None:
     us, eu, _ = regions = initialized(tmp_path, (US, EU, WEST), 1, "")
