@@ -1,5 +1,6 @@
 """Backups in the stores of other vendors. test_backups.py has the test with MinIO."""
 
+import collections
 import contextlib
 import json
 import pathlib
@@ -106,12 +107,13 @@ def test_google_cloud_storage_lists_and_removes_backups(tmp_path: pathlib.Path) 
 
 
 def test_a_busy_store_is_asked_again(tmp_path: pathlib.Path) -> None:
-    class Busy(S3):
-        is_busy = False
+    # Counted for each request, because the continuous backup uses the store at the same time.
+    attempts = collections.Counter()
 
+    class Busy(S3):
         def execute(self, request: Request, name: str, query: Query) -> Response:
-            self.is_busy = not self.is_busy
-            if self.is_busy:
+            attempts[request.method, request.target] += 1
+            if attempts[request.method, request.target] % 2 == 1:
                 raise Refusal(503, "SlowDown")
             return super().execute(request, name, query)
 
