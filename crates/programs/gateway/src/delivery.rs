@@ -44,14 +44,22 @@ struct Round<'a, N> {
     error: Option<Answer>,
     /// True if a node could not be used.
     lacks_node: bool,
+    /// True if a node was left out until its check has ended.
+    awaits_check: bool,
     /// A fault that holds a node.
     freeze: Option<&'a ActiveFault>,
 }
 
 impl<'a, N: Node> Delivery<'a, N> {
     pub(crate) async fn run(&self) -> Answer {
-        let mut round =
-            Round { lost_at: None, attempts: 0, error: None, lacks_node: false, freeze: None };
+        let mut round = Round {
+            lost_at: None,
+            attempts: 0,
+            error: None,
+            lacks_node: false,
+            awaits_check: false,
+            freeze: None,
+        };
         let mut deadline = None;
         loop {
             if let Some(answer) = self.try_nodes(&mut round).await {
@@ -59,13 +67,15 @@ impl<'a, N: Node> Delivery<'a, N> {
             }
             let deadline = *deadline.get_or_insert_with(|| Instant::now() + RETRY_WINDOW);
             let may_recover = round.lacks_node || self.region.has_node(Condition::Unready);
+            let has_time = Instant::now() < deadline;
             match (round.error.take(), round.freeze.take()) {
-                (Some(_), _) if may_recover && Instant::now() < deadline => sleep(PAUSE).await,
+                (Some(_), _) if may_recover && has_time => sleep(PAUSE).await,
                 (Some(error), _) => return error,
                 (None, Some(freeze)) => {
                     freeze.ended().await;
                     return self.unanswered("didn't respond. Try again.");
                 }
+                (None, None) if round.awaits_check && has_time => sleep(PAUSE).await,
                 (None, None) => return self.unanswered("has no available nodes. Try again."),
             }
         }
@@ -73,6 +83,7 @@ impl<'a, N: Node> Delivery<'a, N> {
 
     /// Returns the response for the client, if there is one already.
     async fn try_nodes(&self, round: &mut Round<'a, N>) -> Option<Answer> {
+        round.awaits_check = false;
         for node in self.region.candidates() {
             if let Some(halt) = halting(self.faults, node) {
                 halt.hit();
@@ -82,10 +93,19 @@ impl<'a, N: Node> Delivery<'a, N> {
                 continue;
             }
             // One more loss ends the request, so don't spend it on a node that is probably down.
-            let is_down =
-                |lost_at: &N| std::ptr::eq(lost_at, node) || node.condition() == Condition::Silent;
-            if round.lost_at.is_some_and(is_down) {
-                continue;
+            if let Some(lost_at) = round.lost_at {
+                if std::ptr::eq(lost_at, node) {
+                    continue;
+                }
+                match node.condition() {
+                    Condition::Ready | Condition::Unready => {}
+                    // After a pause of the whole machine, every node looks like this for a moment.
+                    Condition::Late => {
+                        round.awaits_check = true;
+                        continue;
+                    }
+                    Condition::Silent | Condition::Unusable => continue,
+                }
             }
             if round.attempts > 0 {
                 self.counters.repeated.inc();
@@ -144,4 +164,75 @@ pub(crate) fn halting<'a>(
 /// Returns whether another node may do better.
 fn is_fault_of_node(answer: &Answer) -> bool {
     [StatusCode::INTERNAL_SERVER_ERROR, StatusCode::SERVICE_UNAVAILABLE].contains(&answer.status())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use bytes::Bytes;
+    use meridian_faults::api::{Failover, ListedFault};
+    use meridian_model::NodeName;
+    use meridian_server::{Client, Connection, NodeReadiness};
+
+    use super::*;
+    use crate::node::Regions;
+
+    const CHECK_TIME: Duration = Duration::from_secs(2);
+
+    /// Answers nothing until its check ends, and has the condition `then` afterwards.
+    struct LateNode {
+        check_ends_at: Instant,
+        then: Condition,
+    }
+
+    impl Node for LateNode {
+        fn name(&self) -> Option<NodeName> {
+            None
+        }
+
+        fn condition(&self) -> Condition {
+            if Instant::now() < self.check_ends_at { Condition::Late } else { self.then }
+        }
+
+        fn readiness(&self) -> Option<NodeReadiness> {
+            None
+        }
+
+        async fn send(&self, _: Request<'_>) -> Result<Answer, Undelivered> {
+            let is_ready = self.condition() == Condition::Ready;
+            is_ready.then(Answer::default).ok_or(Undelivered::NoResponse)
+        }
+
+        async fn share(&self, _: &[ListedFault]) -> Result<Vec<ListedFault>, String> {
+            unreachable!("a delivery shares no faults")
+        }
+
+        async fn fail_over(&self, _: &Failover) -> Result<String, String> {
+            unreachable!("a delivery starts no failover")
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_waits_for_the_checks_of_late_nodes_and_no_longer() {
+        for (then, expected) in [
+            (Condition::Ready, StatusCode::OK),
+            (Condition::Silent, StatusCode::SERVICE_UNAVAILABLE),
+        ] {
+            let check_ends_at = Instant::now() + CHECK_TIME;
+            let nodes = Vec::from([then; 3].map(|then| LateNode { check_ends_at, then }));
+            let regions = Regions::from_iter([("eu-west-1".parse().unwrap(), nodes)]);
+            let client = Client { address: Ipv4Addr::LOCALHOST.into(), is_secure: false };
+            let request = Request {
+                connection: &Connection::on_behalf_of(client),
+                parts: &http::Request::new(()).into_parts().0,
+                body: &Bytes::new(),
+                is_repeatable: true,
+            };
+            let counters = &Counters::default();
+            let delivery = Delivery { region: &regions.0[0], request, faults: &[], counters };
+            assert_eq!(delivery.run().await.status(), expected);
+            assert!(check_ends_at.elapsed() <= PAUSE);
+        }
+    }
 }

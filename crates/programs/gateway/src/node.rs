@@ -31,7 +31,10 @@ pub enum Condition {
     Ready,
     /// It answers, but is sealed, has no leader, accepts no new connections, or similar.
     Unready,
-    /// It has not answered lately.
+    /// It has not answered lately, but its check is still open. It may only be held up, and so may
+    /// this process.
+    Late,
+    /// Its last check has failed.
     Silent,
     /// It must not get requests.
     Unusable,

@@ -221,7 +221,8 @@ impl Node for RemoteNode {
         let state = self.state.read();
         match &state.report {
             None => Condition::Unusable,
-            Some(_) if state.problem.is_some() || self.silent_for() > SILENCE => Condition::Silent,
+            Some(_) if state.problem.is_some() => Condition::Silent,
+            Some(_) if self.silent_for() > SILENCE => Condition::Late,
             Some((_, readiness)) if readiness.ready && state.connect_problem.is_none() => {
                 Condition::Ready
             }
@@ -233,7 +234,7 @@ impl Node for RemoteNode {
         let ready = match self.condition() {
             Condition::Ready => true,
             Condition::Unready => false,
-            Condition::Silent | Condition::Unusable => return None,
+            Condition::Late | Condition::Silent | Condition::Unusable => return None,
         };
         self.with_report(|(_, readiness)| NodeReadiness { ready, ..readiness.clone() })
     }
