@@ -1,4 +1,4 @@
-"""One deployment for all tests of this folder."""
+"""One deployment for the tests of each file, so that no two run at the same time."""
 
 from collections.abc import Iterator
 
@@ -7,15 +7,7 @@ import pytest
 from deployment import Deployment
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """One process runs all tests of the shared deployment, in their order. Other files run beside them."""
-    for item in items:
-        group = "shared" if "deployment" in item.fixturenames else item.path.stem
-        item.add_marker(pytest.mark.xdist_group(group))
-
-
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def deployment(request: pytest.FixtureRequest) -> Iterator[Deployment]:
     """The running deployment, taken down whatever happens."""
     deployment = Deployment()

@@ -17,7 +17,7 @@ from stack_client import Stack, keys_with_aliases
 HOME, AWAY = "us-east-1", "eu-west-1"
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def keys(deployment):
     """A multi-Region key with a replica in the other Region, and a ciphertext made at home."""
     kms = deployment.kms(HOME)

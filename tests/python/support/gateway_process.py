@@ -70,7 +70,7 @@ class Load:
     def await_more(self, count=100):
         goal = self.successes + count
         wait_until(lambda: self.successes >= goal or self.failures, "more requests")
-        assert self.failures == []
+        assert self.failures == [], self.failures
 
     def __enter__(self):
         for thread in self.threads:
@@ -81,4 +81,4 @@ class Load:
         self.is_over.set()
         for thread in self.threads:
             thread.join()
-        assert self.failures == []
+        assert self.failures == [], self.failures

@@ -112,7 +112,7 @@ pub(super) fn runbook(findings: &mut Findings) -> Result<Ending> {
 
 pub(super) fn compose_uses(findings: &mut Findings) -> Result<Ending> {
     let mut pytest = python::pytest(README_USE)?;
-    pytest.args([FAILOVER, "--numprocesses=1"]); // one set of containers at a time
+    pytest.arg(FAILOVER);
     run_with_image(pytest, findings)
 }
 
@@ -136,6 +136,9 @@ fn run_with_image(mut pytest: Command, findings: &mut Findings) -> Result<Ending
         hsm_module: Vec::from_iter(tools::softhsm_module()),
     };
     image::package(&Binaries::load()?.meridian, &options, &Platform::Host)?;
+    // One cluster at a time. All containers together may get only as much processor time as one
+    // other program, and nodes that lack it keep losing their leaders.
+    pytest.arg("--numprocesses=1");
     pytest.env("MERIDIAN_IMAGE", options.tag).env("MERIDIAN_COMPOSE", compose);
     run(pytest, findings)
 }

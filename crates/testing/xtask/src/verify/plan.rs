@@ -38,7 +38,8 @@ impl Tier {
 pub(super) enum Lane {
     /// The build, and then tests that keep processors busy and have deadlines.
     Busy,
-    /// Steps that mostly wait: for downloads during the build, and then for containers.
+    /// Steps that mostly wait: for downloads during the build, and then for containers. They
+    /// share a lane because two clusters in containers would starve each other.
     Waiting,
     /// Computations without deadlines. They have the lowest priority, and use the processor time
     /// that the other lanes leave.

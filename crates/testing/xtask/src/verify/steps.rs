@@ -332,7 +332,7 @@ pub(super) static ALL: &[Step] = &[
     Step {
         name: "runbook",
         tier: Extended,
-        lane: Busy,
+        lane: Waiting,
         needs: Some("build-all"),
         about: "the commands of the runbook for disasters, in containers",
         advice: AFTER_PYTHON,
