@@ -72,7 +72,7 @@ impl NodeAdministrator {
     pub(crate) async fn watch_recovery_key(&self) {
         loop {
             let key = key_files::read_public(&self.backup.recovery_key).ok();
-            self.services.admin.note_recovery_key(key).await;
+            self.services.admin.note_recovery_key(key);
             tokio::time::sleep(paced(KEY_FILE_INTERVAL)).await;
         }
     }

@@ -1,6 +1,5 @@
 //! The recipient of backups, which the state of the Region holds, so that all nodes use the same.
 
-use futures::future::BoxFuture;
 use std::collections::BTreeSet;
 
 use meridian_api_types::admin::{Operator, Response};
@@ -29,18 +28,16 @@ impl Admin {
         self.commit_for_operator(Op::SetRecoveryRecipient(recipient(&key, in_files).into())).await
     }
 
-    /// Reports the key in this node's file to the other nodes, and adopts it if possible.
-    #[must_use]
-    pub fn note_recovery_key(&self, key: Option<TransportPublicKey>) -> BoxFuture<'_, ()> {
+    /// Reports the key in this node's file to the other nodes.
+    pub fn note_recovery_key(&self, key: Option<TransportPublicKey>) {
         let fingerprint = key.as_ref().map(meridian_crypto::backup::fingerprint);
         self.node.group().change_facts(|facts| facts.recovery_key = fingerprint);
         *self.file_recovery_key.lock() = key;
-        Box::pin(self.adopt_recovery_key())
     }
 
     /// Makes the key in the file of this node the recipient, if this node leads, all nodes have the
     /// same file, the key was never the recipient, and the change needs no approval.
-    pub(super) async fn adopt_recovery_key(&self) {
+    pub(crate) async fn adopt_recovery_key(&self) {
         let Some(key) = self.file_recovery_key.lock().clone() else { return };
         let state = self.node.state();
         let fingerprint = meridian_crypto::backup::fingerprint(&key);

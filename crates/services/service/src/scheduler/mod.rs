@@ -181,6 +181,8 @@ impl Scheduler {
         self.ensure_signed_promotion_rule().await?;
         self.iam.ensure_session_key().await?;
         self.iam.ensure_administrator().await?;
+        // Before a new Region serves, because it needs the key to admit another one's restore.
+        self.admin.adopt_recovery_key().await;
         // This comes first, because its rule takes a Region that tracks no KMS keys for a new one.
         self.authenticator.usage.ensure_started().await?;
         if self.node.state().usage_tracked_since().is_none() {
