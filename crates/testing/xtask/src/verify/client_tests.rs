@@ -136,7 +136,7 @@ fn run_with_image(mut pytest: Command, findings: &mut Findings) -> Result<Ending
         hsm_module: Vec::from_iter(tools::softhsm_module()),
     };
     image::package(&Binaries::load()?.meridian, &options, &Platform::Host)?;
-    // One cluster at a time. All containers together may get only as much processor time as one
+    // One cluster at a time. All containers together may get only as much CPU time as one
     // other program, and nodes that lack it keep losing their leaders.
     pytest.arg("--numprocesses=1");
     pytest.env("MERIDIAN_IMAGE", options.tag).env("MERIDIAN_COMPOSE", compose);
